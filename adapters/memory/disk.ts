@@ -31,7 +31,7 @@ class Room {
   }
 }
 
-class FileNode {
+class MemoryFileNode {
   readonly kind = "file";
   readonly chunks: Uint8Array[] = [];
   sizeBytes = 0;
@@ -108,17 +108,17 @@ function firstChunkBytes(sizeBytes: number): number {
   return bytes;
 }
 
-class DirectoryNode {
+class MemoryDirectoryNode {
   readonly kind = "directory";
   readonly entries = new Map<string, TreeNode>();
 }
 
-type TreeNode = FileNode | DirectoryNode;
+type TreeNode = MemoryFileNode | MemoryDirectoryNode;
 
 const partsOf = (path: string): string[] => path.split("/").filter((part) => part !== "" && part !== ".");
 
 class MemoryDisk implements Disk {
-  readonly #root = new DirectoryNode();
+  readonly #root = new MemoryDirectoryNode();
   readonly #room: Room;
 
   constructor(capacityBytes: number) {
@@ -144,7 +144,7 @@ class MemoryDisk implements Disk {
     let directory = this.#root;
     for (const part of partsOf(path)) {
       let next = directory.entries.get(part);
-      if (next === undefined) directory.entries.set(part, next = new DirectoryNode());
+      if (next === undefined) directory.entries.set(part, next = new MemoryDirectoryNode());
       if (next.kind === "file") throw new PlatformError("not_a_directory", "make directory", path);
       directory = next;
     }
@@ -205,13 +205,13 @@ class MemoryDisk implements Disk {
   }
 
   /** The file, held once more for its opener. */
-  #openNode(path: string, mode: OpenMode): FileNode {
+  #openNode(path: string, mode: OpenMode): MemoryFileNode {
     const { directory, name } = this.#parent("open", path);
     let node = directory.entries.get(name);
     if (node !== undefined && mode === "create") throw new PlatformError("already_exists", "open", path);
     if (node === undefined && mode === "read") throw new PlatformError("not_found", "open", path);
     if (node?.kind === "directory") throw new PlatformError("io", "open", path, { detail: "EISDIR" });
-    if (node === undefined) directory.entries.set(name, node = new FileNode(this.#room));
+    if (node === undefined) directory.entries.set(name, node = new MemoryFileNode(this.#room));
     node.hold();
     return node;
   }
@@ -236,14 +236,14 @@ class MemoryDisk implements Disk {
     return node;
   }
 
-  #directory(operation: string, path: string): DirectoryNode {
+  #directory(operation: string, path: string): MemoryDirectoryNode {
     const node = this.#find(path);
     if (node === null) throw new PlatformError("not_found", operation, path);
     if (node.kind === "file") throw new PlatformError("not_a_directory", operation, path);
     return node;
   }
 
-  #parent(operation: string, path: string): { directory: DirectoryNode; name: string } {
+  #parent(operation: string, path: string): { directory: MemoryDirectoryNode; name: string } {
     const parts = partsOf(path);
     const name = parts.pop();
     if (name === undefined) throw new PlatformError("permission_denied", operation, path, { detail: "it is the root" });
@@ -253,11 +253,11 @@ class MemoryDisk implements Disk {
 
 class MemoryFile implements DiskFile {
   readonly #path: string;
-  readonly #node: FileNode;
+  readonly #node: MemoryFileNode;
   readonly #isReadOnly: boolean;
   #closed = false;
 
-  constructor(path: string, node: FileNode, isReadOnly: boolean) {
+  constructor(path: string, node: MemoryFileNode, isReadOnly: boolean) {
     this.#path = path;
     this.#isReadOnly = isReadOnly;
     this.#node = node;

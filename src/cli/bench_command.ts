@@ -6,7 +6,7 @@ import { clientFlags } from "./client_flags.ts";
 import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
 import { choice, flag, integer, text } from "./flags.ts";
 import { PartitionReader } from "../client/partition_reader.ts";
-import { Progress } from "./progress.ts";
+import { ProgressLine } from "./progress_line.ts";
 
 const benchFlags = z.object({
   ...clientFlags,
@@ -56,7 +56,7 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
 
 async function benchProduce(context: CommandContext, client: NativeClient, flags: BenchFlags): Promise<string> {
   const { clock } = context.platform;
-  const progress = new Progress(context.terminal, clock, "records");
+  const progress = new ProgressLine(context.terminal, clock, "records");
   const latenciesMs: number[] = [];
   const startMs = clock.monotonicMs();
   let asked = 0;
@@ -82,7 +82,7 @@ async function benchProduce(context: CommandContext, client: NativeClient, flags
 async function benchConsume(context: CommandContext, client: NativeClient, flags: BenchFlags): Promise<string> {
   const { clock } = context.platform;
   const { topic, records: recordsMax } = flags;
-  const progress = new Progress(context.terminal, clock, "records");
+  const progress = new ProgressLine(context.terminal, clock, "records");
   const [start, end] = await Promise.all([client.offsets(topic, 0, "earliest"), client.offsets(topic, 0, "latest")]);
   const startMs = clock.monotonicMs();
   const reader = new PartitionReader(client, { topic, partition: 0, next: start.offset, end: end.offset });
@@ -103,7 +103,7 @@ async function benchConsume(context: CommandContext, client: NativeClient, flags
 async function benchEndToEnd(context: CommandContext, client: NativeClient, flags: BenchFlags): Promise<string> {
   const { clock } = context.platform;
   const { topic } = flags;
-  const progress = new Progress(context.terminal, clock, "records");
+  const progress = new ProgressLine(context.terminal, clock, "records");
   const consumer = await connectTo(context, flags, { requestTimeoutMs: 60_000 });
   const latenciesMs: number[] = [];
   const startMs = clock.monotonicMs();

@@ -1,7 +1,7 @@
 import type { PartitionId } from "../base/ids.ts";
 import type { StoredRecord } from "../records/record.ts";
 import type { CommandContext } from "./command.ts";
-import { Progress } from "./progress.ts";
+import { ProgressLine } from "./progress_line.ts";
 import { type RecordForm, writeRecord } from "./record_lines.ts";
 
 const RULE = "-".repeat(60);
@@ -11,7 +11,7 @@ export class ConsumedRecords {
   readonly #context: CommandContext;
   readonly #form: RecordForm;
   readonly #messagesMax: number;
-  readonly #progress: Progress;
+  readonly #progress: ProgressLine;
   #hasHeading = false;
   #consumed = 0;
 
@@ -19,7 +19,7 @@ export class ConsumedRecords {
     this.#context = context;
     this.#form = options.form;
     this.#messagesMax = options.messagesMax;
-    this.#progress = new Progress(context.terminal, context.platform.clock, "records");
+    this.#progress = new ProgressLine(context.terminal, context.platform.clock, "records");
   }
 
   /** How many records are still wanted; none when nobody reads them any more. */

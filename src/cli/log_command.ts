@@ -11,7 +11,7 @@ import {
   refuse,
 } from "./command.ts";
 import type { Output } from "./output.ts";
-import { Progress } from "./progress.ts";
+import { ProgressLine } from "./progress_line.ts";
 
 /** What looks into a data directory without a broker. Each tells its lines as it finds them. */
 export interface LogTools {
@@ -72,7 +72,7 @@ async function verify(context: CommandContext, tools: LogTools, path: string): P
   const status = await context.platform.disk.status(path);
   if (status?.kind !== "directory") return await refuse(context, `Error: ${path} is not a directory`);
   const lines = new OrderedLines(context.output);
-  const progress = new Progress(context.terminal, context.platform.clock, "bytes");
+  const progress = new ProgressLine(context.terminal, context.platform.clock, "bytes");
   try {
     const { isWhole, summary } = await tools.verifyDataDirectory(context.platform.disk, path, {
       onFinding: (line) => lines.add(line),

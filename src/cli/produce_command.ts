@@ -21,7 +21,7 @@ import { choice, flag, integer, text, textList, trueOrFalse } from "./flags.ts";
 import { InputChunks } from "./input_chunks.ts";
 import { readJsonLine } from "./json_lines.ts";
 import { LineSplitter } from "./line_splitter.ts";
-import { Progress } from "./progress.ts";
+import { ProgressLine } from "./progress_line.ts";
 import { exitCodeOf, type StopSignal } from "./stop_signals.ts";
 
 const COUNT_MAX = 1_000_000_000;
@@ -77,7 +77,7 @@ class Production {
   readonly #context: CommandContext;
   readonly #values: ProduceFlags;
   readonly #headers: readonly RecordHeader[];
-  readonly #progress: Progress;
+  readonly #progress: ProgressLine;
   readonly #splitter = new LineSplitter();
   #stopSignal: StopSignal | null = null;
 
@@ -85,7 +85,7 @@ class Production {
     this.#context = context;
     this.#values = values;
     this.#headers = headers;
-    this.#progress = new Progress(context.terminal, context.platform.clock, "records");
+    this.#progress = new ProgressLine(context.terminal, context.platform.clock, "records");
   }
 
   async run(): Promise<number> {

@@ -42,6 +42,13 @@ test("names, columns and characters are in order everywhere", async () => {
   equal(files.flatMap(findUntidy).join("\n"), "");
 });
 
+test("no two classes of src/ and adapters/ have one name", async () => {
+  const names = (await program()).flatMap(({ text }) =>
+    text.match(/(?<=^(?:export )?(?:abstract )?class )\w+/gm) ?? []
+  );
+  deepEqual(names.filter((name, at) => names.indexOf(name) !== at), []);
+});
+
 test("every format that storage can write, it can read", async () => {
   equal((await readSourceFiles("src/storage")).flatMap(findOneWayCodecs).join("\n"), "");
 });

@@ -32,7 +32,7 @@ import { assertNotInternal, isInternalTopic } from "../coordinator/internal_topi
 import { fnv1aPartition, murmur2Partition, type PartitionerName } from "../produce/partitioner.ts";
 import { replicaOf } from "../topics/topics.ts";
 import type { Topic, Topics } from "../topics/topics.ts";
-import { Turns } from "./turns.ts";
+import { Semaphore } from "./semaphore.ts";
 import type { BrokerCounters } from "../types.ts";
 import { KeyIndexStore } from "./key_index_store.ts";
 import { KeyLookupRun } from "./key_lookup.ts";
@@ -61,8 +61,8 @@ interface Row {
 export class KeyIndexes implements KeysApi {
   readonly #platform: Pick<Platform, "clock" | "compression">;
   readonly #options: KeyIndexesOptions;
-  readonly #feeds = new Turns(LIMITS.keyIndexFeedsMax);
-  readonly #reads = new Turns(LIMITS.keyLookupReadsMax);
+  readonly #feeds = new Semaphore(LIMITS.keyIndexFeedsMax);
+  readonly #reads = new Semaphore(LIMITS.keyLookupReadsMax);
   /** By topic id and partition. */
   readonly #rows = new Map<string, Row>();
   /** Indexes that are being removed; who wants one again waits for that. */

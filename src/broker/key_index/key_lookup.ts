@@ -12,7 +12,7 @@ import type { Compression } from "../../platform/compression.ts";
 import { openBatch } from "../../records/compressed_batch.ts";
 import type { StoredRecord } from "../../records/record.ts";
 import { isRecordsFault, readRecords } from "../../records/read_records.ts";
-import type { Turns } from "./turns.ts";
+import type { Semaphore } from "./semaphore.ts";
 import type { IndexWait, PartitionIndex } from "./partition_index.ts";
 
 export interface KeyLookupOptions {
@@ -22,7 +22,7 @@ export interface KeyLookupOptions {
   readonly clock: Clock;
   readonly compression: Compression;
   /** Where the reads of all lookups wait for their turn. */
-  readonly reads: Turns;
+  readonly reads: Semaphore;
 }
 
 /** The newest record of the key, or null, as of `highWatermark`. */

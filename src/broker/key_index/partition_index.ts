@@ -16,7 +16,7 @@ import { openBatch } from "../../records/compressed_batch.ts";
 import { RecordCursor } from "../../records/record_cursor.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { BrokerCounters } from "../types.ts";
-import type { Turns } from "./turns.ts";
+import type { Semaphore } from "./semaphore.ts";
 import type { KeyIndexChanges, KeyIndexStore } from "./key_index_store.ts";
 import { appliedBatch, type KeyIndexState } from "./key_index_state.ts";
 
@@ -27,7 +27,7 @@ export interface PartitionIndexOptions {
   readonly clock: Clock;
   readonly compression: Compression;
   /** Where the steps of all partitions wait for their turn. */
-  readonly turns: Turns;
+  readonly turns: Semaphore;
   readonly counters: BrokerCounters;
   /** Told once of what stops the index; it is tried again by itself. */
   readonly onFailure: (error: SentinelError) => void;

@@ -3,7 +3,7 @@ import { LIMITS } from "../../base/limits.ts";
 import type { StartOffset } from "../../broker/types.ts";
 import { grpcMethod } from "./grpc_method.ts";
 import { unknownPartition } from "./produce.ts";
-import { PartitionReader } from "./partition_reader.ts";
+import { RecordMessages } from "./record_messages.ts";
 import { SENTINEL_FILE } from "./sentinel_proto.ts";
 
 /** Metadata that asks for what comes after the log's end, too. */
@@ -27,7 +27,7 @@ export const consume = grpcMethod(SENTINEL_FILE.service.methods.Consume, async (
   const count = call.broker.partitionCount(topic);
   if (count === null) throw new SentinelError("unknown_topic", `topic ${topic} not found`);
   if (partition < 0 || partition >= count) throw unknownPartition(partition);
-  const reader = new PartitionReader(call, {
+  const reader = new RecordMessages(call, {
     topic,
     partition,
     start: startOf(offset),

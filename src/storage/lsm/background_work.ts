@@ -20,7 +20,7 @@ import {
   type CompactionPointers,
   pickCompaction,
 } from "./pick_compaction.ts";
-import { Progress } from "./progress.ts";
+import { Condition } from "./condition.ts";
 import { tableFileName } from "./file_names.ts";
 import type { TableMeta } from "./table_meta.ts";
 import type { TableReader } from "./table_reader.ts";
@@ -32,7 +32,7 @@ export class BackgroundWork {
   readonly #state: TreeState;
   readonly #pointers: CompactionPointers = new Map();
   /** Noted after each flush and compaction, good or bad, and when the tree fails. */
-  readonly progress = new Progress();
+  readonly progress = new Condition();
   #flushing: Promise<void> | null = null;
   #compacting: Promise<void> | null = null;
   /** Tables that the running compaction takes: nobody else may. */

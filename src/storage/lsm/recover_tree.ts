@@ -64,7 +64,7 @@ export async function recoverTree(
 ): Promise<{ readonly recovered: RecoveredTree; readonly report: TreeReport }> {
   await makeTreeDirectory(location);
   const lock = await lockTree(location);
-  const recovery = new Recovery(location, settings);
+  const recovery = new TreeRecovery(location, settings);
   try {
     return await recovery.run(lock);
   } catch (thrown) {
@@ -82,7 +82,7 @@ interface LiveLog {
   readonly header: LogHeader;
 }
 
-class Recovery {
+class TreeRecovery {
   readonly #location: TreeLocation;
   readonly #settings: TreeSettings;
   readonly #gate: FailureGate;

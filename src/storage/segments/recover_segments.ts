@@ -95,7 +95,7 @@ export async function recoverSegments(
   const { file: recoveryPointFile, point } = await RecoveryPointFile.open(disk, directory, location.identity);
   const producers = new ProducerStates(producerBudget);
   try {
-    const recovery = new Recovery(location, settings, segments, point);
+    const recovery = new SegmentRecovery(location, settings, segments, point);
     const report = await recovery.run(recoveryPointFile);
     const snapshots = await ProducerSnapshots.open(disk, directory);
     const { epochs, startOffset, point: recoveryPoint } = recovery;
@@ -166,7 +166,7 @@ interface TrustedEnd {
   readonly endOffset: Offset;
 }
 
-class Recovery {
+class SegmentRecovery {
   readonly #location: LogLocation;
   readonly #settings: LogSettings;
   readonly #segments: Segment[];

@@ -5,7 +5,7 @@ import { noCounts } from "../../../src/broker/counters.ts";
 import { KeyIndexStore } from "../../../src/broker/key_index/key_index_store.ts";
 import { type FoundRecord, KeyLookupRun } from "../../../src/broker/key_index/key_lookup.ts";
 import { PartitionIndex } from "../../../src/broker/key_index/partition_index.ts";
-import { Turns } from "../../../src/broker/key_index/turns.ts";
+import { Semaphore } from "../../../src/broker/key_index/semaphore.ts";
 import type { Clock } from "../../../src/platform/clock.ts";
 import type { KeyValueStore } from "../../../src/storage/key_value_store.ts";
 import { MemoryStore } from "../../../src/storage/lsm/memory_store.ts";
@@ -34,11 +34,11 @@ export function indexOver(replica: TableReplica, store: KeyValueStore, clock: Cl
     openStore: () => Promise.resolve(new KeyIndexStore(store, KEYS)),
     clock,
     compression: nodeCompression,
-    turns: new Turns(4),
+    turns: new Semaphore(4),
     counters,
     onFailure: (error) => failures.push(error),
   });
-  const reads = new Turns(8);
+  const reads = new Semaphore(8);
   const find = (key: string | Uint8Array, waitMs = 10_000) => {
     const wanted = typeof key === "string" ? bytes(key) : key;
     return new KeyLookupRun({ index, key: wanted, waitMs, clock, compression: nodeCompression, reads }).run();

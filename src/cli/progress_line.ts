@@ -4,7 +4,7 @@ import type { Terminal } from "../platform/terminal.ts";
 const UPDATE_MS = 250;
 
 /** One line on standard error that counts, for people: in a pipe or a log it stays quiet. */
-export class Progress {
+export class ProgressLine {
   readonly #terminal: Terminal;
   readonly #clock: Clock;
   readonly #what: string;

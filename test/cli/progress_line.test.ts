@@ -1,13 +1,13 @@
 import { deepEqual, equal } from "node:assert/strict";
 import { test } from "node:test";
-import { Progress } from "../../src/cli/progress.ts";
+import { ProgressLine } from "../../src/cli/progress_line.ts";
 import { ManualClock } from "../server/fake_connection.ts";
 import { FakeTerminal } from "./fake_terminal.ts";
 
 async function count(stderrIsTerminal: boolean): Promise<string> {
   const terminal = new FakeTerminal([], { stderrIsTerminal });
   const clock = new ManualClock();
-  const progress = new Progress(terminal, clock, "records");
+  const progress = new ProgressLine(terminal, clock, "records");
   progress.show(1);
   await clock.pass(500);
   progress.show(200);
@@ -16,14 +16,14 @@ async function count(stderrIsTerminal: boolean): Promise<string> {
   return terminal.errors;
 }
 
-test("Progress shows one line on a terminal, not more often than people can read, and takes it away", async () => {
+test("ProgressLine shows one line on a terminal, not more often than people can read, and takes it away", async () => {
   equal(await count(true), "\r200 records (400/s)\x1b[K\r\x1b[K");
 });
 
-test("Progress tells the share that is done and the time that is left", async () => {
+test("ProgressLine tells the share that is done and the time that is left", async () => {
   const terminal = new FakeTerminal([], { stderrIsTerminal: true });
   const clock = new ManualClock();
-  const progress = new Progress(terminal, clock, "records");
+  const progress = new ProgressLine(terminal, clock, "records");
   for (const [share, passedMs] of [[0, 1_000], [0.25, 1_000], [0.001, 10_000], [1.5, 1_000]] as const) {
     await clock.pass(passedMs);
     progress.show(100, share);
@@ -36,6 +36,6 @@ test("Progress tells the share that is done and the time that is left", async ()
   ]);
 });
 
-test("Progress stays quiet in a pipe", async () => {
+test("ProgressLine stays quiet in a pipe", async () => {
   equal(await count(false), "");
 });

@@ -1,5 +1,5 @@
 /** Waiting for the next step of somebody else's work, whatever it brought. */
-export class Progress {
+export class Condition {
   #waiting: (() => void)[] = [];
 
   /** Resolves at the next `note`; whoever waits looks again then. */

@@ -1,5 +1,5 @@
 /** Lets a few pieces of work go on at once, and the others begin in the order of asking. Who asks bounds how many wait. */
-export class Turns {
+export class Semaphore {
   readonly #atOnceMax: number;
   readonly #waiting: (() => void)[] = [];
   #running = 0;

@@ -35,7 +35,7 @@ export interface PartitionReaderOptions {
  * The records of a partition as gRPC's messages. What it has read ahead is held in the call's name, and
  * forgotten when the peer takes nothing: then it is read again.
  */
-export class PartitionReader {
+export class RecordMessages {
   readonly #call: CallContext;
   readonly #options: PartitionReaderOptions;
   /** The next record's offset; before the first read what the caller said. */
