@@ -16,6 +16,7 @@ const READER = "src/storage/segments/segment_reader.ts";
 const REPLICA = "src/cluster/local_replica.ts";
 const STORE = "src/cluster/partition_store.ts";
 const TOPICS = "src/broker/topics/topics.ts";
+const LOCAL = "src/broker/topics/local_partitions.ts";
 const PRODUCERS = "src/storage/producer_states.ts";
 const GROUP = "src/broker/groups/group.ts";
 const KEYED = "src/broker/idempotency/key_machine.ts";
@@ -49,10 +50,9 @@ export const MUTANTS: readonly Mutant[] = [
     ``,
   ]),
   mutant("no directory fsync at a topic's creation", "topic_create", [
-    TOPICS,
-    `(at) => store.create(keyOf(entry, from + at)));
-      await store.syncEntries(entry.engine);`,
-    `(at) => store.create(keyOf(entry, from + at)));`,
+    LOCAL,
+    `    await store.syncEntries(entry.engine);\n`,
+    ``,
   ]),
   mutant("index trusted without a check", "roll", [
     READER,
@@ -162,16 +162,16 @@ export const MUTANTS: readonly Mutant[] = [
   mutant("holes among trimmed segments taken for damage", "trim", [RECOVERY, `    this.#setTrimmedApart();\n`, ``]),
   mutant("metadata record before the directories", "topic_create", [
     TOPICS,
-    `    await this.#createPartitions(entry, from);
-    const added`,
+    `    await this.#local.create(entry, from);
+    const wanted`,
     `    await metadata.append([record]);
-    await this.#createPartitions(entry, from);
-    const added`,
+    await this.#local.create(entry, from);
+    const wanted`,
   ]),
   mutant("files removed before the delete record", "topic_delete", [
     TOPICS,
     `      await this.#options.metadata.append([deleteRecord(entry)]);`,
-    `      await this.#removeOrLeave(entry);
+    `      await this.#local.removeOrLeave(entry);
       await this.#options.metadata.append([deleteRecord(entry)]);`,
   ]),
   mutant("a deleted topic's directory taken over by its successor", "topic_delete", [
@@ -180,9 +180,8 @@ export const MUTANTS: readonly Mutant[] = [
     ``,
   ], [
     TOPICS,
-    `        await this.#removePartitions(entry);
-      });`,
-    `      });`,
+    `      await this.#local.removeTopic(entry);\n`,
+    ``,
   ]),
   mutant("a failed write's bytes not cut back", "full_disk", [
     FILES,
