@@ -1,5 +1,5 @@
 import { performance } from "node:perf_hooks";
-import { clearTimeout, setTimeout } from "node:timers";
+import { clearImmediate, clearTimeout, setImmediate, setTimeout } from "node:timers";
 import type { Clock } from "../../src/platform/clock.ts";
 
 /** setTimeout takes a signed 32-bit count of milliseconds; more would fire at once. */
@@ -12,6 +12,8 @@ const TIMER_MS_MAX = 2_147_483_647;
 const real = {
   setTimeout,
   clearTimeout,
+  setImmediate,
+  clearImmediate,
   nowMs: Date.now,
   monotonicMs: performance.now.bind(performance),
 };
@@ -21,6 +23,11 @@ export const systemClock: Clock = {
   nowMs: () => real.nowMs(),
   monotonicMs: () => real.monotonicMs(),
   after(delayMs, run) {
+    // A timer sleeps for a millisecond at least. That is longer than a slice of the work that yields in this way.
+    if (delayMs === 0) {
+      const immediate = real.setImmediate(run);
+      return () => real.clearImmediate(immediate);
+    }
     const dueMs = real.monotonicMs() + delayMs;
     let timer: ReturnType<typeof setTimeout>;
     const wait = (): void => {

@@ -7,6 +7,9 @@ export interface Clock {
   nowMs(): number;
   /** Milliseconds since some moment, with fractions; never goes back. */
   monotonicMs(): number;
-  /** Calls `run` once, not before `delayMs` have passed. A pending call does not keep the process alive. */
+  /**
+   * Calls `run` once, not before `delayMs` have passed. A pending call does not keep the process alive. With 0 it runs in
+   * the next turn of the event loop: long work yields so.
+   */
   after(delayMs: number, run: () => void): Cancel;
 }

@@ -44,6 +44,14 @@ export function describeClock(name: string, clock: Clock): void {
     cancel();
   });
 
+  test(`${name}: work that yields by after(0) lets timers run, and can be cancelled`, async () => {
+    const ran: string[] = [];
+    clock.after(0, () => ran.push("cancelled"))();
+    clock.after(2, () => ran.push("timer"));
+    while (ran.length === 0) await passed(clock, 0);
+    assert.deepEqual(ran, ["timer"]);
+  });
+
   test(`${name}: after() with more than a timer can count does not run at once`, async () => {
     let runs = 0;
     const cancels = [2 ** 31, 2 ** 40, Number.MAX_SAFE_INTEGER].map((delayMs) => clock.after(delayMs, () => runs++));
