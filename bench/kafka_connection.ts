@@ -1,4 +1,6 @@
 import type { Connection, Network } from "../src/platform/network.ts";
+import type { Clock } from "../src/platform/clock.ts";
+import { errorOf } from "./kafka_frames.ts";
 
 /**
  * One connection that speaks Kafka's framing: requests go out as they come, answers come back in their order. It looks
@@ -108,4 +110,14 @@ class Pieces {
 
 function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}
+
+const LEARN_MS_MAX = 10_000;
+
+/** Sends a produce request until it succeeds: Kafka's broker learns of a topic a little after its controller has made it. */
+export async function produceWhenLed(connection: KafkaConnection, frame: Uint8Array, clock: Clock): Promise<void> {
+  const endMs = clock.monotonicMs() + LEARN_MS_MAX;
+  while (errorOf("produce", await connection.ask(frame)) !== 0 && clock.monotonicMs() < endMs) {
+    await new Promise<void>((resolve) => void clock.after(20, resolve));
+  }
 }

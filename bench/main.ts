@@ -27,7 +27,15 @@ import type { BenchContext, Workload } from "./workload.ts";
 import { WORKLOADS } from "./workloads.ts";
 
 /** They run for minutes, or need a JVM: by name only. */
-const NOT_IN_ALL = ["soak", "kafka-peer", "kafka-cluster", "kafka-connections", "lsm-fill-large"];
+const NOT_IN_ALL = [
+  "soak",
+  "kafka-peer",
+  "kafka-cluster",
+  "kafka-connections",
+  "kafka-codecs",
+  "kafka-compact",
+  "lsm-fill-large",
+];
 
 function list(): void {
   console.log("Workloads (all: every one but soak, lsm-fill-large and kafka-*; --smoke: all, tiny):\n");

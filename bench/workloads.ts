@@ -9,7 +9,7 @@ import { kafkaConnections } from "./workloads/kafka_connections.ts";
 import { kafkaPeer } from "./workloads/kafka_peer.ts";
 import { logAppend } from "./workloads/log_append.ts";
 import { logAppendFsync } from "./workloads/log_append_fsync.ts";
-import { logCompact } from "./workloads/log_compact.ts";
+import { kafkaCompact, logCompact } from "./workloads/log_compact.ts";
 import { logRead } from "./workloads/log_read.ts";
 import { logRecover } from "./workloads/log_recover.ts";
 import { lsmFill } from "./workloads/lsm_fill.ts";
@@ -24,6 +24,7 @@ import { nativeFetch } from "./workloads/native_fetch.ts";
 import { nativeProduce } from "./workloads/native_produce.ts";
 import { raftCore } from "./workloads/raft_core.ts";
 import { skiplistGet, skiplistPut, skiplistRandom } from "./workloads/skiplist.ts";
+import { smallHttp, smallProduce } from "./workloads/small_requests.ts";
 import { soak } from "./workloads/soak.ts";
 import { startUp } from "./workloads/start_up.ts";
 import { tls } from "./workloads/tls.ts";
@@ -57,6 +58,8 @@ export const WORKLOADS: readonly Workload[] = [
   nativeFetch,
   httpProduce,
   httpConsume,
+  smallProduce,
+  smallHttp,
   tls,
   startUp,
   kafkaPeer,
@@ -64,5 +67,6 @@ export const WORKLOADS: readonly Workload[] = [
   clusterPartitions,
   kafkaConnections,
   kafkaCodecs,
+  kafkaCompact,
   soak,
 ];

@@ -129,7 +129,7 @@ function propertiesOf({ id, port, controllerPort }: KafkaNode, nodes: readonly K
   };
 }
 
-function freePort(): Promise<number> {
+export function freePort(): Promise<number> {
   return new Promise((resolve, reject) => {
     const server = createServer();
     server.once("error", reject);

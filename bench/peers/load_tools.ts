@@ -50,7 +50,12 @@ export async function producerPerformance(
   return Number(found[1]);
 }
 
-function outputOf(command: string, args: readonly string[], env: NodeJS.ProcessEnv): Promise<string> {
+/** Runs a program to its end, and returns its standard output. Fails when its exit code is not 0. */
+export function outputOf(
+  command: string,
+  args: readonly string[],
+  env: NodeJS.ProcessEnv = process.env,
+): Promise<string> {
   const child = spawn(command, args, { env, stdio: ["ignore", "pipe", "pipe"] });
   let out = "";
   let errors = "";

@@ -7,8 +7,8 @@ import type { Codec } from "../../src/platform/compression.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { compressBatch } from "../../src/records/compressed_batch.ts";
 import type { Figure } from "../figure.ts";
-import { KafkaConnection } from "../kafka_connection.ts";
-import { createTopicRequest, errorOf, holdGood, produceRequest } from "../kafka_frames.ts";
+import { KafkaConnection, produceWhenLed } from "../kafka_connection.ts";
+import { createTopicRequest, holdGood, produceRequest } from "../kafka_frames.ts";
 import { runLoad } from "../load.ts";
 import { RECORD_TIMESTAMP_MS } from "../payloads.ts";
 import { startKafka } from "../peers/kafka.ts";
@@ -20,7 +20,6 @@ import { type BenchContext, besideFigure, loneFigure, type Workload } from "../w
 const WORKLOAD = "kafka-codecs";
 const ROUNDS = 5;
 const ROUND_MS = 1_000;
-const LEARN_MS_MAX = 10_000;
 /** Requests that are under way at once, as an idempotent producer has them. */
 const IN_FLIGHT = 5;
 const CODECS = ["none", "gzip", "snappy", "lz4", "zstd"] as const;
@@ -75,11 +74,7 @@ async function produce(
   const topic = `codecs-${topicsMade}`;
   holdGood("createTopics", await connection.ask(createTopicRequest(topic, 1, { "retention.ms": "-1", ...config })));
   const frame = produceRequest(topic, 0, batch.bytes);
-  // Kafka's broker learns of a topic a little after its controller has made it.
-  const endMs = clock.monotonicMs() + LEARN_MS_MAX;
-  while (errorOf("produce", await connection.ask(frame)) !== 0 && clock.monotonicMs() < endMs) {
-    await new Promise<void>((resolve) => void clock.after(20, resolve));
-  }
+  await produceWhenLed(connection, frame, clock);
   const exchange = async () => holdGood("produce", await connection.ask(frame));
   const clients = Array.from({ length: IN_FLIGHT }, () => ({ exchange, close: () => {} }));
   const beforeMs = await processorMs(processId);

@@ -1,17 +1,28 @@
 /**
  * `log-compact`: one pass of compaction over a log of sealed segments, beside reading, checksumming and writing the same
  * bytes. With it, how long the longest slice held the event loop, and what an append had to wait meanwhile.
+ * `kafka-compact`: the same pass beside Kafka's, over the same batches.
  */
+import { readFile } from "node:fs/promises";
 import { crc32c } from "../../src/bytes/crc32c.ts";
 import { LIMITS } from "../../src/base/limits.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
+import type { RecordBatch } from "../../src/records/record_batch.ts";
 import { createLog } from "../../src/storage/segments/recover_segments.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { LOG_SETTINGS, logLocation, openLog } from "../bench_log.ts";
 import type { Figure } from "../figure.ts";
+import { KafkaConnection, produceWhenLed } from "../kafka_connection.ts";
+import { createTopicRequest, holdGood, produceRequest } from "../kafka_frames.ts";
+import { RECORD_TIMESTAMP_MS } from "../payloads.ts";
+import { type RunningKafka, startKafka } from "../peers/kafka.ts";
+import { CACHE, outputOf } from "../peers/load_tools.ts";
 import { compareInRounds } from "../rounds.ts";
 import { type BenchContext, besideFigure, loneFigure, type Workload } from "../workload.ts";
 
+const SIZE_BYTES = 200_000_000;
+const SEGMENT_MS = 3_600_000;
+const KAFKA_MS_MAX = 120_000;
 const BATCH_RECORDS = 100;
 const VALUE_BYTES = 100;
 /** Of the records of a round, so many have a key that no later one has. */
@@ -22,7 +33,7 @@ export const logCompact: Workload = {
   name: "log-compact",
   summary: "one pass over dirty segments, a quarter of the records kept; beside reading and writing the same bytes",
   async run(context) {
-    const sizeBytes = context.isSmoke ? 4_000_000 : 200_000_000;
+    const sizeBytes = context.isSmoke ? 4_000_000 : SIZE_BYTES;
     let round = 0;
     const pauses: number[] = [];
     const waits: number[] = [];
@@ -36,6 +47,27 @@ export const logCompact: Workload = {
     const lone = (figure: string, value: number): Figure =>
       loneFigure({ workload: "log-compact", figure, unit: "ms" }, value);
     return [...figures, lone("longest_pause_ms", Math.max(...pauses)), lone("longest_append_ms", Math.max(...waits))];
+  },
+};
+
+export const kafkaCompact: Workload = {
+  name: "kafka-compact",
+  summary: "the pass of log-compact beside the cleaner of Apache Kafka 4.3; needs Java; smoke: nothing",
+  async run(context) {
+    if (context.isSmoke) return [];
+    await using kafka = await startKafka(CACHE, { "log.cleaner.backoff.ms": "5" }, context.directory);
+    let round = 0;
+    const comparison = await compareInRounds(
+      3,
+      () => compactInKafka(context, kafka, `topic-${++round}`),
+      () => compactOnce(context, `log-${round}`, SIZE_BYTES, [], []),
+    );
+    return [
+      besideFigure(
+        { workload: "kafka-compact", figure: "compacted_mb_per_s", unit: "MB/s", beside: "Kafka" },
+        comparison,
+      ),
+    ];
   },
 };
 
@@ -90,19 +122,57 @@ async function compactOnce(
   return dirtyBytes / elapsedMs / 1_000;
 }
 
-async function fill(log: PartitionLog, sizeBytes: number): Promise<void> {
+function* dirtyBatches(sizeBytes: number): Generator<RecordBatch> {
   const value = new Uint8Array(VALUE_BYTES).fill(118);
+  const encoder = new TextEncoder();
   const keysCount = Math.ceil(sizeBytes / (VALUE_BYTES + 20) / KEPT_ONE_IN);
-  for (let number = 0; log.endOffset === 0 || log.sizeBytes < sizeBytes; number += 1) {
+  for (let number = 0, bytes = 0; bytes < sizeBytes; number += 1) {
     const records = Array.from({ length: BATCH_RECORDS }, (_, at) => ({
-      key: new TextEncoder().encode(`key ${(number * BATCH_RECORDS + at) % keysCount}`),
+      key: encoder.encode(`key ${(number * BATCH_RECORDS + at) % keysCount}`),
       value,
       headers: [],
     }));
-    log.appendAsLeader(buildRecordBatch(records, { nowMs: 1_700_000_000_000 }), 0);
-    if (number % 64 === 63) await log.flushToSystem();
+    const batch = buildRecordBatch(records, { nowMs: RECORD_TIMESTAMP_MS });
+    bytes += batch.sizeBytes;
+    yield batch;
+  }
+}
+
+/** One record that is so much newer than all others that it begins a new segment. */
+function laterBatch(): RecordBatch {
+  const record = { key: new TextEncoder().encode("later"), value: new Uint8Array(VALUE_BYTES), headers: [] };
+  return buildRecordBatch([record], { nowMs: RECORD_TIMESTAMP_MS + 2 * SEGMENT_MS });
+}
+
+async function fill(log: PartitionLog, sizeBytes: number): Promise<void> {
+  for (const batch of dirtyBatches(sizeBytes)) {
+    log.appendAsLeader(batch, 0);
+    if (log.pendingBytes > 1_000_000) await log.flushToSystem();
   }
   await log.flush();
+}
+
+/** MB a second, from the roll of a topic's only segment until Kafka's cleaner has written its checkpoint. */
+async function compactInKafka({ platform }: BenchContext, kafka: RunningKafka, topic: string): Promise<number> {
+  const { clock, network } = platform;
+  const connection = await KafkaConnection.open(network, kafka.port);
+  const config = { "cleanup.policy": "compact", "segment.ms": String(SEGMENT_MS) };
+  holdGood("createTopics", await connection.ask(createTopicRequest(topic, 1, config)));
+  for (const batch of dirtyBatches(SIZE_BYTES)) {
+    await produceWhenLed(connection, produceRequest(topic, 0, batch.bytes), clock);
+  }
+  await outputOf("sync", []);
+  holdGood("produce", await connection.ask(produceRequest(topic, 0, laterBatch().bytes)));
+  const startMs = clock.monotonicMs();
+  const compacted = new RegExp(`^${topic} 0 [1-9]`, "m");
+  while (!compacted.test(await readFile(`${kafka.dataPath}/cleaner-offset-checkpoint`, "utf8"))) {
+    if (clock.monotonicMs() - startMs > KAFKA_MS_MAX) {
+      throw new Error(`Kafka has not compacted ${topic} in ${KAFKA_MS_MAX} ms`);
+    }
+    await new Promise((resolve) => setTimeout(resolve, 5));
+  }
+  connection.close();
+  return SIZE_BYTES / (clock.monotonicMs() - startMs) / 1_000;
 }
 
 /** How late a timer of one millisecond comes, at worst. */
@@ -118,7 +188,7 @@ async function appendBeside(log: PartitionLog, watch: { readonly isOver: boolean
   const record = { key: new TextEncoder().encode("beside"), value: new Uint8Array(VALUE_BYTES), headers: [] };
   while (!watch.isOver) {
     const startMs = performance.now();
-    log.appendAsLeader(buildRecordBatch([record], { nowMs: 1_700_000_000_000 }), 0);
+    log.appendAsLeader(buildRecordBatch([record], { nowMs: RECORD_TIMESTAMP_MS }), 0);
     await log.flush();
     waits.push(performance.now() - startMs);
     await new Promise((resolve) => setTimeout(resolve, 5));

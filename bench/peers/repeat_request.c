@@ -1,0 +1,72 @@
+/*
+ * A load generator that costs little more than its system calls, for any protocol on loopback.
+ *
+ *   repeat_request PORT CONNECTIONS IN_FLIGHT MILLISECONDS REQUEST_HEX MARK_HEX
+ *
+ * Each connection keeps IN_FLIGHT copies of the request under way. MARK is at most 8 bytes that stand once in a good
+ * answer and never in a bad one. Prints the number of answers and the milliseconds that they took.
+ */
+#include <arpa/inet.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+static void require(int holds, const char *fault) {
+  if (holds) return;
+  fprintf(stderr, "%s\n", fault);
+  exit(1);
+}
+
+static double now_ms(void) {
+  struct timespec now;
+  clock_gettime(CLOCK_MONOTONIC, &now);
+  return now.tv_sec * 1e3 + now.tv_nsec / 1e6;
+}
+
+int main(int count, char **args) {
+  require(count == 7, "Usage: repeat_request PORT CONNECTIONS IN_FLIGHT MILLISECONDS REQUEST_HEX MARK_HEX");
+  int connections = atoi(args[2]), in_flight = atoi(args[3]), size = strlen(args[5]) / 2, on = 1;
+  uint64_t mark = strtoull(args[6], NULL, 16), mask = UINT64_MAX >> (64 - 4 * strlen(args[6]));
+  uint64_t last_bytes[connections];
+  unsigned char requests[size * in_flight], received[65536];
+  for (int at = 0; at < size * in_flight; at++) sscanf(args[5] + 2 * (at % size), "%2hhx", &requests[at]);
+
+  struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(atoi(args[1]))};
+  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  struct pollfd sockets[connections];
+  double start_ms = now_ms(), end_ms = start_ms + atoi(args[4]);
+  for (int at = 0; at < connections; at++) {
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    require(connect(fd, (struct sockaddr *)&address, sizeof address) == 0, "The server refuses the connection");
+    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    require(write(fd, requests, size * in_flight) == size * in_flight, "A write failed");
+    sockets[at] = (struct pollfd){.fd = fd, .events = POLLIN};
+    last_bytes[at] = 0;
+  }
+
+  long sent = connections * in_flight, answered = 0;
+  while (answered < sent) {
+    require(poll(sockets, connections, 60000) > 0, "Some requests got no good answer within 60 s");
+    int goes_on = now_ms() < end_ms;
+    for (int at = 0; at < connections; at++) {
+      if (sockets[at].revents == 0) continue;
+      int bytes = read(sockets[at].fd, received, sizeof received), answers = 0;
+      require(bytes > 0, "The server closed the connection");
+      for (int index = 0; index < bytes; index++) {
+        last_bytes[at] = last_bytes[at] << 8 | received[index];
+        answers += (last_bytes[at] & mask) == mark;
+      }
+      require(answers <= in_flight, "The mark stands more than once in an answer");
+      answered += answers;
+      if (!goes_on || answers == 0) continue;
+      require(write(sockets[at].fd, requests, size * answers) == size * answers, "A write failed");
+      sent += answers;
+    }
+  }
+  printf("%ld %f\n", answered, now_ms() - start_ms);
+}
