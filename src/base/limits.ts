@@ -321,6 +321,8 @@ export const LIMITS = {
   leaseWriteRecordsMax: 10_000,
   /** Leases that a description of a group lists. */
   describedLeasesMax: 10_000,
+  /** Leases of a partition whose acknowledgement is taken a second time. Each costs 25 bytes in every write of its leases. */
+  finishedLeasesMax: 32,
   /** Bytes of records that are moved to or from a dead-letter topic at once. */
   deadLetterStepBytes: 1 * MIB,
   /** After records could not be moved to the dead-letter topic, until the next try. */

@@ -62,6 +62,21 @@ test("in order, one worker has a partition at a time", async () => {
   assert.deepEqual(valuesOf(await take()), [4, 5]);
 });
 
+test("an acknowledgement that is sent again is answered as before, for the last leases", async () => {
+  await using opened = await open();
+  const { produce, take, ack } = opened;
+  await produce(Array.from({ length: LIMITS.finishedLeasesMax + 1 }, (_, at) => at));
+  const acks = [];
+  while (acks.length <= LIMITS.finishedLeasesMax) {
+    acks.push({ lease: (await take({ mode: "share", max: 1 }))[0].lease });
+  }
+  await ack({ acks });
+  const [forgotten, ...known] = await ack({ acks });
+  assert.deepEqual(known, Array(LIMITS.finishedLeasesMax).fill({ ok: true }));
+  const [givenBack] = await ack({ nacks: acks.slice(-1) });
+  assert.deepEqual([forgotten.problem.code, givenBack.problem.code], ["lease_fenced", "lease_fenced"]);
+});
+
 test("a call waits for a record, for what is given back, and for the end of a lease", async () => {
   await using opened = await open();
   const { produce, take, ack } = opened;

@@ -52,9 +52,9 @@ for (const mode of ["ordered", "share"]) {
             }
             if (await answer === null) {
               broker = await startBroker({ dataPath: directory.path });
-              // The lease outlives the broker. If it is fenced, the acknowledgement was taken and only its answer was lost.
+              // The lease outlives the broker, and so does an acknowledgement whose answer was lost.
               const [again] = (await curl(`${broker.http}/v1/groups/curl/ack`, { acks: [{ lease }] })).results;
-              assert.ok(again.ok === true || again.problem.code === "lease_fenced");
+              assert.deepEqual(again, { ok: true });
             } else if (broker.hasExited) {
               broker = await startBroker({ dataPath: directory.path });
             }

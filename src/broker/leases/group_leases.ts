@@ -234,6 +234,7 @@ export class GroupLeases {
   #apply(change: LeaseChange, now: Moment): ChangeOutcome {
     const { claim } = change;
     const leased = claim === null ? undefined : this.#partitions.get(claim.topic)?.get(claim.partition);
+    if (change.kind === "ack" && leased?.isFinished(claim!)) return { error: null };
     const lease = leased?.claimed(claim!, now) ?? null;
     if (leased === undefined || lease === null) return { error: "lease_fenced" };
     this.#changed.add(leased);

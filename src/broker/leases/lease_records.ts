@@ -46,9 +46,11 @@ export function decodeLeaseRecord(key: Uint8Array, value: Uint8Array | null): Le
   return { type: "lease", group, topic, partition, generation, value: stored };
 }
 
-function leasedPartitionOf({ mode, generation, next }: Record<string, unknown>): StoredLeasedPartition | undefined {
+function leasedPartitionOf(fields: Record<string, unknown>): StoredLeasedPartition | undefined {
+  const { mode, generation, next, finished = [] } = fields;
+  if (!Array.isArray(finished) || finished.some((name) => typeof name !== "string")) return undefined;
   if ((mode !== "ordered" && mode !== "share") || !isCount(generation) || !isCount(next)) return undefined;
-  return { mode, generation, next };
+  return { mode, generation, next, finished };
 }
 
 function leaseOf(fields: Record<string, unknown>): StoredLease | undefined {

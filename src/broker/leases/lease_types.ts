@@ -31,6 +31,8 @@ export interface StoredLeasedPartition {
   readonly generation: number;
   /** Records from here on were never given out. Below it, a record that is in no lease is acknowledged. */
   readonly next: Offset;
+  /** `generation:secret` of the last leases that an acknowledgement has ended, the oldest first. */
+  readonly finished: readonly string[];
 }
 
 interface LeaseRecordPlace {

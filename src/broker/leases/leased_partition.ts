@@ -1,7 +1,7 @@
 /**
  * A group's leases in one partition, as a pure machine.
  *
- * Records from `next` on were never given out. A record below it is in exactly one lease, or is acknowledged: so nothing
+ * Records from `next` on were never given out. A record below it is in exactly one lease, or is acknowledged: so no offset
  * is kept of what is done. A lease that ends without an acknowledgement stays, and its records are given out again as a
  * new lease with a new generation. Whoever still has the old one is refused.
  */
@@ -72,6 +72,7 @@ export class LeasedPartition {
   #generation = 0;
   #next: Offset;
   #records = 0;
+  #finished: readonly string[] = [];
 
   constructor(topic: string, partition: PartitionId, next: Offset, totals: LeaseTotals) {
     this.topic = topic;
@@ -161,12 +162,19 @@ export class LeasedPartition {
   /** These records are done. */
   acknowledge(lease: Lease, isDone: (offset: Offset) => boolean): void {
     this.#keep(lease, lease.offsets.filter((offset) => !isDone(offset)));
+    if (this.#leases.has(lease.generation)) return;
+    this.#finished = [...this.#finished, nameOf(lease)].slice(-LIMITS.finishedLeasesMax);
   }
 
-  /** The same, for records that are in the dead-letter topic, or are gone. */
+  /** Whether its worker has acknowledged all of this lease, not long ago. It says so again when it has heard no answer. */
+  isFinished(claim: LeaseClaim): boolean {
+    return this.#finished.includes(nameOf(claim));
+  }
+
+  /** Records below `end` are in the dead-letter topic, or are gone. */
   bury(generation: number, end: Offset): void {
     const lease = this.#leases.get(generation);
-    if (lease !== undefined) this.acknowledge(lease, (offset) => offset < end);
+    if (lease !== undefined) this.#keep(lease, lease.offsets.filter((offset) => offset >= end));
   }
 
   /** These records are given out again from a time on; the worker keeps the others. */
@@ -227,7 +235,7 @@ export class LeasedPartition {
     const changed = this.#changed;
     this.#changed = new Set();
     const place = { group, topic: this.topic, partition: this.partition };
-    const state = { mode: this.#mode, generation: this.#generation, next: this.#next };
+    const state = { mode: this.#mode, generation: this.#generation, next: this.#next, finished: this.#finished };
     const records: LeaseRecord[] = [{ type: "leased partition", ...place, value: state }];
     for (const generation of changed) {
       if (generation === 0) continue;
@@ -257,6 +265,7 @@ export class LeasedPartition {
     this.#mode = state.mode;
     this.#generation = state.generation;
     this.#next = state.next;
+    this.#finished = state.finished;
   }
 
   /** A live lease has what is left of its time, and never more than it was given: the clock may have been set. */
@@ -329,6 +338,10 @@ export class LeasedPartition {
     this.#records += step;
     this.#totals.leasedRecords += step;
   }
+}
+
+function nameOf({ generation, secret }: Lease | LeaseClaim): string {
+  return `${generation}:${secret}`;
 }
 
 /** A worker has it. */

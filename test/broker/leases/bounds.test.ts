@@ -40,7 +40,7 @@ test("records of leases say the same after they were stored; what is none names 
   const lease = { attempt: 2, attemptsMax: 5, secret: "ab", isLive: true, untilMs: 7, lengthMs: 9 };
   const all = Array.from({ length: LIMITS.leaseRecordsMax }, (_, at) => at * 2);
   const records: LeaseRecord[] = [
-    { type: "leased partition", ...place, value: { mode: "share", generation: 9, next: 12 } },
+    { type: "leased partition", ...place, value: { mode: "share", generation: 9, next: 12, finished: ["8:00ff"] } },
     { type: "leased partition", ...place, value: null },
     { type: "lease", ...place, generation: 9, value: { ...lease, offsets: [1, 2, 3, 7] } },
     { type: "lease", ...place, generation: 9, value: { ...lease, offsets: all, attemptsMax: null } },

@@ -21,6 +21,8 @@ export class RandomWorkers {
   #held: Held[] = [];
   /** Leases that ended: nobody may acknowledge with them. */
   readonly #ended: ToldLease[] = [];
+  /** Generations whose worker has acknowledged all that was left, in time: it may say so again. */
+  readonly #finished = new Set<number>();
   readonly #acknowledged = new Set<number>();
   readonly #told = new Set<number>();
   readonly #generations = new Set<number>();
@@ -96,6 +98,7 @@ export class RandomWorkers {
     const offsets = isAll ? left : left.filter(() => this.#random.below(2) === 0);
     if (offsets.length === 0) return;
     const named = isAll ? undefined : offsets;
+    if (isAck && offsets.length === left.length) this.#finished.add(claim.generation);
     held.isAsking = true;
     const change = isAck
       ? { kind: "ack" as const, claim, offsets: named }
@@ -121,7 +124,7 @@ export class RandomWorkers {
   #zombie(): void {
     if (this.#ended.length === 0) return;
     const { claim } = this.#random.pick(this.#ended);
-    const isMadeUp = this.#random.below(2) === 0;
+    const isMadeUp = this.#random.below(2) === 0 || this.#finished.has(claim.generation);
     const shown = isMadeUp ? { ...claim, generation: claim.generation + 1 } : claim;
     this.#driver.change({ kind: "ack", claim: shown }, ({ error }) => {
       assert.notEqual(error, null, `an old claim on lease ${claim.generation} was taken`);
