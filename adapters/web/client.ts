@@ -9,6 +9,7 @@ export type * from "../../src/http_client/client_interface.ts";
 
 /**
  * A client of the broker whose HTTP API is at `url`. It connects when it is used, and holds nothing open in between.
+ * Of a cluster, name several nodes with commas between them: when one fails, the next is asked.
  *
  * @example
  * ```ts

@@ -8,18 +8,20 @@ const PAGE = `<!doctype html><meta charset="utf-8"><title>Prices</title><ul id="
 new EventSource("/").addEventListener("records", (event) => {
   for (const { value } of JSON.parse(event.data).records) prices.append(value, document.createElement("br"));
 });</script>`;
+const accept = "text/event-stream";
+const STREAM = { "content-type": accept, "cache-control": "no-store" };
 
 export default {
-  async fetch(request: Request): Promise<Response> {
-    const accept = "text/event-stream";
-    if (request.headers.get("accept") !== accept) {
-      return new Response(PAGE, { headers: { "content-type": "text/html" } });
-    }
-    const headers = new Headers({ accept });
-    const lastEventId = request.headers.get("last-event-id");
-    if (lastEventId !== null) headers.set("last-event-id", lastEventId);
+  async fetch({ headers: asked }: Request): Promise<Response> {
+    if (asked.get("accept") !== accept) return new Response(PAGE, { headers: { "content-type": "text/html" } });
+    const headers = new Headers([...asked].filter(([name]) => name === "accept" || name === "last-event-id"));
     if (env["SENTINEL_TOKEN"] !== undefined) headers.set("authorization", `Bearer ${env["SENTINEL_TOKEN"]}`);
-    const { status, body } = await fetch(`${env["SENTINEL_URL"]}/v1/topics/prices/records?from=latest`, { headers });
-    return new Response(body, { status, headers: { "content-type": accept, "cache-control": "no-store" } });
+    for (const node of env["SENTINEL_URL"]!.split(",")) {
+      const answer = await fetch(`${node}/v1/topics/prices/records?from=latest`, { headers }).catch(() => null);
+      if (answer === null || answer.status >= 429) await answer?.body?.cancel();
+      else return new Response(answer.body, { status: answer.status, headers: STREAM });
+    }
+    // After an error EventSource gives up for good. After an empty stream it asks again.
+    return new Response("retry: 1000\n\n", { headers: STREAM });
   },
 };

@@ -45,15 +45,19 @@ export class Requests {
   readonly keys: RequestKeys;
   /** How long a call is tried again. */
   readonly retryForMs: number;
-  readonly #base: string;
+  /** One for each node. Requests go to the same one until it fails. */
+  readonly #bases: readonly string[];
+  #baseIndex = 0;
   readonly #headers: Readonly<Record<string, string>>;
   readonly #timeoutMs: number;
   readonly #onRetry: ClientOptions["onRetry"];
 
   /** Does no I/O and draws no chance: Workers allow neither outside of a request. Throws a TypeError for a bad URL or header. */
   constructor(url: string, options: ClientOptions, codec: RecordCodec, world: ClientWorld) {
-    const { href, search, hash } = new URL(url);
-    this.#base = href.slice(0, href.length - search.length - hash.length).replace(/\/+$/, "");
+    this.#bases = url.split(/,\s*(?=https?:)/).map((each) => {
+      const { href, search, hash } = new URL(each);
+      return href.slice(0, href.length - search.length - hash.length).replace(/\/+$/, "");
+    });
     const { token, headers, requestTimeoutMs, retryForMs, onRetry } = options;
     this.#headers = { ...headers, ...(token === undefined ? {} : { authorization: `Bearer ${token}` }) };
     new Headers(this.#headers);
@@ -113,10 +117,15 @@ export class Requests {
     const startMs = clock.monotonicMs();
     for (let number = 0;; number++) {
       signal?.throwIfAborted();
+      const baseIndex = this.#baseIndex;
       try {
         return await attempt(number);
       } catch (thrown) {
         if (!(thrown instanceof ClientError) || !thrown.isPassing) throw thrown;
+        // Calls that fail together move on by one node. A quota is not to be had anew elsewhere.
+        if (baseIndex === this.#baseIndex && thrown.status !== 429) {
+          this.#baseIndex = (baseIndex + 1) % this.#bases.length;
+        }
         // Clients that were refused together must not come back together.
         const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** number) * (0.5 + random.uint32() / 2 ** 33);
         const delayMs = Math.max(thrown.retryAfterMs, pauseMs);
@@ -131,7 +140,7 @@ export class Requests {
     request.signal?.throwIfAborted();
     watch.restart(this.#timeoutMs + (request.waitMs ?? 0));
     const { method = "GET", path, headers, body } = request;
-    return await this.world.fetch(this.#base + path, {
+    return await this.world.fetch(this.#bases[this.#baseIndex] + path, {
       method,
       headers: { ...this.#headers, ...headers },
       signal: watch.signal,

@@ -69,6 +69,17 @@ test("the relay gives a browser its page, then records as they come, and leaves 
   }
 });
 
+test("while no node answers, the relay tells the browser to ask again", async () => {
+  const relay = await worker("relay");
+  env["SENTINEL_URL"] = "http://127.0.0.1:1";
+  try {
+    const answer = await relay.fetch(at("/", { headers: { accept: "text/event-stream" } }));
+    assert.deepEqual([answer.status, await answer.text()], [200, "retry: 1000\n\n"]);
+  } finally {
+    env["SENTINEL_URL"] = broker.http;
+  }
+});
+
 test("the table answers a key's newest value", async () => {
   const table = await worker("table");
   await log.topics.create("users", { config: { "cleanup.policy": "compact" } });

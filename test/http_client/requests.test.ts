@@ -11,11 +11,11 @@ import { ManualClock } from "../manual_clock.ts";
 type Answer = (init: RequestInit) => Promise<Response>;
 
 /** A client of a broker that answers as it is told; without an answer it stays silent. */
-function scripted(answers: Answer[], options: ClientOptions = {}) {
+function scripted(answers: Answer[], options: ClientOptions = {}, nodes = "http://broker.example/base/?x#y") {
   const clock = new ManualClock();
   const delays: number[] = [];
   const log = new HttpClient(
-    "http://broker.example/base/?x#y",
+    nodes,
     { onRetry: (_error, delayMs) => delays.push(delayMs), ...options },
     jsonCodec,
     {
@@ -126,4 +126,16 @@ test("a bad address, token or header is told at once", () => {
       () => scripted([], { token: "a\nb" }),
     ]
   ) assert.throws(make, TypeError);
+});
+
+test("of several nodes the next is asked when one fails, and kept while it answers or only asks for a pause", async () => {
+  const answers = [refusal(503), refusal(503), stored, refusal(429), stored];
+  const { log, clock, urls } = scripted(answers, {}, "http://a, http://b/,http://c");
+  const both = Promise.all([1, 2].map((value) => log.produce("orders", { value })));
+  while (answers.length > 0) {
+    await settle();
+    clock.advance(1_000);
+  }
+  await both;
+  assert.deepEqual(urls.map((url) => new URL(url).host), ["a", "a", "b", "b", "b"]);
 });

@@ -45,15 +45,19 @@ export class NodeProcess {
     return this.#process;
   }
 
-  /** Starts it again, and waits until it is ready. */
-  async start(): Promise<void> {
-    this.#process = this.#spawn();
+  /** Starts it again, this once with `more` options, and waits until it is ready. */
+  async start(more: readonly string[] = []): Promise<void> {
+    this.#process = this.#spawn(more);
     await this.#process.ready();
   }
 
-  #spawn(): BrokerProcess {
+  #spawn(more: readonly string[] = []): BrokerProcess {
     const { kind, dataPath, args, port, cluster } = this.#options;
-    return new BrokerProcess({ kind, dataPath, args: ["--port", String(port), "--cluster", cluster, ...args] });
+    return new BrokerProcess({
+      kind,
+      dataPath,
+      args: ["--port", String(port), "--cluster", cluster, ...args, ...more],
+    });
   }
 }
 

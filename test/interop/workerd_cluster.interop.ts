@@ -1,0 +1,128 @@
+/**
+ * A function in workerd produces through three nodes, which are killed and started again in turn. Two functions take the
+ * records by lease, and a page in Chromium reads them through `deploy/workers/relay.ts`. Each knows all three addresses,
+ * and nothing stands between them and the nodes.
+ */
+import { setTimeout as pause } from "node:timers/promises";
+import { createClient } from "../../adapters/web/client.ts";
+import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { equal, hold, until } from "../clients/checks.mjs";
+import { HANG_MS_MAX } from "../hang_limit.ts";
+import { ClusterProcesses, type NodeProcess } from "../processes/cluster_processes.ts";
+import { findChromium, openPage } from "./chromium.mjs";
+import { check, IS_NAMED, runChecks } from "./counted_checks.mjs";
+import type { Worked } from "./programs/price_worker.ts";
+import { startWorkerd } from "./workerd.ts";
+
+const [RECORDS, KILLS, KILL_EVERY_MS] = IS_NAMED ? [100_000, 10, 10_000] : [6_000, 3, 2_000];
+const CALL_RECORDS = 100;
+const CALLS_PER_KILL = RECORDS / CALL_RECORDS / KILLS;
+const CONSUME_EVERY_MS = 100;
+const PARTITIONS = 6;
+const FUNCTIONS = ["test/interop/programs/price_worker.ts", "deploy/workers/relay.ts"];
+/** The relay's own page has a stream too; to lay out all that it shows would take the browser longer than the run. */
+const READER = `
+  prices.hidden = true;
+  globalThis.numbers = Array.from({ length: ${PARTITIONS} }, () => []);
+  new Promise((resolve) => {
+    const source = new EventSource("/");
+    source.addEventListener("ping", () => resolve());
+    source.addEventListener("records", ({ data }) => {
+      for (const { partition, value } of JSON.parse(data).records) numbers[partition].push(Number(value));
+    });
+  })`;
+
+const noNumbers = (): number[][] => Array.from({ length: PARTITIONS }, () => []);
+
+async function call<Answer>(url: string, body: unknown = null): Promise<Answer> {
+  const answer = await fetch(url, { method: "POST", body: JSON.stringify(body) });
+  equal(answer.status, 200, `the status of ${url}`);
+  return await answer.json();
+}
+
+async function killAndStart(node: NodeProcess): Promise<void> {
+  await pause(KILL_EVERY_MS / 4);
+  await node.process.kill();
+  await pause(KILL_EVERY_MS / 4);
+  await node.start(["--http-port", new URL(node.process.http).port]);
+}
+
+/** What was acknowledged in each partition, in the order in which it was sent. */
+async function produceUnderKills(url: string, { nodes }: ClusterProcesses): Promise<number[][]> {
+  const stored = noNumbers();
+  let next = 0;
+  const produce = async (): Promise<void> => {
+    const startMs = performance.now();
+    for (let count = 1; count <= CALLS_PER_KILL; count++) {
+      const numbers = Array.from({ length: CALL_RECORDS }, () => next++);
+      for (const [at, partition] of (await call<number[]>(url, numbers)).entries()) {
+        stored[partition]!.push(numbers[at]!);
+      }
+      await pause(Math.max(0, startMs + KILL_EVERY_MS * count / CALLS_PER_KILL - performance.now()));
+    }
+  };
+  for (let kill = 0; kill < KILLS; kill++) {
+    await Promise.all([produce(), killAndStart(nodes[kill % nodes.length]!)]);
+    console.log(`        ${next} records after ${kill + 1} kills and ${(performance.now() / 1_000).toFixed(0)} s`);
+  }
+  return stored;
+}
+
+/** Two consumers at once, until all is acknowledged: the acknowledged leases, in the order in which they were taken. */
+async function consumeAll(url: string): Promise<Worked[]> {
+  const done: Worked[] = [];
+  const counts = [0, 0];
+  await Promise.all(counts.map((_, consumer) =>
+    until(async () => {
+      await pause(CONSUME_EVERY_MS);
+      for (const worked of await call<Worked[]>(url)) {
+        if (!worked.isAcknowledged) continue;
+        done.push(worked);
+        counts[consumer]! += worked.numbers.length;
+      }
+      return counts[0]! + counts[1]! >= RECORDS;
+    }, () =>
+      `all records by lease; there are ${counts.join(" and ")}`, 2 * (KILLS * KILL_EVERY_MS + HANG_MS_MAX))
+  ));
+  console.log(`        the consumers have acknowledged ${counts.join(" and ")} records`);
+  hold(counts.every((count) => count > 0), "one consumer has had all records");
+  return done.toSorted((left, right) => left.turn - right.turn);
+}
+
+await runChecks(async () => {
+  const chromium = findChromium();
+  await using folder = await makeTemporaryDirectory();
+  await using cluster = await ClusterProcesses.start({ kinds: ["bun", "deno", "bun"], dataPath: folder.path });
+  const urls = cluster.nodes.map(({ process }) => process.http).join();
+  const log = createClient(urls);
+  await log.topics.create("prices", { partitions: PARTITIONS });
+  using workerd = await startWorkerd(folder.path, FUNCTIONS, urls);
+  const page = await openPage(chromium, workerd.url("relay"));
+  try {
+    await page.until("globalThis.prices");
+    await page.run(READER);
+    const url = workerd.url("price_worker");
+    const [stored, leases] = await Promise.all([
+      produceUnderKills(`${url}produce`, cluster),
+      consumeAll(`${url}consume`),
+    ]);
+    await check(`${RECORDS} records are stored once and in order, through ${KILLS} kills`, async () => {
+      const found = noNumbers();
+      for await (const record of log.consume("prices", { follow: false })) {
+        found[record.partition]!.push(Number(record.text()));
+      }
+      equal([found.flat().length, found], [RECORDS, stored]);
+    });
+    await check("two consumers by lease have acknowledged each record once, in its partition's order", () => {
+      const found = noNumbers();
+      for (const { partition, numbers } of leases) found[partition]!.push(...numbers);
+      equal(found, stored);
+    });
+    await check("EventSource has had each record once, in its partition's order", async () => {
+      await page.until(`numbers.flat().length >= ${RECORDS}`);
+      equal(await page.run("numbers"), stored);
+    });
+  } finally {
+    await page.close();
+  }
+});
