@@ -3,6 +3,8 @@ import type { Outbound } from "../../src/platform/outbound.ts";
 
 /** Longer answers are for people. */
 const ANSWER_CHARS_MAX = 10_000;
+/** What stands before the 32 bytes of a private key (RFC 8410 §7). */
+const PKCS8_HEAD = [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
 
 /** By `fetch` and Web Crypto, which each runtime has. */
 export const webOutbound: Outbound = {
@@ -17,12 +19,12 @@ export const webOutbound: Outbound = {
     }
   },
   async sign(privateKey, message) {
-    try {
-      const bytes = privateKey as Uint8Array<ArrayBuffer>;
-      const key = await crypto.subtle.importKey("pkcs8", bytes, "Ed25519", false, ["sign"]);
-      return new Uint8Array(await crypto.subtle.sign("Ed25519", key, message as Uint8Array<ArrayBuffer>));
-    } catch {
-      return null;
-    }
+    const key = await imported(privateKey);
+    return new Uint8Array(await crypto.subtle.sign("Ed25519", key, message as Uint8Array<ArrayBuffer>));
   },
+  publicKeyOf: async (privateKey) => (await crypto.subtle.exportKey("jwk", await imported(privateKey))).x!,
 };
+
+function imported(privateKey: Uint8Array): Promise<CryptoKey> {
+  return crypto.subtle.importKey("pkcs8", Uint8Array.of(...PKCS8_HEAD, ...privateKey), "Ed25519", true, ["sign"]);
+}

@@ -9,7 +9,7 @@ import type { Snapshot, SnapshotStore, View } from "./snapshot_store.ts";
 
 export interface AppOptions {
   readonly store: SnapshotStore;
-  readonly publicKey: CryptoKey;
+  readonly publicKeys: readonly CryptoKey[];
   /** Reading is open without one. */
   readonly readToken?: string | undefined;
   readonly ageMsMax: number;
@@ -25,6 +25,7 @@ const FAULTS = {
   unknown_topic: [404, "The topic does not exist"],
   unknown_route: [404, "There is no such resource"],
   stale_version: [409, "A newer snapshot is here already"],
+  unknown_base: [409, "The changes are of another version than the one that is here"],
   expired: [409, "The snapshot was signed too long ago"],
   too_large: [413, "The snapshot is too large"],
   invalid_parameter: [422, "A parameter is not valid"],
@@ -43,7 +44,7 @@ function problem(c: Context, code: keyof typeof FAULTS, detail: string, facts: R
   });
 }
 
-export function createApp({ store, publicKey, readToken, ageMsMax }: AppOptions): Hono {
+export function createApp({ store, publicKeys, readToken, ageMsMax }: AppOptions): Hono {
   const app = new Hono();
   const onError = (c: Context): Response =>
     problem(c, "too_large", `A snapshot has up to ${SNAPSHOT_BYTES_MAX} bytes`, { limit: SNAPSHOT_BYTES_MAX });
@@ -51,17 +52,25 @@ export function createApp({ store, publicKey, readToken, ageMsMax }: AppOptions)
   app.put("/v1/metadata", bodyLimit({ maxSize: SNAPSHOT_BYTES_MAX, onError }), async (c) => {
     const bytes = new Uint8Array(await c.req.arrayBuffer());
     const signature = c.req.header("sentinel-signature") ?? "";
-    if (!await isSigned(publicKey, signature, bytes)) {
+    if (!await isSigned(publicKeys, signature, bytes)) {
       return problem(c, "unauthenticated", "The snapshot is not signed with the key of this broker");
     }
-    const { version, atMs, ...snapshot } = JSON.parse(new TextDecoder().decode(bytes));
+    const { epoch, version, atMs, base, removed, ...snapshot } = JSON.parse(new TextDecoder().decode(bytes));
     const ageMs = Date.now() - atMs;
     if (!(Math.abs(ageMs) <= CLOCK_MS_MAX)) {
       return problem(c, "expired", `The snapshot is ${ageMs} ms old by the clock here, and may be ${CLOCK_MS_MAX}`);
     }
-    const newest = await store.write(version, atMs, JSON.stringify(snapshot));
+    if (base !== undefined) {
+      const view = await store.read("strong");
+      if (view === null || view.version !== base) {
+        return problem(c, "unknown_base", `The changes are of version ${base}; here is ${view?.version ?? "none"}`);
+      }
+      snapshot.topics = changedTopics(view.snapshot, snapshot.topics, removed);
+    }
+    const newest = await store.write({ epoch, version, atMs }, JSON.stringify(snapshot));
     if (newest === null) return c.body(null, 204);
-    return problem(c, "stale_version", `Version ${version} is not newer than ${newest}`, { version: newest });
+    const detail = `Version ${version} of epoch ${epoch} is not newer than ${newest.version} of epoch ${newest.epoch}`;
+    return problem(c, "stale_version", detail, { version: newest.version });
   });
 
   app.get("/openapi.json", (c) => c.json(OPENAPI));
@@ -70,7 +79,8 @@ export function createApp({ store, publicKey, readToken, ageMsMax }: AppOptions)
   /** Answers out of the view, unless it is too old or the caller has the same. */
   const get = (path: string, answer: (c: Context, snapshot: Snapshot) => object | Response): void => {
     app.get(path, async (c) => {
-      const view: View | null = await store.read();
+      // A copy near by may be some moments old, which the caller is told as the view's age.
+      const view: View | null = await store.read("eventual");
       const ageMs = view === null ? Infinity : Math.max(0, Date.now() - view.atMs);
       if (view === null || ageMs > ageMsMax) {
         const what = view === null ? "No snapshot has come yet" : `The metadata are ${ageMs} ms old`;
@@ -106,7 +116,8 @@ export function createApp({ store, publicKey, readToken, ageMsMax }: AppOptions)
     const isSpread = key !== undefined && snapshot.partitioner === "murmur2";
     const partition = isSpread ? partitionOf(key, topic.leaders.length) : null;
     const leader = partition === null ? snapshot.controller : topic.leaders[partition]!;
-    const http = snapshot.nodes.find(({ id }) => id === leader)?.http ?? null;
+    // During an election another node takes the record, and passes it on to whoever wins.
+    const http = (snapshot.nodes.find(({ id }) => id === leader) ?? snapshot.nodes[0])?.http ?? null;
     const path = `/v1/topics/${topic.name}/records${partition === null ? "" : `?partition=${partition}`}`;
     return { topic: topic.name, partition, leader, url: http === null ? null : http + path };
   });
@@ -119,6 +130,13 @@ export function createApp({ store, publicKey, readToken, ageMsMax }: AppOptions)
     return problem(c, "internal", "The log of this app says more");
   });
   return app;
+}
+
+/** Sorted by name, as in a snapshot. */
+function changedTopics({ topics }: Snapshot, changed: Snapshot["topics"], removed: string[]): Snapshot["topics"] {
+  const byName = new Map([...topics, ...changed].map((topic) => [topic.name, topic]));
+  for (const name of removed) byName.delete(name);
+  return [...byName.values()].sort((left, right) => left.name < right.name ? -1 : 1);
 }
 
 function topicOf(snapshot: Snapshot, name: string | undefined): Snapshot["topics"][number] | undefined {

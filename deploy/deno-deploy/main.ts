@@ -3,7 +3,7 @@
  * sends it (`--metadata-push`), Deno KV keeps it, every isolate answers from it. docs/metadata-api.md has the steps.
  */
 import { createApp } from "./app.ts";
-import { importPublicKey } from "./signature.ts";
+import { importPublicKeys } from "./signature.ts";
 import { SnapshotStore } from "./snapshot_store.ts";
 
 const { env } = Deno;
@@ -13,7 +13,7 @@ const AGE_SECONDS_MAX = 60;
 const app = createApp({
   // Without a path it is the platform's own, or on another machine a file of Deno's.
   store: new SnapshotStore(await Deno.openKv(env.get("KV_PATH"))),
-  publicKey: await importPublicKey(env.get("PUBLIC_KEY") ?? ""),
+  publicKeys: await importPublicKeys(env.get("PUBLIC_KEY") ?? ""),
   readToken: env.get("READ_TOKEN"),
   ageMsMax: Number(env.get("MAX_AGE_SECONDS") ?? AGE_SECONDS_MAX) * 1_000,
 });

@@ -54,13 +54,13 @@ export const OPENAPI = {
     ),
     "/v1/metadata": {
       put: {
-        summary: "Take a snapshot from the broker",
+        summary: "Take a snapshot, or changes of the last one, from the controller",
         parameters: [{ name: "Sentinel-Signature", in: "header", required: true, schema: text }],
         requestBody: { required: true, content: { "application/json": { schema: { type: "object" } } } },
         responses: {
           204: { description: "It is the newest now" },
           401: { description: "Not signed by the broker" },
-          409: { description: "Not newer than what is here, or signed too long ago" },
+          409: { description: "Not newer than what is here, changes of another version, or signed too long ago" },
         },
       },
     },

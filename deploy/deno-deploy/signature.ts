@@ -1,24 +1,28 @@
 /** Who has signed a snapshot: Ed25519 (RFC 8032). */
 
-/** The key as `openssl pkey -pubout` writes it, with or without its first and last line. */
-export async function importPublicKey(text: string): Promise<CryptoKey> {
-  const base64 = text.replace(/-----[A-Z ]+-----/g, "").replace(/\s/g, "");
+/** As `sentinel secret --public-key` prints them: one key, or two with a comma while the secret is being changed. */
+export async function importPublicKeys(text: string): Promise<CryptoKey[]> {
   try {
-    return await crypto.subtle.importKey("spki", bytesOf(base64), "Ed25519", false, ["verify"]);
+    const keys = text.split(",").map((key) => ({ kty: "OKP", crv: "Ed25519", x: key.trim() }));
+    if (keys.some(({ x }) => !/^[\w-]{43}$/.test(x))) throw new Error("A key has 43 characters of base64url");
+    return await Promise.all(keys.map((key) => crypto.subtle.importKey("jwk", key, "Ed25519", false, ["verify"])));
   } catch (cause) {
-    throw new Error("PUBLIC_KEY is no Ed25519 key; openssl pkey -in metadata.pem -pubout prints it", { cause });
+    throw new Error("PUBLIC_KEY is no Ed25519 key; sentinel secret --public-key --secret-file FILE prints it", {
+      cause,
+    });
   }
 }
 
-/** Whether the holder of the key's other half has signed these bytes. `signature` is base64. */
-export async function isSigned(key: CryptoKey, signature: string, bytes: Uint8Array<ArrayBuffer>): Promise<boolean> {
+/** Whether the holder of one key's other half has signed these bytes. `signature` is base64. */
+export async function isSigned(
+  keys: readonly CryptoKey[],
+  signature: string,
+  bytes: Uint8Array<ArrayBuffer>,
+): Promise<boolean> {
   try {
-    return await crypto.subtle.verify("Ed25519", key, bytesOf(signature), bytes);
+    const signed = Uint8Array.from(atob(signature), (char) => char.charCodeAt(0));
+    return (await Promise.all(keys.map((key) => crypto.subtle.verify("Ed25519", key, signed, bytes)))).includes(true);
   } catch {
     return false;
   }
-}
-
-function bytesOf(base64: string): Uint8Array<ArrayBuffer> {
-  return Uint8Array.from(atob(base64), (char) => char.charCodeAt(0));
 }

@@ -1,8 +1,8 @@
 /**
  * The newest snapshot in Deno KV:
  *
- *   ["head"]                   which version is the newest, when it was confirmed, and where its text is
- *   ["text", version, number]  the text in pieces: a value holds 64 KiB
+ *   ["head"]              which version is the newest, when it was confirmed, and where its text is
+ *   ["text", id, number]  the text in pieces: a value holds 64 KiB
  *
  * The pieces are there before the head names them, and go after it names others. A head is replaced only by a newer one, in
  * one atomic step, however many isolates take snapshots at once.
@@ -23,91 +23,100 @@ export interface Snapshot {
   readonly topics: readonly { readonly name: string; readonly topicId: string; readonly leaders: readonly number[] }[];
 }
 
-export interface View {
-  readonly snapshot: Snapshot;
-  /** Names what the snapshot says: an equal one has an equal tag. */
-  readonly tag: string;
-  /** When the broker has said it last, by its clock: milliseconds since 1970. */
+/** Which of two snapshots is the newer one. */
+export interface Stamp {
+  /** Of the controller that sent it: a later controller has a larger one. */
+  readonly epoch: number;
+  readonly version: number;
+  /** When it was said, by the controller's clock: milliseconds since 1970. */
   readonly atMs: number;
 }
 
-interface Head {
-  readonly version: number;
-  readonly atMs: number;
+export interface View extends Stamp {
+  readonly snapshot: Snapshot;
+  /** Names what the snapshot says: an equal one has an equal tag. */
   readonly tag: string;
-  /** The version that brought the text, and the number of its pieces. */
-  readonly textVersion: number;
+}
+
+interface Head extends Stamp {
+  readonly tag: string;
+  /** Of the write that brought the text. Never the version alone: two isolates may be given the same snapshot. */
+  readonly textId: string;
   readonly pieces: number;
 }
 
 const HEAD = ["head"];
 const PIECE_BYTES = 60_000;
 const TRIES = 5;
+/** A controller that has said nothing for so long holds nobody back: a cluster that was made anew begins at epoch 0. */
+const FENCE_MS = 60_000;
 
 export class SnapshotStore {
   readonly #kv: Deno.Kv;
-  #known: { readonly textVersion: number; readonly snapshot: Snapshot } | null = null;
+  #known: { readonly textId: string; readonly snapshot: Snapshot } | null = null;
 
   constructor(kv: Deno.Kv) {
     this.#kv = kv;
   }
 
   /** Null before the first snapshot. */
-  async read(): Promise<View | null> {
+  async read(consistency: Deno.KvConsistencyLevel): Promise<View | null> {
     for (let count = 0; count < TRIES; count++) {
-      // A copy near by may be some moments old, which the caller is told as the view's age.
-      const head = (await this.#kv.get<Head>(HEAD, { consistency: "eventual" })).value;
+      const head = (await this.#kv.get<Head>(HEAD, { consistency })).value;
       if (head === null) return null;
-      const snapshot = this.#known?.textVersion === head.textVersion
-        ? this.#known.snapshot
-        : await this.#readText(head);
+      const snapshot = this.#known?.textId === head.textId ? this.#known.snapshot : await this.#readText(head);
       if (snapshot === null) continue; // Replaced in between, or not here yet.
-      this.#known = { textVersion: head.textVersion, snapshot };
-      return { snapshot, tag: head.tag, atMs: head.atMs };
+      this.#known = { textId: head.textId, snapshot };
+      return { ...head, snapshot };
     }
     return null;
   }
 
-  /** Keeps the snapshot if it is newer than what is there, and returns null; else the version that is there. */
-  async write(version: number, atMs: number, text: string): Promise<number | null> {
+  /** Keeps the snapshot if it is newer than what is there, and returns null; else the stamp of what is there. */
+  async write(stamp: Stamp, text: string): Promise<Stamp | null> {
     const bytes = new TextEncoder().encode(text);
     const tag = await tagOf(bytes);
     const pieces = Math.ceil(bytes.length / PIECE_BYTES);
+    const textId = `${stamp.version} ${crypto.randomUUID()}`;
     let isStored = false;
     while (true) {
       const old = await this.#kv.get<Head>(HEAD);
-      if (old.value !== null && old.value.version >= version) {
-        if (isStored) await this.#remove(version, pieces);
-        return old.value.version;
+      if (old.value !== null && !isNewer(stamp, old.value)) {
+        if (isStored) await this.#remove(textId, pieces);
+        return old.value;
       }
       const isSame = old.value?.tag === tag;
       if (!isSame && !isStored) {
         for (let at = 0; at < pieces; at++) {
-          await this.#kv.set(["text", version, at], bytes.slice(at * PIECE_BYTES, (at + 1) * PIECE_BYTES));
+          await this.#kv.set(["text", textId, at], bytes.slice(at * PIECE_BYTES, (at + 1) * PIECE_BYTES));
         }
         isStored = true;
       }
-      const head: Head = isSame
-        ? { ...old.value!, version, atMs }
-        : { version, atMs, tag, textVersion: version, pieces };
+      const head: Head = isSame ? { ...old.value!, ...stamp } : { ...stamp, tag, textId, pieces };
       if (!(await this.#kv.atomic().check(old).set(HEAD, head).commit()).ok) continue;
-      if (isSame && isStored) await this.#remove(version, pieces);
-      if (!isSame && old.value !== null) await this.#remove(old.value.textVersion, old.value.pieces);
+      if (isSame && isStored) await this.#remove(textId, pieces);
+      if (!isSame && old.value !== null) await this.#remove(old.value.textId, old.value.pieces);
       return null;
     }
   }
 
-  async #readText({ textVersion, pieces }: Head): Promise<Snapshot | null> {
+  async #readText({ textId, pieces }: Head): Promise<Snapshot | null> {
     const found = await Promise.all(
-      Array.from({ length: pieces }, (_, at) => this.#kv.get<Uint8Array>(["text", textVersion, at])),
+      Array.from({ length: pieces }, (_, at) => this.#kv.get<Uint8Array>(["text", textId, at])),
     );
     if (found.some(({ value }) => value === null)) return null;
     return JSON.parse(await new Blob(found.map(({ value }) => value as Uint8Array<ArrayBuffer>)).text());
   }
 
-  async #remove(textVersion: number, pieces: number): Promise<void> {
-    for (let at = 0; at < pieces; at++) await this.#kv.delete(["text", textVersion, at]);
+  async #remove(textId: string, pieces: number): Promise<void> {
+    for (let at = 0; at < pieces; at++) await this.#kv.delete(["text", textId, at]);
   }
+}
+
+/** A controller that was cut off or frozen may speak once more after its successor, and with a later clock. */
+function isNewer(next: Stamp, last: Stamp): boolean {
+  if (next.epoch === last.epoch) return next.version > last.version;
+  return Math.abs(next.atMs - last.atMs) > FENCE_MS ? next.atMs > last.atMs : next.epoch > last.epoch;
 }
 
 async function tagOf(bytes: Uint8Array<ArrayBuffer>): Promise<string> {

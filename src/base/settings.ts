@@ -83,10 +83,6 @@ export const SETTINGS = z.object({
     valueName: "URL",
     help: "tell a copy of the metadata there which node leads which partition (docs/metadata-api.md)",
   }),
-  metadataKey: flag(text().min(1, NOT_EMPTY).optional(), {
-    valueName: "FILE",
-    help: "with -metadata-push: the Ed25519 key that signs it; openssl genpkey -algorithm ed25519 makes one",
-  }),
   durability: flag(choice(["fsync", "interval", "os"]).default("fsync"), {
     valueName: "WHEN",
     help: "what an acknowledgement stands on: fsync, interval or os",

@@ -464,7 +464,8 @@ export class Broker implements BrokerApi {
 
   describeCluster(): ClusterDescription {
     const { nodes, down } = this.#member?.view ?? { nodes: [this.#node], down: [] };
-    return { clusterId: this.#directory.clusterId, controller: this.#metadata.controller ?? -1, nodes, down };
+    const { controller, controllerEpoch } = this.#metadata;
+    return { clusterId: this.#directory.clusterId, controller: controller ?? -1, controllerEpoch, nodes, down };
   }
 
   /** Before a stop: other nodes lead then what this one led, if there are any. Resolves after `msMax` at the latest. */

@@ -241,6 +241,8 @@ export interface ClusterDescription {
   readonly clusterId: string;
   /** −1: none is known now. */
   readonly controller: NodeId;
+  /** A later controller has a larger one. */
+  readonly controllerEpoch: Epoch;
   /** Those that are up, the one that answers first. */
   readonly nodes: readonly NodeDescription[];
   /** Those that the one that answers cannot reach. */

@@ -103,6 +103,10 @@ export class MetadataLog {
     return this.#partition.leader;
   }
 
+  get controllerEpoch(): number {
+    return this.#partition.epoch;
+  }
+
   /** Every record below it was given to `apply`, or is in a snapshot that was. */
   get appliedOffset(): Offset {
     return this.#needsSnapshot ? 0 : this.#readOffset;

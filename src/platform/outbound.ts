@@ -2,8 +2,10 @@
 export interface Outbound {
   /** Sends a body by PUT. Fails with a `PlatformError` when there is no answer within `timeoutMs`. */
   put(url: string, body: Uint8Array, options: PutOptions): Promise<PutAnswer>;
-  /** The Ed25519 signature (RFC 8032) of a message, 64 bytes; null when `privateKey` is no such key in PKCS #8. */
-  sign(privateKey: Uint8Array, message: Uint8Array): Promise<Uint8Array | null>;
+  /** The Ed25519 signature (RFC 8032) of a message, 64 bytes. Any 32 bytes are a private key. */
+  sign(privateKey: Uint8Array, message: Uint8Array): Promise<Uint8Array>;
+  /** What checks these signatures: 32 bytes in base64url. */
+  publicKeyOf(privateKey: Uint8Array): Promise<string>;
 }
 
 export interface PutOptions {

@@ -40,6 +40,12 @@ export function clusterSecrets(text: string): readonly Uint8Array[] | SecretFaul
   return "fault" in secrets ? secrets : secrets.map((secret) => derived(secret, "cluster"));
 }
 
+/** In the same way, the private keys of Ed25519 that sign copies of the metadata. */
+export function metadataKeys(text: string): readonly Uint8Array[] | SecretFault {
+  const secrets = secretsOf(text);
+  return "fault" in secrets ? secrets : secrets.map((secret) => derived(secret, "metadata"));
+}
+
 /** What is wrong with a secret file. */
 export interface SecretFault {
   readonly fault: string;

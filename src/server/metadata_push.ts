@@ -2,36 +2,45 @@
  * Tells a copy of the metadata elsewhere (`deploy/deno-deploy`) which node leads which partition. Whoever asks there finds
  * the right broker without asking one.
  *
- * A snapshot is the body of `PUT <url>/v1/metadata`: JSON with a version that only grows, the time, and the metadata; the
- * header `Sentinel-Signature` is the Ed25519 signature of these bytes in base64. Only the broker has the key. A changed
- * topic or leader is there within two seconds; without a change the last snapshot is confirmed every ten.
+ * The controller sends `PUT <url>/v1/metadata`: JSON with its epoch, a version that only grows, the time, and the metadata;
+ * the header `Sentinel-Signature` is the Ed25519 signature of these bytes in base64, by a key that comes from the secret file.
+ * The first message is a snapshot with all topics. Later ones name the version before as their `base`, and have only the
+ * topics that were changed or `removed`: none, every ten seconds, to confirm the rest.
  */
 import { assert } from "../base/assert.ts";
 import { SentinelError } from "../base/errors.ts";
 import type { Settings } from "../base/settings.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
-import { decodeBase64, encodeBase64 } from "../bytes/base64.ts";
+import { encodeBase64 } from "../bytes/base64.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
-import type { Disk } from "../platform/disk.ts";
 import type { Outbound } from "../platform/outbound.ts";
 import type { Platform } from "../platform/platform.ts";
+import { metadataKeys } from "../sasl/secret_file.ts";
+import { readSecretFile } from "./read_secret_file.ts";
 
 /** How often the metadata are compared with what was sent. */
-const LOOK_MS = 1_000;
+const LOOK_MS = 250;
 /** … or less often: comparing takes at most a twentieth of the time. */
 const REST_FACTOR = 20;
+const RETRY_MS = 1_000;
 const CONFIRM_MS = 10_000;
 const ANSWER_MS_MAX = 5_000;
 /** Topics that are described before others get the event loop. */
 const SLICE_TOPICS = 500;
-const KEY_FILE_BYTES_MAX = 4_096;
+
+/** As JSON, which is cheap to compare. */
+interface Metadata {
+  /** All but the topics: the inside of an object. */
+  readonly cluster: string;
+  readonly topics: ReadonlyMap<string, string>;
+}
 
 export interface MetadataPushOptions {
   readonly clock: Clock;
   readonly outbound: Outbound;
   readonly url: string;
-  /** Of Ed25519, in PKCS #8. */
+  /** Of Ed25519, 32 bytes. */
   readonly privateKey: Uint8Array;
   /** How this broker spreads keys over partitions. */
   readonly partitioner: string;
@@ -44,7 +53,7 @@ export class MetadataPush {
   #endPause: () => void = () => {};
   #cancelPause: Cancel = () => {};
   /** What the other side has, and since when. */
-  #sent = "";
+  #sent: Metadata | null = null;
   #sentMs = 0;
   #version = 0;
   #isFailing = false;
@@ -53,31 +62,31 @@ export class MetadataPush {
     this.#options = options;
   }
 
-  /** By the settings; null when they name no place. Fails with `invalid_config` when its key cannot be used. */
+  /** By the settings; null when they name no place. Fails with `invalid_config` without a secret. */
   static async open(
     { clock, files, outbound }: Platform,
-    { metadataPush: url, metadataKey, partitioner }: Settings,
+    { metadataPush: url, secretFile, partitioner }: Settings,
     log: MetadataPushOptions["log"],
   ): Promise<MetadataPush | null> {
     if (url === undefined) return null;
-    if (metadataKey === undefined) {
-      throw new SentinelError("invalid_config", "--metadata-push needs --metadata-key FILE");
+    if (secretFile === undefined) {
+      throw new SentinelError("invalid_config", "--metadata-push needs --secret-file FILE, to sign what it sends");
     }
     assert(outbound !== undefined, "a platform with files has a way to servers elsewhere");
-    const privateKey = await readPrivateKey(files, outbound, metadataKey);
+    const privateKey = (await readSecretFile(files, secretFile, metadataKeys))[0]!;
     return new MetadataPush({ clock, outbound, url, privateKey, partitioner, log });
   }
 
-  /** Begins to push; resolves after `stop`. */
+  /** Pushes whenever this node is the controller; resolves after `stop`. */
   async run(broker: BrokerApi): Promise<void> {
     const { clock } = this.#options;
     while (!this.#isStopped) {
       const startMs = clock.monotonicMs();
       const metadata = await this.#describe(broker);
-      const restMs = Math.max(LOOK_MS, REST_FACTOR * (clock.monotonicMs() - startMs));
-      const isDue = metadata !== this.#sent || clock.monotonicMs() - this.#sentMs >= CONFIRM_MS;
-      if (isDue && !this.#isStopped) await this.#push(metadata);
-      await this.#pause(restMs);
+      const restMs = REST_FACTOR * (clock.monotonicMs() - startMs);
+      if (metadata === null) this.#sent = null;
+      else await this.#pushIfDue(metadata);
+      await this.#pause(Math.max(restMs, this.#isFailing ? RETRY_MS : LOOK_MS));
     }
   }
 
@@ -87,35 +96,52 @@ export class MetadataPush {
     this.#endPause();
   }
 
-  /** The metadata as the inside of a JSON object. */
-  async #describe(broker: BrokerApi): Promise<string> {
-    const { clusterId, controller, nodes } = broker.describeCluster();
-    const topics: object[] = [];
+  /** Null: it is not for this node to say. */
+  async #describe(broker: BrokerApi): Promise<Metadata | null> {
+    const { clusterId, controller, controllerEpoch: epoch, nodes } = broker.describeCluster();
+    if (!broker.isReady || controller !== nodes[0]?.id) return null;
+    const topics = new Map<string, string>();
     for (const [at, name] of broker.topicNames().entries()) {
       if (at % SLICE_TOPICS === SLICE_TOPICS - 1) await this.#pause(0);
-      if (this.#isStopped) break;
+      if (this.#isStopped) return null;
       const topic = broker.describeTopic(name);
       if (topic === null) continue;
-      topics.push({ name, topicId: topic.topicId, leaders: topic.partitions.map(({ leader }) => leader ?? -1) });
+      const leaders = topic.partitions.map(({ leader }) => leader ?? -1);
+      topics.set(name, JSON.stringify({ name, topicId: topic.topicId, leaders }));
     }
-    return JSON.stringify({
+    const cluster = JSON.stringify({
+      epoch,
       clusterId,
       controller,
       partitioner: this.#options.partitioner,
       nodes: nodes.map(({ id, host, port, http }) => ({ id, host, port, http })),
-      topics,
     }).slice(1, -1);
+    return { cluster, topics };
   }
 
-  async #push(metadata: string): Promise<void> {
+  async #pushIfDue(metadata: Metadata): Promise<void> {
+    const [{ cluster, topics }, sent] = [metadata, this.#sent];
+    if (sent === null) return await this.#push(metadata, `"topics":[${[...topics.values()]}]`);
+    const changed = [...topics].filter(([name, text]) => sent.topics.get(name) !== text).map(([, text]) => text);
+    const removed = [...sent.topics.keys()].filter((name) => !topics.has(name));
+    const isSame = cluster === sent.cluster && changed.length + removed.length === 0;
+    if (isSame && this.#options.clock.monotonicMs() - this.#sentMs < CONFIRM_MS) return;
+    await this.#push(metadata, `"base":${this.#version},"topics":[${changed}],"removed":${JSON.stringify(removed)}`);
+  }
+
+  /** `topicMembers`: what the message says of topics, as the inside of a JSON object. */
+  async #push(metadata: Metadata, topicMembers: string): Promise<void> {
     const { clock, outbound, url, privateKey } = this.#options;
     const atMs = clock.nowMs();
-    // By the clock, so that it grows over restarts and from one controller to the next.
+    // By the clock, so that it grows over restarts.
     this.#version = Math.max(atMs, this.#version + 1);
-    const body = encodeUtf8(`{"version":${this.#version},"atMs":${atMs},${metadata}}`.toWellFormed())!;
+    const text = `{"version":${this.#version},"atMs":${atMs},${metadata.cluster},${topicMembers}}`;
+    const body = encodeUtf8(text.toWellFormed())!;
+    // After a failure nobody knows what the other side has.
+    this.#sent = null;
     try {
       const signature = await outbound.sign(privateKey, body);
-      const headers = { "content-type": "application/json", "sentinel-signature": encodeBase64(signature!) };
+      const headers = { "content-type": "application/json", "sentinel-signature": encodeBase64(signature) };
       const answer = await outbound.put(`${url}/v1/metadata`, body, { headers, timeoutMs: ANSWER_MS_MAX });
       if (answer.status >= 300) return this.#tellFailure(`It answers ${answer.status}: ${this.#refusal(answer.text)}`);
     } catch (thrown) {
@@ -152,23 +178,5 @@ export class MetadataPush {
       this.#endPause = resolve;
       this.#cancelPause = this.#options.clock.after(ms, resolve);
     });
-  }
-}
-
-/** The key in a PEM file, as `openssl genpkey -algorithm ed25519` writes it. */
-async function readPrivateKey(files: Disk, outbound: Outbound, path: string): Promise<Uint8Array> {
-  const file = await files.open(path, "read");
-  try {
-    const bytes = new Uint8Array(KEY_FILE_BYTES_MAX);
-    const text = new TextDecoder().decode(bytes.subarray(0, await file.readAt(0, bytes)));
-    const base64 = /-----BEGIN PRIVATE KEY-----([^-]*)-----END PRIVATE KEY-----/.exec(text)?.[1]?.replace(/\s/g, "");
-    const key = base64 === undefined ? null : decodeBase64(base64);
-    if (key !== null && await outbound.sign(key, new Uint8Array()) !== null) return key;
-    throw new SentinelError(
-      "invalid_config",
-      `The file ${path} has no Ed25519 key; openssl genpkey -algorithm ed25519 -out ${path} makes one`,
-    );
-  } finally {
-    await file.close();
   }
 }

@@ -1,22 +1,8 @@
-/**
- * The metadata API of `deploy/deno-deploy`: its routes over a store in memory, on each runtime; then, in the deep size, as
- * several processes over one Deno KV, with a broker that pushes.
- */
+/** The routes of `deploy/deno-deploy` over a store in memory. The interop suite `metadata_api` has real processes. */
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { generateKeyPairSync, sign } from "node:crypto";
-import { once } from "node:events";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { createServer } from "node:net";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import process from "node:process";
 import { test } from "node:test";
-import { createClient } from "../../adapters/web/client.ts";
 import { murmur2Partition } from "../../src/broker/produce/partitioner.ts";
-import { DENO, ROOT } from "../../tools/paths.mjs";
-import { startBroker } from "../clients/broker_process.mjs";
-import { deepTest } from "../test_size.ts";
 import { MemoryKv } from "./memory_kv.ts";
 
 // deno-lint-ignore no-explicit-any
@@ -25,14 +11,16 @@ type Json = any;
 /** The folder is type-checked with Deno's types, which are not here. */
 const load = (name: string): Promise<Json> =>
   import(new URL(`../../deploy/deno-deploy/${name}.ts`, import.meta.url).href);
-const [{ createApp }, { importPublicKey }, { SnapshotStore }, { OPENAPI }, { partitionOf }] = await Promise.all(
+const [{ createApp }, { importPublicKeys }, { SnapshotStore }, { OPENAPI }, { partitionOf }] = await Promise.all(
   ["app", "signature", "snapshot_store", "openapi", "murmur2"].map(load),
 );
 
 const { publicKey, privateKey } = generateKeyPairSync("ed25519");
-const PUBLIC_PEM = publicKey.export({ type: "spki", format: "pem" }) as string;
+/** As while the secret is being changed. */
+const PUBLIC_KEYS = [generateKeyPairSync("ed25519").publicKey, publicKey].map((key) => key.export({ format: "jwk" }).x);
 
 const METADATA = {
+  epoch: 1,
   clusterId: "c",
   controller: 1,
   partitioner: "murmur2",
@@ -53,7 +41,7 @@ interface Api {
 async function openApi(options: Json = {}, kv = new MemoryKv()): Promise<Api> {
   const app = createApp({
     store: new SnapshotStore(kv),
-    publicKey: await importPublicKey(PUBLIC_PEM),
+    publicKeys: await importPublicKeys(PUBLIC_KEYS.join()),
     ageMsMax: 60_000,
     ...options,
   });
@@ -136,11 +124,11 @@ test("a large snapshot lies in pieces, and of pushes at once the newest stays, w
   }));
   for (const { json } of [api, other]) assert.equal((await json("/v1/topics")).topics.length, 3_009);
   const kept = [...api.kv.keys()].filter((key) => key.includes("text"));
-  assert.ok(kept.length > 1 && kept.every((key) => key.startsWith('["text",10,')), kept.join());
+  assert.ok(kept.length > 1 && kept.every((key) => key.startsWith('["text","10 ')), kept.join());
 });
 
 test("the OpenAPI document has the routes that there are, and a key's partition is the broker's", async () => {
-  const app = createApp({ store: null, publicKey: null, ageMsMax: 0 });
+  const app = createApp({ store: null, publicKeys: [], ageMsMax: 0 });
   const routes: string[] = app.routes.map(({ path }: { path: string }) => path.replace(/:(\w+)/g, "{$1}"));
   const described = Object.keys(OPENAPI.paths);
   assert.deepEqual([...new Set(routes)].filter((path) => path !== "/openapi.json").toSorted(), described.toSorted());
@@ -149,64 +137,45 @@ test("the OpenAPI document has the routes that there are, and a key's partition 
   }
 });
 
-/** A port that was free a moment ago. */
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as { port: number };
-  server.close();
-  await once(server, "close");
-  return port;
-}
+test("the same snapshot, given to two isolates at once, is taken by one and stays", async () => {
+  const api = await openApi();
+  const other = await openApi({}, api.kv);
+  const snapshot = { version: 1, atMs: Date.now(), ...METADATA };
+  // Both have looked at the head before either has replaced it.
+  const { promise: bothWrite, resolve } = Promise.withResolvers<void>();
+  const set = api.kv.set.bind(api.kv);
+  let writers = 0;
+  api.kv.set = async (key, value) => {
+    if (++writers === 2) resolve();
+    await bothWrite;
+    await set(key, value);
+  };
+  const answers = await Promise.all([api.push(snapshot), other.push(snapshot)]);
+  assert.deepEqual(answers.map(([status]) => status).toSorted(), [204, 409]);
+  assert.equal((await api.json("/v1/cluster")).controller, 1);
+});
 
-/** Waits until the URL is answered; the test's own time limit ends it otherwise. */
-async function untilAnswered(url: string): Promise<void> {
-  while (!(await fetch(url).then((answer) => answer.ok, () => false))) {
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
-}
+test("changes count only on the version that they name, and come to the same as a snapshot", async () => {
+  const api = await openApi();
+  const push = (version: number, more: object) => api.push({ version, atMs: Date.now(), ...METADATA, ...more });
+  const [a, b, c] = ["a", "b", "c"].map((name) => ({ name, topicId: name, leaders: [-1] }));
+  const change = { base: 1, topics: [a], removed: ["c"] };
+  assert.deepEqual(await push(2, change), [409, "unknown_base"]);
+  await push(1, { topics: [b, c] });
+  assert.deepEqual(await push(2, change), [204, undefined]);
+  assert.deepEqual(await push(2, change), [409, "unknown_base"]);
+  const etag = (await api.get("/v1/topics")).headers.get("etag")!;
+  assert.deepEqual(await push(3, { topics: [a, b] }), [204, undefined]);
+  assert.equal((await api.get("/v1/topics", { "if-none-match": etag })).status, 304);
+  const { leader, url } = await api.json("/v1/route?topic=a&key=k");
+  assert.deepEqual([leader, url], [-1, "https://a.example/v1/topics/a/records?partition=0"]);
+});
 
-deepTest("several processes over one Deno KV answer what a broker pushes, also after its restart", async () => {
-  const folder = await mkdtemp(join(tmpdir(), "sentinel-metadata-"));
-  const keyFile = join(folder, "metadata.pem");
-  await writeFile(keyFile, privateKey.export({ type: "pkcs8", format: "pem" }));
-  const apps: { url: string; stop: () => void }[] = [];
-  try {
-    for (let count = 0; count < 3; count++) {
-      const port = String(await freePort());
-      const env = {
-        ...process.env,
-        PORT: port,
-        HOST: "127.0.0.1",
-        KV_PATH: join(folder, "kv"),
-        PUBLIC_KEY: PUBLIC_PEM,
-      };
-      const args = ["run", "-A", "--no-check", "--unstable-kv", "--config", join(ROOT, "deno.json")];
-      const main = join(ROOT, "deploy/deno-deploy/main.ts");
-      const child = spawn(DENO, [...args, main], { env, stdio: ["ignore", "ignore", "inherit"] });
-      apps.push({ url: `http://127.0.0.1:${port}`, stop: () => child.kill("SIGKILL") });
-      await untilAnswered(`${apps.at(-1)!.url}/openapi.json`);
-    }
-    for (const runtime of ["bun", "deno"]) {
-      const broker = await startBroker(runtime, {
-        args: ["--metadata-push", apps[0]!.url, "--metadata-key", keyFile],
-      });
-      const topic = `made-on-${runtime}`;
-      await createClient(broker.http).topics.create(topic, { partitions: 4 });
-      for (const { url } of apps) {
-        await untilAnswered(`${url}/v1/topics/${topic}`);
-        const route = await (await fetch(`${url}/v1/route?topic=${topic}&key=u1`)).json();
-        const stored = await fetch(route.url, {
-          method: "POST",
-          headers: { "content-type": "application/json" },
-          body: JSON.stringify({ key: "u1", value: "by the route" }),
-        });
-        assert.equal((await stored.json()).offsets[0][0], route.partition);
-      }
-      await broker.stop();
-    }
-  } finally {
-    for (const { stop } of apps) stop();
-    await rm(folder, { recursive: true, force: true, maxRetries: 5 });
-  }
+test("a later controller wins whatever the clocks say, until it has been silent for a minute", async () => {
+  const api = await openApi();
+  const nowMs = Date.now();
+  const push = async (epoch: number, version: number, laterMs: number) =>
+    (await api.push({ ...METADATA, epoch, version, atMs: nowMs + laterMs }))[0];
+  assert.deepEqual([await push(1, 50, 0), await push(2, 40, -1_000), await push(1, 60, 1_000)], [204, 204, 409]);
+  assert.deepEqual([await push(0, 70, 59_500), await push(2, 40, -1_000)], [204, 409]);
 });

@@ -36,6 +36,8 @@ test("the broker calls other nodes and what its operator names, and no address t
   deepEqual(files.map(({ path }) => path), [
     // The command line and its client.
     "src/cli/health_command.ts",
+    // Only for its public key
+    "src/cli/secret_command.ts",
     "src/client/native_client.ts",
     // `--metadata-push`
     "src/server/metadata_push.ts",

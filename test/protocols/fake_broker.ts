@@ -419,6 +419,7 @@ export class FakeBroker implements BrokerApi {
   describeCluster(): ClusterDescription {
     return {
       clusterId: "AAAAAAAAQACAAAAAAAAAAQ",
+      controllerEpoch: 0,
       controller: 1,
       nodes: [{ id: 1, host: "127.0.0.1", port: 9092, http: "http://127.0.0.1:8080" }],
       down: [],

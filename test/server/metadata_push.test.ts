@@ -1,19 +1,22 @@
 /** What a broker tells the metadata API, and when, by a clock that the test moves. */
 import { deepEqual, equal, match, ok, rejects } from "node:assert/strict";
-import { generateKeyPairSync, verify } from "node:crypto";
+import { createPublicKey, verify } from "node:crypto";
 import { test } from "node:test";
-import { memoryDisk } from "../../adapters/memory/disk.ts";
 import { PlatformError } from "../../src/base/errors.ts";
 import { settingsWith } from "../../src/base/settings.ts";
-import { encodeUtf8 } from "../../src/bytes/utf8.ts";
 import type { BrokerApi } from "../../src/broker/broker_api.ts";
 import type { Outbound, PutAnswer } from "../../src/platform/outbound.ts";
 import { MetadataPush } from "../../src/server/metadata_push.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { ManualClock } from "../manual_clock.ts";
 
-const platform = { ...currentPlatform(), files: memoryDisk() };
-const { publicKey, privateKey } = generateKeyPairSync("ed25519");
+const platform = currentPlatform();
+/** Test 1 of RFC 8032 §7.1. */
+const privateKey = new Uint8Array(
+  Buffer.from("9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60", "hex"),
+);
+const PUBLIC_KEY = "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo";
+const publicKey = createPublicKey({ format: "jwk", key: { kty: "OKP", crv: "Ed25519", x: PUBLIC_KEY } });
 const URL_OF_API = "https://metadata.example";
 const TAKEN: PutAnswer = { status: 204, text: "" };
 
@@ -21,7 +24,13 @@ const TAKEN: PutAnswer = { status: 204, text: "" };
 async function pushing() {
   const clock = new ManualClock();
   const leaders = new Map([["orders", 1]]);
-  const sent: { version: number; atMs: number; topics: { name: string; leaders: number[] }[] }[] = [];
+  const sent: {
+    epoch: number;
+    version: number;
+    base?: number;
+    removed?: string[];
+    topics: { name: string; leaders: number[] }[];
+  }[] = [];
   const answers: (PutAnswer | PlatformError)[] = [];
   const told: string[] = [];
   const outbound: Outbound = {
@@ -35,8 +44,10 @@ async function pushing() {
       return answer;
     },
   };
+  const cluster = { clusterId: "c", controller: 1, controllerEpoch: 1, nodes: [{ id: 1, host: "a", port: 1 }] };
   const broker = {
-    describeCluster: () => ({ clusterId: "c", controller: 1, nodes: [{ id: 1, host: "a", port: 1, http: null }] }),
+    isReady: true,
+    describeCluster: () => cluster,
     topicNames: () => [...leaders.keys()],
     describeTopic: (name: string) => ({ name, topicId: `id-${name}`, partitions: [{ leader: leaders.get(name) }] }),
   } as unknown as BrokerApi;
@@ -44,7 +55,7 @@ async function pushing() {
     clock,
     outbound,
     url: URL_OF_API,
-    privateKey: new Uint8Array(privateKey.export({ type: "pkcs8", format: "der" })),
+    privateKey,
     partitioner: "murmur2",
     log: (_level, message) => told.push(message),
   });
@@ -55,7 +66,7 @@ async function pushing() {
     clock.advance(ms);
     while (clock.pending === 0) await new Promise((resolve) => setTimeout(resolve, 0));
   };
-  return { clock, leaders, sent, answers, told, push, ended, pass };
+  return { clock, cluster, leaders, sent, answers, told, push, ended, pass };
 }
 
 test("a change is told at the next look, and what is the same is confirmed every ten seconds", async () => {
@@ -66,7 +77,11 @@ test("a change is told at the next look, and what is the same is confirmed every
   equal(sent.length, 2);
   leaders.set("orders", 2);
   await pass(1_000);
-  deepEqual(sent.map(({ topics }) => topics[0]!.leaders[0]), [1, 1, 2]);
+  leaders.delete("orders");
+  await pass(250);
+  deepEqual(sent.map(({ topics }) => topics.map(({ leaders }) => leaders[0])), [[1], [], [2], []]);
+  deepEqual(sent.map(({ removed }) => removed), [undefined, [], [], ["orders"]]);
+  deepEqual(sent.slice(1).map(({ base }) => base), sent.slice(0, -1).map(({ version }) => version));
   ok(sent[0]!.version < sent[1]!.version && sent[1]!.version < sent[2]!.version);
   push.stop();
   await ended;
@@ -85,6 +100,7 @@ test("a refusal is told once, and a version from a clock that was ahead is caugh
   for (let second = 0; second < 13; second++) await pass(1_000);
   equal(sent.length, 5);
   equal(sent.at(-1)!.version, version + 1);
+  equal(sent.at(-1)!.base, undefined);
   equal(told.length, 2);
   match(told[0]!, /does not take snapshots\. Cannot reach/);
   match(told[1]!, /takes snapshots again/);
@@ -92,19 +108,30 @@ test("a refusal is told once, and a version from a clock that was ahead is caugh
   await ended;
 });
 
-test("a key that is missing or none is told before the broker starts", async () => {
+test("only the controller speaks, and it begins each epoch with all topics", async () => {
+  const { cluster, leaders, sent, push, ended, pass } = await pushing();
+  await pass(0);
+  Object.assign(cluster, { controller: 2, controllerEpoch: 2 });
+  leaders.set("mails", 2);
+  await pass(60_000);
+  Object.assign(cluster, { controller: 1, controllerEpoch: 3 });
+  await pass(250);
+  deepEqual(sent.map(({ epoch, base, topics }) => [epoch, base, topics.length]), [[1, undefined, 1], [
+    3,
+    undefined,
+    2,
+  ]]);
+  push.stop();
+  await ended;
+});
+
+test("a public key is that of RFC 8032", async () => {
+  equal(await platform.outbound!.publicKeyOf(privateKey), PUBLIC_KEY);
+});
+
+test("a secret that is missing is told before the broker starts", async () => {
   const log = (): void => {};
   equal(await MetadataPush.open(platform, settingsWith({}), log), null);
   const settings = settingsWith({ metadataPush: URL_OF_API });
-  await rejects(MetadataPush.open(platform, settings, log), /--metadata-push needs --metadata-key FILE/);
-  const write = async (path: string, text: string): Promise<string> => {
-    const file = await platform.files.open(path, "create");
-    await file.writeAt(0, [encodeUtf8(text)!]);
-    await file.close();
-    return path;
-  };
-  const wrong = await write("/wrong.pem", "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n");
-  await rejects(MetadataPush.open(platform, { ...settings, metadataKey: wrong }, log), /wrong\.pem has no Ed25519 key/);
-  const right = await write("/right.pem", privateKey.export({ type: "pkcs8", format: "pem" }) as string);
-  ok(await MetadataPush.open(platform, { ...settings, metadataKey: right }, log) !== null);
+  await rejects(MetadataPush.open(platform, settings, log), /--metadata-push needs --secret-file FILE/);
 });
