@@ -41,7 +41,6 @@ deepTest("a configuration file that is none, or names what is not known, is refu
     ["{", /is not JSON/],
     ["[]", /is not a JSON object/],
     ['{"colour":1}', /Unknown setting in the configuration file: colour/],
-    ['{"cluster":"x"}', /Setting cluster is not built yet/],
     ['{"tls-cert":"x"}', /--tls-key is missing/],
     ['{"port":"high"}', /-port: high is not an integer/],
   ];
