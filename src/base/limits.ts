@@ -340,6 +340,8 @@ export const LIMITS = {
   compactionKeysMax: 2_000_000,
   /** The keys themselves. At least the largest batch, so that any key fits into an empty map. */
   compactionKeyBytesMax: 64 * MIB,
+  /** Records of one pass that get a bit in the key map: 8 MiB. Later ones are looked up twice. */
+  compactionMarksMax: 64 * MIB,
   /** Bytes that compaction works on before it lets others have the event loop: some milliseconds. */
   compactionSliceBytes: 256 * KIB,
   /** How often compaction looks for the dirtiest log: Kafka's log.cleaner.backoff.ms. */

@@ -23,7 +23,9 @@ export class RecordCursor {
   isTombstone = false;
   /** What was wrong, or null. */
   fault: string | null = null;
-  readonly #batch: RecordBatch;
+  readonly #baseOffset: Offset;
+  readonly #lastOffsetDelta: number;
+  readonly #baseTimestamp: TimestampMs;
   readonly #reader: ByteReader;
   readonly #front = makeRecordFront();
   readonly #recordCount: number;
@@ -32,7 +34,9 @@ export class RecordCursor {
 
   /** `plain`: the opened records of a compressed batch, null for another. */
   constructor(batch: RecordBatch, plain: Uint8Array | null) {
-    this.#batch = batch;
+    this.#baseOffset = batch.baseOffset;
+    this.#lastOffsetDelta = batch.lastOffsetDelta;
+    this.#baseTimestamp = batch.baseTimestamp;
     this.bytes = plain ?? batch.bytes;
     this.#reader = new ByteReader(this.bytes, plain === null ? BATCH_HEADER_BYTES : 0);
     this.#recordCount = batch.recordCount;
@@ -59,14 +63,14 @@ export class RecordCursor {
     this.keyBytes = front.keyBytes;
     this.keyStart = front.keyStart;
     this.isTombstone = front.isTombstone;
-    if (front.offsetDelta <= this.offsetDelta || front.offsetDelta > this.#batch.lastOffsetDelta) {
+    if (front.offsetDelta <= this.offsetDelta || front.offsetDelta > this.#lastOffsetDelta) {
       return this.#fail(`the offset delta ${front.offsetDelta}`);
     }
-    const timestamp = this.#fixedTimestamp ?? this.#batch.baseTimestamp + front.timestampDelta;
+    const timestamp = this.#fixedTimestamp ?? this.#baseTimestamp + front.timestampDelta;
     if (!Number.isSafeInteger(timestamp)) return this.#fail(`the timestamp ${timestamp}`);
     this.end = front.end;
     this.offsetDelta = front.offsetDelta;
-    this.offset = this.#batch.baseOffset + front.offsetDelta;
+    this.offset = this.#baseOffset + front.offsetDelta;
     this.timestamp = timestamp;
     this.#index += 1;
     return true;

@@ -56,7 +56,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("records beyond a full key map dropped", "compact", [
     "src/storage/compaction/filter_batch.ts",
-    `keys.get(cursor.bytes, keyStart, keyStart + keyBytes) <= offset`,
+    `!keys.isSuperseded(cursor.bytes, keyStart, keyStart + keyBytes, offset)`,
     `keys.get(cursor.bytes, keyStart, keyStart + keyBytes) === offset`,
   ]),
   mutant("a compacted segment's gaps taken as they are", "compact", [

@@ -34,7 +34,7 @@ export interface CompactableLog<Kind extends CompactableSegment> {
   timesOf(segment: Kind): Promise<SegmentTimes>;
   /** What must be so before a pass changes anything below `endOffset`. */
   prepare(endOffset: Offset): Promise<void>;
-  /** Gives every batch of a segment, and fails unless they are what was stored. */
+  /** Gives every batch of a segment, and fails unless they are what was stored. A batch is valid until its call ends. */
   scan(segment: Kind, pace: CompactionPace, onBatch: (batch: RecordBatch) => Promise<void>): Promise<void>;
   /** Begins to write a group of neighbours anew, as one segment. */
   rewrite(group: readonly Kind[], pace: CompactionPace): Promise<GroupRewriter>;

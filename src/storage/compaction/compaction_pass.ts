@@ -59,7 +59,10 @@ export class CompactionPass<Kind extends CompactableSegment> {
   constructor(options: PassOptions<Kind>) {
     this.#options = options;
     const { keysMax = LIMITS.compactionKeysMax, keyBytesMax = LIMITS.compactionKeyBytesMax, seed } = options.tools;
-    this.#keys = new KeyMap({ keysMax, bytesMax: keyBytesMax }, seed);
+    const { firstDirty, segments } = options.plan;
+    const dirtyCount = Math.max(0, segments.at(-1)!.endOffset - firstDirty);
+    const marked = { from: firstDirty, count: Math.min(dirtyCount, LIMITS.compactionMarksMax) };
+    this.#keys = new KeyMap({ keysMax, bytesMax: keyBytesMax, marked }, seed);
   }
 
   /** Of what is done so far. */

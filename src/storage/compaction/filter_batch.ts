@@ -101,7 +101,7 @@ async function chooseRecords(
   for (let index = 0; cursor.next(); index += 1) {
     const { offset, keyStart, keyBytes } = cursor;
     const isKept = offset >= mapEnd || (keyBytes >= 0 && !(cursor.isTombstone && tombstonesGo) &&
-      keys.get(cursor.bytes, keyStart, keyStart + keyBytes) <= offset);
+      !keys.isSuperseded(cursor.bytes, keyStart, keyStart + keyBytes, offset));
     if (isKept) {
       bits[index >> 3]! |= 1 << (index & 7);
       kept.count += 1;

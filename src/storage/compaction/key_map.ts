@@ -14,6 +14,8 @@ export interface KeyMapBounds {
   readonly keysMax: number;
   /** Of the keys themselves; at least the largest key. */
   readonly bytesMax: number;
+  /** Of the records at these offsets a bit each says whether they are superseded. That saves their second look-up. */
+  readonly marked?: { readonly from: Offset; readonly count: number };
 }
 
 const SLOTS_MIN = 1_024;
@@ -26,6 +28,8 @@ const TWO_POW_32 = 4_294_967_296;
 export class KeyMap {
   readonly #bounds: KeyMapBounds;
   readonly #seed: HashSeed;
+  readonly #markedFrom: Offset;
+  readonly #supersededBits: Uint8Array;
   #count = 0;
   /** Entry number + 1, or 0; open addressing, at most half full. */
   #slots = new Uint32Array(SLOTS_MIN);
@@ -36,6 +40,8 @@ export class KeyMap {
   constructor(bounds: KeyMapBounds, seed: HashSeed) {
     this.#bounds = bounds;
     this.#seed = seed;
+    this.#markedFrom = bounds.marked?.from ?? 0;
+    this.#supersededBits = new Uint8Array(Math.ceil((bounds.marked?.count ?? 0) / 8));
   }
 
   get size(): number {
@@ -48,6 +54,8 @@ export class KeyMap {
     const slot = this.#find(hash, bytes, start, end);
     const known = this.#slots[slot]! - 1;
     if (known >= 0) {
+      const bit = this.#bitOf(this.#offsetOf(known));
+      if (bit >= 0) this.#supersededBits[bit >> 3]! |= 1 << (bit & 7);
       this.#setOffset(known, offset);
       return true;
     }
@@ -69,7 +77,22 @@ export class KeyMap {
   /** The newest offset of a key, −1 when it is not here. */
   get(bytes: Uint8Array, start: number, end: number): Offset {
     const entry = this.#slots[this.#find(halfSipHash(bytes, start, end, this.#seed), bytes, start, end)]! - 1;
-    if (entry < 0) return -1;
+    return entry < 0 ? -1 : this.#offsetOf(entry);
+  }
+
+  /** Whether the key of the record at `offset` has a newer record. A marked record that was never put counts as the newest. */
+  isSuperseded(bytes: Uint8Array, start: number, end: number, offset: Offset): boolean {
+    const bit = this.#bitOf(offset);
+    return bit < 0 ? this.get(bytes, start, end) > offset : (this.#supersededBits[bit >> 3]! & (1 << (bit & 7))) !== 0;
+  }
+
+  /** Negative: the offset has no bit. */
+  #bitOf(offset: Offset): number {
+    const bit = offset - this.#markedFrom;
+    return bit < this.#supersededBits.length * 8 ? bit : -1;
+  }
+
+  #offsetOf(entry: number): Offset {
     const at = entry * ENTRY.numbers;
     return this.#entries[at + ENTRY.offsetHigh]! * TWO_POW_32 + this.#entries[at + ENTRY.offsetLow]!;
   }

@@ -1,6 +1,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
+import { ByteWriter } from "../../bytes/byte_writer.ts";
 import type { DiskFile } from "../../platform/disk.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { CompactedSummary } from "./compaction_checkpoint.ts";
@@ -18,8 +19,8 @@ export class CompactedSegmentWriter {
   readonly #endOffset: Offset;
   readonly #summary = new CompactedSummary();
   #file: DiskFile | null = null;
-  #slices: Uint8Array[] = [];
-  #sliceBytes = 0;
+  /** Copies of the batches that are not written yet: the scan reads its next piece over the originals. */
+  readonly #unwritten = new ByteWriter();
   #writtenBytes = 0;
 
   constructor(storage: SegmentStorage, baseOffset: Offset, endOffset: Offset) {
@@ -45,9 +46,8 @@ export class CompactedSegmentWriter {
     }
     this.#summary.add(batch);
     this.segment.noteAppended(batch, this.#storage.settings.indexIntervalBytes);
-    this.#slices.push(batch.bytes);
-    this.#sliceBytes += batch.sizeBytes;
-    if (this.#sliceBytes >= LIMITS.segmentReadBytes) await this.#write();
+    this.#unwritten.bytes(batch.bytes);
+    if (this.#unwritten.at >= LIMITS.segmentReadBytes) await this.#write();
   }
 
   /** Everything is on the disk; the segment can be read, under its old name, from now on. */
@@ -82,10 +82,9 @@ export class CompactedSegmentWriter {
   }
 
   async #write(): Promise<void> {
-    if (this.#slices.length === 0) return;
-    await this.#file!.writeAt(this.#writtenBytes, this.#slices);
-    this.#writtenBytes += this.#sliceBytes;
-    this.#slices = [];
-    this.#sliceBytes = 0;
+    if (this.#unwritten.at === 0) return;
+    await this.#file!.writeAt(this.#writtenBytes, [this.#unwritten.written]);
+    this.#writtenBytes += this.#unwritten.at;
+    this.#unwritten.at = 0;
   }
 }

@@ -69,7 +69,7 @@ export class SegmentCompaction implements CompactableLog<Segment> {
       const scanner = new SegmentScanner(file, {
         ...options,
         contiguous: compacted === null,
-        pieceBytes: LIMITS.compactionSliceBytes,
+        overwrites: true,
       });
       const summary = new CompactedSummary();
       for (let piece = await scanner.next(); piece !== null; piece = await scanner.next()) {

@@ -28,6 +28,20 @@ test("a key map does what a Map does, over its growth", () => {
   for (let absent = 20_000; absent < 20_100; absent++) assert.equal(get(map, String(absent)), -1);
 });
 
+test("a record is superseded by a newer one of its key: before, among and behind the marked offsets", () => {
+  const random = new SeededRandom(2);
+  const base = 2 ** 40;
+  const keys = Array.from({ length: 300 }, () => String(random.below(150)));
+  for (const count of [0, 1, 7, 8, 9, 100, 200, 201]) {
+    const map = new KeyMap({ keysMax: 1_000, bytesMax: 10_000, marked: { from: base + 100, count } }, [7, 8]);
+    for (let at = 100; at < keys.length; at++) put(map, keys[at]!, base + at);
+    assert.deepEqual(
+      keys.map((key, at) => map.isSuperseded(encoder.encode(key), 0, key.length, base + at)),
+      keys.map((key, at) => keys.includes(key, Math.max(100, at + 1))),
+    );
+  }
+});
+
 test("a full key map refuses new keys, by count and by bytes, and goes on with those it has", () => {
   const byCount = new KeyMap({ keysMax: 2, bytesMax: 1_000 }, [1, 2]);
   assert.deepEqual([put(byCount, "a", 0), put(byCount, "b", 1), put(byCount, "c", 2)], [true, true, false]);
