@@ -482,6 +482,13 @@ export const LIMITS = {
   /** Partitions that a node hands back at a time: each takes no records for a moment. */
   preferredLeadersAtOnce: 10,
 
+  /** A replica that goes on without its lost majority skips so many epochs: clients may know some that it has missed. */
+  recoveryEpochs: 1_000,
+  /** Such a recovery gives up when the disk takes nothing for so long. */
+  recoveryMsMax: 120_000,
+  /** How long the cluster's status waits for what a node says of its replicas. */
+  statusAskMsMax: 2_000,
+
   /** Nodes that found a cluster together: each votes on every change of the metadata. */
   foundersMax: 9,
   /** What one connection to another node has not taken yet; above it nothing more is read for it. One frame may go beyond. */
@@ -515,6 +522,8 @@ export const LIMITS = {
   metadataLagMsMax: 1_000,
   /** How often a node without a cluster asks the others whether they are there. */
   foundingAskMs: 200,
+  /** A node that starts asks whether the others are of its cluster. One that is silent holds it up for so long. */
+  strangerAskMsMax: 500,
   /** How often it says for whom it waits when that has not changed. */
   foundingTellMs: 10_000,
 

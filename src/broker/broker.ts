@@ -48,9 +48,10 @@ import { MetadataChanges } from "./routing/metadata_changes.ts";
 import { NodeCalls } from "./routing/node_calls.ts";
 import { NodeService } from "./routing/node_service.ts";
 import { RoutedBroker } from "./routing/routed_broker.ts";
-import { openStorage } from "./open_storage.ts";
+import { becomeFirstNode, openStorage } from "./open_storage.ts";
 import type { ClusterNodes } from "./placement/cluster_nodes.ts";
 import { MemberKeeper } from "./placement/member_keeper.ts";
+import { NodeKeeper } from "./placement/node_keeper.ts";
 import { Placement } from "./placement/placement.ts";
 import type { PlacementApi } from "./placement/placement_api.ts";
 import type { OpenStorage } from "./open_storage.ts";
@@ -115,6 +116,7 @@ export class Broker implements BrokerApi {
   readonly #calls: NodeCalls;
   readonly #changes: MetadataChanges;
   readonly #memberKeeper: MemberKeeper;
+  readonly #nodeKeeper: NodeKeeper | null;
   readonly #nodes: ClusterNodes | null;
   #node: NodeDescription;
   /** Where the binary port listens. */
@@ -169,13 +171,17 @@ export class Broker implements BrokerApi {
       finish: (topic, moves) => this.#changes.change("finishMoves", [topic, moves], true),
     });
     this.#nodes = nodes;
-    const service = new NodeService({ broker: this, topics, producerIds, access, nodes, metadata, memberKeeper });
+    const reassign: PlacementApi["reassign"] = (topic, wanted) => this.placement.reassign(topic, wanted);
+    const nodeKeeper = member && nodes && new NodeKeeper({ topics, nodes, member, metadata, clock, reassign });
+    this.#nodeKeeper = nodeKeeper;
+    const keepers = { memberKeeper, nodeKeeper };
+    const service = new NodeService({ broker: this, topics, producerIds, access, nodes, metadata, ...keepers });
     const peers = member?.peers ?? null;
-    this.#calls = new NodeCalls({ node: settings.nodeId, peers, metadata, clock, service });
+    this.#calls = new NodeCalls({ node: settings.nodeId, peers, view: member?.view, metadata, clock, service });
     const calls = this.#calls;
     this.#changes = new MetadataChanges({ calls, metadata });
     this.access = this.#changes.accessOf(access);
-    this.placement = new Placement({ topics, calls, changes: this.#changes });
+    this.placement = new Placement({ topics, calls, changes: this.#changes, nodeKeeper });
     const parts = { broker: this, calls, topics, producing: this.#producing, keyIndexes: this.#keyIndexes, clock };
     this.routed = this;
     if (member !== null) this.leaders = this.routed = new RoutedBroker(parts);
@@ -198,6 +204,7 @@ export class Broker implements BrokerApi {
     let member: ClusterMember | null = null;
     try {
       if (cluster !== undefined) member = await ClusterMember.open(cluster, { ...platform, path: settings.data });
+      if (directory.wasAlone === true) await becomeFirstNode(platform, settings, directory, member!);
       const storage = await openStorage(platform, settings, directory, member, hooks);
       const broker = new Broker(platform, settings, directory, member, storage, hooks);
       broker.#takePart();
@@ -465,7 +472,8 @@ export class Broker implements BrokerApi {
   describeCluster(): ClusterDescription {
     const { nodes, down } = this.#member?.view ?? { nodes: [this.#node], down: [] };
     const { controller, controllerEpoch } = this.#metadata;
-    return { clusterId: this.#directory.clusterId, controller: controller ?? -1, controllerEpoch, nodes, down };
+    const [{ clusterId }, leaving] = [this.#directory, this.#nodes?.leaving ?? []];
+    return { clusterId, controller: controller ?? -1, controllerEpoch, nodes, down, leaving };
   }
 
   /** Before a stop: other nodes lead then what this one led, if there are any. Resolves after `msMax` at the latest. */
@@ -477,6 +485,7 @@ export class Broker implements BrokerApi {
   endWaits(): void {
     this.#calls.stop();
     this.#memberKeeper.stop();
+    this.#nodeKeeper?.stop();
     this.#isReady = false;
     this.#fetching.stop();
     this.#groups.stop();
@@ -558,9 +567,10 @@ export class Broker implements BrokerApi {
     this.#topics.onMissing = (name, options) => this.#changes.getOrCreateTopic(name, options);
     this.#member.begin({
       onCall: (_, request) => this.#calls.answer(request),
-      onJoin: (newcomer) => this.#changes.change("admitNode", [newcomer], true),
+      onJoin: (newcomer) => this.#changes.admit(newcomer),
     });
     this.#memberKeeper.start();
+    this.#nodeKeeper?.start();
     make();
   }
 

@@ -7,7 +7,7 @@ import type { Settings } from "../base/settings.ts";
 import type { ClusterMember } from "../cluster/cluster_member.ts";
 import { METADATA_LOG_SETTINGS, MetadataLog } from "../cluster/metadata_log.ts";
 import { NodeTree } from "../cluster/node_tree.ts";
-import { PartitionStore } from "../cluster/partition_store.ts";
+import { METADATA_TOPIC, METADATA_TOPIC_ID, PartitionStore } from "../cluster/partition_store.ts";
 import type { Platform } from "../platform/platform.ts";
 import { storeIdentity } from "../storage/data_directory.ts";
 import type { DataDirectory } from "../storage/data_directory.ts";
@@ -66,6 +66,36 @@ export async function openStorage(
     await tree.close();
     throw thrown;
   }
+}
+
+/** For whoever has opened it without a broker. */
+export async function closeStorage({ topics, tree }: OpenStorage): Promise<void> {
+  try {
+    await topics.close(new SentinelError("shutting_down", "The data directory is closed"));
+  } finally {
+    await tree.close();
+  }
+}
+
+/**
+ * Makes the logs of a broker that has stood alone the only replicas of their partitions. The identity is written last:
+ * after a crash before that, the directory is still that of a broker that stands alone.
+ */
+export async function becomeFirstNode(
+  platform: Platform,
+  settings: Settings,
+  directory: DataDirectory,
+  member: ClusterMember,
+): Promise<void> {
+  const alone = await openStorage(platform, settings, directory, null, {});
+  const entries = [...alone.topics.values()].map(({ entry }) => entry);
+  await closeStorage(alone);
+  const logs = [{ name: METADATA_TOPIC, topicId: METADATA_TOPIC_ID, partitions: 1 }, ...entries];
+  const made = logs.flatMap(({ name: topic, topicId, partitions }) =>
+    Array.from({ length: partitions }, (_, partition) => ({ topic, topicId, partition, nodes: [member.node] }))
+  );
+  await member.noteMade(made, alone.metadata.appliedOffset);
+  await storeIdentity(platform.disk, settings.data, directory);
 }
 
 /** A start that fails leaves no descriptor open: the caller may try again in this process. */

@@ -238,6 +238,8 @@ export interface LogDirectoryDescription {
 export type { NodeDescription };
 
 export interface ClusterDescription {
+  /** Those of the nodes, up or down, that are being removed: they take no new replica. */
+  readonly leaving?: readonly NodeId[];
   readonly clusterId: string;
   /** −1: none is known now. */
   readonly controller: NodeId;

@@ -55,6 +55,7 @@ function serverHooks(hooks: StartHooks): ServerHooks {
   return {
     log: hooks.log,
     stopAsked: hooks.stopAsked,
+    onRemoved: hooks.removed,
     onStep: (step: StartStep) => {
       if (step.step === "directory-ready") {
         hooks.dataDirectoryReady();

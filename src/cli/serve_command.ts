@@ -22,6 +22,8 @@ export interface StartHooks {
   readonly log: Log;
   /** Resolves when the process should end, also while a node still waits for others. */
   readonly stopAsked: Promise<void>;
+  /** At any time: the node is not in its cluster any more. */
+  readonly removed: (reason: string) => void;
   dataDirectoryReady(): void;
   loadingSegments(): void;
   /** `highestOffset`: the largest next offset of all partitions. */
@@ -64,6 +66,7 @@ async function run(context: CommandContext, startServer: StartServer, args: read
     server = await startServer(platform, settings, {
       ...startHooks(output, log, where, () => isRecovered = true),
       stopAsked: stop.asked,
+      removed: stop.fail,
     });
     await announce(context, settings, { server, startMs, stopAsked: stop.asked });
   } catch (thrown) {
@@ -92,7 +95,9 @@ async function run(context: CommandContext, startServer: StartServer, args: read
     return EXIT_FAILED;
   }
   stop.cancel();
-  return EXIT_DONE;
+  if (stop.failure === null) return EXIT_DONE;
+  await output.error(stop.failure);
+  return EXIT_FAILED;
 }
 
 /** The checked settings, or the exit code of a command that ends here. */
@@ -148,7 +153,7 @@ function startHooks(
   log: Log,
   where: string,
   onRecovered: () => void,
-): Omit<StartHooks, "stopAsked"> {
+): Omit<StartHooks, "stopAsked" | "removed"> {
   output.line("[INFO] Sentinel Broker Starting…");
   return {
     log,
@@ -185,9 +190,22 @@ async function announce(
   await output.lineNow(`ready in ${Math.round(platform.clock.monotonicMs() - startMs)} ms`);
 }
 
-function listenForStop({ stops }: CommandContext): { readonly asked: Promise<void>; readonly cancel: () => void } {
+interface Stop {
+  readonly asked: Promise<void>;
+  readonly cancel: () => void;
+  /** Asks for the stop in place of a signal, and says why. */
+  readonly fail: (reason: string) => void;
+  failure: string | null;
+}
+
+function listenForStop({ stops }: CommandContext): Stop {
   const { promise: asked, resolve } = Promise.withResolvers<void>();
-  return { asked, cancel: stops.takeOver(() => resolve()) };
+  const fail = (reason: string): void => {
+    stop.failure = reason;
+    resolve();
+  };
+  const stop: Stop = { asked, cancel: stops.takeOver(() => resolve()), fail, failure: null };
+  return stop;
 }
 
 /** Whole or not there: whoever waits for the file may read it as soon as it exists. */

@@ -30,6 +30,7 @@ import type { RecordInput, StoredRecord } from "../records/record.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { z } from "zod";
 import { type Credentials, NativeAccess } from "./native_access.ts";
+import { NativePlacement } from "./native_placement.ts";
 import { type Ask, NativeGroups } from "./native_groups.ts";
 import { type ConnectionHooks, LastingPipe, type OpenedPipe } from "./lasting_pipe.ts";
 import { type Pipe, RequestPipe } from "./request_pipe.ts";
@@ -150,6 +151,7 @@ export class NativeClient {
   readonly #requestTimeoutMs: number;
   readonly groups: NativeGroups;
   readonly access: NativeAccess;
+  readonly placement: NativePlacement;
   #isLasting: boolean;
 
   constructor(pipe: Pipe, clock: Clock, options: NativeClientOptions) {
@@ -161,6 +163,7 @@ export class NativeClient {
       this.#ask(name, request, schema, this.#requestTimeoutMs + waitMs);
     this.groups = new NativeGroups(ask);
     this.access = new NativeAccess(ask);
+    this.placement = new NativePlacement(ask);
   }
 
   /** A lost connection will be made again: it makes sense to send once more what failed with it. */

@@ -1,5 +1,6 @@
 /** This node's part in the cluster: its replicas' groups and votes, and what it knows of the other nodes. */
 import { type NodeId, type Offset, type PartitionId, partitionName } from "../base/ids.ts";
+import { LIMITS } from "../base/limits.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
 import type { Random } from "../platform/random.ts";
@@ -11,6 +12,7 @@ import type { CommitRule } from "./commit_rule.ts";
 import { firstReplica, GroupDriver, newReplica, type StoredReplica } from "./group_driver.ts";
 import type { PeerEvents, Peers } from "./peers.ts";
 import type { Replica } from "./replica.ts";
+import { ReplicatedLog } from "./replicated_log.ts";
 import { VoteFile } from "./vote_file.ts";
 
 export interface ClusterMemberOptions {
@@ -35,6 +37,7 @@ export class ClusterMember {
   readonly peers: Peers;
   readonly #cluster: ClusterNode;
   readonly #driver: GroupDriver;
+  readonly #clock: Clock;
   readonly #random: Random;
   readonly #votes: VoteFile;
   #nodes: readonly NodeId[];
@@ -43,6 +46,7 @@ export class ClusterMember {
     const { directory, founders, peers } = cluster;
     this.#cluster = cluster;
     this.#votes = votes;
+    this.#clock = clock;
     this.#random = random;
     this.node = directory.nodeId;
     this.founders = founders;
@@ -53,20 +57,21 @@ export class ClusterMember {
   }
 
   static async open(cluster: ClusterNode, options: ClusterMemberOptions): Promise<ClusterMember> {
-    const votes = await VoteFile.open(options, cluster.directory.isNew);
+    const { isNew, wasAlone = false } = cluster.directory;
+    const votes = await VoteFile.open(options, isNew || wasAlone);
     return new ClusterMember(cluster, votes, options);
   }
 
-  /** All nodes of the cluster, this one too. */
+  /** The nodes that take new replicas: all of the cluster but those that leave it. */
   get nodes(): readonly NodeId[] {
     return this.#nodes;
   }
 
   /** Nodes have come or gone. */
-  setNodes(nodes: readonly PeerAddress[]): void {
-    this.#nodes = nodes.map(({ id }) => id);
+  setNodes(nodes: readonly PeerAddress[], leaving: readonly NodeId[], gone: readonly NodeId[]): void {
+    this.#nodes = nodes.map(({ id }) => id).filter((id) => !leaving.includes(id));
     this.view.setOthers(nodes.filter(({ id }) => id !== this.node));
-    this.#cluster.setNodes(nodes);
+    this.#cluster.setNodes(nodes, gone);
   }
 
   /** Begins to hear the other nodes. `onCall` does what another node asks for. */
@@ -144,7 +149,18 @@ export class ClusterMember {
     const { epoch = 0, voters = null } = this.#votes.get(group.id) ?? {};
     const isAlone = nodes.length === 1 && nodes[0] === this.node && (voters ?? began).length === 1;
     if (isAlone && epoch === 0 && log.epochs.latest <= 0) return null;
+    if (this.#cluster.goesOnAlone !== undefined) this.#recover(this.#votes.get(group.id)!, log);
     return this.#driver.join(group, log, nodes, began);
+  }
+
+  /** Appends what no leader would: a voter set that no majority of the old one has agreed to. */
+  #recover({ epoch, incarnation, voters }: StoredReplica, log: PartitionLog): void {
+    const raftLog = new ReplicatedLog(log, voters, this.#clock);
+    if (!this.#cluster.goesOnAlone!(raftLog.voters.map(({ node }) => node))) return;
+    raftLog.appendVoters(Math.max(epoch, log.epochs.latest) + LIMITS.recoveryEpochs, [{
+      node: this.node,
+      incarnation,
+    }]);
   }
 
   /** Tells the other nodes when this one leads the partition. */

@@ -19,10 +19,12 @@ export interface ClusterNode {
    */
   readonly founders: readonly Founder[];
   readonly peers: Peers;
+  /** Only in a recovery: whether this node's replica becomes the only voter of a group that has these voters. Not safe. */
+  readonly goesOnAlone?: (voters: readonly NodeId[]) => boolean;
   /** From now on `events` hears what comes. Frames that came before are lost, questions have waited. */
   begin(events: PeerEvents): void;
-  /** Where the other nodes are, as the metadata say. The founders are known before. */
-  setNodes(nodes: readonly PeerAddress[]): void;
+  /** Where the other nodes are, and who was removed, as the metadata say. The founders are known before. */
+  setNodes(nodes: readonly PeerAddress[], gone?: readonly NodeId[]): void;
   /** Closes all connections. */
   close(): Promise<void>;
 }

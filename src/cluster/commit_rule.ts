@@ -29,8 +29,10 @@ export interface CommitRule {
   beginCompaction?(): Offset;
   /** Left out: there is no other replica. */
   readonly members?: PartitionMembers;
+  /** False: this replica gets the log, and counts in no majority. */
+  readonly isVoter?: boolean;
   /** See `Replica`. */
-  setMembers?(nodes: readonly NodeId[]): void;
+  setMembers?(nodes: readonly NodeId[], observers?: readonly NodeId[]): void;
   /** Set by the partition: `leader`, `isLeader` or `epoch` has changed. */
   onRole: (() => void) | null;
   /** Set by the partition. It led, and does no longer: whoever waits does not know what becomes of his records. */

@@ -188,6 +188,7 @@ class GroupMember implements CommitRule {
   #waiting: (() => void)[] | null = null;
   /** Those that should have replicas; see `Replica.setMembers`. */
   #nodes: readonly NodeId[];
+  #observers: readonly NodeId[] = [];
   /** Leader: those that get the log and do not vote yet. */
   #learners: readonly ReplicaId[] = [];
   #stored: StoredReplica;
@@ -247,7 +248,12 @@ class GroupMember implements CommitRule {
     return { voters, isCommitted: votersOffset <= committedOffset };
   }
 
-  setMembers(nodes: readonly NodeId[]): void {
+  get isVoter(): boolean {
+    return isIn(this.#raftLog.voters, this.#me);
+  }
+
+  setMembers(nodes: readonly NodeId[], observers: readonly NodeId[] = []): void {
+    this.#observers = observers;
     this.#nodes = nodes;
   }
 
@@ -329,10 +335,11 @@ class GroupMember implements CommitRule {
     // Nobody has said yet who should have it.
     if (this.#nodes.length === 0) return;
     const [group, { voters }] = [this.#group, this.#raftLog];
-    const wanted = this.#nodes.map((node) =>
+    const members = [...this.#nodes, ...this.#observers].map((node) =>
       group.presentOn(node) ?? voters.find((voter) => voter.node === node) ?? { node, incarnation: 0 }
     );
-    const learners = wanted.filter((replica) => !isIn(voters, replica));
+    const wanted = members.slice(0, this.#nodes.length);
+    const learners = members.filter((replica) => !isIn(voters, replica));
     if (learners.length !== this.#learners.length || !learners.every((learner) => isIn(this.#learners, learner))) {
       this.#learners = learners;
       group.setLearners(learners, nowMs);
@@ -360,7 +367,7 @@ class GroupMember implements CommitRule {
       this.#group.receive(from, message, this.#options.clock.monotonicMs());
       if (message.kind !== "AppendEntries" || message.epoch < this.epoch) return;
       // A replica that was made again is there when it votes.
-      const isMember = isIn(this.#raftLog.voters, this.#me) || !this.#nodes.includes(this.#me.node);
+      const isMember = this.isVoter || !this.#nodes.includes(this.#me.node);
       this.#hasCaughtUp ||= isMember && this.#log.committedOffset >= message.commitOffset;
     });
   }

@@ -205,9 +205,13 @@ export class LocalReplica implements Replica, LogOwner {
     return this.#rule.members ?? null;
   }
 
-  setMembers(nodes: readonly NodeId[]): void {
+  get handicap(): "disk_full" | "no_voter" | null {
+    return this.#log.isFull ? "disk_full" : this.#rule.isVoter === false ? "no_voter" : null;
+  }
+
+  setMembers(nodes: readonly NodeId[], observers?: readonly NodeId[]): void {
     if (this.#closed !== null) return;
-    if (this.#rule.setMembers !== undefined) return this.#rule.setMembers(nodes);
+    if (this.#rule.setMembers !== undefined) return this.#rule.setMembers(nodes, observers);
     const joined = this.#join(nodes);
     if (joined === null) return;
     // It stood alone. What waits for its sync is now committed by the group.

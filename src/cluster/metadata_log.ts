@@ -17,6 +17,7 @@ import { isRecordsFault, readRecords } from "../records/read_records.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { LogSettings } from "../storage/partition_log.ts";
 import type { Scrubbing } from "../storage/scrubbing.ts";
+import type { PartitionMembers } from "./commit_rule.ts";
 import { assertLeads } from "./offline_replica.ts";
 import type { Replica } from "./replica.ts";
 
@@ -131,8 +132,18 @@ export class MetadataLog {
   }
 
   /** The nodes that vote on what is decided; none: as it is. Only the controller changes that. */
-  setMembers(nodes: readonly NodeId[]): void {
-    this.#partition.setMembers?.(nodes);
+  setMembers(nodes: readonly NodeId[], observers: readonly NodeId[] = []): void {
+    this.#partition.setMembers?.(nodes, observers);
+  }
+
+  /** Records that this node has and does not know to be committed. */
+  get unsureRecords(): number {
+    return this.#partition.endOffset - this.#partition.highWatermark;
+  }
+
+  /** Who votes now. Null: the broker is alone. */
+  get members(): PartitionMembers | null {
+    return this.#partition.members ?? null;
   }
 
   /** Resolves when every record below `offset` was applied. */

@@ -25,7 +25,7 @@ import type { Replica, ReplicaSettings } from "./replica.ts";
 const DELETED_SUFFIX = ".deleted";
 const STRAY_SUFFIX = "-stray";
 /** Kafka's id of the metadata topic. */
-const METADATA_TOPIC_ID = "AAAAAAAAAAAAAAAAAAAAAQ";
+export const METADATA_TOPIC_ID = "AAAAAAAAAAAAAAAAAAAAAQ";
 export const METADATA_TOPIC = "__cluster_metadata";
 const PARTITION_DIRECTORY_REGEXP = /^(.+)-(\d{1,10})$/;
 

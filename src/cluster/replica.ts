@@ -91,8 +91,11 @@ export interface Replica {
   /**
    * The nodes that should have the partition's replicas, the preferred leader first. Whoever leads goes there step by step:
    * a new replica gets the log first, and votes when it has caught up; then an old one goes. So every replica is told.
+   * `observers` get the log too, and no vote.
    */
-  setMembers?(nodes: readonly NodeId[]): void;
+  setMembers?(nodes: readonly NodeId[], observers?: readonly NodeId[]): void;
+  /** Why it helps no majority now although its log is well. Left out or null: it does. */
+  readonly handicap?: "disk_full" | "no_voter" | null;
 
   /** Called each time the high watermark rises, or when reading will fail from now on. Must not throw. */
   readonly onAdvance: Set<() => void>;

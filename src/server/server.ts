@@ -66,6 +66,8 @@ export interface ServerHooks {
   readonly onStep?: (step: StartStep) => void;
   /** Resolves when the process should end: a node that waits for others gives up then. */
   readonly stopAsked?: Promise<void>;
+  /** See `FormationHooks`. */
+  readonly onRemoved?: (reason: string) => void;
 }
 
 export interface Server {

@@ -46,6 +46,8 @@ export interface DataDirectory extends DirectoryIdentity {
   /** Not initialised before: nothing may be expected in it. */
   readonly isNew: boolean;
   readonly lock: DiskLock;
+  /** Its files are those of a broker that stands alone, and this start makes it the first node of a cluster. */
+  readonly wasAlone?: true;
 }
 
 /** The directory of a node that may not have a cluster yet. */
@@ -56,6 +58,8 @@ export interface NodeDirectory {
   readonly isNew: boolean;
   /** Null: it belongs to no cluster yet. */
   readonly identity: (DirectoryIdentity & { readonly founders: readonly Founder[] }) | null;
+  /** Set when it is the directory of a broker that has stood alone so far. */
+  readonly alone?: DirectoryIdentity;
 }
 
 /**
@@ -101,12 +105,7 @@ export async function openNodeDirectory(disk: Disk, random: Random, path: string
     const { directoryId, identity, isEmpty } = meta;
     if (identity === null) return { path, lock, directoryId, isNew: true, identity };
     const { founders } = identity;
-    if (founders === undefined) {
-      const detail =
-        `The data directory ${path} belongs to a broker that stands alone, and such a broker cannot become ` +
-        "a node of a cluster yet. Start it without --cluster, or use an empty directory";
-      throw new SentinelError("storage_error", detail);
-    }
+    if (founders === undefined) return { path, lock, directoryId, isNew: false, identity: null, alone: identity };
     return { path, lock, directoryId, isNew: isEmpty, identity: { ...identity, founders } };
   });
 }

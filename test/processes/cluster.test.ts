@@ -57,7 +57,7 @@ test("a producer goes on when a leader is killed, and when the next one is after
   assert.equal(lacking.code, 1, lacking.out + lacking.errors);
   assert.match(
     lacking.out,
-    new RegExp(`127.0.0.1:${first.port} .* down\n(.*\n)*(\\d+) of \\2 partitions lack replicas`),
+    new RegExp(`127.0.0.1:${first.port} .* down for \\d+ s\n(.*\n)*(\\d+) of \\2 partitions lack replicas`),
   );
   await first.start();
   // Now the first one is needed for a majority.

@@ -70,6 +70,9 @@ export class FakeBroker implements BrokerApi {
     electPreferred: async () => "leads_already",
     reassign: async () => {},
     moves: () => [],
+    removeNode: async () => {},
+    balance: async () => [],
+    status: async () => ({ nodes: [], viewAgeMs: 0, moves: [], troubles: [] }),
   };
   readonly partitionsDefault: number = 1;
   isReady = true;

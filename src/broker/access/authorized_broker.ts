@@ -77,6 +77,12 @@ export class AuthorizedBroker implements BrokerApi {
     this.placement = {
       electPreferred: this.#changing((topic, partition) => broker.placement.electPreferred(topic, partition)),
       reassign: this.#changing((topic, wanted) => broker.placement.reassign(topic, wanted)),
+      removeNode: this.#changing((node) => broker.placement.removeNode(node)),
+      balance: this.#changing((isDryRun) => broker.placement.balance(isDryRun)),
+      status: async () => {
+        this.#needCluster("describe");
+        return await broker.placement.status();
+      },
       moves: () => {
         this.#needCluster("describe");
         return broker.placement.moves();

@@ -1,6 +1,6 @@
 /**
  * The nodes of the cluster, as the metadata log tells of them: those that founded it, and who came or went since. Each has a
- * vote on every change of the metadata.
+ * vote on every change of the metadata, but for one that leaves and for the second of two.
  */
 import { formatAddress, parseAddress } from "../../base/address.ts";
 import { SentinelError } from "../../base/errors.ts";
@@ -28,6 +28,8 @@ export class ClusterNodes {
   readonly #nodes: Map<NodeId, Founder>;
   /** Ids of nodes that were removed: nobody gets them again. */
   readonly #gone = new Set<NodeId>();
+  /** Those that are removed as soon as nothing needs them. */
+  readonly #leaving = new Set<NodeId>();
   readonly #mutex = new Mutex();
   /** A snapshot has begun, and has named no node yet. */
   #isAnew = false;
@@ -38,26 +40,39 @@ export class ClusterNodes {
     this.#nodes = new Map(options.member.founders.map((founder) => [founder.id, founder]));
   }
 
+  /** All nodes, also those that leave. */
+  get ids(): NodeId[] {
+    return [...this.#nodes.keys()];
+  }
+
+  get leaving(): NodeId[] {
+    return [...this.#leaving];
+  }
+
   /** Takes over a record of the metadata log; false: it is for others too, or not one of these. */
   apply(record: MetadataRecord): boolean {
     if (record.type === "snapshot") this.#isAnew = true;
-    if (record.type !== "node" && record.type !== "node_gone") return false;
+    if (record.type !== "node" && record.type !== "node_leaves" && record.type !== "node_gone") return false;
     // A cluster whose nodes never changed has no records of them.
     if (this.#isAnew) {
       this.#nodes.clear();
+      this.#leaving.clear();
       this.#gone.clear();
     }
     this.#isAnew = false;
     this.#isChanged = true;
     const { id } = record;
     if (typeof id !== "number" || !Number.isSafeInteger(id)) throw damaged(record);
-    if (record.type === "node_gone") {
+    if (record.type === "node_leaves") this.#leaving.add(id);
+    else if (record.type === "node_gone") {
+      this.#leaving.delete(id);
       this.#nodes.delete(id);
       this.#gone.add(id);
     } else {
       const { address: text, directoryId } = record;
       const address = typeof text === "string" ? parseAddress(text) : null;
       if (address === null || typeof directoryId !== "string") throw damaged(record);
+      this.#leaving.delete(id);
       this.#nodes.set(id, { id, address, directoryId });
     }
     return true;
@@ -67,25 +82,58 @@ export class ClusterNodes {
   snapshot(): MetadataRecord[] {
     return [
       ...[...this.#nodes.values()].map(nodeRecord),
+      ...this.leaving.map((id) => ({ type: "node_leaves", id })),
       ...[...this.#gone].map((id) => ({ type: "node_gone", id })),
     ];
   }
 
   /** Records were applied: this node reaches those that there are now. */
   follow(): void {
+    // The snapshot of a broker that stood alone names no node.
+    this.#isAnew = false;
     if (!this.#isChanged) return;
     this.#isChanged = false;
-    this.#options.member.setNodes([...this.#nodes.values()]);
+    this.#options.member.setNodes([...this.#nodes.values()], this.leaving, [...this.#gone]);
     this.keepVoters().catch(() => {});
   }
 
   /** A controller that knows all that was decided brings the votes on the metadata in line with it. */
   async keepVoters(): Promise<void> {
-    const { metadata } = this.#options;
+    const { metadata, member } = this.#options;
     // What this node believed before it led may be old.
     metadata.setMembers([]);
     await metadata.whenCurrent();
-    metadata.setMembers([...this.#nodes.keys()]);
+    const { nodes: staying, node: me, view } = member;
+    // Two voters would both be needed.
+    const one = staying.includes(me) ? me : staying.find((id) => view.isUp(id)) ?? staying[0]!;
+    const voters = staying.length === 2 ? [one] : staying;
+    metadata.setMembers(voters, this.ids.filter((id) => !voters.includes(id)));
+  }
+
+  /** Says that a node leaves, unless it does or has. `check` gets those that would stay, and may refuse. */
+  leave(id: NodeId, check: (staying: readonly NodeId[]) => void): Promise<void> {
+    return this.#mutex.run(async () => {
+      const { metadata, member } = this.#options;
+      await metadata.whenCurrent();
+      if (this.#leaving.has(id) || this.#gone.has(id)) return;
+      if (!this.#nodes.has(id)) {
+        throw new SentinelError("invalid_parameter", `There is no node ${id}; the cluster has ${this.ids.join(", ")}`);
+      }
+      check(member.nodes.filter((other) => other !== id));
+      await metadata.append([{ type: "node_leaves", id }]);
+    });
+  }
+
+  /** These nodes have no replica and no vote any more. From now on they are refused. */
+  async forget(ids: readonly NodeId[]): Promise<void> {
+    if (ids.length > 0) await this.#options.metadata.append(ids.map((id) => ({ type: "node_gone", id })));
+  }
+
+  /** All others are lost. This one stays, also if it was about to leave. */
+  async keepOnly(id: NodeId): Promise<void> {
+    const { metadata, member } = this.#options;
+    await metadata.append([nodeRecord(member.founders.find((node) => node.id === id)!)]);
+    await this.forget(this.ids.filter((other) => other !== id));
   }
 
   /** Gives an empty node its id. One that asks again, since it did not hear the answer, gets the same. */

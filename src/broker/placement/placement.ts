@@ -1,13 +1,18 @@
-import { type PartitionId, partitionName } from "../../base/ids.ts";
+import { SentinelError } from "../../base/errors.ts";
+import { type NodeId, type PartitionId, partitionName } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
 import type { MetadataChanges } from "../routing/metadata_changes.ts";
 import type { NodeCalls } from "../routing/node_calls.ts";
 import { mustGet, replicaOf, type Topics, type WantedMove } from "../topics/topics.ts";
-import type { PartitionOnItsWay, PlacementApi, PreferredElection } from "./placement_api.ts";
+import type { NodeKeeper } from "./node_keeper.ts";
+import type { ClusterStatus, PartitionOnItsWay, PlacementApi, PreferredElection } from "./placement_api.ts";
 
 export interface PlacementOptions {
   readonly topics: Topics;
   readonly calls: NodeCalls;
   readonly changes: MetadataChanges;
+  /** Null: the broker is alone. */
+  readonly nodeKeeper: NodeKeeper | null;
 }
 
 /** `PlacementApi` on any node: leaders do what is asked. */
@@ -28,6 +33,32 @@ export class Placement implements PlacementApi {
 
   async reassign(topic: string, wanted: readonly WantedMove[]): Promise<void> {
     await this.#options.changes.change("reassign", [topic, wanted], true);
+  }
+
+  async removeNode(node: NodeId): Promise<void> {
+    const { nodeKeeper, changes } = this.#options;
+    if (nodeKeeper === null) {
+      throw new SentinelError("invalid_parameter", "This broker stands alone: it has no node to remove");
+    }
+    await changes.change("removeNode", [node], true);
+  }
+
+  async balance(isDryRun: boolean): Promise<readonly PartitionOnItsWay[]> {
+    const { nodeKeeper, changes } = this.#options;
+    await changes.learn();
+    return await nodeKeeper?.balance(isDryRun) ?? [];
+  }
+
+  async status(): Promise<ClusterStatus> {
+    const { nodeKeeper, calls } = this.#options;
+    const seen = nodeKeeper?.look() ?? { nodes: [{ id: calls.node, downMs: null, isLeaving: false }], viewAgeMs: 0 };
+    const troubles = await Promise.all(
+      seen.nodes.filter(({ downMs }) => downMs === null).map(({ id }) =>
+        // One that does not answer will soon count as down.
+        calls.call(id, "ownTroubles", [id], LIMITS.statusAskMsMax).result.catch(() => [])
+      ),
+    );
+    return { ...seen, moves: this.moves(), troubles: troubles.flat() };
   }
 
   moves(): readonly PartitionOnItsWay[] {

@@ -50,6 +50,12 @@ export class ProducerIds {
     return BigInt(this.#block.next++);
   }
 
+  /** After a part of the metadata log was lost: passes over all ids that it can have reserved. */
+  async skipLost(): Promise<void> {
+    const reserved = Math.max(this.#reserved + LIMITS.producerIdBlock, this.#openedMs * IDS_A_MILLISECOND);
+    await this.#metadata.append([{ type: "producer_ids", reserved }]);
+  }
+
   async #reserve(): Promise<void> {
     try {
       await this.#metadata.whenCurrent();

@@ -1,6 +1,7 @@
 import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { MetadataLog } from "../../cluster/metadata_log.ts";
+import type { Newcomer } from "../../cluster/peers.ts";
 import type { Access } from "../access/access.ts";
 import type { AccessApi } from "../access/access_api.ts";
 import type { CreateTopicOptions } from "../types.ts";
@@ -33,6 +34,13 @@ export class MetadataChanges {
     const { calls, metadata } = this.#options;
     const controller = { of: "The cluster", node: (): NodeId | null => metadata.controller };
     return calls.ask(controller, method, args, { isRepeatable });
+  }
+
+  /** A newcomer asks again by itself, and says meanwhile what it was told. */
+  async admit(newcomer: Newcomer): Promise<Answer<"admitNode">> {
+    const { calls, metadata } = this.#options;
+    if (metadata.controller === null) throw calls.unavailable("The cluster has no leader now");
+    return await this.change("admitNode", [newcomer], true);
   }
 
   /** Makes a topic unless it is there; all who ask meanwhile wait for the same. */

@@ -2,9 +2,11 @@
  * Has things done on the node that can do them: this one or another. What another node asks for is done here or refused,
  * never passed on.
  */
+import { formatAddress } from "../../base/address.ts";
 import { asSentinelError, type ErrorCode, SentinelError } from "../../base/errors.ts";
 import type { NodeId, Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
+import type { ClusterView } from "../../cluster/cluster_view.ts";
 import type { MetadataLog } from "../../cluster/metadata_log.ts";
 import { CallFailed, type Peers, type PendingCall } from "../../cluster/peers.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -43,6 +45,8 @@ export interface NodeCallsOptions {
   /** Null: this node is alone. */
   readonly peers: Pick<Peers, "call"> | null;
   readonly metadata: Pick<MetadataLog, "appliedOffset" | "whenApplied">;
+  /** Names the nodes that are missing when nobody can be asked. */
+  readonly view?: Pick<ClusterView, "down"> | undefined;
   readonly clock: Clock;
   readonly service: NodeService;
 }
@@ -107,7 +111,7 @@ export class NodeCalls {
     const deadlineMs = clock.monotonicMs() + LIMITS.passedOnMsMax;
     while (true) {
       const node = owner.node();
-      let refusal = new SentinelError("not_leader", `${owner.of} has no leader now`);
+      let refusal = `${owner.of} has no leader now`;
       if (node !== null) {
         try {
           return await begin(node, waitMs + deadlineMs - clock.monotonicMs());
@@ -115,12 +119,18 @@ export class NodeCalls {
           const isUnknown = isOutcomeUnknown(thrown) || (node !== this.node && isStopping(thrown));
           if (isUnknown && !isRepeatable) throw unknownOutcome(thrown as Error);
           if (!isUnknown && !isElsewhere(thrown)) throw thrown;
-          refusal = new SentinelError("not_leader", (thrown as Error).message);
+          refusal = (thrown as Error).message;
         }
       }
-      if (clock.monotonicMs() + LIMITS.ownerRetryMs >= deadlineMs) throw refusal;
+      if (clock.monotonicMs() + LIMITS.ownerRetryMs >= deadlineMs) throw this.unavailable(refusal);
       await this.pause();
     }
+  }
+
+  /** `not_leader`, with the nodes that are down. */
+  unavailable(detail: string): SentinelError {
+    const down = this.#options.view?.down.map((node) => `node ${node.id} (${formatAddress(node)})`) ?? [];
+    return new SentinelError("not_leader", down.length === 0 ? detail : `${detail}. Down: ${down.join(", ")}`);
   }
 
   /** Asks one node, once. Fails with what it refuses, or with `CallFailed`. */
@@ -198,6 +208,7 @@ const CHANGES: ReadonlySet<MethodName> = new Set<MethodName>([
   "deleteTopic",
   "alterTopic",
   "reassign",
+  "removeNode",
   "createToken",
   "revokeToken",
   "setPasswords",

@@ -1,7 +1,7 @@
 /** What a node does for the others, and by itself: what needs the leader of a partition, or the controller. */
 import type { Acl, AclFilter } from "../../base/acl_rule.ts";
 import { SentinelError } from "../../base/errors.ts";
-import type { Epoch, Offset, PartitionId, ProducerId, TimestampMs } from "../../base/ids.ts";
+import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../../base/ids.ts";
 import type { QuotaChange } from "../../base/quota.ts";
 import type { MetadataLog } from "../../cluster/metadata_log.ts";
 import type { Newcomer } from "../../cluster/peers.ts";
@@ -19,8 +19,10 @@ import type { PendingLeases, TakeRequest } from "../leases/leases_api.ts";
 import type { KeyLookup, KeyLookupRequest } from "../key_index/keys_api.ts";
 import type { Admission, ClusterNodes } from "../placement/cluster_nodes.ts";
 import type { MemberKeeper } from "../placement/member_keeper.ts";
-import type { PreferredElection } from "../placement/placement_api.ts";
+import type { NodeKeeper } from "../placement/node_keeper.ts";
+import type { PreferredElection, ReplicaTrouble } from "../placement/placement_api.ts";
 import type { ProducerIds } from "../produce/producer_ids.ts";
+import { describeTroubles } from "../topics/describe_topic.ts";
 import { mustGet, type Topics, type WantedMove } from "../topics/topics.ts";
 import type {
   CreateTopicOptions,
@@ -64,6 +66,7 @@ export interface NodeServiceOptions {
   readonly memberKeeper: MemberKeeper;
   /** Null: the broker is alone. */
   readonly nodes: ClusterNodes | null;
+  readonly nodeKeeper: NodeKeeper | null;
 }
 
 export class NodeService {
@@ -152,6 +155,10 @@ export class NodeService {
     return topics.map((topic) => this.#options.broker.ownPartitions(topic));
   }
 
+  async ownTroubles(node: NodeId): Promise<readonly ReplicaTrouble[]> {
+    return [...this.#options.topics.values()].flatMap((topic) => describeTroubles(topic, node));
+  }
+
   // -- A coordinator: it asks the leaders of other partitions -----------------------------------------------------------
 
   produceOnce(
@@ -225,6 +232,10 @@ export class NodeService {
 
   async admitNode(newcomer: Newcomer): Promise<Admission> {
     return await this.#options.nodes!.admit(newcomer);
+  }
+
+  async removeNode(node: NodeId): Promise<void> {
+    await this.#options.nodeKeeper!.remove(node);
   }
 
   async finishMoves(topic: string, moves: readonly WantedMove[]): Promise<void> {

@@ -1,6 +1,7 @@
 import type { NodeId } from "../../base/ids.ts";
 import type { ClusterView } from "../../cluster/cluster_view.ts";
 import type { Replica } from "../../cluster/replica.ts";
+import type { ReplicaTrouble } from "../placement/placement_api.ts";
 import type { Topic } from "./topics.ts";
 import type { PartitionDescription, PartitionState, TopicDescription } from "../types.ts";
 
@@ -43,6 +44,18 @@ export function describeReplicas(topic: Topic): PartitionState[] {
     ...offlineOf(replica),
     ...damageOf(replica),
   }));
+}
+
+/** What is wrong with the replicas of a topic that belong on `node`, which is this one. */
+export function describeTroubles({ entry, replicas }: Topic, node: NodeId): ReplicaTrouble[] {
+  return replicas.flatMap((replica) => {
+    const { topic, partition, failure, handicap = null, sizeBytes } = replica;
+    const hindered = handicap === "disk_full" ? "its disk is full" : `it is being copied, ${sizeBytes} bytes so far`;
+    const detail = failure?.message ?? damageOf(replica).damaged ?? (handicap === null ? null : hindered);
+    return detail === null || entry.assignment?.[partition]?.includes(node) === false
+      ? []
+      : [{ topic, partition, node, detail }];
+  });
 }
 
 function offlineOf({ failure }: Replica): Pick<PartitionState, "offline"> {

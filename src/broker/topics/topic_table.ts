@@ -8,6 +8,7 @@ import type { Standing } from "../../cluster/lsm_partitions.ts";
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
+import { REPLICAS_DEFAULT } from "./replica_count.ts";
 import type { StoredSettings } from "./storage_engine.ts";
 import type { TopicConfig } from "./topic_config.ts";
 import { topicNameFault } from "./topic_name.ts";
@@ -21,6 +22,8 @@ export interface TopicEntry extends StoredSettings {
   readonly assignment: readonly (readonly NodeId[])[] | null;
   /** The partitions that were assigned anew since they were made: where each was before, or null when its move is over. */
   readonly moves: ReadonlyMap<PartitionId, readonly NodeId[] | null>;
+  /** It has fewer replicas than this for lack of nodes, and gets them when there are enough. */
+  readonly growsTo?: number;
 }
 
 /** A partition that is assigned anew, or has come to where it belongs. */
@@ -32,10 +35,11 @@ export interface PartitionMove {
 }
 
 export function topicRecord(entry: TopicEntry): MetadataRecord {
-  const { name, topicId: id, partitions, engine, config, assignment, moves } = entry;
+  const { name, topicId: id, partitions, engine, config, assignment, moves, growsTo } = entry;
   // Records from before there was a choice have no engine.
   const chosen = { ...(engine === "log" ? {} : { engine }), ...(assignment === null ? {} : { assignment }) };
-  return { type: "topic", name, id, partitions, ...chosen, ...(moves.size === 0 ? {} : { moves: [...moves] }), config };
+  const moved = { ...(moves.size === 0 ? {} : { moves: [...moves] }), ...(growsTo === undefined ? {} : { growsTo }) };
+  return { type: "topic", name, id, partitions, ...chosen, ...moved, config };
 }
 
 export function changeRecord(entry: TopicEntry): MetadataRecord {
@@ -56,9 +60,15 @@ export class TopicTable implements KnownPartitions {
   readonly #nameById = new Map<string, string>();
   /** Topic ids that were deleted: their directories may still be there after a crash. */
   readonly #deleted = new Map<string, TopicEntry>();
+  readonly #founder: NodeId | null;
   #partitions = 0;
   /** Names whose topics have changed since somebody asked. */
   #changed = new Set<string>();
+
+  /** `founder`: in a cluster, the node that has the topics from the time when it stood alone. */
+  constructor(founder: NodeId | null = null) {
+    this.#founder = founder;
+  }
 
   get size(): number {
     return this.#byName.size;
@@ -129,6 +139,7 @@ export class TopicTable implements KnownPartitions {
           config: config(record),
           assignment: assignment(record),
           moves: moves(record),
+          ...(record["growsTo"] === undefined ? {} : { growsTo: count(record, "growsTo") }),
         });
       case "change": {
         const entry = this.#entryOf(text(record, "id"));
@@ -161,6 +172,10 @@ export class TopicTable implements KnownPartitions {
   }
 
   #put(entry: TopicEntry): void {
+    if (entry.assignment === null && this.#founder !== null) {
+      const assignment = new Array<readonly NodeId[]>(entry.partitions).fill([this.#founder]);
+      return this.#put({ ...entry, assignment, growsTo: REPLICAS_DEFAULT });
+    }
     const previous = this.#byName.get(entry.name);
     const isNext = previous === undefined ||
       (previous.topicId === entry.topicId && previous.partitions <= entry.partitions);
@@ -251,5 +266,6 @@ function assigned(entry: TopicEntry, record: MetadataRecord): TopicEntry {
     nodesOf[partition] = nodes;
     moved.set(partition, before);
   }
-  return { ...entry, assignment: nodesOf, moves: moved };
+  const { growsTo = 0, ...grown } = entry;
+  return { ...(nodesOf.every(({ length }) => length >= growsTo) ? grown : entry), assignment: nodesOf, moves: moved };
 }

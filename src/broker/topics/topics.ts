@@ -26,7 +26,7 @@ import type { Access } from "../access/access.ts";
 import type { ClusterNodes } from "../placement/cluster_nodes.ts";
 import type { ProducerIds } from "../produce/producer_ids.ts";
 import { keyOf, LocalPartitions, storageError } from "./local_partitions.ts";
-import { assertReplicable, replicaCount } from "./replica_count.ts";
+import { assertReplicable, replicaCount, REPLICAS_DEFAULT } from "./replica_count.ts";
 import { shownConfig, storedSettings, withKeptEngine } from "./storage_engine.ts";
 import { normalizeTopicConfig, topicSettings } from "./topic_config.ts";
 import type { TopicConfig, TopicConfigDefaults, TopicSettings } from "./topic_config.ts";
@@ -87,7 +87,7 @@ export class Topics {
   /** Set in a cluster: has a topic made if it is missing, and resolves when it is known here. */
   onMissing: ((name: string, options: CreateTopicOptions) => Promise<void>) | null = null;
   readonly #options: TopicsOptions;
-  readonly #table = new TopicTable();
+  readonly #table: TopicTable;
   readonly #open = new Map<string, Topic>();
   readonly #mutex = new Mutex();
   readonly #local: LocalPartitions;
@@ -103,6 +103,7 @@ export class Topics {
 
   constructor(options: TopicsOptions) {
     this.#options = options;
+    this.#table = new TopicTable(options.member?.founders[0]?.id);
     this.#local = new LocalPartitions(options);
     this.#local.onRemake = (name) => this.#settleAgain(name);
   }
@@ -347,7 +348,10 @@ export class Topics {
     }
     const topicId = makeUuid((into) => this.#options.random.fill(into));
     const assignment = this.#options.member === null ? null : options.assignment ?? this.#place(partitions, replicas);
-    return { name, topicId, partitions, ...stored, assignment, moves: new Map() };
+    const growth = assignment !== null && wanted === -1 && nodes < REPLICAS_DEFAULT
+      ? { growsTo: REPLICAS_DEFAULT }
+      : {};
+    return { name, topicId, partitions, ...stored, assignment, moves: new Map(), ...growth };
   }
 
   /** The same, as it would be described. */

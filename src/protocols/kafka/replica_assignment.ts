@@ -4,8 +4,8 @@ import type { BrokerApi } from "../../broker/broker_api.ts";
 
 /** Those that are down too: a replica there begins when its node is back. */
 export function nodesOf(broker: BrokerApi): ReadonlySet<NodeId> {
-  const { nodes, down } = broker.describeCluster();
-  return new Set([...nodes, ...down].map(({ id }) => id));
+  const { nodes, down, leaving = [] } = broker.describeCluster();
+  return new Set([...nodes, ...down].map(({ id }) => id).filter((id) => !leaving.includes(id)));
 }
 
 /** What is wrong with one partition's replicas, or null. `count`: how many the partitions before it have. */

@@ -3,6 +3,7 @@ import type { PartitionDescription } from "../../broker/types.ts";
 import type { HandlerContext } from "./handler_context.ts";
 import { PROTOCOL_VERSIONS } from "./wire/message_types.ts";
 import { type Payload, readPayload } from "./wire/payload.ts";
+import { balanceRequest, clusterStatusRequest, removeNodeRequest } from "./wire/placement_messages.ts";
 import {
   HELLO_LIMITS,
   type HelloReplyForm,
@@ -76,4 +77,20 @@ export async function handleOffsets(context: HandlerContext, payload: Uint8Array
   const request = readPayload(payload, offsetsRequest);
   const { offset, timestamp } = await context.broker.offsetFor(request.topic, request.partition, request.at);
   return { offset, timestamp } satisfies OffsetsReply;
+}
+
+export async function handleClusterStatus({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  readPayload(payload, clusterStatusRequest);
+  const { moves, troubles, ...seen } = await broker.placement.status();
+  return { ...seen, moves: moves.map((move) => ({ ...move })), troubles: troubles.map((trouble) => ({ ...trouble })) };
+}
+
+export async function handleRemoveNode({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  await broker.placement.removeNode(readPayload(payload, removeNodeRequest).node);
+  return {};
+}
+
+export async function handleBalance({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  const moves = await broker.placement.balance(readPayload(payload, balanceRequest).dryRun);
+  return { moves: moves.map((move) => ({ ...move })) };
 }

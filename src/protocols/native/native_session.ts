@@ -24,7 +24,14 @@ import type { HandlerContext, NativeSessionOptions } from "./handler_context.ts"
 import { encodeErrorReply } from "./error_reply.ts";
 import { handleFetch } from "./fetch_handler.ts";
 import { handleGetByKey } from "./key_handler.ts";
-import { handleHello, handleMetadata, handleOffsets } from "./cluster_handlers.ts";
+import {
+  handleBalance,
+  handleClusterStatus,
+  handleHello,
+  handleMetadata,
+  handleOffsets,
+  handleRemoveNode,
+} from "./cluster_handlers.ts";
 import {
   handleCommitOffsets,
   handleCommittedOffsets,
@@ -158,6 +165,12 @@ export class NativeSession {
         return handleAlterTopic(context, payload);
       case "describeTopic":
         return handleDescribeTopic(context, payload);
+      case "clusterStatus":
+        return handleClusterStatus(context, payload);
+      case "removeNode":
+        return handleRemoveNode(context, payload);
+      case "balance":
+        return handleBalance(context, payload);
       case "getByKey":
         return handleGetByKey(context, payload);
       case "authenticate":

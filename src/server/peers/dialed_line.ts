@@ -24,6 +24,8 @@ export interface DialedLineOptions extends PeerDialing {
   readonly onOpen: (stream: FrameStream) => void;
   readonly onFrame: (frame: Frame) => void;
   readonly onEnd: (stream: FrameStream) => void;
+  /** The other node says that we were removed from the cluster. */
+  readonly onRemoved: (reason: string) => void;
   /** A try has failed. The next one comes by itself. */
   readonly onFailure: (failure: unknown) => void;
 }
@@ -87,7 +89,11 @@ export class DialedLine {
     const hello = { type: PEER_FRAMES.hello, message: writeMessage({ ...me, line: kind }) };
     const { stream, answer } = await dialPeer(this.#options, address, hello);
     try {
-      if (answer.type === PEER_FRAMES.refusal) throw unfit(readPayload(answer.payload, refusalMessage).reason);
+      if (answer.type === PEER_FRAMES.refusal) {
+        const { reason, isRemoved } = readPayload(answer.payload, refusalMessage);
+        if (isRemoved === true) this.#options.onRemoved(reason);
+        throw unfit(reason);
+      }
       const refusal = refusalOf(readPayload(answer.payload, welcomeMessage));
       if (refusal !== null) throw unfit(refusal);
     } catch (thrown) {

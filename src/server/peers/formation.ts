@@ -1,6 +1,7 @@
 /**
  * How a node finds its cluster at the start. One that was in a cluster knows all it needs from its data directory. A new
- * one asks all addresses of `--cluster` who is there, until they found a cluster together.
+ * one asks all addresses of `--cluster` who is there, until they found a cluster together. A broker that has stood alone
+ * is a cluster of one, which the others join.
  */
 import { type Address, formatAddress, peerAddressOf } from "../../base/address.ts";
 import { PlatformError, SentinelError } from "../../base/errors.ts";
@@ -10,9 +11,14 @@ import type { Settings } from "../../base/settings.ts";
 import type { ClusterNode } from "../../cluster/cluster_node.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { readPayload } from "../../protocols/native/wire/payload.ts";
-import { type NodeDirectory, openNodeDirectory, storeMembership } from "../../storage/data_directory.ts";
+import {
+  type DirectoryIdentity,
+  type NodeDirectory,
+  openNodeDirectory,
+  storeMembership,
+} from "../../storage/data_directory.ts";
 import { isLoopbackHost, namesOtherMachines } from "../listen_rules.ts";
-import { type FoundingAnswer, type FoundingStep, nextStep } from "./founding_step.ts";
+import { type FoundingAnswer, type FoundingStep, nextStep, strangerFault } from "./founding_step.ts";
 import {
   type Founding,
   identityMessage,
@@ -31,6 +37,8 @@ export interface FormationHooks {
   readonly log: (level: "info" | "warn" | "error", message: string) => void;
   /** The process should end: a node that waits for others gives up with `shutting_down`. */
   readonly stopAsked?: Promise<void>;
+  /** This node is not in the cluster any more, and the process should end with these words. May be called again. */
+  readonly onRemoved?: (reason: string) => void;
 }
 
 export interface FormedNode extends ClusterNode {
@@ -58,6 +66,11 @@ export async function joinCluster(platform: Platform, settings: Settings, hooks:
 /** Where the peer port listens: other machines must reach it, whatever the clients' ports are open to. */
 function peerListener({ host, port, cluster = [] }: Settings): Address {
   return peerAddressOf({ host: isLoopbackHost(host) && namesOtherMachines(cluster) ? "0.0.0.0" : host, port });
+}
+
+/** A node that came later knows who was there then. They must not take themselves for founders because of it. */
+function foundingOf({ clusterId, founders = [], hasJoined }: DirectoryIdentity): Founding {
+  return { clusterId, founders: hasJoined === true ? [] : founders };
 }
 
 const FOUNDING_RULE =
@@ -90,7 +103,9 @@ class Formation {
     this.#addresses = cluster.map(peerAddressOf);
     this.#hooks = hooks;
     const runId = makeUuid((into) => platform.random.fill(into));
-    const { directoryId, identity: founding } = directory;
+    const { directoryId, identity, alone } = directory;
+    const known = identity ?? alone;
+    const founding = known === undefined ? null : foundingOf(known);
     this.#me = { directoryId, runId, list: cluster.map(formatAddress).join(","), founding };
   }
 
@@ -105,10 +120,11 @@ class Formation {
         this.#links?.admit(newcomer) ??
           Promise.reject(new SentinelError("not_leader", "the node has no cluster yet")),
       onHello: (hello, stream) =>
-        this.#links === null ? "the node has no cluster yet" : this.#links.accept(hello, stream),
+        this.#links === null ? { reason: "the node has no cluster yet" } : this.#links.accept(hello, stream),
     });
     try {
-      const { lock, path, isNew, identity: known } = this.#directory;
+      const { lock, path, isNew, identity: known, alone } = this.#directory;
+      if (known !== null) await this.#assertNoStranger();
       const identity = known ?? await this.#meet();
       const { founders, clusterId, nodeId, directoryId } = identity;
       const names = founders.map((founder) => formatAddress(founder.address)).join(", ");
@@ -117,17 +133,18 @@ class Formation {
       const links = new PeerLinks({
         ...this.#dialing,
         log,
+        onRemoved: (reason) => this.#hooks.onRemoved?.(`${reason}. Empty the directory ${path} to join again`),
         me: { clusterId, nodeId, directoryId, runId: this.#me.runId },
       });
       this.#links = links;
       links.setNodes(founders);
       return {
-        directory: { ...identity, lock, path, isNew },
+        directory: { ...identity, lock, path, isNew, ...(alone === undefined ? {} : { wasAlone: true }) },
         founders,
         peers: links,
         peerPort: port.address,
         begin: (events) => links.begin(events),
-        setNodes: (nodes) => links.setNodes(nodes),
+        setNodes: (nodes, gone) => links.setNodes(nodes, gone),
         async close() {
           await port.close();
           links.close();
@@ -136,6 +153,15 @@ class Formation {
     } catch (thrown) {
       await port.close();
       throw thrown;
+    }
+  }
+
+  async #assertNoStranger(): Promise<void> {
+    const late = this.#pause(LIMITS.strangerAskMsMax).then(() => ({ fault: "no answer" }));
+    const answers = await Promise.all(this.#addresses.map((address) => Promise.race([this.#ask(address), late])));
+    const fault = strangerFault(this.#me, this.#addresses, answers);
+    if (fault !== null) {
+      throw new SentinelError("invalid_parameter", `The data directory ${this.#directory.path} ${fault}`);
     }
   }
 
@@ -153,6 +179,11 @@ class Formation {
         this.#tell(step.reasons, FOUNDING_RULE);
         await this.#pause();
         continue;
+      }
+      if (step.kind === "grow") {
+        // The broker writes it down, when its partitions have become replicas. Nobody is let in before.
+        const alone = this.#directory.alone!;
+        return { ...alone, founders: [{ id: alone.nodeId, address: step.address, directoryId }] };
       }
       if (step.kind === "join") {
         const joined = await this.#join(step);
@@ -189,7 +220,7 @@ class Formation {
         const { clusterId, nodeId, nodes } = readPayload(answer.payload, joinedMessage);
         const identity = { clusterId, nodeId, directoryId, founders: nodes, hasJoined: true as const };
         await storeMembership(this.#platform.disk, path, identity);
-        this.#me = { ...this.#me, founding: { clusterId, founders: nodes } };
+        this.#me = { ...this.#me, founding: foundingOf(identity) };
         const hint = "If it was in the cluster before, its disk may not be mounted";
         this.#hooks.log("info", `This node is new in the cluster, and has nothing yet. ${hint}`);
         return identity;
@@ -203,8 +234,8 @@ class Formation {
     return null;
   }
 
-  #pause(): Promise<void> {
-    return new Promise((resolve) => void this.#platform.clock.after(LIMITS.foundingAskMs, resolve));
+  #pause(durationMs: number = LIMITS.foundingAskMs): Promise<void> {
+    return new Promise((resolve) => void this.#platform.clock.after(durationMs, resolve));
   }
 
   async #ask(address: Address): Promise<FoundingAnswer> {

@@ -63,7 +63,11 @@ export const helloMessage = greeting.extend({
 
 export const welcomeMessage = greeting;
 
-export const refusalMessage = z.object({ reason: text });
+export const refusalMessage = z.object({
+  reason: text,
+  /** Whoever has greeted is no node of the cluster any more. */
+  isRemoved: z.boolean().optional(),
+});
 
 const address = z.object({ host: text, port: integer(0, 65_535) });
 
@@ -80,7 +84,7 @@ export const identityMessage = z.object({
   list: text,
   founding: z.object({
     clusterId: id,
-    founders: z.array(founder, { error: wrong("a list of nodes") }).min(1, { error: "is empty" })
+    founders: z.array(founder, { error: wrong("a list of nodes") })
       .max(LIMITS.foundersMax, { error: `has more than ${LIMITS.foundersMax} entries` }),
   }).nullable(),
 });
@@ -91,12 +95,14 @@ export const joinedMessage = z.object({ version, clusterId: id, nodeId, nodes: z
 
 /** Which process of which cluster speaks. */
 export type Greeting = Omit<z.output<typeof greeting>, "version">;
+export type Refusal = z.output<typeof refusalMessage>;
 export type Hello = z.output<typeof helloMessage>;
 export type LineKind = Hello["line"];
 
 /** How a cluster began. */
 export interface Founding {
   readonly clusterId: string;
+  /** Empty: this node does not know them. It came later, or is a broker with data that is about to begin. */
   readonly founders: readonly Founder[];
 }
 

@@ -7,12 +7,13 @@ import type { Newcomer, PeerEvents, Peers, PendingCall } from "../../cluster/pee
 import type { Cancel } from "../../platform/clock.ts";
 import type { FrameStream } from "./frame_stream.ts";
 import { failedCall } from "./outgoing_calls.ts";
-import { type Greeting, type Hello, writeJoined } from "./peer_frames.ts";
+import { type Greeting, type Hello, type Refusal, writeJoined } from "./peer_frames.ts";
 import type { PeerDialing } from "./peer_network.ts";
 import { PeerNode, type PeerNodeOptions } from "./peer_node.ts";
 
 export interface PeerLinksOptions extends PeerDialing {
   readonly me: Greeting;
+  readonly onRemoved: PeerNodeOptions["onRemoved"];
   readonly log: PeerNodeOptions["log"];
 }
 
@@ -20,6 +21,7 @@ export interface PeerLinksOptions extends PeerDialing {
 export class PeerLinks implements Peers {
   readonly #options: PeerLinksOptions;
   readonly #nodes = new Map<NodeId, PeerNode>();
+  #gone: readonly NodeId[] = [];
   #events: PeerEvents | null = null;
   #cancelCheck: Cancel = () => {};
 
@@ -33,13 +35,15 @@ export class PeerLinks implements Peers {
     for (const node of [...this.#nodes.values()]) node.begin(events);
   }
 
-  /** Dials these nodes, and no longer those that it dialled before. */
-  setNodes(nodes: readonly PeerAddress[]): void {
+  /** Dials these nodes, and no longer those that it dialled before. Those that are `gone` are refused from now on. */
+  setNodes(nodes: readonly PeerAddress[], gone: readonly NodeId[] = []): void {
+    this.#gone = gone;
     const others = nodes.filter(({ id }) => id !== this.#options.me.nodeId);
     for (const [id, node] of [...this.#nodes]) {
       const address = others.find((other) => other.id === id)?.address;
       // One that has dialled us may be on its way into the cluster.
-      if (node.address === null || (address !== undefined && isSame(node.address, address))) continue;
+      const stays = node.address === null ? !gone.includes(id) : address !== undefined && isSame(node.address, address);
+      if (stays) continue;
       this.#nodes.delete(id);
       node.close("the node is not there any more");
     }
@@ -57,8 +61,13 @@ export class PeerLinks implements Peers {
   }
 
   /** Takes over a connection that another node has dialled. Or says why it does not. */
-  accept(hello: Hello, stream: FrameStream): string | null {
-    return this.#refusalOf(hello) ?? this.#nodeOf(hello.nodeId).accept(stream, hello, hello.line);
+  accept(hello: Hello, stream: FrameStream): Refusal | null {
+    const { clusterId, nodeId, line } = hello;
+    if (clusterId === this.#options.me.clusterId && this.#gone.includes(nodeId)) {
+      return { reason: `Node ${nodeId} was removed from cluster ${clusterId}`, isRemoved: true };
+    }
+    const reason = this.#refusalOf(hello) ?? this.#nodeOf(nodeId).accept(stream, hello, line);
+    return reason === null ? null : { reason };
   }
 
   hasRoom(to: NodeId): boolean {

@@ -5,7 +5,7 @@ import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { PeerEvents, PendingCall } from "../../cluster/peers.ts";
 import type { Frame } from "../../protocols/native/wire/frame.ts";
-import { DialedLine } from "./dialed_line.ts";
+import { DialedLine, type DialedLineOptions } from "./dialed_line.ts";
 import type { FrameStream } from "./frame_stream.ts";
 import { IncomingCalls } from "./incoming_calls.ts";
 import { failedCall, OutgoingCalls } from "./outgoing_calls.ts";
@@ -17,6 +17,7 @@ export interface PeerNodeOptions extends PeerDialing {
   readonly me: Greeting;
   /** Why a process can be no other node of this cluster, or null. */
   readonly refusalOf: (other: Greeting) => string | null;
+  readonly onRemoved: DialedLineOptions["onRemoved"];
   readonly log: (level: "info" | "warn" | "error", message: string) => void;
 }
 

@@ -12,6 +12,7 @@ import {
   joinMessage,
   type NodeIdentity,
   PEER_FRAMES,
+  type Refusal,
   writeIdentity,
   writeMessage,
 } from "./peer_frames.ts";
@@ -25,7 +26,7 @@ export interface PeerPortOptions extends PeerDialing {
   /** An empty node wants to be in the cluster. Gives the answer, or fails with a `SentinelError`. */
   readonly onJoin: (newcomer: Newcomer) => Promise<Uint8Array>;
   /** Another node greets. Takes its connection over, or says why not. */
-  readonly onHello: (hello: Hello, stream: FrameStream) => string | null;
+  readonly onHello: (hello: Hello, stream: FrameStream) => Refusal | null;
 }
 
 /** The port on which other nodes reach this one. A connection is a stranger's until it has said who it is. */
@@ -81,9 +82,9 @@ async function greet(stream: FrameStream, { whoAmI, onJoin, onHello }: PeerPortO
     } else if (first.type === PEER_FRAMES.join) {
       stream.send(PEER_FRAMES.joined, 0, [await onJoin(readPayload(first.payload, joinMessage))]);
     } else if (first.type === PEER_FRAMES.hello) {
-      const reason = onHello(readPayload(first.payload, helloMessage), stream);
-      if (reason === null) return null;
-      stream.send(PEER_FRAMES.refusal, 0, [writeMessage({ reason })]);
+      const refusal = onHello(readPayload(first.payload, helloMessage), stream);
+      if (refusal === null) return null;
+      stream.send(PEER_FRAMES.refusal, 0, [writeMessage(refusal)]);
     } else {
       return `its first frame is of type ${formatMessageType(first.type)}`;
     }

@@ -160,6 +160,9 @@ const NATIVE_REQUESTS: Readonly<Record<MessageName, CborInput>> = {
   deleteAcls: { filters: [{ principal: "User:a" }] },
   alterQuotas: { changes: [{ user: "a", limits: { request_percentage: 1 } }] },
   listQuotas: {},
+  clusterStatus: {},
+  removeNode: { node: 2 },
+  balance: {},
 };
 
 /** Whether the answer has a text of this kind. */

@@ -87,6 +87,9 @@ export const NATIVE_NEEDS: Readonly<Record<string, readonly string[]>> = {
   deleteAcls: ["alter cluster"],
   alterQuotas: ["alter_configs cluster"],
   listQuotas: ["describe_configs cluster"],
+  clusterStatus: ["describe cluster"],
+  removeNode: ["alter cluster"],
+  balance: ["alter cluster"],
 };
 
 /** By the method's path. */

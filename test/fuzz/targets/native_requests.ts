@@ -10,6 +10,7 @@ import { readFrame } from "../../../src/protocols/native/wire/frame.ts";
 import { ERROR_REPLY, MESSAGE_TYPES, type MessageName } from "../../../src/protocols/native/wire/message_types.ts";
 import { readPayload } from "../../../src/protocols/native/wire/payload.ts";
 import * as access from "../../../src/protocols/native/wire/access_messages.ts";
+import * as placement from "../../../src/protocols/native/wire/placement_messages.ts";
 import * as groups from "../../../src/protocols/native/wire/group_messages.ts";
 import * as requests from "../../../src/protocols/native/wire/requests.ts";
 import { currentPlatform } from "../../adapters/current.ts";
@@ -149,6 +150,9 @@ const FIELDS: Readonly<Record<MessageName, Fields>> = {
     }],
   },
   listQuotas: {},
+  clusterStatus: {},
+  removeNode: { node: (random) => random.below(4) },
+  balance: { dryRun: (random) => random.pick([true, false]) },
 };
 const NAMES = Object.keys(FIELDS) as MessageName[];
 
@@ -187,6 +191,9 @@ const SCHEMAS = {
   deleteAcls: access.deleteAclsRequest,
   alterQuotas: access.alterQuotasRequest,
   listQuotas: access.listQuotasRequest,
+  clusterStatus: placement.clusterStatusRequest,
+  removeNode: placement.removeNodeRequest,
+  balance: placement.balanceRequest,
 } as const;
 
 function nearlyPayload(random: SeededRandom, name: MessageName): Uint8Array {

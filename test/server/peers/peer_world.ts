@@ -18,12 +18,16 @@ import { Heard } from "./heard.ts";
 
 export const addressesOf = (list: string): Address[] => list.split(",").map((each) => parseAddress(each)!);
 
-/** One process of a node, from its start to its end. */
-export interface TestNode {
+export interface TestProcess {
   readonly name: string;
   readonly host: SimulatedHost;
   readonly clock: SimulatedClock;
   readonly disk: FaultyDisk;
+  readonly platform: Platform;
+}
+
+/** One process of a node, from its start to its end. */
+export interface TestNode extends TestProcess {
   readonly lines: string[];
   readonly heard: Heard;
   /** Set when it is in a cluster, or when it has given up. */
@@ -44,12 +48,8 @@ export class PeerWorld {
     this.networks = new SimulatedNetworks(this.scheduler, this.#random.stream("network"));
   }
 
-  /** Starts a process on the host of this name. `begins`: it hears the others as soon as it is in a cluster. */
-  start(
-    name: string,
-    list: string,
-    { disk = new FaultyDisk(), begins = true, stopAsked = new Promise<void>(() => {}) } = {},
-  ): TestNode {
+  /** What a new process on the host of this name has of the world. */
+  process(name: string, disk: FaultyDisk): TestProcess {
     this.#starts += 1;
     const host = this.networks.host(name);
     const clock = new SimulatedClock(this.scheduler);
@@ -66,11 +66,20 @@ export class PeerWorld {
       random,
       tls: noTls,
     };
+    return { name, host, clock, disk, platform };
+  }
+
+  /** Starts a process on the host of this name. `begins`: it hears the others as soon as it is in a cluster. */
+  start(
+    name: string,
+    list: string,
+    { disk = new FaultyDisk(), begins = true, stopAsked = new Promise<void>(() => {}) } = {},
+  ): TestNode {
     const lines: string[] = [];
-    const process: TestNode = { name, host, clock, disk, lines, heard: new Heard(), node: null, failure: null };
+    const process: TestNode = { ...this.process(name, disk), lines, heard: new Heard(), node: null, failure: null };
     const settings = settingsWith({ data: "/data", host: name, cluster: addressesOf(list) });
     const log = (_level: string, line: string): void => void lines.push(line);
-    joinCluster(platform, settings, { log, stopAsked }).then((node) => {
+    joinCluster(process.platform, settings, { log, stopAsked }).then((node) => {
       if (begins) node.begin(process.heard);
       process.node = node;
     }, (thrown: Error) => process.failure = thrown);
@@ -78,7 +87,7 @@ export class PeerWorld {
   }
 
   /** The process ends, or the machine loses its power: the disk as the next start finds it. */
-  crash({ host, clock, disk }: TestNode, mode: CrashMode = "kill"): FaultyDisk {
+  crash({ host, clock, disk }: TestProcess, mode: CrashMode = "kill"): FaultyDisk {
     host.halt(mode === "kill" ? 0 : 60_000_000);
     clock.halt();
     // What still runs of it changes nothing any more.

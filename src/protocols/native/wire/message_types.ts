@@ -38,6 +38,9 @@ export const MESSAGE_TYPES = {
   deleteAcls: 0x5338,
   alterQuotas: 0x5339,
   listQuotas: 0x533a,
+  clusterStatus: 0x5340,
+  removeNode: 0x5341,
+  balance: 0x5342,
 } as const;
 
 export type MessageName = keyof typeof MESSAGE_TYPES;
