@@ -165,7 +165,10 @@ export class ClusterMember {
 
   /** Tells the other nodes when this one leads the partition. */
   announce({ topicId, partition }: ReplicatedPartition, replica: Replica): void {
-    const tell = (): void => this.view.lead(topicId, partition, replica.isLeader ? replica.epoch : null);
+    const tell = (): void => {
+      if (replica.leader === null) this.view.resign(topicId, partition, replica.epoch);
+      this.view.lead(topicId, partition, replica.isLeader ? replica.epoch : null);
+    };
     replica.onRole.add(tell);
     if (replica.isLeader) tell();
   }

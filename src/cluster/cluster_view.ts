@@ -32,6 +32,8 @@ interface News {
   /** Null: clients cannot reach the sender yet. */
   readonly node: Omit<NodeDescription, "id"> | null;
   readonly leads: readonly Lead[];
+  /** What it has given up without a successor. */
+  readonly resigned: readonly Lead[];
   /** The sender hands over what it leads, and then stops. */
   readonly isStopping: boolean;
 }
@@ -118,6 +120,14 @@ export class ClusterView {
     if (this.#untold.length === 1) void Promise.resolve().then(() => this.#tellNews());
   }
 
+  /** The partition has no leader in this epoch. If this node was it, it has lost its majority, and nobody else will tell. */
+  resign(topicId: string, partition: PartitionId, epoch: Epoch): void {
+    const lead = this.#led.get(partitionName(topicId, partition));
+    if (lead?.[2] !== epoch) return;
+    this.#noteResigned([lead]);
+    for (const other of this.#others) this.#tell(other, [], [lead]);
+  }
+
   /** The topic is gone. */
   forget(topicId: string, partitions: number): void {
     for (let partition = 0; partition < partitions; partition += 1) {
@@ -140,6 +150,7 @@ export class ClusterView {
     if (news.isStopping) this.#stopping.add(from);
     else this.#stopping.delete(from);
     this.#note(from, news.leads);
+    this.#noteResigned(news.resigned);
     this.#changed();
     return true;
   }
@@ -150,10 +161,10 @@ export class ClusterView {
     for (const other of this.#others) this.#tell(other, leads);
   }
 
-  #tell(to: NodeId, leads: readonly Lead[]): void {
+  #tell(to: NodeId, leads: readonly Lead[], resigned: readonly Lead[] = []): void {
     const { host, port, http } = this.#nodes.get(this.#node) ?? {};
     const node = host === undefined ? null : { host, port: port!, http: http! };
-    const news: News = { node, leads, isStopping: this.#stopping.has(this.#node) };
+    const news: News = { node, leads, resigned, isStopping: this.#stopping.has(this.#node) };
     this.#peers.send(to, [new TextEncoder().encode(JSON.stringify(news))]);
   }
 
@@ -161,6 +172,13 @@ export class ClusterView {
     for (const [topicId, partition, epoch] of leads) {
       const name = partitionName(topicId, partition);
       if (epoch >= (this.#leaders.get(name)?.epoch ?? 0)) this.#leaders.set(name, { node, epoch });
+    }
+  }
+
+  #noteResigned(resigned: readonly Lead[]): void {
+    for (const [topicId, partition, epoch] of resigned) {
+      const name = partitionName(topicId, partition);
+      if (this.#leaders.get(name)?.epoch === epoch) this.#leaders.delete(name);
     }
   }
 
@@ -177,14 +195,18 @@ function parseNews(frame: Uint8Array): News | null {
   } catch {
     return null;
   }
-  const { node, leads, isStopping } = value;
-  const isNews = (node === null || isEndpoint(node)) && Array.isArray(leads) && leads.every(isLead);
-  return isNews ? { node, leads, isStopping: isStopping === true } : null;
+  const { node, leads, resigned = [], isStopping } = value;
+  const isNews = (node === null || isEndpoint(node)) && isLeads(leads) && isLeads(resigned);
+  return isNews ? { node, leads, resigned, isStopping: isStopping === true } : null;
 }
 
 function isEndpoint(value: unknown): value is Omit<NodeDescription, "id"> {
   const { host, port, http } = (value ?? {}) as Record<string, unknown>;
   return typeof host === "string" && Number.isInteger(port) && (http === null || typeof http === "string");
+}
+
+function isLeads(value: unknown): value is readonly Lead[] {
+  return Array.isArray(value) && value.every(isLead);
 }
 
 function isLead(value: unknown): value is Lead {

@@ -264,6 +264,7 @@ deepTest("two of five nodes are gone for good: only the partition that needed th
   await world.send(nodes[1], "orders", "old");
   for (const node of [nodes[4], nodes[5]]) world.crash(node);
   await world.pass(A_WHILE_MS);
+  assert.equal(nodes[1].broker.describeTopic("orders")!.partitions[0]!.leader, null);
   await assert.rejects(world.remove(nodes[1], 4), /orders-0 has no majority without nodes 4, 5/);
   const process = world.process("n3", await world.stop(nodes[3]));
   await assert.rejects(world.done(world.recover(process, [2, 4, 5])), /only one node can begin it again/);

@@ -67,7 +67,7 @@ export function removalFault(node: NodeId, { topics, staying, isUp }: Layout): s
       if (voters.length === 1 && !isUp(node)) {
         return `it is down and has the only replica of ${id}. Start it, or delete the topic`;
       }
-      if (2 * voters.filter(isUp).length <= voters.length) {
+      if (2 * voters.filter(isUp).length <= voters.length && topic.replicas[partition]!.leader === null) {
         return `${id} has no majority without nodes ${voters.filter((each) => !isUp(each)).join(", ")}. ` +
           "Start them; if they are gone for good, see sentinel cluster recover";
       }
