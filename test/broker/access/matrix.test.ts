@@ -92,7 +92,7 @@ const QUESTIONS: readonly Question[] = [
 /** Where somebody without this right is not refused, but told less, or as if there were no such topic. */
 const TOLD_LESS: Readonly<Record<string, readonly string[]>> = {
   "describe topic": [
-    ...["DeleteTopics", "DescribeLogDirs", "ElectLeaders", "Fetch", "ListConfigResources", "OffsetCommit"].map(kafka),
+    ...["DeleteTopics", "DescribeLogDirs", "Fetch", "ListConfigResources", "OffsetCommit"].map(kafka),
     ...["OffsetFetch", "Produce"].map(kafka),
     "native committedOffsets",
     "gRPC /sentinel.Sentinel/FetchMetadata",
