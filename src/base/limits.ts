@@ -469,8 +469,8 @@ export const LIMITS = {
   raftWindowBytesMax: 4 * MIB,
   raftWindowAppendsMax: 256,
 
-  /** The file of a node's votes: a line for each of its replicas. */
-  voteFileBytesMax: 32 * MIB,
+  /** `node-state`: 512 bytes for each replica of a node, in steps that double; as many again may wait for removal. */
+  slotFileBytesMax: 256 * MIB,
   /** A new topic is answered when its partitions have leaders, or after this long without. */
   topicLeadersMsMax: 5_000,
   /** A node whose disk has refused a new replica tries again after so long. */

@@ -8,8 +8,7 @@ import { asSentinelError, PlatformError, SentinelError } from "../base/errors.ts
 import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
 import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../base/ids.ts";
-import type { NodeTree } from "../cluster/node_tree.ts";
-import { ClusterMember } from "../cluster/cluster_member.ts";
+import type { ClusterMember } from "../cluster/cluster_member.ts";
 import type { MetadataLog } from "../cluster/metadata_log.ts";
 import { assertLeads } from "../cluster/offline_replica.ts";
 import type { Replica } from "../cluster/replica.ts";
@@ -48,7 +47,7 @@ import { MetadataChanges } from "./routing/metadata_changes.ts";
 import { NodeCalls } from "./routing/node_calls.ts";
 import { NodeService } from "./routing/node_service.ts";
 import { RoutedBroker } from "./routing/routed_broker.ts";
-import { becomeFirstNode, openStorage } from "./open_storage.ts";
+import { becomeFirstNode, closeBelowTopics, openStorage } from "./open_storage.ts";
 import type { ClusterNodes } from "./placement/cluster_nodes.ts";
 import { MemberKeeper } from "./placement/member_keeper.ts";
 import { NodeKeeper } from "./placement/node_keeper.ts";
@@ -102,7 +101,7 @@ export class Broker implements BrokerApi {
   readonly #settings: Settings;
   readonly #hooks: BrokerHooks;
   readonly #directory: DataDirectory;
-  readonly #tree: NodeTree;
+  readonly #storage: OpenStorage;
   readonly #member: ClusterMember | null;
   readonly #metadata: MetadataLog;
   readonly #topics: Topics;
@@ -129,15 +128,15 @@ export class Broker implements BrokerApi {
     platform: Platform,
     settings: Settings,
     directory: DataDirectory,
-    member: ClusterMember | null,
-    { topics, metadata, producerIds, access, nodes, tree }: OpenStorage,
+    storage: OpenStorage,
     hooks: BrokerHooks,
   ) {
+    const { topics, metadata, producerIds, access, member, nodes, tree } = storage;
     this.#platform = platform;
     this.#settings = settings;
     this.#hooks = hooks;
     this.#directory = directory;
-    this.#tree = tree;
+    this.#storage = storage;
     this.#member = member;
     this.#metadata = metadata;
     this.#topics = topics;
@@ -201,12 +200,11 @@ export class Broker implements BrokerApi {
       await openDataDirectory(platform.disk, platform.random, given.data, given.nodeId);
     const settings = { ...given, nodeId: directory.nodeId };
     hooks.onDirectoryReady?.();
-    let member: ClusterMember | null = null;
+    let storage: OpenStorage | null = null;
     try {
-      if (cluster !== undefined) member = await ClusterMember.open(cluster, { ...platform, path: settings.data });
-      if (directory.wasAlone === true) await becomeFirstNode(platform, settings, directory, member!);
-      const storage = await openStorage(platform, settings, directory, member, hooks);
-      const broker = new Broker(platform, settings, directory, member, storage, hooks);
+      if (directory.wasAlone === true) await becomeFirstNode(platform, settings, directory);
+      storage = await openStorage(platform, settings, directory, hooks);
+      const broker = new Broker(platform, settings, directory, storage, hooks);
       broker.#takePart();
       await broker.#keyed.open();
       await broker.#keyIndexes.resume();
@@ -215,7 +213,7 @@ export class Broker implements BrokerApi {
       broker.#maintenance.start();
       return { broker, report: storage.report };
     } catch (thrown) {
-      await member?.close();
+      await storage?.member?.close();
       await directory.lock.release();
       throw thrown;
     }
@@ -378,7 +376,7 @@ export class Broker implements BrokerApi {
   }
 
   checkNewTopic(name: string, options: CreateTopicOptions = {}): TopicPlan {
-    return this.#topics.plan(name, options);
+    return this.#topics.changes.plan(name, options);
   }
 
   async deleteTopic(name: string, topicId?: string): Promise<void> {
@@ -389,7 +387,7 @@ export class Broker implements BrokerApi {
   }
 
   checkTopicChange(name: string, change: TopicChange): void {
-    this.#topics.checkChange(name, change);
+    this.#topics.changes.changed(mustGet(this.#topics, name).entry, change);
   }
 
   async alterTopic(name: string, change: TopicChange): Promise<WholeTopic> {
@@ -466,7 +464,7 @@ export class Broker implements BrokerApi {
   }
 
   treeStats(): StoreStats | null {
-    return this.#tree.existing?.stats() ?? null;
+    return this.#storage.tree.existing?.stats() ?? null;
   }
 
   describeCluster(): ClusterDescription {
@@ -518,9 +516,8 @@ export class Broker implements BrokerApi {
 
   async #closeTree(): Promise<void> {
     try {
-      await this.#tree.close();
+      await closeBelowTopics(this.#storage);
     } finally {
-      await this.#member?.close();
       await this.#directory.lock.release();
     }
   }
@@ -564,7 +561,7 @@ export class Broker implements BrokerApi {
       for (const topic of made) topic.catch((thrown: unknown) => this.#onError(asSentinelError(thrown)));
     };
     this.#metadata.onController = make;
-    this.#topics.onMissing = (name, options) => this.#changes.getOrCreateTopic(name, options);
+    this.#topics.calls = this.#changes;
     this.#member.begin({
       onCall: (_, request) => this.#calls.answer(request),
       onJoin: (newcomer) => this.#changes.admit(newcomer),

@@ -4,16 +4,22 @@
  */
 import { SentinelError } from "../base/errors.ts";
 import type { Settings } from "../base/settings.ts";
-import type { ClusterMember } from "../cluster/cluster_member.ts";
+import { ClusterMember } from "../cluster/cluster_member.ts";
 import { METADATA_LOG_SETTINGS, MetadataLog } from "../cluster/metadata_log.ts";
 import { NodeTree } from "../cluster/node_tree.ts";
-import { METADATA_TOPIC, METADATA_TOPIC_ID, PartitionStore } from "../cluster/partition_store.ts";
+import { PartitionStore } from "../cluster/partition_store.ts";
 import type { Platform } from "../platform/platform.ts";
-import { storeIdentity } from "../storage/data_directory.ts";
+import { raiseFormat, storeIdentity } from "../storage/data_directory.ts";
 import type { DataDirectory } from "../storage/data_directory.ts";
+import { NODE_STATE_FILE, NodeState } from "../storage/node_state.ts";
 import { Access } from "./access/access.ts";
+import { MetadataTables } from "./metadata_tables.ts";
 import { ClusterNodes } from "./placement/cluster_nodes.ts";
 import { ProducerIds } from "./produce/producer_ids.ts";
+import { LocalPartitions } from "./topics/local_partitions.ts";
+import { TopicChanges } from "./topics/topic_changes.ts";
+import { TopicController } from "./topics/topic_controller.ts";
+import { TopicTable } from "./topics/topic_table.ts";
 import { Topics } from "./topics/topics.ts";
 import type { OpenReport } from "./topics/topics.ts";
 import type { BrokerHooks } from "./types.ts";
@@ -23,10 +29,12 @@ export interface OpenStorage {
   readonly metadata: MetadataLog;
   readonly producerIds: ProducerIds;
   readonly access: Access;
-  /** Null: the broker is alone. */
+  /** These two are null where the broker is alone. */
+  readonly member: ClusterMember | null;
   readonly nodes: ClusterNodes | null;
   /** Closed by the broker, behind everything that uses it. */
   readonly tree: NodeTree;
+  readonly state: NodeState;
   readonly report: OpenReport;
 }
 
@@ -35,15 +43,22 @@ export async function openStorage(
   { disk, clock, random }: Platform,
   settings: Settings,
   directory: DataDirectory,
-  member: ClusterMember | null,
-  { onError, onFirstAcl, ruleOf }: BrokerHooks,
+  { cluster, onError, onFirstAcl, ruleOf }: BrokerHooks,
 ): Promise<OpenStorage> {
   const { data: path, flushIntervalMs, partitions: partitionsDefault, durability, segmentBytesMin } = settings;
   const { directoryId } = directory;
+  const wasOld = !directory.isNew && await raiseFormat(disk, path);
+  const state = await NodeState.open(disk, random, directory);
+  if (state.wasLost && !wasOld) {
+    onError?.(new SentinelError("storage_error", `${path}/${NODE_STATE_FILE} is missing or damaged, and is made anew`));
+  }
+  const member = cluster === undefined ? null : new ClusterMember(cluster, state, { clock, random });
+  const node = { node: settings.nodeId, clock, random, state, member };
   const told = onError === undefined ? {} : { onError };
   const tree = new NodeTree({ disk, clock, path, directoryId, memtableBytes: settings.treeMemtableBytes, ...told });
   const replicated = ruleOf === undefined ? { member } : { member, ruleOf };
-  const store = new PartitionStore({ node: settings.nodeId, disk, clock, path, flushIntervalMs, tree, ...replicated });
+  const store = new PartitionStore({ ...node, disk, path, flushIntervalMs, tree, ...replicated });
+  let topics: Topics | null = null;
   try {
     await tree.openExisting();
     const log = await store.openMetadataLog(directory.isNew, { durability: "fsync", log: METADATA_LOG_SETTINGS });
@@ -59,21 +74,33 @@ export async function openStorage(
     });
     const configDefaults = { durability, engine: settings.storageEngine, segmentBytesMin };
     const nodes = member === null ? null : new ClusterNodes({ member, metadata });
-    const parts = { store, metadata, producerIds, access, nodes, member, clock, random };
-    const topics = new Topics({ ...parts, partitionsDefault, configDefaults });
-    return { topics, metadata, producerIds, access, nodes, tree, report: await openTopics(topics) };
+    const table = new TopicTable(member?.founders[0]?.id);
+    const parts = { ...node, ...told, store, table, metadata, partitionsDefault, configDefaults };
+    const [local, changes] = [new LocalPartitions(parts), new TopicChanges(parts)];
+    const controller = new TopicController({ metadata, local, changes, isAlone: member === null });
+    topics = new Topics({ ...parts, local, changes, controller });
+    const tables = new MetadataTables({ table, producerIds, access, nodes });
+    await metadata.follow((records) => {
+      tables.apply(records);
+      local.follow();
+    });
+    const report = await local.open();
+    metadata.keepShort(tables);
+    return { topics, metadata, producerIds, access, member, nodes, tree, state, report };
   } catch (thrown) {
-    await tree.close();
+    // The caller may try again in this process.
+    await topics?.close(new SentinelError("shutting_down", "The broker could not start")).catch(() => {});
+    await closeBelowTopics({ tree, member, state });
     throw thrown;
   }
 }
 
 /** For whoever has opened it without a broker. */
-export async function closeStorage({ topics, tree }: OpenStorage): Promise<void> {
+export async function closeStorage({ topics, ...below }: OpenStorage): Promise<void> {
   try {
     await topics.close(new SentinelError("shutting_down", "The data directory is closed"));
   } finally {
-    await tree.close();
+    await closeBelowTopics(below);
   }
 }
 
@@ -85,25 +112,25 @@ export async function becomeFirstNode(
   platform: Platform,
   settings: Settings,
   directory: DataDirectory,
-  member: ClusterMember,
 ): Promise<void> {
-  const alone = await openStorage(platform, settings, directory, null, {});
-  const entries = [...alone.topics.values()].map(({ entry }) => entry);
-  await closeStorage(alone);
-  const logs = [{ name: METADATA_TOPIC, topicId: METADATA_TOPIC_ID, partitions: 1 }, ...entries];
-  const made = logs.flatMap(({ name: topic, topicId, partitions }) =>
-    Array.from({ length: partitions }, (_, partition) => ({ topic, topicId, partition, nodes: [member.node] }))
-  );
-  await member.noteMade(made, alone.metadata.appliedOffset);
+  const alone = await openStorage(platform, settings, directory, {});
+  try {
+    // A node of a cluster cannot do without its rows.
+    await alone.state.begin();
+  } finally {
+    await closeStorage(alone);
+  }
   await storeIdentity(platform.disk, settings.data, directory);
 }
 
-/** A start that fails leaves no descriptor open: the caller may try again in this process. */
-async function openTopics(topics: Topics): Promise<OpenReport> {
+/** When the topics are closed, and nothing else uses the tree. */
+export async function closeBelowTopics(
+  { tree, member, state }: Pick<OpenStorage, "tree" | "member" | "state">,
+): Promise<void> {
   try {
-    return await topics.open();
-  } catch (thrown) {
-    await topics.close(new SentinelError("shutting_down", "The broker could not start")).catch(() => {});
-    throw thrown;
+    await tree.close();
+  } finally {
+    await member?.close();
+    await state.close();
   }
 }

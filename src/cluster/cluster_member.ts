@@ -1,25 +1,22 @@
 /** This node's part in the cluster: its replicas' groups and votes, and what it knows of the other nodes. */
-import { type NodeId, type Offset, type PartitionId, partitionName } from "../base/ids.ts";
+import { type NodeId, type PartitionId, partitionName } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Clock } from "../platform/clock.ts";
-import type { Disk } from "../platform/disk.ts";
 import type { Random } from "../platform/random.ts";
 import type { Founder } from "../storage/data_directory.ts";
+import type { StoredReplica } from "../storage/node_state.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import type { ClusterNode, PeerAddress } from "./cluster_node.ts";
 import { ClusterView } from "./cluster_view.ts";
 import type { CommitRule } from "./commit_rule.ts";
-import { firstReplica, GroupDriver, newReplica, type StoredReplica } from "./group_driver.ts";
+import { GroupDriver, type VoteStore } from "./group_driver.ts";
 import type { PeerEvents, Peers } from "./peers.ts";
 import type { Replica } from "./replica.ts";
 import { ReplicatedLog } from "./replicated_log.ts";
-import { VoteFile } from "./vote_file.ts";
 
 export interface ClusterMemberOptions {
-  readonly disk: Disk;
   readonly clock: Clock;
   readonly random: Random;
-  readonly path: string;
 }
 
 /** A partition and the nodes that have its replicas, the preferred leader first. */
@@ -38,28 +35,20 @@ export class ClusterMember {
   readonly #cluster: ClusterNode;
   readonly #driver: GroupDriver;
   readonly #clock: Clock;
-  readonly #random: Random;
-  readonly #votes: VoteFile;
+  readonly #votes: VoteStore;
   #nodes: readonly NodeId[];
 
-  private constructor(cluster: ClusterNode, votes: VoteFile, { clock, random }: ClusterMemberOptions) {
+  constructor(cluster: ClusterNode, votes: VoteStore, { clock, random }: ClusterMemberOptions) {
     const { directory, founders, peers } = cluster;
     this.#cluster = cluster;
     this.#votes = votes;
     this.#clock = clock;
-    this.#random = random;
     this.node = directory.nodeId;
     this.founders = founders;
     this.#nodes = founders.map(({ id }) => id);
     this.peers = peers;
     this.view = new ClusterView(this.node, founders.filter(({ id }) => id !== this.node), peers);
     this.#driver = new GroupDriver({ node: this.node, clock, random, votes, peers });
-  }
-
-  static async open(cluster: ClusterNode, options: ClusterMemberOptions): Promise<ClusterMember> {
-    const { isNew, wasAlone = false } = cluster.directory;
-    const votes = await VoteFile.open(options, isNew || wasAlone);
-    return new ClusterMember(cluster, votes, options);
   }
 
   /** The nodes that take new replicas: all of the cluster but those that leave it. */
@@ -92,48 +81,9 @@ export class ClusterMember {
     return this.#cluster.directory.hasJoined === true;
   }
 
-  /** Whether this node has made its replica, so that an empty or missing log has lost something. */
-  hasMade({ topicId, partition }: ReplicatedPartition): boolean {
-    return this.#votes.get(partitionName(topicId, partition)) !== null;
-  }
-
   /** See `GroupDriver.onLeaderOf`. */
-  onLeaderOf({ topicId, partition }: ReplicatedPartition, heard: () => void): void {
+  onLeaderOf({ topicId, partition }: Pick<ReplicatedPartition, "topicId" | "partition">, heard: () => void): void {
     this.#driver.onLeaderOf(partitionName(topicId, partition), heard);
-  }
-
-  /** This node has made and removed replicas because of metadata below this offset. Older ones say nothing of its files. */
-  get metadataOffset(): Offset {
-    return this.#votes.metadataOffset;
-  }
-
-  /**
-   * The files of these replicas are there, and empty. `first`: the partitions were made with them. `later`: others had the
-   * partitions before, so they begin as learners, with ids that no replica had.
-   */
-  noteMade(
-    partitions: readonly ReplicatedPartition[],
-    metadataOffset: Offset,
-    when: "first" | "later" = "first",
-  ): Promise<void> {
-    const made = partitions.map(({ topicId, partition, nodes }): [string, StoredReplica] => {
-      const replica = when === "first" ? firstReplica(nodes) : newReplica(this.#random);
-      return [partitionName(topicId, partition), replica];
-    });
-    return this.#votes.add(made, metadataOffset);
-  }
-
-  /** The partition has moved to other nodes, and its files here are gone. */
-  async forgetReplica({ topicId, partition }: ReplicatedPartition, metadataOffset: Offset): Promise<void> {
-    this.view.lead(topicId, partition, null);
-    await this.#votes.remove([partitionName(topicId, partition)], metadataOffset);
-  }
-
-  /** The topic is gone. To be called before its files are removed: a replica that was made must have them. */
-  async forget(topicId: string, partitions: number, metadataOffset: Offset): Promise<void> {
-    this.view.forget(topicId, partitions);
-    const groups = Array.from({ length: partitions }, (_, partition) => partitionName(topicId, partition));
-    await this.#votes.remove(groups, metadataOffset);
   }
 
   /**

@@ -12,9 +12,9 @@ import { nextVoters } from "../raft/next_voters.ts";
 import type { AppendRange, Progress } from "../raft/progress.ts";
 import { isMajority } from "../raft/quorum.ts";
 import { RaftGroup } from "../raft/raft_group.ts";
-import type { VoterSet } from "../raft/raft_log.ts";
 import type { StoredVote } from "../raft/raft_output.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
+import type { StoredReplica } from "../storage/node_state.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import type { CommitRule, PartitionMembers } from "./commit_rule.ts";
 import { fillGaps } from "./fill_gaps.ts";
@@ -22,17 +22,6 @@ import type { Peers } from "./peers.ts";
 import { decodeRaftFrame } from "./raft_frames.ts";
 import { RaftOutbox } from "./raft_outbox.ts";
 import { ReplicatedLog } from "./replicated_log.ts";
-
-/** What a node remembers of a replica beside its log. */
-export interface StoredReplica extends StoredVote {
-  /** See `ReplicaId`. */
-  readonly incarnation: number;
-  /**
-   * Who votes where the log says nothing of it: those with which the partition began, or a later set that was committed.
-   * Empty: the replica was made later, and its leader will tell.
-   */
-  readonly voters: VoterSet;
-}
 
 /** A replica with which its partition begins. */
 export function firstReplica(nodes: readonly NodeId[]): StoredReplica {

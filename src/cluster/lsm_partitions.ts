@@ -69,6 +69,16 @@ export class LsmPartitions {
     if (store !== null) await removePartitions(store, bytesOf(topicId), from, to);
   }
 
+  /** What the tree has something of, as `<topic id>-<partition>`. */
+  async groups(): Promise<string[]> {
+    const groups: string[] = [];
+    const store = this.#tree.existing;
+    for await (const { topicId, partition } of store === null ? [] : storedPartitions(store)) {
+      groups.push(partitionName(formatUuid(topicId), partition));
+    }
+    return groups;
+  }
+
   /**
    * Removes what a crash has left of deleted topics, and of partitions that were never announced. Records that no metadata
    * know of stay where they are and are never read: `setAside` has their names. `isWhole`: nothing of a deleted topic is

@@ -125,10 +125,9 @@ export class MetadataLog {
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** From now on, while this node is the controller, a log that has become long is replaced by a snapshot. */
+  /** From now on, while this node is the controller, a change that finds the log long is followed by a snapshot. */
   keepShort(state: MetadataState): void {
     this.#state = state;
-    this.#shorten();
   }
 
   /** The nodes that vote on what is decided; none: as it is. Only the controller changes that. */
@@ -211,7 +210,7 @@ export class MetadataLog {
     const records = read.map((record) => parseRecord(record.value, record.offset));
     const [first] = records;
     if (first?.type !== "snapshot") {
-      if (!this.#needsSnapshot) this.#apply(records);
+      if (!this.#needsSnapshot && first?.type !== "barrier") this.#apply(records);
       return;
     }
     // One without a number is whole. Else only all parts together count: a crash may have ended them in the middle.
@@ -248,6 +247,12 @@ export class MetadataLog {
     const { first, acknowledged } = this.#partition.append([this.#batchOf(records)]);
     await acknowledged;
     await this.whenApplied(first + records.length);
+  }
+
+  /** Commits a record that says nothing, which a deposed controller cannot. Returns an offset behind it. */
+  async appendBarrier(): Promise<Offset> {
+    await this.append([{ type: "barrier" }]);
+    return this.appliedOffset;
   }
 
   /** Between two changes: when all that was appended is applied. A snapshot that fails is tried again after the next one. */

@@ -4,9 +4,12 @@
  */
 import { asSentinelError, isPlatformError, PlatformError, SentinelError } from "../base/errors.ts";
 import { parseUuid, partitionName } from "../base/ids.ts";
-import type { NodeId, Offset, PartitionId } from "../base/ids.ts";
+import type { NodeId, PartitionId } from "../base/ids.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
+import type { Random } from "../platform/random.ts";
+import { inParallel } from "../storage/in_parallel.ts";
+import type { NodeState, StoredReplica } from "../storage/node_state.ts";
 import { loadPartitionMetadata, storePartitionMetadata } from "../storage/partition_metadata.ts";
 import { createLog, type LogLocation, type RecoveryReport } from "../storage/segments/recover_segments.ts";
 import { openSegmentLog } from "../storage/segments/segment_storage.ts";
@@ -16,6 +19,7 @@ import { ProducerBudget } from "../storage/producer_budget.ts";
 import type { ClusterMember } from "./cluster_member.ts";
 import type { CommitRule } from "./commit_rule.ts";
 import { LocalReplica } from "./local_replica.ts";
+import { firstReplica, newReplica } from "./group_driver.ts";
 import { LsmPartitions, type Standing } from "./lsm_partitions.ts";
 import type { NodeTree } from "./node_tree.ts";
 import { OfflineReplica } from "./offline_replica.ts";
@@ -25,8 +29,11 @@ import type { Replica, ReplicaSettings } from "./replica.ts";
 const DELETED_SUFFIX = ".deleted";
 const STRAY_SUFFIX = "-stray";
 /** Kafka's id of the metadata topic. */
-export const METADATA_TOPIC_ID = "AAAAAAAAAAAAAAAAAAAAAQ";
+const METADATA_TOPIC_ID = "AAAAAAAAAAAAAAAAAAAAAQ";
 export const METADATA_TOPIC = "__cluster_metadata";
+export const METADATA_GROUP = partitionName(METADATA_TOPIC_ID, 0);
+/** The files of a new log. Those that could hold records are empty. */
+const NEW_FILE_REGEXP = /^(?:0{20}\.\w+|recovery-point|(?:leader-epoch-checkpoint|partition\.metadata)(?:\.tmp)?)$/;
 const PARTITION_DIRECTORY_REGEXP = /^(.+)-(\d{1,10})$/;
 
 export interface PartitionStoreOptions {
@@ -35,7 +42,9 @@ export interface PartitionStoreOptions {
   readonly clock: Clock;
   readonly path: string;
   readonly flushIntervalMs: number;
+  readonly random: Random;
   readonly tree: NodeTree;
+  readonly state: NodeState;
   /** Null: the node is alone. */
   readonly member: ClusterMember | null;
   readonly ruleOf?: RuleOf;
@@ -88,28 +97,29 @@ export class PartitionStore {
     this.#inTree = new LsmPartitions(options.tree, options.clock);
   }
 
-  /**
-   * Makes an empty partition. Durable after `syncEntries`; what a crash leaves of it is set aside at the next start, or
-   * removed where it is in the tree.
-   */
+  /** Makes an empty partition. Durable after `syncEntries`; the next start removes what a crash leaves of it. */
   async create(key: PartitionKey): Promise<void> {
     if (key.engine === "lsm") return await this.#inTree.create(key);
     const location = this.#locate(key);
-    await this.#setAside(location.directory);
+    await this.#makeWay(location.directory);
     await createLog(location);
     await storePartitionMetadata(this.#options.disk, location.directory, key.topicId);
   }
 
-  /**
-   * Makes a replica again that is damaged or missing here, while others have the partition. The replica that was here is gone
-   * for good: a crash in between must not leave its name to an empty log. What there is of its files is set aside.
-   */
-  async createAgain(key: PartitionKey, metadataOffset: Offset): Promise<void> {
-    const { topic, topicId, partition, nodes } = key;
-    await this.#options.member!.noteMade([{ topic, topicId, partition, nodes: nodes! }], metadataOffset, "later");
-    if (key.engine === "lsm") await this.#inTree.remove(topicId, partition, partition + 1);
-    await this.create(key);
-    await this.syncEntries(key.engine);
+  /** For a partition that only this node should have, and whose row is lost: who its replica was. Null: its log names others. */
+  async onlyVoterOf(key: PartitionKey, settings: ReplicaSettings): Promise<StoredReplica | null> {
+    const { node, member } = this.#options;
+    // What is wrong with it is told when it is opened.
+    const opened = member === null ? null : await this.#openLog(key, settings).catch(() => null);
+    await opened?.log.close();
+    return opened === null ? firstReplica([node]) : this.#onlyVoterIn(opened.log, [node]);
+  }
+
+  /** `began`: the nodes with which the partition began. */
+  #onlyVoterIn(log: PartitionLog, began: readonly NodeId[]): StoredReplica | null {
+    const voters = log.epochs.voterSets.at(-1)?.voters ?? firstReplica(began).voters;
+    if (voters.length !== 1 || voters[0]!.node !== this.#options.node) return null;
+    return { epoch: 0, votedFor: null, incarnation: voters[0]!.incarnation, voters };
   }
 
   /** Makes it durable that partitions are there: after creating, before the topic is announced. */
@@ -175,32 +185,17 @@ export class PartitionStore {
     return await openSegmentLog(location, settings.log, this.#tailCaches, this.#producers);
   }
 
-  /** Removes what there is of partitions `from` and up, to before `to`, of a topic that nobody knows any more. */
-  async remove(topic: StoredTopic, from: PartitionId, to: PartitionId): Promise<void> {
-    await this.#inTree.remove(topic.topicId, from, to);
-    await this.removeDirectories(topic, from, to);
-  }
-
-  /** The same for what lies in directories of its own: a start finds the rest by itself. */
-  async removeDirectories(topic: StoredTopic, from: PartitionId, to: PartitionId): Promise<void> {
-    if (topic.engine === "lsm") return;
-    // What one is refused must not keep the others: the first failure is told when all were tried.
-    const failures: unknown[] = [];
-    for (let partition = from; partition < to; partition += 1) {
-      try {
-        await this.#removeDirectory({ ...topic, partition });
-      } catch (thrown) {
-        failures.push(thrown);
-      }
-    }
-    if (failures.length > 0) throw failures[0];
+  /** Removes what the tree has of partitions `from` and up, to before `to`, of whichever engine. */
+  removeFromTree(topicId: string, from: PartitionId, to: PartitionId): Promise<void> {
+    return this.#inTree.remove(topicId, from, to);
   }
 
   /**
    * Removes a partition's files, unless the directory is another incarnation's. The rename comes first: a crash in
    * between leaves a name that no topic has.
    */
-  async #removeDirectory(key: PartitionPlace): Promise<void> {
+  async removeDirectory(key: PartitionPlace): Promise<void> {
+    if (key.engine === "lsm") return;
     const { disk, path } = this.#options;
     const { directory } = this.#locate(key);
     const topicId = await loadPartitionMetadata(disk, directory);
@@ -225,58 +220,74 @@ export class PartitionStore {
   async sweep(known: KnownPartitions): Promise<{ readonly setAside: string[]; readonly isWhole: boolean }> {
     const { disk, path } = this.#options;
     const { setAside, isWhole } = await this.#inTree.sweep(known.standingOf);
-    const isKnown = known.isDirectoryKnown;
     for (const name of await disk.list(path)) {
-      if (name.endsWith(DELETED_SUFFIX)) {
-        await removeTree(disk, `${path}/${name}`);
-        continue;
-      }
-      const match = PARTITION_DIRECTORY_REGEXP.exec(name);
-      if (match === null || match[1] === METADATA_TOPIC) continue;
-      const topicId = await loadPartitionMetadata(disk, `${path}/${name}`);
-      if (topicId !== null && isKnown(match[1]!, Number(match[2]), topicId)) continue;
+      if (name.endsWith(DELETED_SUFFIX)) await removeTree(disk, `${path}/${name}`);
+    }
+    const found = (await this.#directories()).filter(({ topic, partition, topicId }) =>
       // Damage is told when the partition is opened, not hidden by moving it away.
-      if (topicId === null && isKnown(match[1]!, Number(match[2]), "")) continue;
-      await this.#setAside(`${path}/${name}`);
-      setAside.push(name);
+      !known.isDirectoryKnown(topic, partition, topicId)
+    );
+    for (const place of found) {
+      if (known.standingOf(place.topicId, place.partition) === "deleted") await this.removeDirectory(place);
+      else if (await this.#setAside(`${path}/${place.name}`)) setAside.push(place.name);
     }
     return { setAside, isWhole };
   }
 
+  /** Every partition that there is something of, as `<topic id>-<partition>`. */
+  async groups(): Promise<string[]> {
+    const named = (await this.#directories()).filter(({ topicId }) => topicId !== "");
+    return [
+      ...named.map(({ topicId, partition }) => partitionName(topicId, partition)),
+      ...await this.#inTree.groups(),
+    ];
+  }
+
+  /** Those of topics. The topic id is empty where it cannot be read. */
+  async #directories(): Promise<(PartitionPlace & { readonly name: string })[]> {
+    const { disk, path } = this.#options;
+    const found = (await disk.list(path)).flatMap((name) => {
+      const [, topic = METADATA_TOPIC, partition] = PARTITION_DIRECTORY_REGEXP.exec(name) ?? [];
+      const place = { name, topic, partition: Number(partition), topicId: "", engine: "log" as const };
+      return topic === METADATA_TOPIC ? [] : [place];
+    });
+    await inParallel(found.length, async (at) => {
+      found[at]!.topicId = await loadPartitionMetadata(disk, `${path}/${found[at]!.name}`) ?? "";
+    });
+    return found;
+  }
+
   /** The metadata log: made when `isNew`, else it must be there. In a cluster all nodes have a replica. */
   async openMetadataLog(isNew: boolean, settings: ReplicaSettings): Promise<Replica> {
-    const { disk, clock, path } = this.#options;
-    const location: LogLocation = {
-      disk,
-      clock,
-      directory: `${path}/${METADATA_TOPIC}-0`,
-      identity: identityOf(METADATA_TOPIC_ID, 0),
-    };
+    const { disk, path, node, member, state, random } = this.#options;
+    const key = { topic: METADATA_TOPIC, topicId: METADATA_TOPIC_ID, partition: 0 };
+    const location = this.#locate(key);
+    const founders = member?.founders.map(({ id }) => id) ?? [node];
+    const row = { group: METADATA_GROUP, since: 0, isRemoved: false };
     if (isNew) {
       await removeTree(disk, location.directory);
       await createLog(location);
       await storePartitionMetadata(disk, location.directory, METADATA_TOPIC_ID);
       await disk.syncDirectory(path);
+      await state.putRows([{ ...row, ...member?.hasJoined === true ? newReplica(random) : firstReplica(founders) }]);
     } else if (await disk.status(location.directory) === null) {
       throw new SentinelError("storage_error", `The metadata log ${location.directory} is missing`);
     }
     const { log } = await openSegmentLog(location, settings.log, this.#tailCaches);
-    const { member } = this.#options;
-    const key = { topic: METADATA_TOPIC, topicId: METADATA_TOPIC_ID, partition: 0 };
-    if (member === null) return this.#replicaOf({ ...key, nodes: null }, log, settings);
-    const founders = member.founders.map(({ id }) => id);
-    if (isNew) await member.noteMade([{ ...key, nodes: founders }], 0, member.hasJoined ? "later" : "first");
+    if (state.get(METADATA_GROUP) === null) {
+      state.adopt({ ...row, ...this.#onlyVoterIn(log, founders) ?? newReplica(random) });
+    }
     // Who has it now, the log itself says.
-    return this.#replicaOf({ ...key, nodes: [] }, log, settings);
+    return this.#replicaOf({ ...key, nodes: member === null ? null : [] }, log, settings);
   }
 
-  #locate(key: PartitionPlace): LogLocation {
-    const { disk, clock, path } = this.#options;
+  #locate(key: Pick<PartitionPlace, "topic" | "topicId" | "partition">): LogLocation {
+    const { disk, clock, path, state: { run } } = this.#options;
     const directory = `${path}/${partitionName(key.topic, key.partition)}`;
-    return { disk, clock, directory, identity: identityOf(key.topicId, key.partition) };
+    return { disk, clock, directory, run, identity: identityOf(key.topicId, key.partition) };
   }
 
-  async #setAside(directory: string): Promise<void> {
+  async #makeWay(directory: string): Promise<void> {
     const { disk, path } = this.#options;
     if (await disk.status(directory) === null) return;
     const found = directory.slice(path.length + 1);
@@ -284,12 +295,22 @@ export class PartitionStore {
       const detail = `${path} has ${found} under another spelling: its file system ignores case. Choose another name`;
       throw new SentinelError("invalid_topic", detail);
     }
+    await this.#setAside(directory);
+  }
+
+  /** False: it was a log that never had a record, and is removed. */
+  async #setAside(directory: string): Promise<boolean> {
+    const { disk, path } = this.#options;
+    if (await isNewLog(disk, directory)) {
+      await removeTree(disk, directory);
+      return false;
+    }
     for (let attempt = 0;; attempt += 1) {
       const name = `${directory.slice(0, path.length + 1 + 200)}.${attempt}${STRAY_SUFFIX}`;
       if (await disk.status(name) !== null) continue;
       await disk.rename(directory, name);
       await disk.syncDirectory(path);
-      return;
+      return true;
     }
   }
 }
@@ -299,6 +320,15 @@ function identityOf(topicId: string, partition: PartitionId): Uint8Array {
   identity.set(parseUuid(topicId) ?? new Uint8Array(16));
   new DataView(identity.buffer).setUint32(16, partition);
   return identity;
+}
+
+async function isNewLog(disk: Disk, directory: string): Promise<boolean> {
+  if ((await disk.status(directory))?.kind !== "directory") return false;
+  for (const name of await disk.list(directory)) {
+    if (!NEW_FILE_REGEXP.test(name)) return false;
+    if (name.startsWith("0") && (await disk.status(`${directory}/${name}`))?.sizeBytes !== 0) return false;
+  }
+  return true;
 }
 
 async function removeTree(disk: Disk, directory: string): Promise<void> {

@@ -11,6 +11,7 @@ import { addressOfPeer } from "../base/ip_address.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
 import { BufferPool } from "../bytes/buffer_pool.ts";
+import { setAsideText } from "../broker/topics/local_partitions.ts";
 import type { OpenReport } from "../broker/topics/topics.ts";
 import { bearerToken } from "../broker/access/bearer_token.ts";
 import { Gate, type RequestGate } from "../broker/access/gate.ts";
@@ -399,7 +400,7 @@ function logFindings(report: OpenReport, hooks: ServerHooks): void {
     );
   }
   for (const name of report.setAside) {
-    hooks.log("warn", `Set aside the directory ${name}: it belongs to no topic of this broker`);
+    hooks.log("warn", setAsideText(name));
   }
   for (const error of report.offline) hooks.log("error", `A partition is offline. ${error.message}`);
 }

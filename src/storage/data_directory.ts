@@ -15,13 +15,14 @@ import { isPlatformError, SentinelError } from "../base/errors.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Disk, DiskLock } from "../platform/disk.ts";
 import type { Random } from "../platform/random.ts";
+import { NODE_STATE_FILE } from "./node_state.ts";
 import { readSmallFile, replaceFile } from "./small_file.ts";
 
 const META_FILE = "meta.properties";
 const META_BYTES_MAX = 64 * 1024;
 const LOCK_FILE = ".lock";
-/** Raised with every change that an older build cannot read. */
-const FORMAT_VERSION = 1;
+/** Raised with every change that an older build cannot read. 2: `node-state`, and clean marks that name their run. */
+const FORMAT_VERSION = 2;
 
 /** One of the nodes that founded a cluster. */
 export interface Founder {
@@ -120,6 +121,21 @@ export function storeMembership(disk: Disk, path: string, identity: DirectoryIde
   return writeMeta(disk, path, [...linesOf(identity), EMPTY_LINE]);
 }
 
+/** Keeps older programs out of a directory that one of them has made. True: it was such a one. */
+export async function raiseFormat(disk: Disk, path: string): Promise<boolean> {
+  const bytes = await readSmallFile(disk, `${path}/${META_FILE}`, META_BYTES_MAX);
+  const text = (bytes && decodeUtf8(bytes)) ?? "";
+  const raised = text.replace(/^sentinel\.format=1$/m, `sentinel.format=${FORMAT_VERSION}`);
+  if (raised === text) return false;
+  try {
+    await replaceFile(disk, path, META_FILE, new TextEncoder().encode(raised));
+  } catch (thrown) {
+    // A full disk is served all the same, and the next start tries again.
+    if (!isPlatformError(thrown, "no_space")) throw thrown;
+  }
+  return true;
+}
+
 const EMPTY_LINE = "sentinel.empty=true";
 
 function writeMeta(disk: Disk, path: string, lines: readonly string[]): Promise<void> {
@@ -198,10 +214,9 @@ async function lockDirectory(disk: Disk, path: string): Promise<DiskLock> {
 
 async function assertUnused(disk: Disk, path: string): Promise<void> {
   for (const name of await disk.list(path)) {
-    // The metadata log is made before the identity; a crash between the two leaves it alone here.
-    if (
-      name === LOCK_FILE || name === "lost+found" || name.endsWith(".tmp") || name.startsWith("__cluster_metadata-")
-    ) continue;
+    // The metadata log and its row are made before the identity; a crash in between leaves them alone here.
+    const isEarly = name === NODE_STATE_FILE || name.startsWith("__cluster_metadata-");
+    if (isEarly || name === LOCK_FILE || name === "lost+found" || name.endsWith(".tmp")) continue;
     const detail =
       `The data directory ${path} holds ${name} and no ${META_FILE}: it is not a new one, and not a broker's`;
     throw new SentinelError("storage_error", detail);
@@ -231,7 +246,9 @@ async function readMeta(disk: Disk, path: string): Promise<Meta | null> {
       `The data directory ${path} has format ${format}; this program reads up to ${FORMAT_VERSION}`,
     );
   }
-  const meta = format === String(FORMAT_VERSION) && values.get("version") === "1" ? parseMeta(values) : null;
+  const meta = (format === "1" || format === String(FORMAT_VERSION)) && values.get("version") === "1"
+    ? parseMeta(values)
+    : null;
   if (meta === null) throw new SentinelError("storage_error", `The file ${path}/${META_FILE} is damaged`);
   return meta;
 }

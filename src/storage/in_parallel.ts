@@ -1,5 +1,5 @@
 /** More would only queue for the disk. */
-const WORKERS = 8;
+export const DISK_WORKERS = 8;
 
 /** Runs `work` for 0 … count − 1, a few at a time; after a failure nothing is begun, and it fails when all under way has ended. */
 export async function inParallel(count: number, work: (at: number) => Promise<void>): Promise<void> {
@@ -16,6 +16,6 @@ export async function inParallel(count: number, work: (at: number) => Promise<vo
       }
     }
   };
-  await Promise.all(Array.from({ length: Math.min(count, WORKERS) }, runner));
+  await Promise.all(Array.from({ length: Math.min(count, DISK_WORKERS) }, runner));
   if (failures.length > 0) throw failures[0];
 }

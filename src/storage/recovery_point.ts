@@ -12,7 +12,8 @@
  *  24  position i64           bytes of that segment which are synced; all segments before it are, whole
  *  32  endOffset i64          the offset at that position
  *  40  logStartOffset i64
- *  48  reserved               zero
+ *  48  runId i64              the run that wrote the clean mark; 0: none
+ *  56  reserved               zero
  *  60  crc u32                CRC-32C over the log's identity, the slot's number and bytes 0 … 59: a slot of another
  *                             log or the other slot's bytes (a misdirected write) do not pass
  */
@@ -33,8 +34,29 @@ export interface RecoveryPoint {
   readonly position: number;
   readonly endOffset: Offset;
   readonly logStartOffset: Offset;
-  /** The log was closed here and nothing was appended since. */
+  /** The log was closed here. */
   readonly clean: boolean;
+  /** The run that closed it; left out: 0. */
+  readonly runId?: number;
+}
+
+/**
+ * One run of a broker, from its start to its end. A clean mark says that there is nothing behind it only to the run after
+ * the one that wrote it. So that run may append without taking the mark back.
+ */
+export interface Run {
+  /** Durable before the first append. */
+  readonly id: number;
+  /** Null: not known. */
+  readonly previousId: number | null;
+}
+
+/** Where nobody counts the runs: each mark holds until it is taken back. */
+export const ONE_RUN: Run = { id: 0, previousId: 0 };
+
+/** Whether this run has stopped the log at the point. */
+export function isCleanStopOf(runId: number | null, point: RecoveryPoint): boolean {
+  return point.clean && (point.runId ?? 0) === runId;
 }
 
 /** Bytes of log from one point to a later one, at least: a whole segment between them counts nothing. */
@@ -54,6 +76,7 @@ export function encodeSlot(point: RecoveryPoint, sequence: number, slot: number,
   view.setBigInt64(24, BigInt(point.position));
   view.setBigInt64(32, BigInt(point.endOffset));
   view.setBigInt64(40, BigInt(point.logStartOffset));
+  view.setBigInt64(48, BigInt(point.runId ?? 0));
   view.setUint32(CRC_AT, slotCrc(bytes, slot, identity));
   return bytes;
 }
@@ -68,6 +91,7 @@ export function decodeSlot(
   const view = new DataView(bytes.buffer, bytes.byteOffset, SLOT_BYTES);
   if (view.getUint32(0) !== MAGIC || view.getUint16(4) !== FORMAT_VERSION) return null;
   if (view.getUint32(CRC_AT) !== slotCrc(bytes, slot, identity)) return null;
+  const runId = Number(view.getBigInt64(48));
   return {
     sequence: Number(view.getBigInt64(8)),
     point: {
@@ -76,6 +100,7 @@ export function decodeSlot(
       endOffset: Number(view.getBigInt64(32)),
       logStartOffset: Number(view.getBigInt64(40)),
       clean: (view.getUint16(6) & CLEAN_FLAG) !== 0,
+      ...(runId === 0 ? {} : { runId }),
     },
   };
 }

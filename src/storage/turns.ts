@@ -10,6 +10,11 @@ export class Turns {
     this.#last.set(name, mine);
   }
 
+  /** The same for work whose caller hears what became of it. */
+  run<Result>(name: string, work: () => Promise<Result>): Promise<Result> {
+    return new Promise((resolve, reject) => this.take(name, () => work().then(resolve, reject)));
+  }
+
   /** Whether nothing is under way. */
   get isIdle(): boolean {
     return this.#last.size === 0;

@@ -77,7 +77,7 @@ test("partitions that could not be made all go, although the removal of each is 
   deepEqual((await disk.list("/data")).filter((name) => name.startsWith("orders-")), []);
 });
 
-test("partitions that were not made to their end are no damage, and are set aside by the next start", async () => {
+test("partitions that were not made to their end are no damage, and are removed by the next start", async () => {
   for (const lacking of ["partition.metadata.tmp", "leader-epoch-checkpoint.tmp", "recovery-point", ".log"]) {
     const disk = new FaultyDisk();
     {
@@ -94,7 +94,8 @@ test("partitions that were not made to their end are no damage, and are set asid
     deepEqual(findings.filter((finding) => finding.startsWith("damage")), [], lacking);
     equal(findings.filter((finding) => finding.includes("was not made to its end")).length, 2, findings.join());
     await using again = await openBroker(IN_DIRECTORIES, disk);
-    deepEqual(again.report.setAside, ["orders-0", "orders-1"]);
+    deepEqual(again.report.setAside, []);
+    deepEqual((await disk.list("/data")).filter((name) => name.startsWith("orders")), []);
     equal(await produce(again.broker, "orders", "first"), 0);
   }
 });

@@ -55,7 +55,8 @@ test("a group keeps its positions and has one owner a partition while nodes hand
     const [node, ...others] = cluster.brokers.map(({ groups }) => groups.coordinatorOf(GROUP));
     return others.every((other) => other === node) ? node! : null;
   };
-  for (let move = 0; move < MOVES; move += 1) {
+  // A hand-over may be so fast that no member hears of it.
+  for (let move = 0; move < MOVES || seen.moved === 0; move += 1) {
     const { generations, commits } = { ...seen };
     const hasWorked = (): boolean => seen.generations > generations + 2 && seen.commits > commits + 10;
     await Promise.race([running, cluster.until(() => hasWorked() && coordinator() !== null)]);

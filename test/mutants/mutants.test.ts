@@ -6,7 +6,7 @@ import { MUTANTS } from "./mutants.ts";
 import { findMutant, mutatedFiles } from "./plant.ts";
 
 const FOUND_AT_ONCE: readonly string[] = [
-  "clean mark kept at the first write",
+  "a run's id not stored before its first write",
   "a failed write's bytes not cut back",
   "recovery point not synced",
 ];

@@ -15,7 +15,8 @@ const FILES = "src/storage/segments/segment_storage.ts";
 const READER = "src/storage/segments/segment_reader.ts";
 const REPLICA = "src/cluster/local_replica.ts";
 const STORE = "src/cluster/partition_store.ts";
-const TOPICS = "src/broker/topics/topics.ts";
+const CONTROLLER = "src/broker/topics/topic_controller.ts";
+const REPLICA_FILES = "src/broker/topics/replica_files.ts";
 const LOCAL = "src/broker/topics/local_partitions.ts";
 const PRODUCERS = "src/storage/producer_states.ts";
 const GROUP = "src/broker/groups/group.ts";
@@ -50,7 +51,7 @@ export const MUTANTS: readonly Mutant[] = [
     ``,
   ]),
   mutant("no directory fsync at a topic's creation", "topic_create", [
-    LOCAL,
+    REPLICA_FILES,
     `    await store.syncEntries(entry.engine);\n`,
     ``,
   ]),
@@ -90,9 +91,9 @@ export const MUTANTS: readonly Mutant[] = [
     `await active.file.writeAt(active.sizeBytes, group.map((batch) => batch.bytes))
       .catch((thrown) => { if (thrown.code !== "no_space") throw thrown; });`,
   ]),
-  mutant("clean mark kept at the first write", "clean_stop", [
-    FILES,
-    `    if (this.#point.clean) await this.#exclusively(() => this.#takeBackCleanMark());\n`,
+  mutant("a run's id not stored before its first write", "clean_stop", [
+    "src/storage/node_state.ts",
+    `      state.#setRun();\n      await file.store(0);\n`,
     ``,
   ]),
   mutant("epoch checkpoint not stored before the recovery point", "truncate", [
@@ -161,26 +162,26 @@ export const MUTANTS: readonly Mutant[] = [
   ]),
   mutant("holes among trimmed segments taken for damage", "trim", [RECOVERY, `    this.#setTrimmedApart();\n`, ``]),
   mutant("metadata record before the directories", "topic_create", [
-    TOPICS,
-    `    await this.#local.create(entry, from);
-    const wanted`,
-    `    await metadata.append([record]);
-    await this.#local.create(entry, from);
-    const wanted`,
+    CONTROLLER,
+    `if (!isAlone) return await`,
+    `return await`,
   ]),
   mutant("files removed before the delete record", "topic_delete", [
-    TOPICS,
-    `      await this.#options.metadata.append([deleteRecord(entry)]);`,
-    `      await this.#local.removeOrLeave(entry);
-      await this.#options.metadata.append([deleteRecord(entry)]);`,
+    LOCAL,
+    `  /** Opens the replicas of the topics`,
+    `  removeEarly = (name: string) => this.#files.remove(this.#topics.get(name)!.entry);\n  /**`,
+  ], [
+    CONTROLLER,
+    `      await this.#commit(() => {\n`,
+    `      await local.removeEarly(name);\n      await this.#commit(() => {\n`,
   ]),
   mutant("a deleted topic's directory taken over by its successor", "topic_delete", [
     STORE,
-    `    await this.#setAside(location.directory);\n`,
+    `    await this.#makeWay(location.directory);\n`,
     ``,
   ], [
-    TOPICS,
-    `      await this.#local.removeTopic(entry);\n`,
+    LOCAL,
+    `      await this.#files.remove(entry);\n`,
     ``,
   ]),
   mutant("a failed write's bytes not cut back", "full_disk", [

@@ -7,6 +7,7 @@
  */
 import { asSentinelError, type ErrorCode, SentinelError } from "../../base/errors.ts";
 import type { Epoch } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
 import { InternalLog } from "../../cluster/internal_log.ts";
 import type { InternalLogOptions } from "../../cluster/internal_log.ts";
 import type { Replica } from "../../cluster/replica.ts";
@@ -15,7 +16,9 @@ import type { Replica } from "../../cluster/replica.ts";
 export interface Machine<R> {
   /** A committed record, in order, before anything is asked. */
   restore(record: R): void;
-  /** Every record was read. From now on it is asked, and may append. */
+  /** Every record was read: learns what `begin` needs of other nodes. Called again after a failure. */
+  prepare?(): Promise<void>;
+  /** From now on it is asked, and may append. */
   begin(): void;
   /** This node coordinates no longer, or only with a new machine: whoever waits is answered with `not_coordinator`. */
   end(): void;
@@ -101,6 +104,9 @@ export class CoordinatorPartition<R, M extends Machine<R>> {
       term.machine.end();
       this.#options.onError(asSentinelError(thrown));
       return;
+    }
+    while (this.#term === term && await term.machine.prepare?.().then(() => false, () => true)) {
+      await new Promise<void>((resolve) => void this.#options.clock.after(LIMITS.raftTickMs, resolve));
     }
     if (this.#term !== term) return;
     term.fault = null;

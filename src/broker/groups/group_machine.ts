@@ -43,6 +43,8 @@ export interface GroupMachineOptions {
   readonly settings: GroupSettings;
   /** Whether a position that was read is of a topic that is gone: a crash may come between its end and theirs. */
   readonly isGone: (position: Position) => boolean;
+  /** Resolves when `isGone` can be believed of these topics. */
+  readonly confirmGone: (topicIds: Iterable<string>) => Promise<void>;
   /** Whether this node has as many groups as it may have. */
   readonly isFull: () => boolean;
 }
@@ -179,6 +181,16 @@ export class GroupMachine implements Machine<GroupRecord> {
     let entry = this.#entries.get(record.group);
     if (entry === undefined) this.#entries.set(record.group, entry = this.#makeEntry(record.group));
     entry.group.restore(record, this.now);
+  }
+
+  prepare(): Promise<void> {
+    return this.#options.confirmGone(this.#topicIds());
+  }
+
+  *#topicIds(): IterableIterator<string> {
+    for (const { group } of this.#entries.values()) {
+      for (const { committed: { topicId } } of group.offsets.committed()) if (topicId !== null) yield topicId;
+    }
   }
 
   begin(): void {

@@ -64,7 +64,9 @@ export class Groups implements GroupsApi {
     this.#coordinator = new GroupCoordinator({
       ...options,
       partitions: settings.offsetsTopicPartitions,
-      isGone: ({ topic, topicId }) => topics.isGone(topic, topicId),
+      isGone: ({ topic, topicId }) =>
+        topicId === null ? topics.isAlone && topics.get(topic) === undefined : topics.nameOf(topicId) === null,
+      confirmGone: (topicIds) => topics.confirmGone(topicIds),
     });
     const coordinator = this.#coordinator;
     this.#leasing = new Leasing({ ...options, coordinator, whenLoaded: (groupId) => this.whenLoaded(groupId) });

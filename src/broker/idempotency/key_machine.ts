@@ -99,7 +99,7 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
       const name = topics.nameOf(topicId) ?? "";
       const topic = topics.get(name);
       if (topic === undefined) {
-        if (topics.isGone(name, topicId)) this.#table.giveUp(scopedKey);
+        if (topics.isAlone) this.#table.giveUp(scopedKey);
         continue;
       }
       if (!isOnOneNode(topic)) continue;

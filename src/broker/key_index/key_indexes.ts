@@ -32,7 +32,7 @@ import { assertNotInternal, isInternalTopic } from "../coordinator/internal_topi
 import { fnv1aPartition, murmur2Partition, type PartitionerName } from "../produce/partitioner.ts";
 import { replicaOf } from "../topics/topics.ts";
 import type { Topic, Topics } from "../topics/topics.ts";
-import { Semaphore } from "./semaphore.ts";
+import { Semaphore } from "../../storage/semaphore.ts";
 import type { BrokerCounters } from "../types.ts";
 import { KeyIndexStore } from "./key_index_store.ts";
 import { KeyLookupRun } from "./key_lookup.ts";

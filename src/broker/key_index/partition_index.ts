@@ -16,7 +16,7 @@ import { openBatch } from "../../records/compressed_batch.ts";
 import { RecordCursor } from "../../records/record_cursor.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { BrokerCounters } from "../types.ts";
-import type { Semaphore } from "./semaphore.ts";
+import type { Semaphore } from "../../storage/semaphore.ts";
 import type { KeyIndexChanges, KeyIndexStore } from "./key_index_store.ts";
 import { appliedBatch, type KeyIndexState } from "./key_index_state.ts";
 

@@ -6,7 +6,6 @@ import { SentinelError } from "../../base/errors.ts";
 import type { NodeId, Offset, PartitionId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Settings } from "../../base/settings.ts";
-import { ClusterMember } from "../../cluster/cluster_member.ts";
 import type { ClusterNode } from "../../cluster/cluster_node.ts";
 import { RemoteReplica } from "../../cluster/offline_replica.ts";
 import { CallFailed, type Peers } from "../../cluster/peers.ts";
@@ -88,16 +87,11 @@ async function withStorage<Result>(
   node: ClusterNode,
   use: (storage: OpenStorage) => Promise<Result>,
 ): Promise<Result> {
-  const member = await ClusterMember.open(node, { ...platform, path: settings.data });
+  const storage = await openStorage(platform, settings, node.directory, { cluster: node });
   try {
-    const storage = await openStorage(platform, settings, node.directory, member, {});
-    try {
-      return await use(storage);
-    } finally {
-      await closeStorage(storage);
-    }
+    return await use(storage);
   } finally {
-    await member.close();
+    await closeStorage(storage);
   }
 }
 

@@ -1,6 +1,7 @@
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { Mutex } from "../../storage/mutex.ts";
+import { Semaphore } from "../../storage/semaphore.ts";
 import type { Topic, Topics } from "../topics/topics.ts";
 
 /**
@@ -50,9 +51,7 @@ interface Lane {
  */
 export class ProduceLanes {
   readonly #lanes = new Map<string, Lane>();
-  /** Partitions that wait for a place, the longest waiting first. */
-  readonly #waiting = new Set<() => void>();
-  #freePlaces: number = LIMITS.produceConversionsMax;
+  readonly #places = new Semaphore(LIMITS.produceConversionsMax);
   #count = 0;
 
   /** Whether batches of this partition are being prepared: what comes now must come behind them. */
@@ -70,28 +69,12 @@ export class ProduceLanes {
     this.#count += 1;
     lane.count += 1;
     try {
-      const { begun } = await lane.turns.run(() => this.#inPlace(begin));
+      const { begun } = await lane.turns.run(() => this.#places.run(begin));
       return await begun;
     } finally {
       this.#count -= 1;
       lane.count -= 1;
       if (lane.count === 0) this.#lanes.delete(partition);
-    }
-  }
-
-  async #inPlace<Result>(work: () => Promise<Result>): Promise<Result> {
-    if (this.#freePlaces > 0) this.#freePlaces -= 1;
-    else await new Promise<void>((resolve) => this.#waiting.add(resolve));
-    try {
-      return await work();
-    } finally {
-      // The place goes straight to the longest waiting: nobody can slip in between.
-      const [next] = this.#waiting;
-      if (next === undefined) this.#freePlaces += 1;
-      else {
-        this.#waiting.delete(next);
-        next();
-      }
     }
   }
 }

@@ -9,7 +9,7 @@ import type { Answer, Arguments, MethodName, NodeCalls } from "./node_calls.ts";
 
 export interface MetadataChangesOptions {
   readonly calls: NodeCalls;
-  readonly metadata: Pick<MetadataLog, "controller">;
+  readonly metadata: Pick<MetadataLog, "controller" | "whenApplied">;
 }
 
 /** Changes of what the cluster knows of itself, by whoever is the controller. They are known here when they resolve. */
@@ -63,6 +63,11 @@ export class MetadataChanges {
       return this.#asking;
     });
     return this.#learning;
+  }
+
+  /** As `learn`, for who must be sure: it fails without an answer. */
+  async passBarrier(): Promise<void> {
+    await this.#options.metadata.whenApplied(await this.change("appendBarrier", [], true));
   }
 
   async #learn(): Promise<void> {

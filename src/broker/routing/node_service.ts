@@ -62,7 +62,7 @@ export interface NodeServiceOptions {
   readonly topics: Topics;
   readonly producerIds: ProducerIds;
   readonly access: AccessApi;
-  readonly metadata: Pick<MetadataLog, "whenCurrent">;
+  readonly metadata: Pick<MetadataLog, "whenCurrent" | "appendBarrier">;
   readonly memberKeeper: MemberKeeper;
   /** Null: the broker is alone. */
   readonly nodes: ClusterNodes | null;
@@ -210,24 +210,28 @@ export class NodeService {
     await this.#options.metadata.whenCurrent();
   }
 
+  async appendBarrier(): Promise<Offset> {
+    return await this.#options.metadata.appendBarrier();
+  }
+
   async createTopic(name: string, options: CreateTopicOptions): Promise<void> {
-    await this.#options.topics.create(name, options);
+    await this.#options.topics.controller.create(name, options);
   }
 
   async getOrCreateTopic(name: string, options: CreateTopicOptions): Promise<void> {
-    await this.#options.topics.getOrCreateHere(name, options);
+    await this.#options.topics.controller.getOrCreate(name, options);
   }
 
   async deleteTopic(name: string, topicId?: string): Promise<void> {
-    await this.#options.topics.delete(name, topicId);
+    await this.#options.topics.controller.delete(name, topicId);
   }
 
   async alterTopic(name: string, change: TopicChange): Promise<void> {
-    await this.#options.topics.alter(name, change);
+    await this.#options.topics.controller.alter(name, change);
   }
 
   async reassign(topic: string, wanted: readonly WantedMove[]): Promise<void> {
-    await this.#options.topics.reassign(topic, wanted);
+    await this.#options.topics.controller.reassign(topic, wanted);
   }
 
   async admitNode(newcomer: Newcomer): Promise<Admission> {
@@ -239,7 +243,7 @@ export class NodeService {
   }
 
   async finishMoves(topic: string, moves: readonly WantedMove[]): Promise<void> {
-    await this.#options.topics.finishMoves(topic, moves);
+    await this.#options.topics.controller.finishMoves(topic, moves);
   }
 
   async allocateProducerId(): Promise<ProducerId> {

@@ -1,70 +1,303 @@
 /**
- * This node's replicas: which there should be, and their files. What the topic table says is compared with what the node
- * has made. So the work is the same after a record, after a crash and after a month away.
+ * The reconciler: it makes this node's replicas equal to what the topic table says. It compares the table with the rows of
+ * `node-state`, and a record only tells it at which topic to look. So the work is the same after a record, after a crash and
+ * after a month away.
+ *
+ * What has a row is opened at once. Replicas are made and removed only when the metadata are current: after a crash a node
+ * of a cluster may know less than it has acted on.
  */
-import { asSentinelError, PlatformError, SentinelError } from "../../base/errors.ts";
+import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { type PartitionId, partitionName } from "../../base/ids.ts";
-import type { ClusterMember, ReplicatedPartition } from "../../cluster/cluster_member.ts";
-import type { MetadataLog } from "../../cluster/metadata_log.ts";
+import { LIMITS } from "../../base/limits.ts";
 import { OfflineReplica, RemoteReplica } from "../../cluster/offline_replica.ts";
-import type { PartitionKey, PartitionStore } from "../../cluster/partition_store.ts";
 import type { Replica } from "../../cluster/replica.ts";
+import type { Clock } from "../../platform/clock.ts";
 import { inParallel } from "../../storage/in_parallel.ts";
-import type { TopicSettings } from "./topic_config.ts";
+import { Turns } from "../../storage/turns.ts";
+import { isDone, partitionsOf, ReplicaFiles, type ReplicaFilesOptions, storageError } from "./replica_files.ts";
+import { shownConfig } from "./storage_engine.ts";
+import { type TopicConfigDefaults, type TopicSettings, topicSettings } from "./topic_config.ts";
 import type { TopicEntry } from "./topic_table.ts";
 import type { OpenReport, Topic } from "./topics.ts";
 
-export interface LocalPartitionsOptions {
-  readonly store: PartitionStore;
-  readonly metadata: Pick<MetadataLog, "appliedOffset">;
-  /** Null: the broker is alone, and has everything. */
-  readonly member: ClusterMember | null;
+export interface LocalPartitionsOptions extends ReplicaFilesOptions {
+  readonly clock: Clock;
+  readonly configDefaults: TopicConfigDefaults;
+  /** Something was set aside after the start. */
+  readonly onError?: (error: SentinelError) => void;
 }
 
 /** What is to be done about this node's replica of a partition. `remake`: it is lost, and others have the partition. */
 type Plan = "open" | "make" | "remake" | "remove" | "none";
 
-/** Puts replicas into their topic. False: the topic is gone, and the replicas are the caller's to close. */
-export type PutReplicas = (replicas: ReadonlyMap<PartitionId, Replica>) => boolean;
-
 export class LocalPartitions {
-  /** Called with a topic's name when a replica that is lost here can be made again. */
-  onRemake: (name: string) => void = () => {};
+  /** See `Topics.onChange`. */
+  readonly onChange = new Set<(name: string) => void>();
   readonly #options: LocalPartitionsOptions;
+  readonly #files: ReplicaFiles;
+  readonly #topics = new Map<string, Topic>();
+  /** The ids of these, and of those whose files are still being removed. */
+  readonly #heldIds = new Set<string>();
+  /** Work on the files of a topic's name, one piece after another. */
+  readonly #turns = new Turns();
+  /** Partitions that were made and opened before the record that announces them, by the topic's name. */
+  readonly #prepared = new Map<string, readonly Replica[]>();
   /** Replicas whose files are damaged or missing, and whose leaders have spoken since. */
   readonly #remade = new Set<string>();
+  readonly #stop = Promise.withResolvers<void>();
+  /** Resolves when the metadata are current and what they do not know is cleared away, or at a stop. */
+  #swept: Promise<void> = Promise.resolve();
+  #isOpen = false;
 
   constructor(options: LocalPartitionsOptions) {
     this.#options = options;
+    this.#files = new ReplicaFiles(options);
   }
+
+  /** By their names. */
+  get topics(): ReadonlyMap<string, Topic> {
+    return this.#topics;
+  }
+
+  /** Whether the files of all topics are as the table says. */
+  get isSettled(): boolean {
+    return this.#turns.isIdle;
+  }
+
+  /** Resolves when the work on a topic's files that is due now has ended. */
+  whenSettled(name: string): Promise<void> {
+    return this.#turns.whenDone(name);
+  }
+
+  /** Opens the replicas of the topics that the table has now. */
+  async open(): Promise<OpenReport> {
+    const { table, member, metadata, state } = this.#options;
+    const entries = [...table.entries()];
+    table.takeChanged();
+    for (const { topicId } of entries) this.#heldIds.add(topicId);
+    const isCurrent = member === null || metadata.appliedOffset >= state.metadataOffset;
+    await this.#files.adopt(entries, (entry) => this.#settingsOf(entry));
+    if (!isCurrent) this.#swept = this.#sweepLater();
+    const setAside = isCurrent ? await this.#sweep() : [];
+    const report: OpenReport = { segments: 0, offsetMax: 0, cutBytes: 0, setAside, offline: [] };
+    await inParallel(entries.length, async (at) => {
+      const entry = entries[at]!;
+      const settings = this.#settingsOf(entry);
+      const opened = await this.#open(entry, this.#planned(entry, "open"), settings, report);
+      this.#publish(entry, settings, (partition) => opened.get(partition));
+      this.#settleLater(entry.name);
+    });
+    this.#isOpen = true;
+    // More may have been committed meanwhile.
+    this.follow();
+    return report;
+  }
+
+  /** The table has changed. Topics are as it says at once, and their files follow. */
+  follow(): void {
+    if (!this.#isOpen) return;
+    const { table } = this.#options;
+    for (const name of table.takeChanged()) {
+      const entry = table.get(name);
+      const topic = this.#topics.get(name);
+      if (topic !== undefined && topic.entry.topicId !== entry?.topicId) this.#end(topic);
+      if (entry !== undefined) this.#take(entry);
+    }
+  }
+
+  /**
+   * For a broker that is alone: makes and opens partitions `from` and up, and then lets `commit` write the record that
+   * announces them. All of it happens or nothing: a full disk leaves no half topic.
+   */
+  async prepare(entry: TopicEntry, from: PartitionId, commit: () => Promise<void>): Promise<void> {
+    const wanted = partitionsOf(entry, from);
+    let added: readonly Replica[] = [];
+    try {
+      await this.#files.create(entry, wanted);
+      const opened = await this.#open(entry, wanted, this.#settingsOf(entry));
+      added = wanted.map((partition) => opened.get(partition)!);
+      const failed = added.find((replica) => replica.failure !== null);
+      if (failed !== undefined) throw failed.failure;
+      this.#prepared.set(entry.name, added);
+      await commit();
+    } catch (thrown) {
+      this.#prepared.delete(entry.name);
+      await closeAll(added, new SentinelError("storage_error", notMade(entry)));
+      // After a failed sync nobody knows whether the record is there: the next start decides what the files are.
+      if (this.#options.metadata.failure === null) await this.#files.remove(entry, from);
+      throw storageError(thrown, notMade(entry));
+    }
+  }
+
+  /** Begins no more work on files: it fails with `reason`, and the next start does what is left. */
+  stop(reason: SentinelError): void {
+    this.#files.stopped = reason;
+    this.#stop.resolve();
+  }
+
+  /** After `stop`: closes every log, whatever becomes of the others. Fails with the first failure. */
+  async close(reason: SentinelError): Promise<void> {
+    await this.#swept;
+    while (!this.isSettled) await this.#turns.whenAllDone();
+    const failures = await closeAll([...this.#topics.values()].flatMap((topic) => topic.replicas), reason);
+    if (failures.length > 0) throw storageError(failures[0], "A log could not be closed");
+  }
+
+  // -- Topics, at once ------------------------------------------------------------------------------------------------
+
+  #take(entry: TopicEntry): void {
+    const { name } = entry;
+    const prepared = this.#prepared.get(name) ?? [];
+    this.#prepared.delete(name);
+    this.#heldIds.add(entry.topicId);
+    const there = [...this.#topics.get(name)?.replicas ?? [], ...prepared];
+    const topic = this.#publish(entry, this.#settingsOf(entry), (partition) => there[partition]);
+    for (const replica of there) configure(replica, topic);
+    if (prepared.length > 0) {
+      // Nobody has to wait for these rows: the record says as much, and a start makes up for them.
+      const partitions = prepared.map(({ partition }) => partition);
+      this.#turns.take(name, async () => void await isDone(() => this.#files.putRows(entry, partitions)));
+    } else this.#settleLater(name);
+    this.#tell(name);
+  }
+
+  /** A topic was deleted: its logs are closed and its files removed. */
+  #end({ entry, replicas }: Topic): void {
+    const { name, topicId, partitions } = entry;
+    this.#topics.delete(name);
+    this.#turns.take(name, async () => {
+      const gone = new SentinelError("unknown_topic", `The topic ${name} was deleted`);
+      await Promise.all(replicas.map((replica) => isDone(() => replica.close(gone))));
+      this.#options.member?.view.forget(topicId, partitions);
+      await this.#swept;
+      await this.#files.remove(entry);
+      this.#heldIds.delete(topicId);
+    });
+    this.#tell(name);
+  }
+
+  /** A partition that has no replica here is on other nodes. */
+  #publish(entry: TopicEntry, settings: TopicSettings, replicaOf: (at: PartitionId) => Replica | undefined): Topic {
+    const replicas = partitionsOf(entry).map((partition) => replicaOf(partition) ?? this.#remote(entry, partition));
+    const topic: Topic = { entry, config: shownConfig(entry, this.#options.configDefaults), settings, replicas };
+    this.#topics.set(entry.name, topic);
+    return topic;
+  }
+
+  /** Puts replicas into their topic. False: the topic is gone, and the replicas are the caller's to close. */
+  #put(entry: TopicEntry, replicas: ReadonlyMap<PartitionId, Replica>): boolean {
+    const topic = this.#current(entry);
+    if (topic === null) return false;
+    for (const replica of replicas.values()) configure(replica, topic);
+    this.#publish(topic.entry, topic.settings, (partition) => replicas.get(partition) ?? topic.replicas[partition]);
+    this.#tell(entry.name);
+    return true;
+  }
+
+  /** This incarnation of a topic as it is now; null: it is gone, or the broker stops. */
+  #current({ name, topicId }: TopicEntry): Topic | null {
+    const topic = this.#topics.get(name);
+    return this.#files.stopped === null && topic?.entry.topicId === topicId ? topic : null;
+  }
+
+  #tell(name: string): void {
+    for (const changed of [...this.onChange]) changed(name);
+  }
+
+  #remote({ name, topicId }: TopicEntry, partition: PartitionId): Replica {
+    return new RemoteReplica(name, partition, () => this.#options.member?.view.leaderOf(topicId, partition) ?? null);
+  }
+
+  #settingsOf({ config }: TopicEntry): TopicSettings {
+    return topicSettings(config, this.#options.configDefaults);
+  }
+
+  // -- Files, in turn -------------------------------------------------------------------------------------------------
 
   /** While a partition moves, nobody removes a replica: its leader may still need it. */
   #planOf(entry: TopicEntry, partition: PartitionId): Plan {
-    const { member } = this.#options;
-    if (member === null) return "open";
-    const isWanted = entry.assignment?.[partition]?.includes(member.node) ?? true;
-    if (!member.hasMade(replicatedOf(entry, partition))) return isWanted ? "make" : "none";
-    if (!isWanted && (entry.moves.get(partition) ?? null) === null) return "remove";
-    return this.#remade.has(partitionName(entry.topicId, partition)) ? "remake" : "open";
+    const isWanted = this.#files.nodesOf(entry, partition).includes(this.#options.node);
+    const row = this.#files.rowOf(entry, partition);
+    if (row === null) return isWanted ? "make" : "none";
+    if (row.isRemoved || (!isWanted && (entry.moves.get(partition) ?? null) === null)) return "remove";
+    return this.#remade.has(row.group) ? "remake" : "open";
   }
 
-  /** Whether this node has what it should have of a topic, and nothing else. */
-  isSettled({ entry, replicas }: Topic): boolean {
-    if (this.#options.member === null) return true;
-    return replicas.every((replica, partition) => {
-      const plan = this.#planOf(entry, partition);
+  #planned(entry: TopicEntry, plan: Plan): PartitionId[] {
+    return partitionsOf(entry).filter((partition) => this.#planOf(entry, partition) === plan);
+  }
+
+  #settleLater(name: string): void {
+    const topic = this.#topics.get(name);
+    if (topic === undefined || this.#files.stopped !== null) return;
+    const isSettled = topic.replicas.every((replica, partition) => {
+      const plan = this.#planOf(topic.entry, partition);
       return plan === "none" || (plan === "open" && !(replica instanceof RemoteReplica));
+    });
+    if (isSettled) return;
+    this.#turns.take(name, async () => {
+      await this.#swept;
+      const current = this.#current(topic.entry);
+      if (current === null || await this.#settle(current) || this.#files.stopped !== null) return;
+      // There may be room on the disk later.
+      this.#options.clock.after(LIMITS.makeReplicaAgainMs, () => this.#settleLater(name));
     });
   }
 
-  /** Opens what there is of a topic at the start. The others stand for replicas elsewhere. */
-  async openAll(entry: TopicEntry, settings: TopicSettings, report: OpenReport): Promise<Replica[]> {
-    const there = partitionsOf(entry).filter((partition) => this.#planOf(entry, partition) === "open");
-    const opened = await this.open(entry, there, settings, report);
-    return partitionsOf(entry).map((partition) => opened.get(partition) ?? this.remote(entry, partition));
+  /** Removes, makes and opens replicas. False: something is left to do; what could not be made is offline until then. */
+  async #settle(topic: Topic): Promise<boolean> {
+    const { entry, replicas, settings } = topic;
+    let isWhole = await this.#leave(topic, this.#planned(entry, "remove"));
+    const closed = this.#planned(entry, "open").filter((partition) => replicas[partition] instanceof RemoteReplica);
+    const missing = this.#planned(entry, "make");
+    const failure = await this.#make(entry, missing);
+    for (const partition of this.#planned(entry, "remake")) {
+      if (await isDone(() => this.#files.createAgain(entry, partition))) {
+        this.#remade.delete(partitionName(entry.topicId, partition));
+        closed.push(partition);
+      } else isWhole = false;
+    }
+    const opened = await this.#open(entry, failure === null ? [...closed, ...missing] : closed, settings);
+    if (failure !== null) {
+      for (const partition of missing) opened.set(partition, new OfflineReplica(entry.name, partition, failure));
+    }
+    if (opened.size > 0 && !this.#put(entry, opened)) {
+      const reason = new SentinelError("unknown_topic", `The topic ${entry.name} is not there any more`);
+      await closeAll([...opened.values()], reason);
+    }
+    return isWhole && failure === null;
   }
 
-  async open(
+  /** Makes all of these replicas, or none and says why. */
+  async #make(entry: TopicEntry, partitions: readonly PartitionId[]): Promise<SentinelError | null> {
+    try {
+      await this.#files.create(entry, partitions);
+      await this.#files.putRows(entry, partitions);
+      return null;
+    } catch (thrown) {
+      const failure = asSentinelError(storageError(thrown, notMade(entry)));
+      if (failure.code === "internal") throw thrown;
+      for (const partition of partitions) await this.#files.remove(entry, partition, partition + 1);
+      return failure;
+    }
+  }
+
+  /** The partitions have moved to other nodes: their replicas here count no longer. False: some files are left. */
+  async #leave({ entry, replicas }: Topic, partitions: readonly PartitionId[]): Promise<boolean> {
+    if (partitions.length === 0) return true;
+    this.#put(entry, new Map(partitions.map((partition) => [partition, this.#remote(entry, partition)])));
+    let isWhole = true;
+    for (const partition of partitions) {
+      const moved = `${partitionName(entry.name, partition)} has moved to other nodes`;
+      await closeAll([replicas[partition]!], new SentinelError("not_leader", moved));
+      this.#options.member?.view.lead(entry.topicId, partition, null);
+      this.#remade.delete(partitionName(entry.topicId, partition));
+      if (!await this.#files.remove(entry, partition, partition + 1)) isWhole = false;
+    }
+    return isWhole;
+  }
+
+  async #open(
     entry: TopicEntry,
     partitions: readonly PartitionId[],
     settings: TopicSettings,
@@ -73,7 +306,7 @@ export class LocalPartitions {
     const replicas = new Map<PartitionId, Replica>();
     await inParallel(partitions.length, async (at) => {
       const partition = partitions[at]!;
-      const opened = await this.#options.store.open(keyOf(entry, partition), settings.replica);
+      const opened = await this.#files.open(entry, partition, settings);
       replicas.set(partition, opened.replica);
       if (opened.isLost) this.#awaitLeader(entry, partition);
       if (report === null) return;
@@ -86,153 +319,49 @@ export class LocalPartitions {
   }
 
   /** An empty log must not take the place of records that nobody else has. A leader that speaks has them, and a majority. */
-  #awaitLeader(entry: TopicEntry, partition: PartitionId): void {
-    this.#options.member?.onLeaderOf(replicatedOf(entry, partition), () => {
-      this.#remade.add(partitionName(entry.topicId, partition));
-      this.onRemake(entry.name);
+  #awaitLeader({ name, topicId }: TopicEntry, partition: PartitionId): void {
+    this.#options.member?.onLeaderOf({ topicId, partition }, () => {
+      this.#remade.add(partitionName(topicId, partition));
+      this.#settleLater(name);
     });
   }
 
-  remote({ name, topicId }: TopicEntry, partition: PartitionId): Replica {
-    const { member } = this.#options;
-    return new RemoteReplica(name, partition, () => member?.view.leaderOf(topicId, partition) ?? null);
+  #sweep(): Promise<string[]> {
+    return this.#files.sweep((topicId) => this.#heldIds.has(topicId) && !this.#options.table.hasPartition(topicId, 0));
   }
 
-  /** Makes partitions `from` and up, or none of them. */
-  async create(entry: TopicEntry, from: PartitionId): Promise<void> {
-    if (from === entry.partitions) return;
-    try {
-      await this.#createFiles(entry, partitionsOf(entry, from));
-    } catch (thrown) {
-      await this.removeOrLeave(entry, from);
-      throw storageError(thrown, `The partitions of ${entry.name} could not be made`);
-    }
-  }
-
-  async #createFiles(entry: TopicEntry, partitions: readonly PartitionId[]): Promise<void> {
-    const { store } = this.#options;
-    await inParallel(partitions.length, (at) => store.create(keyOf(entry, partitions[at]!)));
-    await store.syncEntries(entry.engine);
-  }
-
-  /** Removes the files of partitions `from` and up, to before `to`. */
-  async remove(entry: TopicEntry, from: PartitionId = 0, to: PartitionId = entry.partitions): Promise<void> {
-    await this.#options.store.remove(keyOf(entry, from), from, to);
-  }
-
-  /** As `remove`; what a failing disk does not let go is nobody's, and the next start removes it or sets it aside. */
-  async removeOrLeave(entry: TopicEntry, from: PartitionId = 0): Promise<void> {
-    await orLeave(() => this.remove(entry, from));
-  }
-
-  /** A topic was deleted, and its logs are closed. */
-  async removeTopic(entry: TopicEntry): Promise<void> {
-    const { member, metadata } = this.#options;
-    await orLeave(async () => {
-      await member?.forget(entry.topicId, entry.partitions, metadata.appliedOffset);
-      await this.remove(entry);
+  async #sweepLater(): Promise<void> {
+    const { metadata, state, onError } = this.#options;
+    const { promise: stop } = this.#stop;
+    // Metadata that cannot be read never become current.
+    await Promise.race([metadata.whenApplied(state.metadataOffset).catch(() => stop), stop]);
+    if (this.#files.stopped !== null) return;
+    await isDone(async () => {
+      for (const name of await this.#sweep()) onError?.(new SentinelError("storage_error", setAsideText(name)));
     });
   }
-
-  /**
-   * Makes, opens and removes replicas until this node has what it should. False: something could not be made, and is offline
-   * until it is tried again.
-   */
-  async settle(topic: Topic, put: PutReplicas): Promise<boolean> {
-    const { entry, replicas } = topic;
-    const planned = (wanted: Plan): PartitionId[] =>
-      partitionsOf(entry).filter((partition) => this.#planOf(entry, partition) === wanted);
-    await this.#leave(topic, planned("remove"), put);
-    const missing = planned("make");
-    const there = planned("open").filter((partition) => replicas[partition] instanceof RemoteReplica);
-    const opened = await this.open(entry, there, topic.settings);
-    let failure: SentinelError | null = null;
-    try {
-      await this.#make(entry, missing);
-      const lost = planned("remake");
-      await this.#remake(entry, lost);
-      for (const [partition, replica] of await this.open(entry, [...missing, ...lost], topic.settings)) {
-        opened.set(partition, replica);
-      }
-    } catch (thrown) {
-      failure = asSentinelError(storageError(thrown, `The partitions of ${entry.name} could not be made`));
-      if (failure.code === "internal") throw thrown;
-      for (const partition of missing) opened.set(partition, new OfflineReplica(entry.name, partition, failure));
-    }
-    if (opened.size > 0 && !put(opened)) {
-      const reason = new SentinelError("unknown_topic", `The topic ${entry.name} is not there any more`);
-      await Promise.all([...opened.values()].map((replica) => replica.close(reason)));
-    }
-    return failure === null;
-  }
-
-  /** Makes replicas that this node should have and never had. */
-  async #make(entry: TopicEntry, partitions: readonly PartitionId[]): Promise<void> {
-    if (partitions.length === 0) return;
-    const { member, metadata } = this.#options;
-    try {
-      await this.#createFiles(entry, partitions);
-    } catch (thrown) {
-      for (const partition of partitions) await orLeave(() => this.remove(entry, partition, partition + 1));
-      throw thrown;
-    }
-    // Others had the partition before it was assigned to this node.
-    const isMoved = ({ partition }: ReplicatedPartition): boolean => entry.moves.has(partition);
-    const made = partitions.map((partition) => replicatedOf(entry, partition));
-    await member!.noteMade(made.filter((each) => !isMoved(each)), metadata.appliedOffset, "first");
-    await member!.noteMade(made.filter(isMoved), metadata.appliedOffset, "later");
-  }
-
-  /** They begin as empty learners, and vote when they have caught up. */
-  async #remake(entry: TopicEntry, partitions: readonly PartitionId[]): Promise<void> {
-    const { store, metadata } = this.#options;
-    for (const partition of partitions) {
-      await store.createAgain(keyOf(entry, partition), metadata.appliedOffset);
-      this.#remade.delete(partitionName(entry.topicId, partition));
-    }
-  }
-
-  /** The partitions have moved to other nodes: their replicas here count no longer. */
-  async #leave({ entry, replicas }: Topic, partitions: readonly PartitionId[], put: PutReplicas): Promise<void> {
-    if (partitions.length === 0) return;
-    const { member, metadata } = this.#options;
-    put(new Map(partitions.map((partition) => [partition, this.remote(entry, partition)])));
-    for (const partition of partitions) {
-      const moved = `${partitionName(entry.name, partition)} has moved to other nodes`;
-      await replicas[partition]!.close(new SentinelError("not_leader", moved));
-      // Files that stay are removed at the next start, since the replica is not forgotten.
-      await orLeave(async () => {
-        await this.remove(entry, partition, partition + 1);
-        await member!.forgetReplica(replicatedOf(entry, partition), metadata.appliedOffset);
-      });
-    }
-  }
 }
 
-export function keyOf({ name, topicId, engine, assignment }: TopicEntry, partition: PartitionId): PartitionKey {
-  return { topic: name, topicId, engine, partition, nodes: assignment?.[partition] ?? null };
+/** For the broker's log. */
+export function setAsideText(name: string): string {
+  return `Set aside the directory ${name}: it belongs to no topic of this broker`;
 }
 
-function replicatedOf(entry: TopicEntry, partition: PartitionId): ReplicatedPartition {
-  return { ...keyOf(entry, partition), nodes: entry.assignment?.[partition] ?? [] };
+function configure(replica: Replica, { entry, settings }: Topic): void {
+  replica.configure(settings.replica);
+  const nodes = entry.assignment?.[replica.partition];
+  if (nodes !== undefined) replica.setMembers?.(nodes);
 }
 
-function partitionsOf({ partitions }: TopicEntry, from: PartitionId = 0): PartitionId[] {
-  return Array.from({ length: partitions - from }, (_, at) => from + at);
+/** Returns what went wrong. */
+async function closeAll(replicas: readonly Replica[], reason: SentinelError): Promise<unknown[]> {
+  const failures: unknown[] = [];
+  await inParallel(replicas.length, async (at) => {
+    await replicas[at]!.close(reason).catch((thrown: unknown) => failures.push(thrown));
+  });
+  return failures;
 }
 
-/** What a disk refused, with what was being done; anything else is passed on as it is. */
-export function storageError(thrown: unknown, what: string): unknown {
-  if (!(thrown instanceof PlatformError)) return thrown;
-  return new SentinelError("storage_error", `${what}: ${thrown.message}`, { cause: thrown });
-}
-
-async function orLeave(remove: () => Promise<void>): Promise<void> {
-  try {
-    await remove();
-  } catch (thrown) {
-    const isRefused = thrown instanceof PlatformError ||
-      (thrown instanceof SentinelError && thrown.code === "storage_error");
-    if (!isRefused) throw thrown;
-  }
+function notMade({ name }: TopicEntry): string {
+  return `The partitions of ${name} could not be made`;
 }

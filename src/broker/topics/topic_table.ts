@@ -3,15 +3,14 @@
  * the same table, on every node and at every start.
  */
 import type { MetadataRecord } from "../../cluster/metadata_log.ts";
-import type { KnownPartitions, StorageEngine } from "../../cluster/partition_store.ts";
-import type { Standing } from "../../cluster/lsm_partitions.ts";
+import type { StorageEngine } from "../../cluster/partition_store.ts";
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { REPLICAS_DEFAULT } from "./replica_count.ts";
 import type { StoredSettings } from "./storage_engine.ts";
 import type { TopicConfig } from "./topic_config.ts";
-import { topicNameFault } from "./topic_name.ts";
+import { collisionName, topicNameFault } from "./topic_name.ts";
 
 /** One incarnation of a topic. */
 export interface TopicEntry extends StoredSettings {
@@ -55,11 +54,11 @@ export function deleteRecord(entry: TopicEntry): MetadataRecord {
   return { type: "delete", id: entry.topicId };
 }
 
-export class TopicTable implements KnownPartitions {
+export class TopicTable {
   readonly #byName = new Map<string, TopicEntry>();
   readonly #nameById = new Map<string, string>();
-  /** Topic ids that were deleted: their directories may still be there after a crash. */
-  readonly #deleted = new Map<string, TopicEntry>();
+  /** By the name without `.` and `_` differences, which Kafka holds for the same. */
+  readonly #twins = new Map<string, string>();
   readonly #founder: NodeId | null;
   #partitions = 0;
   /** Names whose topics have changed since somebody asked. */
@@ -104,22 +103,21 @@ export class TopicTable implements KnownPartitions {
     return this.#byName.values();
   }
 
-  deletedEntries(): IterableIterator<TopicEntry> {
-    return this.#deleted.values();
+  /** The topic that has this name, or one that collides with it. */
+  twinOf(name: string): string | undefined {
+    return this.#twins.get(collisionName(name));
   }
 
-  /** A topic in the tree has no directories; what has its name there was another incarnation's. */
-  readonly isDirectoryKnown = (topic: string, partition: PartitionId, topicId: string): boolean => {
+  /** A topic in the tree has no directories; what has its name there was another incarnation's. An empty id is any. */
+  hasDirectory(topic: string, partition: PartitionId, topicId: string): boolean {
     const entry = this.#byName.get(topic);
     return entry !== undefined && entry.engine === "log" && (topicId === "" || entry.topicId === topicId) &&
       partition < entry.partitions;
-  };
+  }
 
-  readonly standingOf = (topicId: string, partition: PartitionId): Standing => {
-    const entry = this.#byName.get(this.#nameById.get(topicId) ?? "");
-    if (entry !== undefined && partition < entry.partitions) return "known";
-    return this.#deleted.has(topicId) ? "deleted" : "unknown";
-  };
+  hasPartition(topicId: string, partition: PartitionId): boolean {
+    return partition < (this.#byName.get(this.#nameById.get(topicId) ?? "")?.partitions ?? 0);
+  }
 
   apply(record: MetadataRecord): void {
     switch (record.type) {
@@ -127,7 +125,7 @@ export class TopicTable implements KnownPartitions {
         for (const name of this.#byName.keys()) this.#changed.add(name);
         this.#byName.clear();
         this.#nameById.clear();
-        this.#deleted.clear();
+        this.#twins.clear();
         this.#partitions = 0;
         return;
       case "topic":
@@ -152,7 +150,7 @@ export class TopicTable implements KnownPartitions {
         const entry = this.#entryOf(text(record, "id"));
         this.#byName.delete(entry.name);
         this.#nameById.delete(entry.topicId);
-        this.#deleted.set(entry.topicId, entry);
+        this.#twins.delete(collisionName(entry.name));
         this.#partitions -= entry.partitions;
         this.#changed.add(entry.name);
         return;
@@ -185,6 +183,7 @@ export class TopicTable implements KnownPartitions {
     }
     this.#partitions += entry.partitions - (previous?.partitions ?? 0);
     this.#byName.set(entry.name, entry);
+    this.#twins.set(collisionName(entry.name), entry.name);
     this.#nameById.set(entry.topicId, entry.name);
     this.#changed.add(entry.name);
   }

@@ -24,8 +24,8 @@ import { CompactionCheckpointFiles } from "./compaction_checkpoint.ts";
 import { corruption } from "../corruption.ts";
 import { LeaderEpochs, loadLeaderEpochs, storeLeaderEpochs } from "../leader_epochs.ts";
 import { ProducerSnapshots } from "./producer_snapshots.ts";
-import { RecoveryPointFile } from "../recovery_point.ts";
-import type { RecoveryPoint } from "../recovery_point.ts";
+import { isCleanStopOf, ONE_RUN, RecoveryPointFile } from "../recovery_point.ts";
+import type { RecoveryPoint, Run } from "../recovery_point.ts";
 import { replaceFile } from "../small_file.ts";
 import { finishReset } from "./reset_log.ts";
 import { rewriteRange } from "./rewrite_range.ts";
@@ -44,6 +44,8 @@ export interface LogLocation {
   readonly directory: string;
   /** Topic id and partition: what the log's own files are bound to. */
   readonly identity: Uint8Array;
+  /** Left out: `ONE_RUN`. */
+  readonly run?: Run;
 }
 
 /** Makes the directory and files of an empty log that begins where the snapshot says. Durable but for the directory's own entry. */
@@ -205,6 +207,7 @@ class SegmentRecovery {
   async run(file: RecoveryPointFile): Promise<RecoveryReport> {
     this.#setTrimmedApart();
     await this.#checkSizes();
+    await this.#checkCleanMark(file);
     await this.#loadEpochs();
     await this.#replay();
     await this.#rewriteKeptTail();
@@ -237,7 +240,7 @@ class SegmentRecovery {
 
   /** What can be known without walking a whole file. */
   async #checkSizes(): Promise<void> {
-    const { segmentBaseOffset, position, clean, logStartOffset } = this.#trusted;
+    const { segmentBaseOffset, position, logStartOffset } = this.#trusted;
     const at = this.#segments.findIndex((segment) => segment.baseOffset === segmentBaseOffset);
     const { directory } = this.#location;
     if (at < 0) throw corruption(directory, 0, `the segment ${segmentBaseOffset} of the recovery point is missing`);
@@ -251,11 +254,21 @@ class SegmentRecovery {
     if (this.#segments[0]!.baseOffset > logStartOffset) {
       throw corruption(directory, 0, `the segment that holds the log start ${logStartOffset} is missing`);
     }
-    if (clean && (at !== this.#segments.length - 1 || trusted.sizeBytes !== position)) {
-      throw corruption(trusted.logPath, position, "there are bytes behind the end that the clean stop noted");
-    }
     // A sealed segment that is missing or cut leaves a hole that no single file shows.
     for (const sealed of this.#segments.slice(0, at)) await checkSegmentEnd(this.#location.disk, sealed);
+  }
+
+  /** Bytes behind the mark of the last run are damage. Behind an older one they are what a later run has appended. */
+  async #checkCleanMark(file: RecoveryPointFile): Promise<void> {
+    const { segmentBaseOffset, position, clean } = this.#trusted;
+    const marked = this.#segments.find((segment) => segment.baseOffset === segmentBaseOffset)!;
+    if (!clean || (marked === this.#segments.at(-1) && marked.sizeBytes === position)) return;
+    if (isCleanStopOf((this.#location.run ?? ONE_RUN).previousId, this.#trusted)) {
+      throw corruption(marked.logPath, position, "there are bytes behind the end that the clean stop noted");
+    }
+    // Before anything is cut: a log that ends at its mark is taken to be on the disk as it is.
+    this.#trusted = { ...this.#trusted, clean: false };
+    await file.write(this.#trusted);
   }
 
   async #loadEpochs(): Promise<void> {

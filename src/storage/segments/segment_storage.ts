@@ -6,7 +6,7 @@
  * - `recovery-point` is the checkpoint: everything below it is durable and will never be cut. A start takes a bad batch
  *   there for damage, and the partition goes offline with file and position. Above it the log ends at the first bad
  *   batch. Epochs, and the producers every 128 MiB and after each new segment, are stored before it.
- * - After a clean stop it says that there is nothing behind it. That is taken back before the first write.
+ * - After a clean stop it tells the next run that there is nothing behind it. That is taken back before a cut.
  * - A trim is durable with the recovery point, and then the files go.
  */
 import { assert } from "../../base/assert.ts";
@@ -26,7 +26,7 @@ import { Mutex } from "../mutex.ts";
 import { type LogSettings, PartitionLog } from "../partition_log.ts";
 import { ProducerBudget } from "../producer_budget.ts";
 import type { ProducerState, ProducerStates } from "../producer_states.ts";
-import { type RecoveryPoint, RecoveryPointFile } from "../recovery_point.ts";
+import { isCleanStopOf, ONE_RUN, type RecoveryPoint, RecoveryPointFile } from "../recovery_point.ts";
 import { TailCache, type TailCacheBudget } from "../tail_cache.ts";
 import { isFull, unlessFull, writesEnded } from "../write_failures.ts";
 import { CompactionCheckpointFiles } from "./compaction_checkpoint.ts";
@@ -86,6 +86,7 @@ export class SegmentStorage implements LogStorage {
   cuts = 0;
 
   readonly #location: LogLocation;
+  readonly #runId: number;
   readonly #clock: Clock;
   readonly #producers: ProducerStates;
   #snapshots: ProducerSnapshots;
@@ -113,6 +114,7 @@ export class SegmentStorage implements LogStorage {
     this.startOffset = recovered.startOffset;
     const { disk, clock, directory, identity } = recovered;
     this.#location = { disk, clock, directory, identity };
+    this.#runId = (recovered.run ?? ONE_RUN).id;
     this.#clock = clock;
     this.#producers = recovered.producers;
     this.#snapshots = recovered.snapshots;
@@ -157,7 +159,8 @@ export class SegmentStorage implements LogStorage {
   // -- Writing ------------------------------------------------------------------------------------------------------
 
   async write(batches: readonly RecordBatch[]): Promise<number> {
-    if (this.#point.clean) await this.#exclusively(() => this.#takeBackCleanMark());
+    // The next run would believe a mark that names this one.
+    if (isCleanStopOf(this.#runId, this.#point)) await this.#exclusively(() => this.#takeBackCleanMark());
     if (mustRollBefore(batches[0]!, this.active, this.settings)) await this.#exclusively(() => this.#roll());
     const { active } = this;
     const group = batches.slice(0, this.#countOf(batches, active));
@@ -236,13 +239,13 @@ export class SegmentStorage implements LogStorage {
   /** A power loss inside leaves what was there before, or less, but never less than was durable below `endOffset`. */
   async #cutTo(endOffset: Offset): Promise<void> {
     const { active } = this;
+    await this.#takeBackCleanMark();
     if (endOffset === active.endOffset) {
       // A write that failed may have left a part of itself.
       await active.file.truncate(active.sizeBytes);
       await active.file.sync();
       return;
     }
-    await this.#takeBackCleanMark();
     const target = this.#segmentOf(endOffset);
     assert(target.compacted === null, () => `${target.logPath} is compacted and cannot be cut at ${endOffset}`);
     await target.openForWriting();
@@ -517,8 +520,8 @@ export class SegmentStorage implements LogStorage {
   /** The last words of a log that works: indexes and producers, and that nothing comes behind them. */
   async #finish(checkpointOffset: Offset): Promise<void> {
     await this.active.finishIndexes();
-    const clean = checkpointOffset === this.active.endOffset;
-    await this.#storeCheckpoint(checkpointOffset, this.#producers.statesAt(checkpointOffset), { clean }, "next");
+    const mark = { clean: checkpointOffset === this.active.endOffset, runId: this.#runId };
+    await this.#storeCheckpoint(checkpointOffset, this.#producers.statesAt(checkpointOffset), mark, "next");
   }
 
   /** While a segment is sealed or cut, and while small files are written, nothing is synced. */

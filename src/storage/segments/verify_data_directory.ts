@@ -19,7 +19,9 @@ import { LEADER_EPOCH_FILE, loadLeaderEpochs } from "../leader_epochs.ts";
 import type { LeaderEpochs } from "../leader_epochs.ts";
 import { OFFSET_INDEX_ENTRY_BYTES, OffsetIndex } from "./offset_index.ts";
 import { decodeProducerSnapshot } from "../producer_snapshot.ts";
-import { decodeSlot, RECOVERY_POINT_FILE } from "../recovery_point.ts";
+import { readIdentity } from "../data_directory.ts";
+import { NodeState } from "../node_state.ts";
+import { decodeSlot, isCleanStopOf, RECOVERY_POINT_FILE } from "../recovery_point.ts";
 import type { RecoveryPoint } from "../recovery_point.ts";
 import { isResetAnnounced } from "./reset_log.ts";
 import { scanSegment } from "./scan_segment.ts";
@@ -45,17 +47,26 @@ export async function verifyDataDirectory(disk: Disk, path: string, options: Ver
   const lock = await lockFor(disk, path);
   try {
     const summary: VerifySummary = { partitions: 0, segments: 0, batches: 0, records: 0, bytes: 0, damaged: 0 };
+    const runId = await lastRunOf(disk, path);
     for (const name of await disk.list(path)) {
       if (!PARTITION_DIRECTORY_REGEXP.test(name) || (await disk.status(`${path}/${name}`))?.kind !== "directory") {
         continue;
       }
-      await new PartitionVerifier(disk, `${path}/${name}`, summary, options).run();
+      await new PartitionVerifier(disk, `${path}/${name}`, summary, { ...options, runId }).run();
     }
     return summary;
   } finally {
     await lock.release();
   }
 }
+
+/** Null: the directory does not say. What is wrong with its identity a start tells. */
+async function lastRunOf(disk: Disk, path: string): Promise<number | null> {
+  const identity = await readIdentity(disk, path).catch(() => null);
+  return identity === null ? null : await NodeState.readRunId(disk, { path, ...identity });
+}
+
+type PartitionOptions = VerifyOptions & { readonly runId: number | null };
 
 async function lockFor(disk: Disk, path: string) {
   try {
@@ -72,12 +83,12 @@ class PartitionVerifier {
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #summary: VerifySummary;
-  readonly #options: VerifyOptions;
+  readonly #options: PartitionOptions;
   #point: RecoveryPoint | null = null;
   #epochs: LeaderEpochs | null = null;
   #compaction: InspectedCompaction = { compacted: new Map(), paths: new Map(), replaced: new Set() };
 
-  constructor(disk: Disk, directory: string, summary: VerifySummary, options: VerifyOptions) {
+  constructor(disk: Disk, directory: string, summary: VerifySummary, options: PartitionOptions) {
     this.#disk = disk;
     this.#directory = directory;
     this.#summary = summary;
@@ -270,7 +281,7 @@ class PartitionVerifier {
     if (point === null) return next === null ? 0 : sizeBytes;
     if (base < point.segmentBaseOffset) return sizeBytes;
     if (base > point.segmentBaseOffset) return 0;
-    return point.clean ? Math.max(sizeBytes, point.position) : point.position;
+    return isCleanStopOf(this.#options.runId, point) ? Math.max(sizeBytes, point.position) : point.position;
   }
 
   #path(base: Offset): string {

@@ -5,7 +5,7 @@ import { noCounts } from "../../../src/broker/counters.ts";
 import { KeyIndexStore } from "../../../src/broker/key_index/key_index_store.ts";
 import { type FoundRecord, KeyLookupRun } from "../../../src/broker/key_index/key_lookup.ts";
 import { PartitionIndex } from "../../../src/broker/key_index/partition_index.ts";
-import { Semaphore } from "../../../src/broker/key_index/semaphore.ts";
+import { Semaphore } from "../../../src/storage/semaphore.ts";
 import type { Clock } from "../../../src/platform/clock.ts";
 import type { KeyValueStore } from "../../../src/storage/key_value_store.ts";
 import { MemoryStore } from "../../../src/storage/lsm/memory_store.ts";

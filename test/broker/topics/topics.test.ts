@@ -259,12 +259,12 @@ test("a damaged metadata log, a locked directory, a foreign node id or a newer f
   assert.equal(damaged.openFiles, 0);
   const newer = disk.crash("kill");
   const meta = new TextDecoder().decode(newer.bytesOf("/data/meta.properties"));
-  newer.put("/data/meta.properties", new TextEncoder().encode(meta.replace("sentinel.format=1", "sentinel.format=2")));
-  assert.match((await failsWith("storage_error", openBroker({}, newer))).message, /format 2/);
+  newer.put("/data/meta.properties", new TextEncoder().encode(meta.replace("sentinel.format=2", "sentinel.format=3")));
+  assert.match((await failsWith("storage_error", openBroker({}, newer))).message, /format 3/);
   await (await openBroker({}, disk)).broker.close();
 });
 
-deepTest("a metadata log that has grown is replaced by a snapshot at the start, and says the same", async () => {
+deepTest("a metadata log that has grown is replaced by a snapshot, and says the same", async () => {
   const { broker, disk } = await openBroker();
   await broker.createTopic("orders");
   await broker.createTopic("gone");

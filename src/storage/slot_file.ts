@@ -1,0 +1,188 @@
+/**
+ * A file of small rows that are overwritten in place, so that a change needs no room on the disk. The second half of the
+ * file is a copy of the first, and one is synced before the other is touched: a torn, rotten or stale copy leaves the other.
+ *
+ * Layout of a slot, 256 bytes (big-endian), 16 in a page:
+ *
+ *   0  crc u32        CRC-32C over the file's identity, the number of slots, the slot's number and bytes 4 … 255: a slot
+ *                     of another file or place does not pass, and none of a file that was cut
+ *   4  sequence i64   of the two copies the larger one counts
+ *  12  row            zeros behind it
+ *
+ * The file grows by being written anew under another name. So it is after a failed write or sync, too: nobody knows what
+ * the old one holds then.
+ */
+import { assert } from "../base/assert.ts";
+import { isPlatformError, PlatformError } from "../base/errors.ts";
+import { LIMITS } from "../base/limits.ts";
+import { crc32c } from "../bytes/crc32c.ts";
+import type { Disk } from "../platform/disk.ts";
+import { Mutex } from "./mutex.ts";
+import { readSmallFile, replaceFile } from "./small_file.ts";
+
+const SLOT_BYTES = 256;
+const ROW_AT = 12;
+const PAGE_BYTES = 4096;
+const PAGE_SLOTS = PAGE_BYTES / SLOT_BYTES;
+
+export interface SlotFilePlace {
+  readonly disk: Disk;
+  readonly directory: string;
+  readonly name: string;
+  /** What the file is bound to. */
+  readonly identity: Uint8Array;
+}
+
+interface Slot {
+  readonly sequence: number;
+  readonly row: Uint8Array;
+}
+
+const EMPTY: Slot = { sequence: 0, row: new Uint8Array(0) };
+
+export class SlotFile {
+  readonly #place: SlotFilePlace;
+  readonly #path: string;
+  readonly #slots: Slot[] = [];
+  /** How many the file on the disk has; 0: there is none that may be written to. */
+  #storedSlots = 0;
+  /** For each copy, the pages that are not as in memory. */
+  readonly #stalePages = [new Set<number>(), new Set<number>()] as const;
+  readonly #mutex = new Mutex();
+  /** The write that begins next: it has everything that was set before. */
+  #next: Promise<void> | null = null;
+  #isClosed = false;
+
+  /** An empty one. It takes the place of what is on the disk when it is first stored. */
+  constructor(place: SlotFilePlace) {
+    this.#place = place;
+    this.#path = `${place.directory}/${place.name}`;
+  }
+
+  /** Null: the file is missing, or both copies of a slot are damaged. Nothing is written: `store` mends what needs it. */
+  static async read(place: SlotFilePlace): Promise<SlotFile | null> {
+    const file = new SlotFile(place);
+    const bytes = await readSmallFile(place.disk, file.#path, LIMITS.slotFileBytesMax);
+    if (bytes === null || bytes.length === 0 || bytes.length % (2 * PAGE_BYTES) !== 0) return null;
+    const count = file.#storedSlots = bytes.length / SLOT_BYTES / 2;
+    for (let slot = 0; slot < count; slot++) {
+      const copies = [slot, count + slot].map((at) => bytes.subarray(at * SLOT_BYTES, (at + 1) * SLOT_BYTES));
+      const sequences = copies.map((copy) => {
+        const view = new DataView(copy.buffer, copy.byteOffset);
+        return view.getUint32(0) === file.#crcOf(copy, slot, count) ? Number(view.getBigInt64(4)) : -1;
+      });
+      const sequence = Math.max(...sequences);
+      if (sequence < 0) return null;
+      file.#slots.push({ sequence, row: copies[sequences.indexOf(sequence)]!.subarray(ROW_AT) });
+      for (const [copy, stale] of file.#stalePages.entries()) if (sequences[copy] !== sequence) stale.add(pageOf(slot));
+    }
+    return file;
+  }
+
+  /** By the number of their slots. One that was never set has only zeros. */
+  get rows(): Uint8Array[] {
+    return this.#slots.map(({ row }) => row);
+  }
+
+  /** Whether `store` has something to do. */
+  get isStale(): boolean {
+    return this.#stalePages.some((pages) => pages.size > 0);
+  }
+
+  /** In memory, until `store`. A row has 244 bytes at most. */
+  set(slot: number, row: Uint8Array): void {
+    assert(row.length <= SLOT_BYTES - ROW_AT, () => `a row of ${row.length} bytes does not fit into a slot`);
+    this.#slots[slot] = { sequence: (this.#slots[slot]?.sequence ?? 0) + 1, row };
+    for (const pages of this.#stalePages) pages.add(pageOf(slot));
+  }
+
+  /**
+   * What was set in the slots up to `slotMax` is durable when it resolves; those who wait at the same time share the syncs.
+   * A full disk fails only those for whom the file must grow. Fails with a `PlatformError`.
+   */
+  async store(slotMax: number): Promise<void> {
+    if (this.#isClosed) throw new PlatformError("closed", "write", this.#path);
+    if (slotMax >= this.#storedSlots) {
+      return await this.#mutex.run(() => slotMax >= this.#storedSlots ? this.#replace() : this.#overwrite());
+    }
+    await (this.#next ??= this.#mutex.run(() => {
+      this.#next = null;
+      return this.#storedSlots === 0 ? this.#replace() : this.#overwrite();
+    }));
+  }
+
+  /** Resolves when nothing is being written; nothing will be. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#mutex.run(async () => {});
+  }
+
+  async #overwrite(): Promise<void> {
+    if (!this.isStale) return;
+    const count = this.#storedSlots;
+    const file = await this.#place.disk.open(this.#path, "write");
+    const copies = this.#stalePages.map((stale, copy) => {
+      const firstSlots = [...stale].map((page) => page * PAGE_SLOTS).filter((slot) => slot < count);
+      stale.clear();
+      return firstSlots.map((slot) => ({ at: copy * count + slot, bytes: this.#encode(slot, PAGE_SLOTS, count) }));
+    });
+    try {
+      for (const pages of copies) {
+        for (const { at, bytes } of pages) await file.writeAt(at * SLOT_BYTES, [bytes]);
+        await file.sync();
+      }
+    } catch (thrown) {
+      this.#storedSlots = 0;
+      throw thrown;
+    } finally {
+      await file.close();
+    }
+  }
+
+  async #replace(): Promise<void> {
+    const { disk, directory, name } = this.#place;
+    let count = PAGE_SLOTS;
+    while (count < this.#slots.length) count *= 2;
+    const written = [...this.#slots];
+    const bytes = new Uint8Array(2 * count * SLOT_BYTES);
+    bytes.set(this.#encode(0, count, count));
+    bytes.copyWithin(count * SLOT_BYTES, 0);
+    const before = this.#storedSlots;
+    this.#storedSlots = 0;
+    try {
+      await replaceFile(disk, directory, name, bytes);
+    } catch (thrown) {
+      const status = isPlatformError(thrown, "no_space") ? await disk.status(this.#path) : null;
+      // The old one is still there.
+      if (status?.sizeBytes === 2 * before * SLOT_BYTES) this.#storedSlots = before;
+      throw thrown;
+    }
+    this.#storedSlots = count;
+    for (const stale of this.#stalePages) {
+      stale.clear();
+      for (const [at, slot] of this.#slots.entries()) if (slot !== written[at]) stale.add(pageOf(at));
+    }
+  }
+
+  /** `length` slots from `first` on, of a file that has `count`. */
+  #encode(first: number, length: number, count: number): Uint8Array {
+    const bytes = new Uint8Array(length * SLOT_BYTES);
+    const view = new DataView(bytes.buffer);
+    for (let slot = first, at = 0; at < bytes.length; slot++, at += SLOT_BYTES) {
+      const { sequence, row } = this.#slots[slot] ?? EMPTY;
+      view.setBigInt64(at + 4, BigInt(sequence));
+      bytes.set(row, at + ROW_AT);
+      view.setUint32(at, this.#crcOf(bytes.subarray(at), slot, count));
+    }
+    return bytes;
+  }
+
+  #crcOf(bytes: Uint8Array, slot: number, count: number): number {
+    // Slots are fewer than their count, which is a power of two: the sum says both.
+    return crc32c(bytes, 4, SLOT_BYTES, (crc32c(this.#place.identity) ^ (count + slot)) >>> 0);
+  }
+}
+
+function pageOf(slot: number): number {
+  return Math.floor(slot / PAGE_SLOTS);
+}
