@@ -119,7 +119,7 @@ function propertiesOf({ id, port, controllerPort }: KafkaNode, nodes: readonly K
     "advertised.listeners": `PLAINTEXT://127.0.0.1:${port}`,
     "controller.listener.names": "CONTROLLER",
     "inter.broker.listener.name": "PLAINTEXT",
-    "default.replication.factor": replicas,
+    ...(nodes.length > 1 ? { "default.replication.factor": replicas } : {}),
     "offsets.topic.replication.factor": replicas,
     "transaction.state.log.replication.factor": replicas,
     "transaction.state.log.min.isr": inSync,

@@ -41,7 +41,9 @@ func withSarama(address, topic, user, password string, values []string) error {
 
 func withFranz(address, topic, user, password string, values []string) error {
 	auth := plain.Auth{User: user, Pass: password}.AsMechanism()
-	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.SASL(auth), kgo.ProducerBatchMaxBytes(50_000))
+	// It compresses by default, and a quota counts the bytes that are sent.
+	uncompressed := kgo.ProducerBatchCompression(kgo.NoCompression())
+	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.SASL(auth), uncompressed, kgo.ProducerBatchMaxBytes(50_000))
 	if err != nil {
 		return err
 	}
@@ -56,6 +58,8 @@ func withFranz(address, topic, user, password string, values []string) error {
 func withKafkaGo(address, topic, user, password string, values []string) error {
 	transport := &kafka.Transport{SASL: kafkaplain.Mechanism{Username: user, Password: password}}
 	writer := &kafka.Writer{Addr: kafka.TCP(address), Topic: topic, Transport: transport, BatchSize: batch}
+	// By default it waits for no answer.
+	writer.RequiredAcks = kafka.RequireAll
 	defer writer.Close()
 	var messages []kafka.Message
 	for _, value := range values {
