@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ClientError } from "../../src/http_client/client_error.ts";
-import { startTestBroker } from "../server/any_node.ts";
+import { IS_CLUSTER, startTestBroker } from "../server/any_node.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { CODECS, collect, startBroker, testClient } from "./client_fixture.ts";
 import { type Fault, startHostileProxy } from "./hostile_proxy.ts";
@@ -74,7 +74,9 @@ test("a producer and a consumer go on when the broker is back", async () => {
   const producing = log.produce("orders", [{ value: 2 }, { value: 3 }]);
   await using second = await startTestBroker(platform);
   proxy.target = second.http;
-  assert.deepEqual(await producing, [{ partition: 0, offset: 2 }, { partition: 0, offset: 3 }]);
+  // In a cluster each new leader takes an offset for its control batch.
+  const offset = IS_CLUSTER ? (await reading)[2]!.offset : 2;
+  assert.deepEqual(await producing, [{ partition: 0, offset }, { partition: 0, offset: offset + 1 }]);
   assert.deepEqual((await reading).map((record) => record.json()), numbers(4));
 });
 

@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import process from "node:process";
 import type { Settings } from "../../src/base/settings.ts";
+import type { Disk } from "../../src/platform/disk.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import { joinCluster } from "../../src/server/peers/formation.ts";
 import { type Server, type ServerHooks, startServer } from "../../src/server/server.ts";
@@ -17,7 +18,7 @@ export const IS_CLUSTER = process.env["SENTINEL_TEST_NODES"] === "3";
 const LAST = 3;
 
 /** A node's directory knows its port: whoever starts it again gives it the same. */
-const portsByPath = new Map<string, readonly number[]>();
+const portsByDirectory = new Map<string | Disk, readonly number[]>();
 
 /** To the others the last node seems to be down. So no partition has it as its first replica, which becomes the leader. */
 const joinWithoutLast: typeof joinCluster = async (platform, settings, hooks) => {
@@ -37,9 +38,9 @@ const joinWithoutLast: typeof joinCluster = async (platform, settings, hooks) =>
 
 async function startLastOfThree(platform: Platform, settings: Settings, hooks: ServerHooks): Promise<Server> {
   const { data } = settings;
-  const ports = (settings.memory ? undefined : portsByPath.get(data)) ??
-    await freeClusterPorts(platform.network, LAST);
-  portsByPath.set(data, ports);
+  const directory = settings.memory ? platform.disk : data;
+  const ports = portsByDirectory.get(directory) ?? await freeClusterPorts(platform.network, LAST);
+  portsByDirectory.set(directory, ports);
   const cluster = ports.map((port) => ({ host: "127.0.0.1", port }));
   let giveUp = (): void => {};
   const failed = new Promise<void>((resolve) => giveUp = resolve);
@@ -58,6 +59,8 @@ async function startLastOfThree(platform: Platform, settings: Settings, hooks: S
   });
   const stop = async (deadlineMs: number): Promise<void> => {
     const started = (await Promise.allSettled(starts)).flatMap((each) => each.status === "fulfilled" ? each.value : []);
+    // The client's node first: its requests in work need the others.
+    await started.pop()?.stop(deadlineMs);
     await Promise.all(started.map((server) => server.stop(deadlineMs)));
   };
   try {
