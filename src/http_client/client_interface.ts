@@ -167,7 +167,7 @@ export interface LeaseOptions extends CallOptions {
 
 /**
  * Records that are this worker's until `expiresAt`. The calls resolve to false when they were no longer: then somebody else
- * has them, or an earlier try of the same call, whose answer was lost, has worked.
+ * has them. An acknowledgement may be repeated.
  */
 export interface Lease {
   readonly topic: string;

@@ -79,7 +79,8 @@ for (const [name, codec] of Object.entries(CODECS)) {
         if (lease.attempt === 1 && rest.length > 0) assert.equal(await lease.nack({ records: rest }), true);
         else assert.equal(rest.length === 0 || await lease.ack(), true);
         done.push(...(lease.attempt === 1 ? [first!] : lease.records).map((record) => record.json<number>()));
-        assert.equal(await lease.ack(), false);
+        // An acknowledgement may be repeated; records that were given back can no longer be acknowledged.
+        assert.equal(await lease.ack(), lease.attempt > 1 || rest.length === 0);
       }
     };
     // A worker ends when all that is left is another one's.
