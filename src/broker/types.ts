@@ -43,6 +43,8 @@ export interface ProduceAck {
   readonly logAppendTimeMs: TimestampMs;
   readonly logStart: Offset;
   readonly durability: DurabilityReached;
+  /** Set when the topic's `compression.type` has made the batch larger: by so many bytes. */
+  readonly grownBytes?: number;
 }
 
 /** What a partition knows of one idempotent producer. */

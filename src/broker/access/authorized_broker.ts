@@ -124,7 +124,13 @@ export class AuthorizedBroker implements BrokerApi {
     options: ProduceOptions,
   ): Promise<ProduceAck> {
     const refused = this.#produceRefusal(topic, () => batch.sizeBytes);
-    return refused === null ? this.#broker.produceBatch(topic, partition, batch, options) : Promise.reject(refused);
+    if (refused !== null) return Promise.reject(refused);
+    const produced = this.#broker.produceBatch(topic, partition, batch, options);
+    if (!this.#allowance.isLimited("producer_byte_rate")) return produced;
+    return produced.then((ack) => {
+      this.#allowance.use("producer_byte_rate", ack.grownBytes ?? 0);
+      return ack;
+    });
   }
 
   async allocateProducerId(): Promise<ProducerId> {

@@ -149,7 +149,9 @@ export class Producing {
     const inPartition = partitionName(name, chosen);
     const append = (stored: RecordBatch, topic: Topic): Promise<ProduceAck> => {
       if (stored.sizeBytes > settings.replica.log.segmentBytes) throw largerThanSegment(stored.sizeBytes, settings);
-      return this.#append(topic, replicaOf(topic, chosen), [stored], options);
+      const grownBytes = stored.sizeBytes - batch.sizeBytes;
+      const appended = this.#append(topic, replicaOf(topic, chosen), [stored], options);
+      return grownBytes > 0 ? appended.then((ack) => ({ ...ack, grownBytes })) : appended;
     };
     const converts = mustBeConverted(batch, settings);
     return await this.#turns.run(name, (topic) => {

@@ -170,6 +170,12 @@ test("neither many connections, nor many client ids, nor compressed batches send
     bytes += compressed.sizeBytes;
   }
   ok(Math.abs(bytes - 1_000 * WINDOW_S) <= compressed.sizeBytes);
+
+  // One that the topic stores uncompressed counts as large as it is then.
+  opened.clock.advance(1_000_000);
+  await opened.broker.createTopic("plain", { config: { "compression.type": "uncompressed" } });
+  await app!.produceBatch("plain", 0, compressed, { acks: "all" });
+  ok(app!.access.allowance.pauseMs("producer_byte_rate") >= (100 - WINDOW_S) * 1_000);
 });
 
 async function zeros(bytes: number): Promise<RecordBatch> {
