@@ -498,6 +498,7 @@ export class Broker implements BrokerApi {
 
   async #close(): Promise<void> {
     this.endWaits();
+    this.#calls.isClosed = true;
     this.#maintenance.stop();
     try {
       await this.#topics.close(new SentinelError("shutting_down", "The broker is stopping"));

@@ -55,6 +55,8 @@ export class NodeCalls {
   readonly node: NodeId;
   readonly #options: NodeCallsOptions;
   #isStopping = false;
+  /** Set when the broker closes: it hears of no new leader, so calls are not tried again. */
+  isClosed = false;
 
   constructor(options: NodeCallsOptions) {
     this.#options = options;
@@ -122,7 +124,7 @@ export class NodeCalls {
           refusal = (thrown as Error).message;
         }
       }
-      if (clock.monotonicMs() + LIMITS.ownerRetryMs >= deadlineMs) throw this.unavailable(refusal);
+      if (this.isClosed || clock.monotonicMs() + LIMITS.ownerRetryMs >= deadlineMs) throw this.unavailable(refusal);
       await this.pause();
     }
   }

@@ -44,7 +44,7 @@ export class RoutedFetch {
       const answer = await this.#fetchOnce(Math.max(0, this.#request.waitMs - passedMs));
       const isOver = clock.monotonicMs() - startedMs >= Math.max(this.#request.waitMs, LIMITS.passedOnMsMax);
       const isWhole = !answer.some(isAway) || answer.some(({ batches }) => batches.length > 0);
-      if (isWhole || isOver || this.#isCancelled) return withinBytes(answer, this.#request.maxBytes);
+      if (isWhole || isOver || this.#isCancelled || calls.isClosed) return withinBytes(answer, this.#request.maxBytes);
       this.#partitions = this.#partitions.map((partition, at) =>
         answer[at]!.error === undefined ? { ...partition, offset: answer[at]!.offset } : partition
       );

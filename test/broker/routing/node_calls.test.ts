@@ -72,6 +72,14 @@ test("without a leader it is refused in the end", async () => {
   ok(clock.monotonicMs() <= LIMITS.passedOnMsMax + LIMITS.ownerRetryMs);
 });
 
+test("a broker that has closed does not wait for a leader", async () => {
+  const { calls, clock, settled } = open();
+  const asking = calls.ask(ownedBy(null), "allocateProducerId", [], REPEATABLE);
+  calls.isClosed = true;
+  await rejects(settled(asking), { code: "not_leader" });
+  ok(clock.monotonicMs() <= 3 * LIMITS.ownerRetryMs);
+});
+
 for (const [what, lost] of Object.entries({ "the answer": LOST, "the lead": MAYBE_DONE })) {
   test(`when ${what} is lost, only what does no harm is asked again`, async () => {
     const again = open([lost, { value: 7n }]);
