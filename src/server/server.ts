@@ -140,7 +140,8 @@ async function startParts(
   });
   logFindings(report, hooks);
   hooks.onStep?.({ step: "recovered", report });
-  const gate = await Gate.open({ broker: broker.routed, access: broker.accounts, platform, adminPasswords });
+  const onDone = (line: string): void => hooks.log("info", line);
+  const gate = await Gate.open({ broker: broker.routed, access: broker.accounts, platform, adminPasswords, onDone });
   // Kafka's clients find the leaders by themselves.
   const kafkaGate = gate.to(broker);
   const parts = new ServerParts(platform, settings, hooks, { broker, gate, kafkaGate, diskTimes, node });

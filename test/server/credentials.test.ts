@@ -319,3 +319,33 @@ test("no secret is in logs, metrics, settings or answers", async () => {
   }
   admin.close();
 });
+
+test("the log says who changed a right or deleted a topic, and nothing of what was refused", async () => {
+  await using server = await openServer();
+  const admin = await server.native(server.admin);
+  const rule = { permission: "allow", operation: "all", resource: "topic", pattern: "literal", name: "a" } as const;
+  const { token } = await admin.access.createToken({ name: "deploy", rules: [rule], expiresMs: null });
+  const { id } = (await admin.access.tokens())[0]!;
+  const deploy = await server.native({ token });
+  await deploy.createTopic("a");
+  await deploy.deleteTopic("a");
+  await rejects(deploy.access.revokeToken(id));
+  await admin.access.revokeToken(id);
+  await admin.access.setPassword("ada", "a long password", server.platform);
+  await admin.access.createAcls([{ ...rule, principal: "User:ada", host: "*" }]);
+  await admin.access.deleteAcls([{}]);
+  await admin.access.alterQuotas([{ user: "ada", limits: { producer_byte_rate: 1 } }]);
+  await admin.access.removeUser("ada");
+  await rejects(admin.access.removeUser("ada"));
+  for (const client of [admin, deploy]) client.close();
+  deepEqual(server.lines.filter((line) => /^(User|Token) /.test(line)).map((line) => line.split(":")[0]), [
+    `User admin made token ${id}`,
+    "Token deploy deleted topic a",
+    `User admin revoked token ${id}`,
+    "User admin set the password of user ada",
+    "User admin made ACLs",
+    "User admin deleted ACLs",
+    "User admin changed quotas",
+    "User admin removed user ada",
+  ]);
+});

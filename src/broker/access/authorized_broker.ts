@@ -41,6 +41,7 @@ import type {
 import { CLUSTER, type Operation } from "../../base/acl_rule.ts";
 import type { AccessApi } from "./access_api.ts";
 import { AuthorizedGroups } from "./authorized_groups.ts";
+import { notedChanges } from "./noted_changes.ts";
 import { type Allowance, metered, NO_QUOTAS, quotaRefusal, type Quotas, sum } from "./quotas.ts";
 import { refusal, type Rights, userOf } from "./rights.ts";
 
@@ -202,6 +203,8 @@ export class AuthorizedBroker implements BrokerApi {
   async deleteTopic(name: string, topicId?: string): Promise<void> {
     this.#needTopic("delete", name);
     await this.#broker.deleteTopic(name, topicId);
+    // Its protocol tells from which address, which is all that is known of a caller without credentials.
+    if (this.rights.principal.kind !== "anonymous") this.rights.noteDone?.(`deleted topic ${name}`);
   }
 
   async alterTopic(name: string, change: TopicChange): Promise<WholeTopic> {
@@ -378,6 +381,7 @@ export class AuthorizedBroker implements BrokerApi {
 
   /** Who can make users or tokens can give itself every right. */
   #accessOf(access: AccessApi): AccessApi {
+    const noted = notedChanges(access, (what) => this.rights.noteDone?.(what));
     return {
       allowed: (operations, resource, name) =>
         operations.filter((operation) => this.rights.allows(operation, resource, name)),
@@ -385,12 +389,12 @@ export class AuthorizedBroker implements BrokerApi {
         this.#needCluster("describe");
         return access.acls(filter);
       },
-      createAcls: this.#changing((acls) => access.createAcls(acls)),
-      deleteAcls: this.#changing((filters) => access.deleteAcls(filters)),
-      createToken: this.#changing((asked) => access.createToken(asked)),
-      revokeToken: this.#changing((id) => access.revokeToken(id)),
-      setPasswords: this.#changing((user, passwords) => access.setPasswords(user, passwords)),
-      removePasswords: this.#changing((user, mechanism) => access.removePasswords(user, mechanism)),
+      createAcls: this.#changing(noted.createAcls),
+      deleteAcls: this.#changing(noted.deleteAcls),
+      createToken: this.#changing(noted.createToken),
+      revokeToken: this.#changing(noted.revokeToken),
+      setPasswords: this.#changing(noted.setPasswords),
+      removePasswords: this.#changing(noted.removePasswords),
       allowance: this.#allowance,
       quotas: () => {
         this.#needCluster("describe_configs");
@@ -398,7 +402,7 @@ export class AuthorizedBroker implements BrokerApi {
       },
       alterQuotas: async (changes) => {
         this.#needCluster("alter_configs");
-        await access.alterQuotas(changes);
+        await noted.alterQuotas(changes);
       },
       tokens: () => {
         this.#needCluster("alter");

@@ -23,7 +23,7 @@ import type { BrokerApi } from "../broker_api.ts";
 import type { Access } from "./access.ts";
 import type { TokenEntry, UserEntry } from "./access_table.ts";
 import { AuthorizedBroker } from "./authorized_broker.ts";
-import { allRights, noRights, type Rights, rightsBy } from "./rights.ts";
+import { allRights, describePrincipal, noRights, type Rights, rightsBy } from "./rights.ts";
 
 const SALT_BYTES = 16;
 
@@ -50,6 +50,8 @@ export interface GateOptions {
   readonly platform: Pick<Platform, "clock" | "random" | "pbkdf2">;
   /** The administrator's passwords, the one to use first; none: nobody is asked. */
   readonly adminPasswords: readonly string[];
+  /** Gets a line for the log when somebody has changed a right or deleted a topic. */
+  readonly onDone?: (line: string) => void;
 }
 
 export class Gate {
@@ -72,16 +74,16 @@ export class Gate {
     adminCredentials: ReadonlyMap<ScramMechanism, ScramCredential>,
     key: Uint8Array,
   ) {
-    const { access, broker, adminPasswords } = options;
+    const { access, adminPasswords } = options;
     this.#options = options;
     this.#adminCredentials = adminCredentials;
     this.#key = key;
     this.asks = adminPasswords.length > 0;
     const reason = new SentinelError("unauthenticated", "This broker asks for credentials, and none were given");
     const rights = this.asks ? noRights(reason) : allRights({ kind: "anonymous" });
-    this.anonymous = new AuthorizedBroker(broker, rights, access);
+    this.anonymous = this.#viewOf(rights, access);
     // Without quotas: nobody can lock it out.
-    this.#admin = new AuthorizedBroker(broker, allRights({ kind: "user", name: ADMIN }));
+    this.#admin = this.#viewOf(allRights({ kind: "user", name: ADMIN }));
   }
 
   static async open(options: GateOptions): Promise<Gate> {
@@ -109,7 +111,7 @@ export class Gate {
 
   /** The broker for the owner of a token. Fails with `unauthenticated`. */
   byToken(token: string): AuthorizedBroker {
-    const { access, broker } = this.#options;
+    const { access } = this.#options;
     const entry = access.tokenOf(token);
     if (entry === undefined) throw new SentinelError("unauthenticated", "The token is not one of this broker's");
     const fault = access.tokenFault(entry);
@@ -118,7 +120,7 @@ export class Gate {
     if (known !== undefined) return known;
     const principal = { kind: "token", id: entry.id, name: entry.name } as const;
     const rights = rightsBy(() => entry.rules, principal, () => access.tokenFault(entry));
-    const view = new AuthorizedBroker(broker, rights, access);
+    const view = this.#viewOf(rights, access);
     this.#views.set(entry, view);
     return view;
   }
@@ -129,12 +131,12 @@ export class Gate {
    */
   byUser(name: string, address: string): AuthorizedBroker {
     if (name === ADMIN) return this.#admin;
-    const { access, broker } = this.#options;
+    const { access } = this.#options;
     const gone = (): SentinelError | null =>
       access.userOf(name) === undefined ? new SentinelError("unauthenticated", `User ${name} was removed`) : null;
     const reason = gone();
     if (reason !== null) throw reason;
-    return new AuthorizedBroker(broker, this.#userRights(name, address, gone), access);
+    return this.#viewOf(this.#userRights(name, address, gone), access);
   }
 
   /** What SCRAM needs of a user. One that does not exist has a salt as well, always the same, and no password is right. */
@@ -151,8 +153,8 @@ export class Gate {
    * need not be known here.
    */
   byCertificate(name: string, address: string): AuthorizedBroker {
-    const { access, broker } = this.#options;
-    return new AuthorizedBroker(broker, this.#userRights(name, address, () => null), access);
+    const { access } = this.#options;
+    return this.#viewOf(this.#userRights(name, address, () => null), access);
   }
 
   /**
@@ -181,6 +183,12 @@ export class Gate {
     const isRight = keys.some((key) => equalBytes(key.storedKey, storedKey));
     if (isRight && entry !== undefined) this.#rightPasswords.set(entry, mac);
     return isRight;
+  }
+
+  #viewOf(rights: Rights, quotas?: Access): AuthorizedBroker {
+    const { broker, onDone } = this.#options;
+    const noteDone = (what: string): void => onDone?.(`${describePrincipal(rights.principal)} ${what}`);
+    return new AuthorizedBroker(broker, { ...rights, noteDone }, quotas);
   }
 
   /** By the ACLs that there are at each call: they are looked up again when one has changed. */

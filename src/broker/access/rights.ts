@@ -21,6 +21,8 @@ export interface Rights {
   end(): SentinelError | null;
   /** `name` null: on at least one resource of this type. */
   allows(operation: Operation, resource: Resource, name: string | null): boolean;
+  /** Is told what the caller has done that must be found in the log, as "deleted topic orders". */
+  readonly noteDone?: (what: string) => void;
 }
 
 /** Everything is allowed: to anonymous callers of a broker that asks nobody, and to the administrator. */
@@ -58,11 +60,14 @@ export function refusal(
   const ended = rights.end();
   if (ended !== null) return ended;
   const which = resource === "cluster" ? "the cluster" : name === null ? `any ${resource}` : `${resource} ${name}`;
-  const detail = `${describe(rights.principal)} may not do this: it needs the right "${operation}" on ${which}`;
+  const detail = `${
+    describePrincipal(rights.principal)
+  } may not do this: it needs the right "${operation}" on ${which}`;
   return new SentinelError(FORBIDDEN[resource], detail);
 }
 
-function describe(principal: Principal): string {
+/** As the beginning of a sentence. */
+export function describePrincipal(principal: Principal): string {
   if (principal.kind === "anonymous") return "A caller without credentials";
   return principal.kind === "user" ? `User ${principal.name}` : `Token ${principal.name}`;
 }
