@@ -43,3 +43,27 @@ tests:
             exp_annotations:
               summary: Group still has read nothing of t for ten minutes, and is behind
               description: sentinel groups describe still shows its members, their addresses and last progress.
+  - interval: 1m
+    input_series:
+      # Node c is cut off, and the others go on without it. Ten minutes later they lose each other too.
+      - { series: 'sentinel_raft_leaderless_partitions{job="sentinel",instance="a"}', values: "0x10 9x10" }
+      - { series: 'sentinel_raft_leaderless_partitions{job="sentinel",instance="c"}', values: "9x21" }
+      - { series: 'sentinel_raft_under_replicated_partitions{job="sentinel",instance="a"}', values: "4x10" }
+      - { series: 'sentinel_raft_under_replicated_partitions{job="sentinel",instance="b"}', values: "5x10" }
+    alert_rule_test:
+      - { eval_time: 3m, alertname: SentinelUnderReplicated, exp_alerts: [] }
+      - { eval_time: 8m, alertname: SentinelNoLeader, exp_alerts: [] }
+      - eval_time: 8m
+        alertname: SentinelUnderReplicated
+        exp_alerts:
+          - exp_labels: { severity: warning, job: sentinel }
+            exp_annotations:
+              summary: 9 partitions lack a replica
+              description: Stop no other node now. sentinel_raft_follower_lag says which one is behind.
+      - eval_time: 15m
+        alertname: SentinelNoLeader
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sentinel }
+            exp_annotations:
+              summary: 9 partitions have no leader
+              description: They take and give nothing until most of their nodes are back. sentinel cluster status names them.

@@ -15,6 +15,20 @@ groups:
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.instance }} are offline"
           description: "Their storage is damaged or has failed. The log and GET /v1/topics/<topic> say where."
+      - alert: SentinelNoLeader
+        expr: min by (job) (sentinel_raft_leaderless_partitions) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} partitions have no leader"
+          description: "They take and give nothing until most of their nodes are back. sentinel cluster status names them."
+      - alert: SentinelUnderReplicated
+        expr: sum by (job) (sentinel_raft_under_replicated_partitions) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} partitions lack a replica"
+          description: "Stop no other node now. sentinel_raft_follower_lag says which one is behind."
       - alert: SentinelDiskFull
         expr: sentinel_disk_free_bytes / sentinel_disk_size_bytes < 0.1
         for: 5m

@@ -516,6 +516,8 @@ export const LIMITS = {
   callItemsMax: 4_000_000,
   /** What a client asks of one node and another must do is tried for so long. */
   passedOnMsMax: 30_000,
+  /** A replica that has not caught up for so long is shown as out of sync: Kafka's replica.lag.time.max.ms. */
+  replicaLagMsMax: 30_000,
   /** Between two tries, while a leader is elected. */
   ownerRetryMs: 25,
   /** How long a node waits for a change of the metadata that another one knows already. */

@@ -40,7 +40,7 @@ import { committedProducer, type Leaders } from "./coordinator/leaders.ts";
 import { KeyedProducing } from "./idempotency/keyed_producing.ts";
 import { KeyIndexes } from "./key_index/key_indexes.ts";
 import type { KeysApi } from "./key_index/keys_api.ts";
-import { LatencyHistogram, noCounts } from "./counters.ts";
+import { LatencyHistogram, noCounts, StepTimes } from "./counters.ts";
 import { Maintenance } from "./maintenance/maintenance.ts";
 import { checkEpoch, deleteRecordsBefore, lookUpEpochEnd, lookUpOffset } from "./fetch/offset_lookup.ts";
 import { MetadataChanges } from "./routing/metadata_changes.ts";
@@ -87,7 +87,7 @@ export class Broker implements BrokerApi {
   readonly counters: BrokerCounters = noCounts();
   readonly produceLatency = new LatencyHistogram();
   readonly fetchLatency = new LatencyHistogram();
-  readonly queueLatency = new LatencyHistogram();
+  readonly stepTimes = new StepTimes();
   readonly startedMonotonicMs: number;
   readonly access: AccessApi;
   readonly placement: PlacementApi;
@@ -145,10 +145,10 @@ export class Broker implements BrokerApi {
     const { clock, compression } = platform;
     this.startedMonotonicMs = clock.monotonicMs();
     const { autoCreate, memory: inMemory, partitioner } = settings;
-    const { counters, queueLatency } = this;
+    const { counters, stepTimes } = this;
     const onError = (error: SentinelError): void => this.#onError(error);
     const shared = { topics, clock, compression, counters };
-    const producing = new Producing({ ...shared, autoCreate, inMemory, partitioner, queueLatency });
+    const producing = new Producing({ ...shared, autoCreate, inMemory, partitioner, stepTimes });
     this.#producing = producing;
     this.leaders = {
       allocateProducerId: () => producerIds.next(),

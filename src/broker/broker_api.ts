@@ -12,7 +12,7 @@ import type { ConfigEntry } from "./topics/config_entry.ts";
 import type { GroupsApi } from "./groups/groups_api.ts";
 import type { KeysApi } from "./key_index/keys_api.ts";
 import type { AccessApi } from "./access/access_api.ts";
-import type { LatencyHistogram } from "./counters.ts";
+import type { LatencyHistogram, StepTimes } from "./counters.ts";
 import type { PlacementApi } from "./placement/placement_api.ts";
 import type { TopicConfig } from "./topics/topic_config.ts";
 import type {
@@ -194,8 +194,7 @@ export interface BrokerApi {
   readonly counters: BrokerCounters;
   readonly produceLatency: LatencyHistogram;
   readonly fetchLatency: LatencyHistogram;
-  /** For how long appends waited until there was room in their partition's queue. */
-  readonly queueLatency: LatencyHistogram;
+  readonly stepTimes: StepTimes;
   /** Of the node's tree; null where there is none. */
   treeStats(): StoreStats | null;
   readonly startedMonotonicMs: number;

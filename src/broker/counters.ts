@@ -49,3 +49,11 @@ export class LatencyHistogram {
     this.count += 1;
   }
 }
+
+/** The steps of an append that the disk does not see. */
+export class StepTimes {
+  /** Until there was room in its partition's queue. */
+  readonly queue = new LatencyHistogram();
+  /** From then until a majority had it on the disk, where there are several replicas. */
+  readonly replicate = new LatencyHistogram();
+}

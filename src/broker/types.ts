@@ -4,6 +4,7 @@ import type { SentinelError } from "../base/errors.ts";
 import type { ClusterNode } from "../cluster/cluster_node.ts";
 import type { NodeDescription } from "../cluster/cluster_view.ts";
 import type { RuleOf } from "../cluster/partition_store.ts";
+import type { FollowerState } from "../cluster/replica.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { ConfigChange } from "./topics/config_change.ts";
 
@@ -177,6 +178,8 @@ export interface PartitionState {
   readonly offline?: string;
   /** Set when the scrub has found damage in what nobody has read since: what is wrong, for people. The rest is served. */
   readonly damaged?: string;
+  /** Set when it leads other replicas. */
+  readonly followers?: readonly FollowerState[];
 }
 
 export interface TopicDescription {

@@ -1,5 +1,6 @@
 import type { Epoch, NodeId, Offset, ReplicaId } from "../base/ids.ts";
 import type { SentinelError } from "../base/errors.ts";
+import type { Progress } from "../raft/progress.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 
 /** What an acknowledgement waits for on this node. */
@@ -33,6 +34,8 @@ export interface CommitRule {
   readonly isVoter?: boolean;
   /** See `Replica`. */
   setMembers?(nodes: readonly NodeId[], observers?: readonly NodeId[]): void;
+  /** What a leader knows of the other replicas. */
+  readonly followers?: readonly Pick<Progress, "replica" | "matchOffset" | "caughtUpMs">[];
   /** Set by the partition: `leader`, `isLeader` or `epoch` has changed. */
   onRole: (() => void) | null;
   /** Set by the partition. It led, and does no longer: whoever waits does not know what becomes of his records. */

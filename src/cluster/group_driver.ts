@@ -252,6 +252,10 @@ class GroupMember implements CommitRule {
     return everywhereOffset;
   }
 
+  get followers(): readonly Progress[] {
+    return this.#group.followers;
+  }
+
   get readableFrom(): Offset {
     return this.#raftLog.readableFrom;
   }

@@ -14,7 +14,14 @@ import type { Scrubbing } from "../storage/scrubbing.ts";
 import type { CompactionBounds } from "../storage/log_compaction.ts";
 import { type CommitRule, DurableHere, type PartitionMembers } from "./commit_rule.ts";
 import { notLeader, outOfRange } from "./replica.ts";
-import type { AppendOptions, Replica, ReplicaAppend, ReplicaCompaction, ReplicaSettings } from "./replica.ts";
+import type {
+  AppendOptions,
+  FollowerState,
+  Replica,
+  ReplicaAppend,
+  ReplicaCompaction,
+  ReplicaSettings,
+} from "./replica.ts";
 
 interface Waiter {
   readonly first: Offset;
@@ -99,6 +106,14 @@ export class LocalReplica implements Replica, LogOwner {
 
   get isLeader(): boolean {
     return this.#rule.isLeader;
+  }
+
+  get followers(): readonly FollowerState[] {
+    if (!this.isLeader) return [];
+    return (this.#rule.followers ?? []).map(({ replica: { node }, matchOffset, caughtUpMs }) => {
+      const lag = Math.max(0, this.highWatermark - Math.max(matchOffset, this.startOffset));
+      return { node, lag, isInSync: lag === 0 || this.#clock.monotonicMs() - caughtUpMs < LIMITS.replicaLagMsMax };
+    });
   }
 
   get sizeBytes(): number {

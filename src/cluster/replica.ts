@@ -34,6 +34,15 @@ export interface ReplicaCompaction {
   compact(nowMs: TimestampMs, tools: CompactionTools): Promise<CompactionResult>;
 }
 
+/** Another replica, as its leader sees it. */
+export interface FollowerState {
+  readonly node: NodeId;
+  /** Committed offsets that it is not known to have on its disk. */
+  readonly lag: number;
+  /** False: it lacks some, and has not caught up for `LIMITS.replicaLagMsMax`. */
+  readonly isInSync: boolean;
+}
+
 export interface Replica {
   readonly topic: string;
   readonly partition: PartitionId;
@@ -46,6 +55,8 @@ export interface Replica {
   readonly leader: NodeId | null;
   /** Whether this replica leads, and knows everything that is committed: it takes records and may be read. */
   readonly isLeader: boolean;
+  /** Left out or empty unless it leads others. */
+  readonly followers?: readonly FollowerState[];
   readonly sizeBytes: number;
   /** Why it takes no writes, or null. */
   readonly failure: SentinelError | null;

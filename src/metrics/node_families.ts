@@ -1,6 +1,6 @@
 /** Metrics of the process and of what lies under it. Their number does not depend on what is stored. */
 import type { BrokerApi } from "../broker/broker_api.ts";
-import type { LatencyHistogram } from "../broker/counters.ts";
+import type { LatencyHistogram, StepTimes } from "../broker/counters.ts";
 import type { RequestTimes } from "../broker/request_times.ts";
 import type { LogDirectoryDescription } from "../broker/types.ts";
 import type { ProcessUsage } from "../platform/platform.ts";
@@ -18,7 +18,7 @@ export interface NodeMetrics {
   readonly disk?: LogDirectoryDescription;
 }
 
-export function nodeFamilies(node: NodeMetrics, queueLatency: LatencyHistogram): string {
+export function nodeFamilies(node: NodeMetrics, stepTimes: StepTimes): string {
   const { version, runtime, startedAtMs, eventLoopDelay, requestTimes, diskTimes, usage, disk } = node;
   return gauges("sentinel_build_info", "Version of the program and of what runs it", [[{ version, runtime }, 1]]) +
     histograms(
@@ -27,9 +27,10 @@ export function nodeFamilies(node: NodeMetrics, queueLatency: LatencyHistogram):
       requestTimes.all().map(({ face, request, latency }) => [{ face, request }, latency]),
     ) +
     histograms("sentinel_produce_step_duration_seconds", "Time of one step on the way to the disk", [
-      [{ step: "queue" }, queueLatency],
+      [{ step: "queue" }, stepTimes.queue],
       [{ step: "write" }, diskTimes.write],
       [{ step: "sync" }, diskTimes.sync],
+      [{ step: "replicate" }, stepTimes.replicate],
     ]) +
     histograms("sentinel_event_loop_delay_seconds", "How late timers run", [[{}, eventLoopDelay]]) +
     processFamilies(startedAtMs, usage) +

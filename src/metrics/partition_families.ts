@@ -2,6 +2,7 @@
 import { LIMITS } from "../base/limits.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
 import type { GroupLag } from "../broker/groups/groups_api.ts";
+import { lagsAtLeaders } from "../broker/groups/lags_at_leaders.ts";
 import { gauge, gauges, type Labels } from "./families.ts";
 
 /** Series of partitions that one answer shows, for each family: a scrape of more is slower than its interval. */
@@ -14,8 +15,10 @@ export function partitionFamilies(broker: BrokerApi): string {
   const end: Row[] = [];
   const size: Row[] = [];
   const sums = { partitions: 0, offline: 0, damaged: 0, bytes: 0, left: 0 };
+  const own = broker.describeCluster().nodes[0]?.id ?? -1;
   for (const topic of broker.topicNames()) {
-    const partitions = broker.ownPartitions(topic);
+    const placed = broker.describeTopic(topic)!.partitions;
+    const partitions = broker.ownPartitions(topic).filter(({ partition }) => placed[partition]!.replicas.includes(own));
     const isShown = start.length + partitions.length <= METRICS_PARTITIONS_MAX;
     if (!isShown) sums.left += partitions.length;
     for (const { partition, start: first, highWatermark, bytes, offline, damaged } of partitions) {
@@ -54,15 +57,19 @@ export interface GroupLags {
 }
 
 /** The first ones: the same are left out each time, and cost nothing. */
-export async function readGroupLags({ groups }: BrokerApi): Promise<GroupLags> {
-  const rows: GroupLag[] = [];
+export async function readGroupLags(broker: BrokerApi): Promise<GroupLags> {
+  const { groups } = broker;
+  const own: GroupLag[] = [];
+  let left = 0;
   for (const lag of groups.ownLags()) {
-    if (rows.length === LIMITS.metricsLagRowsMax) {
-      return { rows, lagsMs: await groups.lagsMs(rows), left: groups.ownPositions - rows.length };
+    if (own.length === LIMITS.metricsLagRowsMax) {
+      left = groups.ownPositions - own.length;
+      break;
     }
-    rows.push(lag);
+    own.push(lag);
   }
-  return { rows, lagsMs: await groups.lagsMs(rows), left: 0 };
+  const rows = await lagsAtLeaders(broker, own);
+  return { rows, lagsMs: await groups.lagsMs(rows), left };
 }
 
 export function groupFamilies({ rows, lagsMs, left }: GroupLags): string {

@@ -10,9 +10,10 @@ import type { BrokerCounters } from "../broker/types.ts";
 import { counter, family, gauge, histograms } from "./families.ts";
 import { nodeFamilies, type NodeMetrics, treeFamilies } from "./node_families.ts";
 import { groupFamilies, type GroupLags, keyIndexFamilies, partitionFamilies } from "./partition_families.ts";
+import { clusterFamilies, raftFamilies } from "./raft_families.ts";
 
 /** Parts of the metrics. `node`: those whose number is fixed. */
-export const COLLECTORS = ["node", "partitions", "groups", "keys"] as const;
+export const COLLECTORS = ["node", "raft", "partitions", "groups", "keys"] as const;
 export type Collector = typeof COLLECTORS[number];
 
 /** What is counted outside of the broker. */
@@ -33,6 +34,7 @@ export function renderMetrics(
   collectors: ReadonlySet<Collector> = new Set(COLLECTORS),
 ): string {
   return (collectors.has("node") ? brokerFamilies(broker, extra) : "") +
+    (collectors.has("raft") ? raftFamilies(broker) : "") +
     (collectors.has("partitions") ? partitionFamilies(broker) : "") +
     (collectors.has("groups") && extra.groupLags !== undefined ? groupFamilies(extra.groupLags) : "") +
     (collectors.has("keys") ? keyIndexFamilies(broker) : "");
@@ -54,8 +56,8 @@ function brokerFamilies(broker: BrokerApi, extra: MetricsExtra): string {
       [{}, produceLatency],
     ]) +
     histograms("sentinel_fetch_duration_seconds", "Time from a fetch request to its answer", [[{}, fetchLatency]]) +
-    httpFamilies(extra) +
-    (extra.node === undefined ? "" : nodeFamilies(extra.node, broker.queueLatency)) +
+    httpFamilies(extra) + clusterFamilies(broker.describeCluster()) +
+    (extra.node === undefined ? "" : nodeFamilies(extra.node, broker.stepTimes)) +
     gauge("sentinel_idempotency_keys", "Idempotency keys that are kept", counters.idempotencyKeys) +
     counter(
       "sentinel_idempotency_replays_total",

@@ -33,6 +33,8 @@ export class Progress {
   isFull = false;
   /** It had all that was committed at the heartbeat before the last one. Only such a replica may become a voter. */
   hasCaughtUp = false;
+  /** When it last answered and had caught up. For people: no rule rests on it. */
+  caughtUpMs: number;
   /** A learner that must begin again: the end of its log, which the order names. */
   restartsAt: Offset | null = null;
 
@@ -49,6 +51,7 @@ export class Progress {
     this.replica = replica;
     this.nextOffset = nextOffset;
     this.heardMs = nowMs;
+    this.caughtUpMs = nowMs;
   }
 
   /** Whether records may go out. */
@@ -59,6 +62,7 @@ export class Progress {
 
   beginHeartbeat(committedOffset: Offset): void {
     this.hasCaughtUp = this.matchOffset >= this.#committedAtHeartbeat;
+    if (this.hasCaughtUp) this.caughtUpMs = this.heardMs;
     this.#committedAtHeartbeat = committedOffset;
   }
 

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
+import { inSync } from "../../src/broker/topics/whole_topic.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { ENGINES } from "../storage/log_life.ts";
 import { bySize } from "../test_size.ts";
@@ -27,6 +28,23 @@ async function run(nodes: ThreeNodes, random: SeededRandom): Promise<void> {
   }
   await nodes.settle();
 }
+
+test("a replica that lacks records is out of sync after a while, and in sync when it has them", async () => {
+  const nodes = new ThreeNodes(ENGINES[0]!, new SeededRandom(1));
+  await nodes.start();
+  await nodes.settle();
+  const leader = () => nodes.up.map((node) => nodes.replicaOf(node)).find(({ isLeader }) => isLeader)!;
+  const { node } = leader().followers[0]!;
+  const after = async (ms: number): Promise<number[]> => {
+    for (let passedMs = 0; passedMs < ms; passedMs += 250) await nodes.pass(250, true);
+    return inSync([node], leader().followers);
+  };
+  nodes.crash(node, "kill");
+  while (leader().endOffset === leader().highWatermark) nodes.append();
+  assert.deepEqual([await after(LIMITS.replicaLagMsMax - 2_000), await after(3_000)], [[node], []]);
+  await nodes.startNode(node);
+  assert.deepEqual(await after(3_000), [node]);
+});
 
 for (const engine of ENGINES) {
   test(`three replicas with ${engine.name} keep what was acknowledged, from ${SEEDS} seeds`, async () => {

@@ -99,7 +99,7 @@ const CHECKS = {
       const names = [...text.matchAll(/\b(?:sentinel|process)_[a-z_]+/g)].map(([name]) => name.replace(/_bucket$/, ""));
       // Rules are files too.
       const unknown = [...new Set(names)].filter((name) => !known.has(name) && !name.startsWith("sentinel_alerts"));
-      equal(unknown.filter((name) => !name.startsWith("sentinel_tree_")), [], file);
+      equal(unknown.filter((name) => !/^sentinel_(tree_|raft_follower_lag$)/.test(name)), [], file);
     }
   },
 
@@ -133,8 +133,8 @@ async function readMetrics() {
   }
 }
 
-/** Series that need what the broker of this test does not have: a tree, errors of a second ago. */
-const EMPTY_PANELS = ["Tree"];
+/** Series that need what the broker of this test does not have: a tree, other nodes. */
+const EMPTY_PANELS = ["Tree", "Lag of followers"];
 
 async function checkPanels(cache) {
   const { command, env } = debianProgram(cache, "promtool", ["prometheus"]);

@@ -40,6 +40,7 @@ test("requests count by face and name, and a produce by its steps to the disk", 
   assert.equal(count('step="queue"'), 1);
   assert.ok(count('step="write"') >= 1);
   assert.ok(count('step="sync"') >= 1);
+  assert.equal(count('step="replicate"'), 0);
   assert.match(text, /^process_resident_memory_bytes [1-9]\d+$/m);
   assert.match(text, /^sentinel_build_info\{version="[^"]+",runtime="[^"]+"\} 1$/m);
 });

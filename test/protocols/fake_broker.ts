@@ -8,7 +8,7 @@ import type { PlacementApi } from "../../src/broker/placement/placement_api.ts";
 import type { BrokerApi, KeyedOutcome, ProduceOutcome, RoutedRecord } from "../../src/broker/broker_api.ts";
 import type { KeyIndexProgress, KeyLookup, KeyLookupRequest, KeysApi } from "../../src/broker/key_index/keys_api.ts";
 import { wholeTopic } from "../../src/broker/topics/whole_topic.ts";
-import { LatencyHistogram } from "../../src/broker/counters.ts";
+import { LatencyHistogram, StepTimes } from "../../src/broker/counters.ts";
 import { noCounts } from "../../src/broker/counters.ts";
 import type {
   BrokerCounters,
@@ -62,7 +62,7 @@ export class FakeBroker implements BrokerApi {
   readonly counters: BrokerCounters = noCounts();
   readonly produceLatency: LatencyHistogram = new LatencyHistogram();
   readonly fetchLatency: LatencyHistogram = new LatencyHistogram();
-  readonly queueLatency: LatencyHistogram = new LatencyHistogram();
+  readonly stepTimes: StepTimes = new StepTimes();
   readonly startedMonotonicMs = 0;
   groups: GroupsApi = NO_GROUPS;
   readonly access = NO_ACCESS;

@@ -10,7 +10,7 @@ import { recordBytes } from "../../records/build_batch.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { StoreStats } from "../../storage/key_value_store.ts";
 import type { BrokerApi, KeyedOutcome, ProduceOutcome, RoutedRecord } from "../broker_api.ts";
-import type { LatencyHistogram } from "../counters.ts";
+import type { LatencyHistogram, StepTimes } from "../counters.ts";
 import type { GroupsApi } from "../groups/groups_api.ts";
 import type { KeyIndexProgress, KeyLookup, KeyLookupRequest, KeysApi } from "../key_index/keys_api.ts";
 import type { PlacementApi } from "../placement/placement_api.ts";
@@ -309,9 +309,9 @@ export class AuthorizedBroker implements BrokerApi {
     return this.#broker.fetchLatency;
   }
 
-  get queueLatency(): LatencyHistogram {
+  get stepTimes(): StepTimes {
     this.#needCluster("describe");
-    return this.#broker.queueLatency;
+    return this.#broker.stepTimes;
   }
 
   treeStats(): StoreStats | null {

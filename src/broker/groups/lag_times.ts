@@ -8,6 +8,8 @@ import type { GroupLag } from "./groups_api.ts";
 
 /** Offsets of one partition whose time is remembered: about one for each group that reads it. */
 const KNOWN_OFFSETS_MAX = 64;
+/** Each election takes an offset, which no group has to read. So many in a row are passed over. */
+const ELECTIONS_MAX = 64;
 
 /** Looks up when the first record came that a group has not committed: the newest time of its batch. */
 export class LagTimes {
@@ -42,11 +44,14 @@ export class LagTimes {
     return found;
   }
 
-  /** Null: the partition cannot be read, or its records have no time. */
+  /** Null: the partition cannot be read, or its records have no time. Infinity: none has come yet. */
   async #read(replica: Replica, offset: Offset): Promise<TimestampMs | null> {
     try {
-      const read = replica.read(offset, 1);
-      const [batch] = read instanceof Promise ? await read : read;
+      let [batch] = await replica.read(offset, 1);
+      for (let passed = 0; batch?.isControl && passed < ELECTIONS_MAX; passed++) {
+        if (batch.endOffset >= replica.highWatermark) return Infinity;
+        [batch] = await replica.read(batch.endOffset, 1);
+      }
       if (batch === undefined || batch.maxTimestamp < 0) return null;
       let known = this.#known.get(replica);
       if (known === undefined || known.size >= KNOWN_OFFSETS_MAX) {

@@ -9,7 +9,7 @@ import type { Compression } from "../../platform/compression.ts";
 import type { RecordInput } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { ProduceOutcome, RoutedRecord } from "../broker_api.ts";
-import type { LatencyHistogram } from "../counters.ts";
+import type { StepTimes } from "../counters.ts";
 import { Partitioner } from "./partitioner.ts";
 import type { PartitionerName } from "./partitioner.ts";
 import { buildRun, cutRun } from "./cut_run.ts";
@@ -34,8 +34,7 @@ export interface ProducerOptions {
   /** Where there is no disk, nothing is synced: what an acknowledgement may say then. */
   readonly inMemory: boolean;
   readonly counters: BrokerCounters;
-  /** See `BrokerApi.queueLatency`. */
-  readonly queueLatency: LatencyHistogram;
+  readonly stepTimes: StepTimes;
 }
 
 interface CheckedBatch {
@@ -243,14 +242,18 @@ export class Producing {
     const release = (): void => void (this.#pendingBytes -= bytes);
     let isQueued = false;
     try {
-      const { clock, queueLatency } = this.#options;
+      const { clock, stepTimes } = this.#options;
       const queuedMs = clock.monotonicMs();
       for (let room = replica.waitForRoom(); room !== null; room = replica.waitForRoom()) await room;
-      queueLatency.record(clock.monotonicMs() - queuedMs);
+      const appendedMs = clock.monotonicMs();
+      stepTimes.queue.record(appendedMs - queuedMs);
       assertExpectedOffset(replica, options);
       const { first, acknowledged, original } = appendBatches(replica, batches);
       // What is queued takes room until it is stored, also where nobody waits for it.
-      acknowledged.then(release, release);
+      acknowledged.then(() => {
+        release();
+        if (original === undefined && isReplicated(topic)) stepTimes.replicate.record(clock.monotonicMs() - appendedMs);
+      }, release);
       isQueued = true;
       let count = 0;
       for (const batch of batches) count += batch.recordCount;
@@ -277,9 +280,12 @@ export class Producing {
   /** What an acknowledgement stands on. */
   durabilityOf(topic: Topic, options: ProduceOptions): DurabilityReached {
     if (this.#options.inMemory || options.acks === "none") return "memory";
-    const isReplicated = (topic.entry.assignment?.[0]?.length ?? 1) > 1;
-    return isReplicated ? "quorum-fsync" : topic.settings.replica.durability;
+    return isReplicated(topic) ? "quorum-fsync" : topic.settings.replica.durability;
   }
+}
+
+function isReplicated({ entry }: Topic): boolean {
+  return (entry.assignment?.[0]?.length ?? 1) > 1;
 }
 
 function sequenced(producer: RecordsProducer | undefined, partition: PartitionId) {

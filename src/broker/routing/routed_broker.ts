@@ -63,7 +63,7 @@ export class RoutedBroker implements BrokerApi, Leaders {
   readonly counters: BrokerApi["counters"];
   readonly produceLatency: BrokerApi["produceLatency"];
   readonly fetchLatency: BrokerApi["fetchLatency"];
-  readonly queueLatency: BrokerApi["queueLatency"];
+  readonly stepTimes: BrokerApi["stepTimes"];
   readonly startedMonotonicMs: number;
   readonly access: AccessApi;
   readonly placement: PlacementApi;
@@ -81,7 +81,7 @@ export class RoutedBroker implements BrokerApi, Leaders {
     this.counters = broker.counters;
     this.produceLatency = broker.produceLatency;
     this.fetchLatency = broker.fetchLatency;
-    this.queueLatency = broker.queueLatency;
+    this.stepTimes = broker.stepTimes;
     this.startedMonotonicMs = broker.startedMonotonicMs;
     this.access = broker.access;
     this.placement = broker.placement;

@@ -23,6 +23,7 @@ import type {
   JoinGroupRequest,
   PartitionOutcome,
 } from "../groups/groups_api.ts";
+import { lagsAtLeaders } from "../groups/lags_at_leaders.ts";
 import type { LeasesApi, PendingLeases, TakeRequest } from "../leases/leases_api.ts";
 import type { Answer, Arguments, AskOptions, MethodName, NodeCalls, Owner } from "./node_calls.ts";
 import type { GroupMethod } from "./node_service.ts";
@@ -124,15 +125,8 @@ export class RoutedGroups implements GroupsApi {
     return { error: lists.find(({ error }) => error !== null)?.error ?? null, groups };
   }
 
-  /** The coordinator knows the positions, and the leaders where their partitions end. */
   async lags(groupId: string): Promise<readonly GroupLag[]> {
-    const lags = await this.#askGroup("lags", [groupId], REPEATABLE);
-    const topics = [...new Set(lags.map(({ topic }) => topic))];
-    const states = await this.#options.broker.partitionStates(topics);
-    return lags.map((lag) => {
-      const end = states[topics.indexOf(lag.topic)]?.[lag.partition]?.highWatermark ?? lag.end;
-      return { ...lag, end, lag: Math.max(0, end - lag.offset) };
-    });
+    return await lagsAtLeaders(this.#options.broker, await this.#askGroup("lags", [groupId], REPEATABLE));
   }
 
   ownLags(): IterableIterator<GroupLag> {

@@ -43,6 +43,7 @@ export function describeReplicas(topic: Topic): PartitionState[] {
     bytes: replica.sizeBytes,
     ...offlineOf(replica),
     ...damageOf(replica),
+    ...followersOf(replica),
   }));
 }
 
@@ -60,6 +61,10 @@ export function describeTroubles({ entry, replicas }: Topic, node: NodeId): Repl
 
 function offlineOf({ failure }: Replica): Pick<PartitionState, "offline"> {
   return failure === null ? {} : { offline: failure.message };
+}
+
+function followersOf({ followers = [] }: Replica): Pick<PartitionState, "followers"> {
+  return followers.length === 0 ? {} : { followers };
 }
 
 function damageOf({ scrubbing }: Replica): Pick<PartitionState, "damaged"> {

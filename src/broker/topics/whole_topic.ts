@@ -1,3 +1,4 @@
+import type { NodeId } from "../../base/ids.ts";
 import type { BrokerApi } from "../broker_api.ts";
 import type { PartitionState, TopicDescription, WholeTopic } from "../types.ts";
 
@@ -9,14 +10,16 @@ export async function wholeTopics(
   const states = await broker.partitionStates(topics.map(({ name }) => name));
   return topics.map((topic, at) => ({
     ...topic,
-    partitions: topic.partitions.map(({ partition, leader, epoch, replicas, isr }) => ({
-      leader,
-      epoch,
-      replicas,
-      isr,
-      ...(states[at]?.[partition] ?? goneState(partition)),
-    })),
+    partitions: topic.partitions.map(({ partition, leader, epoch, replicas, isr }) => {
+      const { followers, ...state } = states[at]?.[partition] ?? goneState(partition);
+      return { leader, epoch, replicas, isr: inSync(isr, followers), ...state };
+    }),
   }));
+}
+
+/** Every node knows which replicas are up. Only the leader knows which of them keep up. */
+export function inSync(up: readonly NodeId[], followers: PartitionState["followers"] = []): NodeId[] {
+  return up.filter((node) => followers.every((follower) => follower.node !== node || follower.isInSync));
 }
 
 export async function wholeTopic(

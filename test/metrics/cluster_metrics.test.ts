@@ -1,0 +1,67 @@
+/** `/metrics` of the nodes of a cluster. */
+import { deepEqual, equal, ok } from "node:assert/strict";
+import { setTimeout as pause } from "node:timers/promises";
+import { TestCluster } from "../cluster/cluster_fixture.ts";
+import { httpFace } from "../cluster/http_face.ts";
+import { deepTest } from "../test_size.ts";
+
+/** The values of the samples that begin so, on all nodes that run. */
+async function samples({ brokers }: TestCluster, name: string): Promise<number[]> {
+  const texts = await Promise.all(
+    brokers.map(async (each) => await (await httpFace(each).call("GET", "/metrics")).text()),
+  );
+  return texts.join("").split("\n").filter((line) => line.startsWith(name)).map((line) => Number(line.split(" ")[1]));
+}
+
+async function untilSum(cluster: TestCluster, name: string, isRight: (sum: number) => boolean): Promise<void> {
+  while (!isRight((await samples(cluster, name)).reduce((sum, value) => sum + value, 0))) await pause(10);
+}
+
+deepTest(
+  "a node that is gone shows in replicas and lag until it is back; a majority that is gone, in leaders",
+  async () => {
+    await using cluster = await TestCluster.start(3, { offsetsTopicPartitions: 2 });
+    await cluster.createTopic("orders");
+    // With those of groups and of idempotency keys.
+    const isAll = (partitions: number) => partitions === 4;
+    await untilSum(cluster, "sentinel_raft_led_partitions", isAll);
+    await untilSum(cluster, "sentinel_raft_controller ", (sum) => sum === 1);
+    await cluster.stopNode(3);
+    await untilSum(cluster, "sentinel_raft_under_replicated_partitions", isAll);
+    deepEqual(await samples(cluster, "sentinel_nodes_down"), [1, 1]);
+    await httpFace(cluster.broker(1)).json("POST", "/v1/topics/orders/records", Array(100).fill({ value: 1 }));
+    ok(cluster.brokers.some(({ stepTimes }) => stepTimes.replicate.count === 1));
+    await untilSum(cluster, 'sentinel_raft_follower_lag{follower="3"}', (lag) => lag >= 100);
+    await cluster.startNode(3);
+    await untilSum(cluster, "sentinel_raft_follower_lag", (lag) => lag === 0);
+    await untilSum(cluster, "sentinel_raft_under_replicated_partitions", (sum) => sum === 0);
+    for (const node of [2, 3]) await cluster.stopNode(node);
+    await untilSum(cluster, "sentinel_raft_leaderless_partitions", isAll);
+  },
+);
+
+deepTest("a group's lag is right where its coordinator has no replica, and a node tells only of its own", async () => {
+  await using cluster = await TestCluster.start(3, { offsetsTopicPartitions: 1 });
+  await cluster.controller.createTopic("orders", { assignment: [[1], [2], [3]] });
+  const { json } = httpFace(cluster.controller);
+  for (const partition of [0, 1, 2]) {
+    await json("POST", "/v1/topics/orders/records", Array(5).fill({ value: 1, partition }));
+    await json("PUT", "/v1/groups/g/offsets", { offsets: [{ topic: "orders", partition, offset: 1 }] });
+  }
+  await untilSum(cluster, "sentinel_group_lag{", (lag) => lag === 3 * 4);
+  deepEqual(await samples(cluster, "sentinel_partition_high_watermark"), [5, 5, 5]);
+  equal(cluster.controller.stepTimes.replicate.count, 0);
+});
+
+deepTest("an election does not make a group late", async () => {
+  await using cluster = await TestCluster.start(3, { offsetsTopicPartitions: 1 });
+  await cluster.controller.createTopic("orders", { assignment: [[3, 2, 1]] });
+  const { json } = httpFace(cluster.controller);
+  const { offsets: [[partition, offset]] } = await json("POST", "/v1/topics/orders/records", { value: 1 });
+  await json("PUT", "/v1/groups/g/offsets", { offsets: [{ topic: "orders", partition, offset: offset + 1 }] });
+  await cluster.stopNode((await json("GET", "/v1/topics/orders")).partitions[0].leader);
+  await untilSum(cluster, "sentinel_group_lag{", (lag) => lag > 0);
+  let seconds: number[] = [];
+  while (seconds.length === 0) seconds = await pause(10).then(() => samples(cluster, "sentinel_group_lag_seconds"));
+  deepEqual(seconds, [0]);
+});
