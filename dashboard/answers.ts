@@ -27,15 +27,19 @@ export interface NodeState {
   readonly history: History;
 }
 
+export interface NodeAddress {
+  readonly id: number;
+  readonly host: string;
+  readonly port: number;
+  readonly http: string | null;
+}
+
 export interface Cluster {
   readonly clusterId: string;
+  /** −1: there is none now. */
   readonly controller: number;
-  readonly nodes: readonly {
-    readonly id: number;
-    readonly host: string;
-    readonly port: number;
-    readonly http: string | null;
-  }[];
+  readonly nodes: readonly NodeAddress[];
+  readonly down: readonly NodeAddress[];
 }
 
 export interface Partition {

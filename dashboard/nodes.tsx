@@ -1,14 +1,14 @@
 import type { Cluster, NodeState } from "./answers.ts";
-import { call } from "./api.ts";
 import { type Fact, Facts, Fault, Mark, ViewHead } from "./parts.tsx";
-import { usePolled } from "./polled.ts";
-import { node } from "./state.ts";
+import { linkTo } from "./route.ts";
+import { node, useCluster, useLeaders } from "./state.ts";
 import { Table } from "./table.tsx";
 import { bytesText, countText, durationText } from "./texts.ts";
 import { TryIt } from "./try_it.tsx";
 
 export function Nodes() {
-  const { value: cluster, fault } = usePolled((signal) => call<Cluster>("v1/cluster?limit=1", { signal }), 5_000);
+  const { value: cluster, fault } = useCluster();
+  const leaders = useLeaders().value;
   const own = node.value;
   return (
     <>
@@ -19,17 +19,26 @@ export function Nodes() {
         <h2>All nodes</h2>
         <Table
           label="Nodes"
-          rows={cluster?.nodes ?? []}
+          rows={[...cluster?.nodes ?? [], ...cluster?.down ?? []].sort((left, right) => left.id - right.id)}
           keyOf={({ id }) => String(id)}
           empty="Loading…"
           columns={[
-            { title: "Node", show: ({ id }) => id },
-            { title: "Kafka, native frames", show: ({ host, port }) => <code>{`${host}:${port}`}</code> },
-            { title: "HTTP", show: ({ http }) => <code>{http ?? "–"}</code> },
+            { title: "Node", show: ({ id }) => id === own?.id ? `${id} (this one)` : id },
+            { title: "State", show: ({ id }) => <NodeMark id={id} cluster={cluster!} /> },
             {
-              title: "Role",
-              show: ({ id }) =>
-                cluster?.controller === id ? <Mark kind="good">Controller</Mark> : <Mark kind="quiet">Broker</Mark>,
+              title: "Kafka, gRPC, native frames",
+              isExtra: true,
+              show: ({ host, port }) => <code>{`${host}:${port}`}</code>,
+            },
+            {
+              title: "HTTP",
+              show: ({ http }) => http === null ? "–" : <a href={`${http}/${linkTo("nodes")}`}>{http}</a>,
+            },
+            {
+              title: "Partitions led",
+              isNumber: true,
+              isExtra: true,
+              show: ({ id }) => leaders === undefined ? "–" : countText(leaders.filter((each) => each === id).length),
             },
           ]}
         />
@@ -39,11 +48,16 @@ export function Nodes() {
   );
 }
 
+function NodeMark({ id, cluster }: { id: number; cluster: Cluster }) {
+  if (cluster.down.some((each) => each.id === id)) return <Mark kind="bad">Down</Mark>;
+  return <Mark kind="good">{cluster.controller === id ? "Up, controller" : "Up"}</Mark>;
+}
+
 function ThisNode({ state }: { state: NodeState }) {
   const { disk: { path, totalBytes, usableBytes } } = state;
   const facts: readonly Fact[] = [
     {
-      name: "Up for",
+      name: `Node ${state.id} is up for`,
       value: durationText(Date.now() - state.startedAt),
       note: `Sentinel ${state.version}, ${state.runtime}`,
     },

@@ -1,8 +1,8 @@
-import type { GroupRow, NodeState } from "./answers.ts";
+import type { Cluster, GroupRow, NodeState } from "./answers.ts";
 import { Chart, minutes } from "./chart.tsx";
 import { type Fact, Facts, Mark, ViewHead } from "./parts.tsx";
 import { linkTo } from "./route.ts";
-import { type LiveTopic, node, useGroups, useTopics } from "./state.ts";
+import { type LiveTopic, node, useCluster, useGroups, useTopics } from "./state.ts";
 import { Table } from "./table.tsx";
 import { agoText, bytesText, countText, durationText, plural, rateText } from "./texts.ts";
 import { TryIt } from "./try_it.tsx";
@@ -19,6 +19,8 @@ export function Overview() {
   const topics = useTopics();
   const groups = useGroups();
   const state = node.value;
+  const cluster = useCluster().value;
+  const isCluster = cluster !== undefined && cluster.nodes.length + cluster.down.length > 1;
   return (
     <>
       <ViewHead title="Overview">
@@ -36,13 +38,22 @@ export function Overview() {
         </div>
       </ViewHead>
       <Attention
-        faults={faultsOf(state, topics.value ?? [], groups.value ?? [])}
+        faults={[
+          ...clusterFaultsOf(cluster, topics.value ?? []),
+          ...faultsOf(state, topics.value ?? [], groups.value ?? []),
+        ]}
         isKnown={topics.value !== undefined}
       />
       {state !== null && topics.value !== undefined && (
-        <Facts label="In all" facts={factsOf(state, topics.value, groups.value ?? [])} />
+        <Facts
+          label="In all"
+          facts={[
+            ...factsOf(topics.value, groups.value ?? []),
+            ...isCluster ? clusterFactsOf(cluster, topics.value) : nodeFactsOf(state),
+          ]}
+        />
       )}
-      {state !== null && <Charts state={state} />}
+      {state !== null && <Charts state={state} where={isCluster ? `, node ${state.id}` : ""} />}
       {topics.value?.length === 0 ? <TryIt /> : (
         <div class="columns">
           <section>
@@ -59,21 +70,46 @@ export function Overview() {
   );
 }
 
-function factsOf(state: NodeState, topics: readonly LiveTopic[], groups: readonly GroupRow[]): readonly Fact[] {
-  const sum = (valueOf: (topic: LiveTopic) => number): number => topics.reduce((all, topic) => all + valueOf(topic), 0);
-  const { disk: { usableBytes }, memoryBytes, connections, history } = state;
+function sum(topics: readonly LiveTopic[], name: Exclude<keyof LiveTopic, "name" | "topicId">): number {
+  return topics.reduce((all, topic) => all + (topic[name] ?? 0), 0);
+}
+
+function factsOf(topics: readonly LiveTopic[], groups: readonly GroupRow[]): readonly Fact[] {
   return [
-    { name: "Topics", value: countText(topics.length), note: plural(sum(({ partitions }) => partitions), "partition") },
+    { name: "Topics", value: countText(topics.length), note: plural(sum(topics, "partitions"), "partition") },
     {
       name: "Stored",
-      value: bytesText(sum(({ bytes }) => bytes)),
-      note: plural(sum(({ records }) => records), "record"),
+      value: bytesText(sum(topics, "bytes")),
+      note: plural(sum(topics, "records"), "record"),
     },
     {
       name: "Consumer groups",
       value: countText(groups.length),
       note: `${countText(groups.reduce((all, { lag }) => all + lag, 0))} behind in all`,
     },
+  ];
+}
+
+function clusterFactsOf({ nodes, down, controller }: Cluster, topics: readonly LiveTopic[]): readonly Fact[] {
+  const all = sum(topics, "partitions");
+  return [
+    {
+      name: "Records a second",
+      value: rateText(topics.every(({ rate }) => rate === undefined) ? undefined : sum(topics, "rate")),
+      note: "written, on all nodes",
+    },
+    {
+      name: "Nodes up",
+      value: `${nodes.length} of ${nodes.length + down.length}`,
+      note: controller < 0 ? "no controller" : `node ${controller} is the controller`,
+    },
+    { name: "In sync", value: `${countText(all - sum(topics, "faulty"))} of ${countText(all)}`, note: "partitions" },
+  ];
+}
+
+function nodeFactsOf(state: NodeState): readonly Fact[] {
+  const { disk: { usableBytes }, memoryBytes, connections, history } = state;
+  return [
     { name: "Connections", value: countText(connections), note: `${rateText(history.errors.at(-1))} errors a second` },
     { name: "Memory", value: memoryBytes === null ? "–" : bytesText(memoryBytes), note: "of the process" },
     {
@@ -84,24 +120,25 @@ function factsOf(state: NodeState, topics: readonly LiveTopic[], groups: readonl
   ];
 }
 
-function Charts({ state: { history } }: { state: NodeState }) {
+/** Of the partitions that this node leads. */
+function Charts({ state: { history }, where }: { state: NodeState; where: string }) {
   const { times } = history;
   return (
     <div class="charts">
       <Chart
-        title="Records a second"
+        title={`Records a second${where}`}
         times={times}
         text={rateText}
         lines={[{ name: "in", values: history.recordsIn }, { name: "out", values: history.recordsOut }]}
       />
       <Chart
-        title="Bytes a second"
+        title={`Bytes a second${where}`}
         times={times}
         text={bytesText}
         lines={[{ name: "in", values: history.bytesIn }, { name: "out", values: history.bytesOut }]}
       />
       <Chart
-        title="Time to store (p99)"
+        title={`Time to store (p99)${where}`}
         times={times}
         text={durationText}
         lines={[{ name: "produce", values: history.produceMs }]}
@@ -175,6 +212,18 @@ function Attention({ faults, isKnown }: { faults: readonly FaultLine[]; isKnown:
   );
 }
 
+/** A node that is down takes a replica from every topic: that is one line, not one for each. */
+function clusterFaultsOf(cluster: Cluster | undefined, topics: readonly LiveTopic[]): FaultLine[] {
+  const link = linkTo("nodes");
+  const faults = (cluster?.down ?? []).map(({ id }) => ({ text: `Node ${id} is down`, link }));
+  if (cluster?.controller === -1) faults.push({ text: "There is no controller: topics cannot be changed", link });
+  const lacking = sum(topics, "underReplicated");
+  if (lacking > 0) {
+    faults.push({ text: `${plural(lacking, "partition")} with too few replicas`, link: linkTo("topics") });
+  }
+  return faults;
+}
+
 function faultsOf(state: NodeState | null, topics: readonly LiveTopic[], groups: readonly GroupRow[]): FaultLine[] {
   const faults: FaultLine[] = [];
   const { totalBytes = null, usableBytes = null } = state?.disk ?? {};
@@ -186,10 +235,10 @@ function faultsOf(state: NodeState | null, topics: readonly LiveTopic[], groups:
   if (delayMs >= EVENT_LOOP_MS_MAX) {
     faults.push({ text: `The node is overloaded: work waits for ${durationText(delayMs)}`, link: linkTo("nodes") });
   }
-  for (const { name, faulty } of topics) {
-    if (faulty === 0) continue;
+  for (const { name, faulty, underReplicated } of topics) {
+    if (faulty === underReplicated) continue;
     faults.push({
-      text: `${name}: ${plural(faulty, "partition")} with a fault`,
+      text: `${name}: ${plural(faulty - underReplicated, "partition")} offline or damaged`,
       link: linkTo("topics", name, "partitions"),
     });
   }

@@ -1,6 +1,6 @@
 /** What several views show: this node, its topics, its groups. */
 import { signal } from "@preact/signals";
-import type { GroupRow, History, NodeState, TopicRow } from "./answers.ts";
+import type { Cluster, GroupRow, History, NodeState, TopicRow } from "./answers.ts";
 import { call, withQuery } from "./api.ts";
 import { type Polled, usePolled } from "./polled.ts";
 
@@ -14,8 +14,10 @@ export async function loadNode(abort: AbortSignal): Promise<void> {
   const known = node.value;
   const after = known?.history.times.at(-1);
   const answer = await call<NodeState>(withQuery("v1/node", { after }), { signal: abort });
-  const isSame = known !== null && known.startedAt === answer.startedAt;
-  node.value = isSame ? { ...answer, history: joined(known.history, answer.history) } : answer;
+  if (known === null) node.value = answer;
+  // Behind a load balancer it may be another node, with a past of its own.
+  else if (known.startedAt !== answer.startedAt) node.value = await call<NodeState>("v1/node", { signal: abort });
+  else node.value = { ...answer, history: joined(known.history, answer.history) };
 }
 
 function joined(old: History, fresh: History): History {
@@ -55,6 +57,16 @@ async function loadTopics(abort: AbortSignal): Promise<readonly LiveTopic[]> {
 
 export function useGroups(): Polled<readonly GroupRow[]> {
   return usePolled((abort) => loadPages<GroupRow>("v1/groups", "groups", abort), 5_000);
+}
+
+export function useCluster(): Polled<Cluster> {
+  return usePolled((signal) => call<Cluster>("v1/cluster?limit=1", { signal }), 2_000);
+}
+
+/** The node that leads each partition of each topic. */
+export function useLeaders(): Polled<readonly number[]> {
+  const load = (abort: AbortSignal) => loadPages<{ leaders: number[] }>("v1/cluster", "leaders", abort);
+  return usePolled(async (abort) => (await load(abort)).flatMap(({ leaders }) => leaders), 5_000);
 }
 
 async function loadPages<Row>(path: string, member: string, abort: AbortSignal): Promise<Row[]> {

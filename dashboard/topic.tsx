@@ -6,7 +6,7 @@ import { Records } from "./records.tsx";
 import { linkTo } from "./route.ts";
 import { node } from "./state.ts";
 import { Table } from "./table.tsx";
-import { bytesText, countText, exactText, plural } from "./texts.ts";
+import { bytesText, exactText, plural } from "./texts.ts";
 
 const TABS = [["records", "Records"], ["partitions", "Partitions"], ["settings", "Settings"]] as const;
 
@@ -120,7 +120,8 @@ function Partitions({ partitions }: { partitions: readonly Partition[] }) {
             show: ({ highWatermark }) => exactText(highWatermark),
           },
           { title: "Size", isNumber: true, by: ({ bytes }) => bytes, show: ({ bytes }) => bytesText(bytes) },
-          { title: "Leader", isNumber: true, isExtra: true, show: ({ leader }) => leader },
+          { title: "Leader", isNumber: true, isExtra: true, show: ({ leader }) => leader < 0 ? "–" : leader },
+          { title: "Nodes", isExtra: true, show: ({ replicas }) => replicas.join(", ") },
           { title: "In sync", isExtra: true, show: ({ isr, replicas }) => `${isr.length} of ${replicas.length}` },
           { title: "State", show: (row) => <PartitionState partition={row} /> },
         ]}
@@ -132,7 +133,8 @@ function Partitions({ partitions }: { partitions: readonly Partition[] }) {
 function PartitionState({ partition: { offline, damaged, isr, replicas } }: { partition: Partition }) {
   if (offline !== undefined) return <Mark kind="bad">Offline: {offline}</Mark>;
   if (damaged !== undefined) return <Mark kind="bad">Damaged: {damaged}</Mark>;
-  if (isr.length < replicas.length) return <Mark kind="warn">{countText(replicas.length - isr.length)} behind</Mark>;
+  const behind = replicas.filter((id) => !isr.includes(id));
+  if (behind.length > 0) return <Mark kind="warn">Behind: node {behind.join(", ")}</Mark>;
   return <Mark kind="good">OK</Mark>;
 }
 

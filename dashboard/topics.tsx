@@ -71,8 +71,12 @@ export function Topics() {
                 title: "State",
                 isExtra: true,
                 by: ({ faulty }) => -faulty,
-                show: ({ faulty }) =>
-                  faulty === 0 ? <Mark kind="good">OK</Mark> : <Mark kind="bad">{plural(faulty, "fault")}</Mark>,
+                show: ({ faulty, underReplicated }) =>
+                  faulty === 0
+                    ? <Mark kind="good">OK</Mark>
+                    : faulty === underReplicated
+                    ? <Mark kind="warn">Lacks replicas</Mark>
+                    : <Mark kind="bad">{plural(faulty, "fault")}</Mark>,
               },
             ]}
           />

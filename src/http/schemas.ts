@@ -175,6 +175,7 @@ export const topicListSchema = z.object({
     bytes: z.number().int(),
     end: offset.describe("Sum of the high watermarks: it grows by each record that is written"),
     faulty: z.number().int().describe("Partitions that are offline, damaged, or not on all of their replicas"),
+    underReplicated: z.number().int().describe("Those of them that only lack replicas"),
   })),
   nextPageToken: z.string().optional(),
 });

@@ -12,20 +12,31 @@ export interface TopicRow {
   readonly end: number;
   /** Partitions that are offline, damaged, or not on all of their replicas. */
   readonly faulty: number;
+  /** Those of them that only lack replicas: they take and give records. */
+  readonly underReplicated: number;
 }
 
 export function topicRow({ name, topicId, partitions }: WholeTopic): TopicRow {
   let records = 0;
   let bytes = 0;
   let end = 0;
-  let faulty = 0;
+  let unwell = 0;
+  let underReplicated = 0;
   for (const partition of partitions) {
     records += partition.highWatermark - partition.start;
     bytes += partition.bytes;
     end += partition.highWatermark;
-    const isWhole = partition.offline === undefined && partition.damaged === undefined &&
-      partition.isr.length === partition.replicas.length;
-    if (!isWhole) faulty += 1;
+    if (partition.offline !== undefined || partition.damaged !== undefined) unwell += 1;
+    else if (partition.isr.length < partition.replicas.length) underReplicated += 1;
   }
-  return { name, topicId, partitions: partitions.length, records, bytes, end, faulty };
+  return {
+    name,
+    topicId,
+    partitions: partitions.length,
+    records,
+    bytes,
+    end,
+    faulty: unwell + underReplicated,
+    underReplicated,
+  };
 }

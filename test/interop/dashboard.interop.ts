@@ -7,10 +7,13 @@ import { createServer, request as forward } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import process from "node:process";
+import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { startBroker } from "../clients/broker_process.mjs";
 import { equal, until } from "../clients/checks.mjs";
+import { ClusterProcesses } from "../processes/cluster_processes.ts";
 import { findChromium, openPage } from "./chromium.mjs";
-import { cacheDirectory, CannotRun, install } from "./suite.mjs";
+import { check, runChecks } from "./counted_checks.mjs";
+import { cacheDirectory, install } from "./suite.mjs";
 
 const AXE = "axe-core@4.14.1";
 const MANY_TOPICS = 5_000;
@@ -319,20 +322,35 @@ async function checkReadOnly(chromium: string, axe: string): Promise<void> {
   }
 }
 
+async function checkCluster(chromium: string, axe: string): Promise<void> {
+  await using folder = await makeTemporaryDirectory();
+  await using cluster = await ClusterProcesses.start({ kinds: ["bun", "bun", "bun"], dataPath: folder.path });
+  const [first, second, third] = cluster.nodes.map(({ process }) => process);
+  const opened = await open(chromium, axe, third!.http);
+  const { page, view } = opened;
+  try {
+    await fillBroker(opened);
+    for (const text of ["3 of 3", "4 of 4", "billing"]) await shows(page, text);
+    const { id } = await (await fetch(`${first!.http}/v1/node`)).json();
+    await first!.kill();
+    await view("#/topics/orders", "user-");
+    await view("#/topics/orders/partitions", `Behind: node ${id}`);
+    await inspect(opened, "cluster-partitions");
+    await view("#/topics", "Lacks replicas");
+    for (const text of [`Node ${id} is down`, "4 partitions with too few replicas", "billing"]) await view("#/", text);
+    await inspect(opened, "cluster-overview");
+    for (const text of ["Down", "Up, controller", "(this one)"]) await view("#/nodes", text);
+    await inspect(opened, "cluster-nodes");
+    await second!.kill();
+    for (const text of ["1 of 3", "There is no controller", "orders: 3 partitions offline"]) await view("#/", text);
+  } finally {
+    await page.close();
+  }
+}
+
 async function run(): Promise<void> {
   const chromium = findChromium();
   const axe = installAxe();
-  const counts = { passed: 0, failed: 0 };
-  const check = async (what: string, work: () => Promise<void>): Promise<void> => {
-    try {
-      await work();
-      counts.passed += 1;
-      console.log(`ok      ${what}`);
-    } catch (thrown) {
-      counts.failed += 1;
-      console.log(`FAILED  ${what}: ${(thrown as Error).message}`);
-    }
-  };
   for (const runtime of (process.env["SENTINEL_INTEROP_RUNTIME"] ?? "bun deno").split(" ")) {
     const broker = await startBroker(runtime, { args: ["--dashboard-write"] });
     const opened = await open(chromium, axe, broker.http);
@@ -342,13 +360,7 @@ async function run(): Promise<void> {
   }
   const last = "it asks for a token, offers nothing that writes, and finds one topic of 5,000";
   await check(last, () => checkReadOnly(chromium, axe));
-  console.log(`${counts.passed} passed, ${counts.failed} failed`);
-  process.exit(counts.failed === 0 ? 0 : 1);
+  await check("a cluster shows its nodes and replicas while one is lost, then two", () => checkCluster(chromium, axe));
 }
 
-try {
-  await run();
-} catch (error) {
-  if (!(error instanceof CannotRun)) throw error;
-  console.log(`cannot run: ${error.message}`);
-}
+await runChecks(run);
