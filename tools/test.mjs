@@ -18,7 +18,7 @@ const RELEASE_TEST_MS_MAX = 2 * 60 * 60_000;
 /** Tests of the compiled binary; run once, since the binary brings its own runtime. */
 const BINARY_TESTS = "test/binary";
 /** Tests that start programs or wait for time-outs. They run beside all others, as they leave the processor idle. */
-const WAITING_TESTS = [BINARY_TESTS, "test/adapters", "test/cli", "test/processes"];
+const WAITING_TESTS = [BINARY_TESTS, "test/adapters", "test/cli", "test/cluster", "test/processes"];
 const KNOWN_FAULTS = "test/known_faults";
 const SLOWEST_COUNT = 25;
 

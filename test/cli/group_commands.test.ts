@@ -1,6 +1,7 @@
 /** `groups` and `consume -group` against a whole broker. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { startTestBroker } from "../server/any_node.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { runCli } from "../../src/cli/main.ts";
@@ -174,12 +175,12 @@ test("two members of one group share the partitions, and one takes over from the
   const { run } = opened;
   await run("topics", "create", "t", "-partitions", "2");
   const first = opened.run("consume", "-topic", "t", "-group", "g", "-follow", "-raw", "-max-messages", "4");
-  for (let member = 0; member === 0;) {
+  for (let member = 0; member === 0; await sleep(20)) {
     const { out } = await run("groups", "describe", "g");
     if (/^t {6}0 .*\nt {6}1 .*sentinel-cli\n$/m.test(out)) member = 1;
   }
   const second = opened.run("consume", "-topic", "t", "-group", "g", "-follow", "-raw", "-max-messages", "1");
-  for (let members = new Set<string>(); members.size < 2;) {
+  for (let members = new Set<string>(); members.size < 2; await sleep(50)) {
     const { out } = await run("groups", "describe", "g");
     members = new Set([...out.matchAll(/^t .* (sentinel-cli-\S+) /gm)].map((match) => match[1]!));
   }

@@ -1,7 +1,7 @@
 /** Fear: a partition that moves to other nodes loses records, or leaves replicas behind that somebody counts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Broker } from "../../src/broker/broker.ts";
 import { SentinelError } from "../../src/base/errors.ts";
 import { alterPartitionReassignmentsApi } from "../../src/protocols/kafka/wire/messages/alter_partition_reassignments.ts";
@@ -15,7 +15,7 @@ async function leaderOf(cluster: TestCluster, topic: string): Promise<Broker> {
   while (true) {
     const leader = cluster.find(cluster.brokers[0]!.describeTopic(topic)?.partitions[0]?.leader ?? null);
     if (leader !== undefined) return leader;
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    await sleep(5);
   }
 }
 
@@ -25,7 +25,7 @@ async function send(cluster: TestCluster, topic: string, value: string): Promise
       return void await produce(await leaderOf(cluster, topic), topic, value, 0);
     } catch (thrown) {
       if (!(thrown instanceof SentinelError) || !thrown.row.retryable) throw thrown;
-      await new Promise((resolve) => setTimeout(resolve, 5));
+      await sleep(5);
     }
   }
 }
@@ -36,7 +36,7 @@ async function read(cluster: TestCluster, topic: string): Promise<readonly strin
       return await values(await leaderOf(cluster, topic), topic);
     } catch (thrown) {
       if (!(thrown instanceof SentinelError) || !thrown.row.retryable) throw thrown;
-      await new Promise((resolve) => setTimeout(resolve, 5));
+      await sleep(5);
     }
   }
 }
@@ -51,8 +51,7 @@ test("a partition moves to other nodes while it is written, with all its records
   const sendNext = async (): Promise<void> => {
     sent.push(String(sent.length));
     await send(cluster, "orders", sent.at(-1)!);
-    // A partition with one replica in memory takes a record without a turn of the event loop.
-    await nextTurn();
+    await sleep(5);
   };
   for (let count = 0; count < 20; count += 1) await sendNext();
   for (const nodes of [[4, 2, 3], [3], [1, 2, 4], [1], [2]]) {

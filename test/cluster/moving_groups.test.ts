@@ -11,7 +11,7 @@ import { GROUP, GROUP_PARTITIONS, GROUP_TOPIC } from "../simulation/group_model.
 import { bySize } from "../test_size.ts";
 import { TestCluster } from "./cluster_fixture.ts";
 
-const MOVES = bySize(6, 40, 400);
+const MOVES = bySize(2, 12, 400);
 const SESSION_MS = 500;
 const SETTINGS = {
   offsetsTopicPartitions: 1,

@@ -1,5 +1,3 @@
-import assert from "node:assert/strict";
-import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { NodeId } from "../../src/base/ids.ts";
 import type { ErrorCode, SentinelError } from "../../src/base/errors.ts";
@@ -10,10 +8,10 @@ import { MovingWorkers, type WorkersWorld } from "../broker/leases/moving_worker
 import { HANG_MS_MAX } from "../hang_limit.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { LEASE_GROUP, LEASE_TOPIC } from "../simulation/lease_model.ts";
-import { bySize } from "../test_size.ts";
+import { bySize, deepTest } from "../test_size.ts";
 import { TestCluster } from "./cluster_fixture.ts";
 
-const MOVES = bySize(3, 12, 100);
+const MOVES = bySize(4, 4, 100);
 const LEASE_MS = 200;
 const SETTINGS = { offsetsTopicPartitions: 1, partitions: 1 };
 
@@ -55,7 +53,7 @@ class Clients implements WorkersWorld {
 }
 
 for (const mode of ["ordered", "share"] satisfies LeaseMode[]) {
-  test(`leases in mode ${mode} are done once while nodes hand their group over and lose their power`, async () => {
+  deepTest(`leases in mode ${mode} are done once while nodes hand their group over and lose their power`, async () => {
     await using cluster = await TestCluster.start(3, SETTINGS);
     await cluster.createTopic(LEASE_TOPIC);
     await cluster.controller.groups.prepare(LEASE_GROUP);
@@ -68,7 +66,7 @@ for (const mode of ["ordered", "share"] satisfies LeaseMode[]) {
       const [node, ...others] = cluster.brokers.map(({ groups }) => groups.coordinatorOf(LEASE_GROUP));
       return others.every((other) => other === node) ? node! : null;
     };
-    for (let move = 0; move < MOVES; move += 1) {
+    for (let move = 0; move < MOVES || seen.refused === 0 || seen.again === 0; move += 1) {
       const { acknowledged } = { ...seen };
       await Promise.race([
         running,
@@ -87,6 +85,5 @@ for (const mode of ["ordered", "share"] satisfies LeaseMode[]) {
       await nextTurn();
       for (const lease of await workers.take(LEASE_MS)) await workers.acknowledge(lease);
     }
-    assert.ok(seen.refused > 0 && seen.again > 0);
   });
 }

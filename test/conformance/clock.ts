@@ -44,12 +44,14 @@ export function describeClock(name: string, clock: Clock): void {
     cancel();
   });
 
-  test(`${name}: work that yields by after(0) lets timers run, and can be cancelled`, async () => {
+  test(`${name}: after(0) runs in a later turn, and can be cancelled`, async () => {
     const ran: string[] = [];
     clock.after(0, () => ran.push("cancelled"))();
-    clock.after(2, () => ran.push("timer"));
-    while (ran.length === 0) await passed(clock, 0);
-    assert.deepEqual(ran, ["timer"]);
+    const later = passed(clock, 0).then(() => ran.push("later"));
+    for (let step = 0; step < 10; step += 1) await Promise.resolve();
+    ran.push("this turn");
+    await later;
+    assert.deepEqual(ran, ["this turn", "later"]);
   });
 
   test(`${name}: after() with more than a timer can count does not run at once`, async () => {

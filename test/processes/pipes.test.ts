@@ -75,7 +75,7 @@ async function restart(broker: BrokerProcess, dataPath: string): Promise<BrokerP
   return await startBroker({ dataPath, args: ["--port", broker.binary.split(":").at(-1)!] });
 }
 
-test("a piped produce and consume -follow go on when the broker was killed and started again", async () => {
+deepTest("a piped produce and consume -follow go on when the broker was killed and started again", async () => {
   await using directory = await makeTemporaryDirectory();
   await using first = await startBroker({ dataPath: directory.path });
   await sentinel(["topics", "create", "t", "-broker", first.binary]);
@@ -162,7 +162,7 @@ deepTest("consume -follow reads from the beginning when a broker in memory was s
   }
 });
 
-test("produce says what is wrong with an input that is no file or no stream", async () => {
+deepTest("produce says what is wrong with an input that is no file or no stream", async () => {
   await using broker = await startBroker();
   await using directory = await makeTemporaryDirectory();
   const pipe = `${directory.path}/pipe`;

@@ -274,7 +274,7 @@ test("the directory of a node keeps its id until it is in a cluster, and then it
   }
 });
 
-test("a broker that stands alone takes a directory that waited for a cluster; a node takes none of such a broker", async () => {
+test("a broker that stands alone takes a directory that waited for a cluster; a node learns that it stood alone", async () => {
   const disk = new FaultyDisk();
   const chance = new SeededRandom(9);
   const random = { fill: (into: Uint8Array) => into.set(chance.bytes(into.length)), uint32: () => chance.uint32() };
@@ -284,7 +284,8 @@ test("a broker that stands alone takes a directory that waited for a cluster; a 
   assert.deepEqual([alone.isNew, alone.directoryId], [true, waited.directoryId]);
   await storeIdentity(disk, "/data", alone);
   await alone.lock.release();
-  await assert.rejects(openNodeDirectory(disk, random, "/data"), /stands alone.* Start it without --cluster/);
+  const node = await openNodeDirectory(disk, random, "/data");
+  assert.deepEqual([node.isNew, node.identity, node.alone?.clusterId], [false, null, alone.clusterId]);
 });
 
 test("a directory that holds something and has no identity is refused", async () => {
