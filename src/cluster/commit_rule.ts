@@ -26,6 +26,8 @@ export interface CommitRule {
   readonly readableFrom?: Offset;
   /** Trims all replicas, this one when a majority is sure to begin there. Left out: the log is trimmed alone. */
   trimBefore?(offset: Offset): Promise<void>;
+  /** See `Replica`. */
+  confirmLeadership?(): Promise<void>;
   /** Compaction begins. Returns up to where every replica has the log: below it tombstones may go. Left out: see `members`. */
   beginCompaction?(): Offset;
   /** Left out: there is no other replica. */

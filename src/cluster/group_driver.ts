@@ -7,10 +7,10 @@ import { type Epoch, isSameReplica, type NodeId, type Offset, type ReplicaId } f
 import { LIMITS } from "../base/limits.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
-import type { RaftMessage } from "../raft/messages.ts";
+import type { AppendEntries, InstallSnapshot, RaftMessage } from "../raft/messages.ts";
 import { nextVoters } from "../raft/next_voters.ts";
 import type { AppendRange, Progress } from "../raft/progress.ts";
-import { isMajority } from "../raft/quorum.ts";
+import { isIn, isMajority } from "../raft/quorum.ts";
 import { RaftGroup } from "../raft/raft_group.ts";
 import type { StoredVote } from "../raft/raft_output.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
@@ -18,6 +18,7 @@ import type { StoredReplica } from "../storage/node_state.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import type { CommitRule, PartitionMembers } from "./commit_rule.ts";
 import { fillGaps } from "./fill_gaps.ts";
+import { MajorityWaits } from "./majority_waits.ts";
 import type { Peers } from "./peers.ts";
 import { decodeRaftFrame } from "./raft_frames.ts";
 import { RaftOutbox } from "./raft_outbox.ts";
@@ -97,7 +98,7 @@ export class GroupDriver {
     for (const { group, fromIncarnation, toIncarnation, message } of decodeRaftFrame(bytes)) {
       const member = this.#members.get(group);
       if (member !== undefined) member.receive({ node: from, incarnation: fromIncarnation }, toIncarnation, message);
-      else if (message.kind === "AppendEntries" || message.kind === "InstallSnapshot") this.#hearLeader(group);
+      else if (isLeaders(message)) this.#hearLeader(group);
     }
   }
 
@@ -148,12 +149,6 @@ export class GroupDriver {
   }
 }
 
-interface WaitingTrim {
-  readonly offset: Offset;
-  readonly resolve: () => void;
-  readonly reject: (error: SentinelError) => void;
-}
-
 interface JoiningReplica {
   readonly log: PartitionLog;
   readonly nodes: readonly NodeId[];
@@ -167,12 +162,12 @@ class GroupMember implements CommitRule {
   onLeadershipLost: ((error: SentinelError) => void) | null = null;
   readonly #id: string;
   readonly #name: string;
-  readonly #me: ReplicaId;
+  #me: ReplicaId;
   readonly #log: PartitionLog;
   readonly #raftLog: ReplicatedLog;
   readonly #options: MemberOptions;
   readonly #onClose: () => void;
-  readonly #group: RaftGroup;
+  #group: RaftGroup;
   /** While a vote is stored, messages wait. More than so many are dropped, as a network may do. */
   #waiting: (() => void)[] | null = null;
   /** Those that should have replicas; see `Replica.setMembers`. */
@@ -192,8 +187,8 @@ class GroupMember implements CommitRule {
   #hasCaughtUp = false;
   /** A follower that needs more than its connection has room for. */
   #heldUpBy: NodeId | null = null;
-  /** Trims that a majority does not have yet. */
-  #trims: WaitingTrim[] = [];
+  readonly #trims = new MajorityWaits();
+  readonly #confirmations = new MajorityWaits();
   /** What `onRole` told last. */
   #told: Pick<CommitRule, "epoch" | "leader" | "isLeader"> = { epoch: 0, leader: null, isLeader: false };
   #isClosed = false;
@@ -270,24 +265,27 @@ class GroupMember implements CommitRule {
       return await this.#log.trimBefore(offset);
     }
     raftLog.wantedStart = Math.max(raftLog.wantedStart, offset);
-    await new Promise<void>((resolve, reject) => {
-      this.#trims.push({ offset, resolve, reject });
-      this.#input(() => void this.#group.confirmLeadership(this.#options.clock.monotonicMs()));
-    });
-    await this.#log.trimBefore(offset);
-  }
-
-  /** Settles those trims that a majority has, if this replica follows. */
-  #settleTrims(): void {
-    const { voters } = this.#raftLog;
-    const reached = this.#trims.filter(({ offset }) => {
+    await this.#askMajority(this.#trims, () => {
+      const { voters } = raftLog;
       const followers = this.#group.followers.filter(({ replica, startOffset }) =>
         startOffset >= offset && isIn(voters, replica)
       );
       return isMajority(followers.length + Number(isIn(voters, this.#me)), voters.length);
     });
-    this.#trims = this.#trims.filter((trim) => !reached.includes(trim));
-    for (const { resolve } of reached) resolve();
+    await this.#log.trimBefore(offset);
+  }
+
+  confirmLeadership(): Promise<void> {
+    return this.#askMajority(this.#confirmations, (round) => this.#group.confirmedRound >= round);
+  }
+
+  /** Begins a round of heartbeats, and waits for what their answers should say. */
+  async #askMajority(waits: MajorityWaits, isAnswered: (round: number) => boolean): Promise<void> {
+    if (this.#isClosed || !this.isLeader) throw new SentinelError("not_leader", `${this.#name} is not led here`);
+    const round = this.#group.confirmLeadership(this.#options.clock.monotonicMs());
+    const answered = waits.until(() => isAnswered(round));
+    this.#drive();
+    await answered;
   }
 
   get #isFirstVoter(): boolean {
@@ -305,9 +303,9 @@ class GroupMember implements CommitRule {
 
   tick(nowMs: number): void {
     if (this.#isUnled) this.#input(() => this.#group.campaign(nowMs));
-    if (this.#log.isFull) this.#log.retryWrite();
+    if (this.#log.isFull) this.#bearFullDisk();
     // The answers say how far the others are.
-    if (this.#trims.length > 0) this.#input(() => void this.#group.confirmLeadership(nowMs));
+    if (!this.#trims.isEmpty) this.#input(() => void this.#group.confirmLeadership(nowMs));
     const isHeldUp = this.#heldUpBy !== null && this.#options.peers.hasRoom(this.#heldUpBy);
     const isDue = isHeldUp || nowMs >= this.#group.dueMs || this.#log.failure !== null;
     if (!isDue) return;
@@ -316,6 +314,15 @@ class GroupMember implements CommitRule {
       this.#group.tick(nowMs);
       if (this.#group.isReady) this.#keepMembers(nowMs);
     });
+  }
+
+  /** A leader hands over to a voter that has stored more than it could. Where all are full it stays, and serves reads. */
+  #bearFullDisk(): void {
+    this.#log.retryWrite();
+    const { writtenOffset } = this.#log;
+    this.#group.followers.some(({ replica, matchOffset }) =>
+      matchOffset > writtenOffset && this.handOverTo(replica.node)
+    );
   }
 
   /** A new partition has had no leader yet, and its first replica should be it: the others may not have been there before. */
@@ -354,15 +361,38 @@ class GroupMember implements CommitRule {
 
   receive(from: ReplicaId, toIncarnation: number, message: RaftMessage): void {
     if (toIncarnation !== this.#me.incarnation) return this.#send(from, { kind: "Present" });
+    this.#accept(() => {
+      if (toIncarnation !== this.#me.incarnation) return;
+      const isEmptied = message.kind === "InstallSnapshot" && message.onlyAtEnd === this.#log.endOffset;
+      if (isEmptied && message.epoch >= this.epoch) this.#becomeAnother(() => this.#take(from, message));
+      else this.#take(from, message);
+    });
+  }
+
+  #take(from: ReplicaId, message: RaftMessage): void {
     // A log that has failed cannot follow. Heartbeats tell the leader so.
     if (this.#log.failure !== null && changesLog(message)) return;
-    this.#accept(() => {
-      this.#group.receive(from, message, this.#options.clock.monotonicMs());
-      if (message.kind !== "AppendEntries" || message.epoch < this.epoch) return;
-      // A replica that was made again is there when it votes.
-      const isMember = this.isVoter || !this.#nodes.includes(this.#me.node);
-      this.#hasCaughtUp ||= isMember && this.#log.committedOffset >= message.commitOffset;
-    });
+    // First: the new leader's message may commit other records at the offsets that producers wait for here.
+    if (isLeaders(message) && message.epoch > this.epoch) this.#endLeadership();
+    this.#group.receive(from, message, this.#options.clock.monotonicMs());
+    if (message.kind !== "AppendEntries" || message.epoch < this.epoch) return;
+    // A replica that was made again is there when it votes.
+    const isMember = this.isVoter || !this.#nodes.includes(this.#me.node);
+    this.#hasCaughtUp ||= isMember && this.#log.committedOffset >= message.commitOffset;
+  }
+
+  /**
+   * A learner takes a new id before it `forgets` its log. It may have been a voter once: under its old id it would be one
+   * again while it copies those times, without the records that it has answered.
+   */
+  #becomeAnother(forgets: () => void): void {
+    const { node, clock, random } = this.#options;
+    this.#stored = { ...newReplica(random), epoch: this.epoch };
+    this.#me = { node, incarnation: this.#stored.incarnation };
+    this.#group = new RaftGroup(this.#me, this.#raftLog, this.#stored, random, clock.monotonicMs());
+    this.#learners = [];
+    this.#waiting = [forgets];
+    void this.#storeVote({ epoch: this.epoch, votedFor: null }, () => {});
   }
 
   #accept(give: () => void): void {
@@ -425,7 +455,8 @@ class GroupMember implements CommitRule {
     }
     this.#tellRole();
     this.#storeVoters();
-    if (this.#trims.length > 0) this.#settleTrims();
+    this.#trims.settle();
+    this.#confirmations.settle();
     if (this.#waiting === null) this.#feed();
   }
 
@@ -466,15 +497,18 @@ class GroupMember implements CommitRule {
     for (const give of waiting) this.#accept(give);
   }
 
+  #endLeadership(): void {
+    if (!this.#wasLeading) return;
+    this.#wasLeading = false;
+    const detail = `${this.#name} has another leader now; what was sent last may be stored or not`;
+    const error = new SentinelError("not_leader", detail, { facts: { outcome: "unknown" } });
+    this.onLeadershipLost?.(error);
+    this.#endWaits(error);
+  }
+
   #tellRole(): void {
-    const isLeading = this.#group.role === "leader";
-    if (this.#wasLeading && !isLeading) {
-      const detail = `${this.#name} has another leader now; what was sent last may be stored or not`;
-      const error = new SentinelError("not_leader", detail, { facts: { outcome: "unknown" } });
-      this.onLeadershipLost?.(error);
-      this.#endTrims(error);
-    }
-    this.#wasLeading = isLeading;
+    if (this.#group.role === "leader") this.#wasLeading = true;
+    else this.#endLeadership();
     const { epoch, leader, isLeader } = this;
     const told = this.#told;
     if (told.epoch === epoch && told.leader === leader && told.isLeader === isLeader) return;
@@ -526,14 +560,15 @@ class GroupMember implements CommitRule {
     this.#options.outbox.send(to.node, { group: this.#id, fromIncarnation, toIncarnation, message });
   }
 
-  #endTrims(error: SentinelError): void {
+  #endWaits(error: SentinelError): void {
     this.#raftLog.wantedStart = 0;
-    for (const { reject } of this.#trims.splice(0)) reject(error);
+    this.#trims.fail(error);
+    this.#confirmations.fail(error);
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#endTrims(new SentinelError("not_leader", `${this.#name} is closed here`));
+    this.#endWaits(new SentinelError("not_leader", `${this.#name} is closed here`));
     this.#onClose();
   }
 }
@@ -543,8 +578,8 @@ function electedUntilMs(clock: Clock): number {
   return clock.monotonicMs() + 2 * LIMITS.raftElectionMs;
 }
 
-function isIn(replicas: readonly ReplicaId[], replica: ReplicaId): boolean {
-  return replicas.some((each) => isSameReplica(each, replica));
+function isLeaders(message: RaftMessage): message is AppendEntries | InstallSnapshot {
+  return message.kind === "AppendEntries" || message.kind === "InstallSnapshot";
 }
 
 function changesLog(message: RaftMessage): boolean {

@@ -212,6 +212,10 @@ export class LocalReplica implements Replica, LogOwner {
     this.onProgress();
   }
 
+  confirmLeadership(): Promise<void> | null {
+    return this.#rule.confirmLeadership?.() ?? null;
+  }
+
   handOverTo(node: NodeId): boolean {
     return this.#rule.handOverTo(node);
   }

@@ -1,7 +1,7 @@
 /** One partition as the broker sees it, whether it stands on one node or on several. */
 import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../base/ids.ts";
 import { partitionName } from "../base/ids.ts";
-import { SentinelError } from "../base/errors.ts";
+import { asSentinelError, SentinelError } from "../base/errors.ts";
 import type { Durability, PartitionMembers } from "./commit_rule.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { CompactionNeed, CompactionResult, CompactionTools } from "../storage/log_compaction.ts";
@@ -95,6 +95,11 @@ export interface Replica {
   /** Left out or null where the partition has no files of its own. */
   readonly scrubbing?: Scrubbing | null;
   configure(settings: ReplicaSettings): void;
+  /**
+   * Resolves when a majority has said that this replica still leads: then it knows all that was committed before the call
+   * (Raft's read index). Fails with `not_leader`. Left out or null: there is no other replica.
+   */
+  confirmLeadership?(): Promise<void> | null;
   /** Lets another node lead, within a moment. False: it could not now, or this replica does not lead. */
   handOverTo(node: NodeId): boolean;
   /** Who votes on what is committed. Left out or null: there is no other replica, or none here that would know. */
@@ -129,4 +134,12 @@ export function outOfRange({ topic, partition, startOffset, highWatermark }: Rep
     partitionName(topic, partition)
   }, which holds ${startOffset} to ${highWatermark}`;
   return new SentinelError("offset_out_of_range", detail, { facts: { earliest: startOffset, tail: highWatermark } });
+}
+
+/**
+ * A refusal that rests on what the log lacks, or `not_leader`. A leader that was replaced and does not know yet lacks the
+ * newest records: by its word a consumer would give up its position, and a producer its batch.
+ */
+export async function confirmedRefusal(replica: Replica | undefined, refusal: SentinelError): Promise<SentinelError> {
+  return await replica?.confirmLeadership?.()?.then(() => refusal, asSentinelError) ?? refusal;
 }

@@ -1,5 +1,5 @@
 import { isSameReplica, type ReplicaId } from "../base/ids.ts";
-import { isMajority } from "./quorum.ts";
+import { isIn, isMajority } from "./quorum.ts";
 import type { VoterSet } from "./raft_log.ts";
 
 export interface MembersChange {
@@ -41,10 +41,6 @@ function nextStep({ me, voters, wanted, hasCaughtUp, isGone }: MembersChange): V
   if (gone !== undefined) return without(voters, gone);
   // In the order that is wanted: the first one should lead.
   return [...wanted.filter((replica) => isSameReplica(replica, ready) || isIn(voters, replica)), ...removed];
-}
-
-function isIn(voters: VoterSet, replica: ReplicaId): boolean {
-  return voters.some((voter) => isSameReplica(voter, replica));
 }
 
 function without(voters: VoterSet, gone: ReplicaId): VoterSet {

@@ -1,3 +1,5 @@
+import { isSameReplica, type ReplicaId } from "../base/ids.ts";
+
 /** Majorities. Everything that a group decides goes through these two functions. */
 
 /** Whether `count` of `total` voters are more than half of them. */
@@ -9,4 +11,8 @@ export function isMajority(count: number, total: number): boolean {
 export function reachedByMajority(values: number[]): number {
   values.sort((one, other) => other - one);
   return values[values.length >> 1]!;
+}
+
+export function isIn(replicas: readonly ReplicaId[], replica: ReplicaId): boolean {
+  return replicas.some((each) => isSameReplica(each, replica));
 }

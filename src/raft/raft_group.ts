@@ -25,7 +25,7 @@ import type {
   VoteReply,
 } from "./messages.ts";
 import { type AppendRange, Progress } from "./progress.ts";
-import { isMajority, reachedByMajority } from "./quorum.ts";
+import { isIn, isMajority, reachedByMajority } from "./quorum.ts";
 import type { LogBatch, RaftLog, VoterSet } from "./raft_log.ts";
 import type { RaftOutput, StoredVote } from "./raft_output.ts";
 
@@ -568,6 +568,9 @@ export class RaftGroup {
    */
   #mustRestart(follower: Progress, { endOffset }: AppendReply): boolean {
     const isFirstAnswer = !follower.hasAnswered;
+    // As long as its removal can be taken back, it may be needed as it is.
+    const wasVoter = isFirstAnswer && isIn(this.#log.votersAt(this.#log.committedOffset), follower.replica);
+    if (wasVoter && !this.#isVoter(follower.replica)) return true;
     follower.hasAnswered = true;
     if (this.#isVoter(follower.replica) || (!isFirstAnswer && follower.restartsAt === null)) return false;
     const { startOffset, tombstonesDroppedTo } = this.#log;
@@ -613,7 +616,10 @@ export class RaftGroup {
    */
   confirmLeadership(nowMs: number): number {
     this.#nowMs = nowMs;
-    if (this.#role === "leader") this.#beginRound();
+    if (this.#role !== "leader") return this.#round;
+    // The next heartbeat stays due: there a leader that hears nobody steps down, however often it is asked.
+    this.#round += 1;
+    if (this.#log.health !== "failed") this.followers.forEach((follower) => this.#sendHeartbeat(follower));
     return this.#round;
   }
 
@@ -704,7 +710,7 @@ export class RaftGroup {
   }
 
   #isVoter(replica: ReplicaId): boolean {
-    return this.#log.voters.some((voter) => isSameReplica(voter, replica));
+    return isIn(this.#log.voters, replica);
   }
 
   #followerOf(replica: ReplicaId): Progress | null {

@@ -61,6 +61,14 @@ export class Coordinators<R, M extends Machine<R>> {
     return this.#partitionOf(key)?.machine ?? "coordinator_unavailable";
   }
 
+  /**
+   * Resolves when `of(key)` knows all that any coordinator has acknowledged before this call, or refuses: a node that was
+   * replaced has found that out by then.
+   */
+  async confirm(key: string): Promise<void> {
+    await this.#partitionOf(key)?.replica.confirmLeadership?.()?.catch(() => {});
+  }
+
   /** The node that coordinates a key; null: none is known now. */
   coordinatorOf(key: string): NodeId | null {
     return this.#partitionOf(key)?.replica.leader ?? null;

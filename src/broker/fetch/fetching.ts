@@ -7,7 +7,7 @@ import type { Offset } from "../../base/ids.ts";
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { assertLeads } from "../../cluster/offline_replica.ts";
-import { outOfRange, type Replica } from "../../cluster/replica.ts";
+import { confirmedRefusal, outOfRange, type Replica } from "../../cluster/replica.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { replicaOf } from "../topics/topics.ts";
@@ -69,6 +69,8 @@ interface Target {
   readonly replica: Replica | null;
   readonly offset: Offset;
   readonly error: SentinelError | null;
+  /** The offset is beyond the end of this replica. */
+  readonly beyond?: Replica;
 }
 
 /** Whether there was no such topic or partition when the fetch came. Kafka lets the other partitions wait then. */
@@ -233,7 +235,7 @@ class WaitingFetch {
   async #readOne(target: Target, bytesLeft: number, isFirst: boolean): Promise<FetchedPartition> {
     const { maxBytes } = target.request;
     const { replica, offset } = target;
-    if (replica === null) return failed(target, -1, -1, target.error!);
+    if (replica === null) return failed(target, -1, -1, await confirmedRefusal(target.beyond, target.error!));
     const { highWatermark, startOffset } = replica;
     try {
       assertLeads(replica);
@@ -261,7 +263,9 @@ class WaitingFetch {
       assertLeads(replica);
       checkEpoch(replica, request.currentEpoch);
       const offset = startOf(request.offset, replica);
-      if (offset > replica.highWatermark) throw outOfRange(replica, offset);
+      if (offset > replica.highWatermark) {
+        return { request, topicId: "", replica: null, offset: -1, error: outOfRange(replica, offset), beyond: replica };
+      }
       return { request, topicId: topic.entry.topicId, replica, offset, error: null };
     } catch (thrown) {
       return { request, topicId: "", replica: null, offset: -1, error: asSentinelError(thrown) };

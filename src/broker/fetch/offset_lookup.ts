@@ -21,6 +21,7 @@ export async function lookUpOffset(
   compression: Compression,
 ): Promise<ListedOffset | null> {
   if (spec === "earliest") return endAt(replica, replica.startOffset);
+  await replica.confirmLeadership?.();
   if (spec === "latest") return endAt(replica, replica.highWatermark);
   const timestamp = spec === "newest" ? await newestTimestamp(replica) : spec;
   return timestamp === null ? null : await firstAtOrAfter(replica, timestamp, compression);

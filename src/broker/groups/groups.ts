@@ -174,6 +174,7 @@ export class Groups implements GroupsApi {
   }
 
   async fetchOffsets(groupId: string, partitions: readonly TopicPartition[] | null): Promise<FetchedOffsets> {
+    await this.#coordinator.confirm(groupId);
     const machine = this.#knownMachine(groupId);
     if (typeof machine === "string") return { error: machine, offsets: [] };
     const group = machine?.get(groupId);

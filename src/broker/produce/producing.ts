@@ -3,7 +3,7 @@ import { SentinelError } from "../../base/errors.ts";
 import { partitionName } from "../../base/ids.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
-import type { Replica, ReplicaAppend } from "../../cluster/replica.ts";
+import { confirmedRefusal, type Replica, type ReplicaAppend } from "../../cluster/replica.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
 import type { RecordInput } from "../../records/record.ts";
@@ -272,6 +272,10 @@ export class Producing {
         logStart: replica.startOffset,
         durability: this.durabilityOf(topic, options),
       };
+    } catch (thrown) {
+      const isByLog = thrown instanceof SentinelError &&
+        ["out_of_order_sequence", "offset_mismatch"].includes(thrown.code);
+      throw isByLog ? await confirmedRefusal(replica, thrown) : thrown;
     } finally {
       if (!isQueued) release();
     }

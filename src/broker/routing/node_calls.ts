@@ -36,6 +36,8 @@ export interface Owner {
 export interface AskOptions {
   /** Whether it may be asked again when nobody knows whether it was done: to do it twice is as good as once. */
   readonly isRepeatable: boolean;
+  /** This node changes and keeps the arguments when it does it, as a log does with a batch: they cannot be sent again. */
+  readonly keepsArguments?: boolean;
   /** For how long the answer may be waited for by itself. Default: it comes at once. */
   readonly waitMs?: number;
 }
@@ -106,7 +108,7 @@ export class NodeCalls {
   async #untilDone<Result>(
     owner: Owner,
     begin: (node: NodeId, msMax: number) => Promise<Result>,
-    { isRepeatable, waitMs = 0 }: AskOptions,
+    { isRepeatable, keepsArguments = false, waitMs = 0 }: AskOptions,
   ): Promise<Result> {
     const { clock, peers } = this.#options;
     if (peers === null) return await begin(this.node, 0);
@@ -119,7 +121,8 @@ export class NodeCalls {
           return await begin(node, waitMs + deadlineMs - clock.monotonicMs());
         } catch (thrown) {
           const isUnknown = isOutcomeUnknown(thrown) || (node !== this.node && isStopping(thrown));
-          if (isUnknown && !isRepeatable) throw unknownOutcome(thrown as Error);
+          const isSpent = keepsArguments && node === this.node;
+          if (isUnknown && (!isRepeatable || isSpent)) throw unknownOutcome(thrown as Error);
           if (!isUnknown && !isElsewhere(thrown)) throw thrown;
           refusal = (thrown as Error).message;
         }

@@ -132,8 +132,8 @@ export class RoutedBroker implements BrokerApi, Leaders {
       await this.#broker.getOrCreateTopic(topic);
     }
     const chosen = partition ?? this.#options.producing.nextPartition(this.#broker.partitionCount(topic) ?? 1);
-    const isRepeatable = batch.hasProducerId;
-    return await this.#atLeader(topic, chosen, "appendBatch", [topic, chosen, batch, options], { isRepeatable });
+    const asking = { isRepeatable: batch.hasProducerId, keepsArguments: true };
+    return await this.#atLeader(topic, chosen, "appendBatch", [topic, chosen, batch, options], asking);
   }
 
   allocateProducerId(): Promise<ProducerId> {
