@@ -1,4 +1,5 @@
 /** `npm run simulate`: the simulated world on one runtime, or on both with the demand that they agree. */
+import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { runInForeground } from "./foreground.mjs";
 import { BUN, DENO, ROOT } from "./paths.mjs";
@@ -33,7 +34,9 @@ export function traceOf(output) {
   return /, trace ([0-9a-f]{16})$/.exec(output.trimEnd().split("\n").at(-1) ?? "")?.[1] ?? null;
 }
 
-async function compare(args) {
+async function compare(given) {
+  // Each runtime gets half of the cores.
+  const args = ["--jobs", String(availableParallelism() >> 1), ...given];
   const runs = await Promise.all(
     ["bun", "deno"].map((runtime) =>
       runStep({ name: runtime, ...commandOf(runtime, args), silentMsMax: SILENT_MS_MAX })

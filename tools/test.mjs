@@ -159,21 +159,26 @@ function clientsStep() {
   return { name: "clients", command: process.execPath, args: [join(ROOT, "test/clients/main.mjs")], count: countSuite };
 }
 
+/** Each of the simulated worlds. Both runtimes must do the same. */
+function simulationSteps(size) {
+  const seeds = size === "release"
+    ? { mixed: 1000, replicas: 2000, cluster: 1000 }
+    : { mixed: 25, replicas: 100, cluster: 12 };
+  return Object.entries(seeds).map(([scenario, count]) => ({
+    ...scriptStep("simulate", "--runtime", "both", "--scenario", scenario, "--seeds", String(count), "--no-shrink"),
+    name: `simulate ${scenario}`,
+  }));
+}
+
 /** What `npm test` leaves out. The release size does the same with more seeds, and takes the faults of real machines. */
 function deepSteps(size, isTimed) {
-  const seeds = size === "release" ? "1000" : "60";
   const steps = [
     ...testSteps(size, sizedTests(), isTimed),
     ...engineSteps(),
     ...anyNodeSteps(),
     ...nodeSteps(),
     ...knownFaultSteps(),
-    // Both runtimes must do the same.
-    scriptStep("simulate", "--runtime", "both", "--seeds", seeds, "--no-shrink"),
-    {
-      ...scriptStep("simulate", "--runtime", "both", "--seeds", seeds, "--no-shrink", "--scenario", "cluster"),
-      name: "simulate cluster",
-    },
+    ...simulationSteps(size),
     clientsStep(),
     ...(size === "release" ? [scriptStep("faults")] : []),
   ];

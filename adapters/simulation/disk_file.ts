@@ -8,6 +8,8 @@ import type { FileNode } from "./volume.ts";
 
 /** Reads are seldom cut shorter: a scan of a large file would be nothing but events. */
 const READ_PIECE_BYTES_MIN = 8_192;
+/** The same holds for a large write: its last piece takes the rest. */
+const WRITE_PIECES_MAX = 8;
 
 interface OpenedFile {
   readonly path: string;
@@ -145,8 +147,10 @@ export class SimulatedFile implements DiskFile {
     const sizeBytes = filled.reduce((sum, slice) => sum + slice.length, 0);
     if (sizeBytes === 0) return;
     const whole = filled.length === 1 ? filled[0]! : joined(filled, sizeBytes);
-    for (let at = 0; at < sizeBytes; at += this.#disk.pieceBytesMax) {
-      yield whole.subarray(at, Math.min(sizeBytes, at + this.#disk.pieceBytesMax));
+    for (let at = 0, pieces = 1; at < sizeBytes; pieces += 1) {
+      const end = pieces === WRITE_PIECES_MAX ? sizeBytes : Math.min(sizeBytes, at + this.#disk.pieceBytesMax);
+      yield whole.subarray(at, end);
+      at = end;
     }
   }
 }

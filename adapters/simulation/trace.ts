@@ -10,7 +10,7 @@ export interface TracedEvent {
 }
 
 /** Events that are kept to be shown after a violation. */
-const KEPT_EVENTS = 10_000;
+const KEPT_EVENTS = 256;
 
 export class Trace {
   #first = 0x811c9dc5;

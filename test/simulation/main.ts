@@ -2,27 +2,39 @@
  * `npm run simulate -- [--seeds N] [--seed S] [--scenario NAME] [--script FILE]`: runs seeds, and tells of the first
  * violation with the line that replays it and a script from which everything that it does not need was taken out.
  */
+import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
+import { availableParallelism } from "node:os";
 import process from "node:process";
 import { parseArgs } from "node:util";
-import { immediateMacrotask } from "../../adapters/simulation/macrotask.ts";
-import { CLUSTER_PROBES } from "./cluster/cluster_probes.ts";
-import { CLUSTER_SCENARIOS } from "./cluster/cluster_swarm.ts";
-import { PROBES, Probes } from "./probes.ts";
-import { runScript, StrayFailures } from "./run_script.ts";
+import { Probes } from "./probes.ts";
 import type { RunOutcome } from "./run_script.ts";
-import { parseScript, scriptOf } from "./script.ts";
-import type { Script } from "./script.ts";
+import { run, runSeeds } from "./run_seeds.ts";
+import { parseScript, type Script, scriptOf } from "./script.ts";
 import { shrink } from "./shrink.ts";
-import { SCENARIOS } from "./swarm.ts";
+import { worldOf, WORLDS } from "./worlds.ts";
 
 const runtime = "Deno" in globalThis ? "deno" : "bun";
-const stray = new StrayFailures();
-process.on("unhandledRejection", (thrown) => stray.note(thrown));
+/** Fewer seeds do not pay for the start of a process. */
+const SEEDS_A_JOB_MIN = 10;
+
+const HELP = `npm run simulate -- [OPTION...]: runs the real code in a world where a seed decides all that happens
+
+  --seeds N        so many seeds (100)
+  --seed S         the first seed (1); alone: only this one
+  --scenario NAME  see below (mixed)
+  --jobs N         processes (one for each core)
+  --runtime NAME   bun, deno, or both: then their traces must agree
+  --keep-going     a line for each violation, and on to the next seed
+  --no-shrink      does not look for a smaller run with the same violation
+  --probes         how often each rare thing has happened
+  --script FILE    what a violation was shrunk to
+${WORLDS.map(({ about, scenarios }) => `\nScenarios of ${about}:\n  ${scenarios.join("\n  ")}`).join("\n")}`;
 
 interface Options {
   readonly seeds: number;
   readonly seed: number;
+  readonly jobs: number;
   readonly scenario: string;
   readonly scriptFile: string | null;
   readonly shrinks: boolean;
@@ -36,6 +48,7 @@ function readOptions(): Options {
     options: {
       seeds: { type: "string" },
       seed: { type: "string" },
+      jobs: { type: "string" },
       scenario: { type: "string", default: "mixed" },
       script: { type: "string" },
       "no-shrink": { type: "boolean", default: false },
@@ -43,18 +56,15 @@ function readOptions(): Options {
       "keep-going": { type: "boolean", default: false },
     },
   });
-  const number = (name: "seeds" | "seed", fallback: number): number => {
+  const number = (name: "seeds" | "seed" | "jobs", fallback: number): number => {
     const value = values[name] ?? String(fallback);
     if (!/^\d{1,9}$/.test(value)) throw new Error(`--${name} is a number from 0 to 999999999, not ${value}`);
     return Number(value);
   };
-  const scenarios = [...Object.keys(SCENARIOS), ...Object.keys(CLUSTER_SCENARIOS)];
-  if (!scenarios.includes(values.scenario)) {
-    throw new Error(`--scenario is one of ${scenarios.join(", ")}, not ${values.scenario}`);
-  }
   return {
     seeds: number("seeds", values.seed === undefined ? 100 : 1),
     seed: number("seed", 1),
+    jobs: number("jobs", availableParallelism()),
     scenario: values.scenario,
     scriptFile: values.script ?? null,
     shrinks: !values["no-shrink"],
@@ -64,8 +74,9 @@ function readOptions(): Options {
 }
 
 async function main(options: Options): Promise<number> {
-  const probes = new Probes<string>(options.scenario === "cluster" ? CLUSTER_PROBES : PROBES);
-  const startedMs = performance.now();
+  const world = worldOf(options.scenario);
+  const probes = new Probes(world.probes);
+  let processorMs = 0;
   let virtualMs = 0;
   let events = 0;
   let violations = 0;
@@ -75,8 +86,10 @@ async function main(options: Options): Promise<number> {
   const scripts: Script[] = options.scriptFile !== null
     ? [parseScript(readFileSync(options.scriptFile, "utf8"))]
     : Array.from({ length: options.seeds }, (_, at) => scriptOf(options.seed + at, options.scenario));
-  for (const script of scripts) {
-    const outcome = await runScript(script, immediateMacrotask, stray);
+  let failed: Script | null = null;
+  for await (const outcome of runSeeds(scripts, Math.min(options.jobs, Math.floor(scripts.length / SEEDS_A_JOB_MIN)))) {
+    const { script } = outcome;
+    processorMs += outcome.processorMs;
     done += 1;
     virtualMs += outcome.virtualMs;
     events += outcome.events;
@@ -87,40 +100,43 @@ async function main(options: Options): Promise<number> {
     if (outcome.violation !== null) {
       violations += 1;
       if (options.keepsGoing) {
-        console.log(`seed ${script.seed}: ${outcome.violation.message.split("\n")[0]}`);
+        console.log(`seed ${script.seed}: ${outcome.violation}`);
         continue;
       }
-      await tell(script, outcome, options);
+      failed = script;
       break;
     }
   }
   if (process.stderr.isTTY) process.stderr.write("\r\x1b[K");
+  if (failed !== null) await tell(failed, await run(failed), options);
   if (options.showsProbes) {
     for (const [probe, count] of probes.fired) console.log(`${String(count).padStart(9)}  ${probe}`);
   }
-  if (violations === 0 && done >= 100 && ["mixed", "cluster"].includes(options.scenario)) {
+  if (violations === 0 && done >= 100 && options.scenario === world.scenarios[0]) {
     for (const probe of probes.silent) console.log(`never in ${done} seeds: ${probe}`);
   }
-  const seconds = (performance.now() - startedMs) / 1_000;
+  const seconds = processorMs / 1_000;
   const hours = (virtualMs / 3_600_000).toFixed(2);
   const speed = Math.round(virtualMs / 1_000 / seconds);
   const hash = [first, second].map((word) => (word >>> 0).toString(16).padStart(8, "0")).join("");
   if (options.showsProbes) console.log(`${events} events, ${Math.round(events / seconds)} a second`);
   console.log(
-    `${done} seeds, ${hours} simulated hours, ${speed} simulated seconds a second, ${violations} violations, trace ${hash}`,
+    `${done} seeds, ${hours} simulated hours, ${speed} simulated seconds a second and core, ${violations} violations, trace ${hash}`,
   );
   return violations === 0 ? 0 : 1;
 }
 
 async function tell(script: Script, outcome: RunOutcome, options: Options): Promise<void> {
-  const replay = `npm run simulate -- --seed ${script.seed} --scenario ${script.scenario} --runtime ${runtime}`;
+  const commit = spawnSync("git", ["describe", "--always", "--dirty"], { encoding: "utf8" }).stdout?.trim();
+  const replay = `npm run simulate -- --seed ${script.seed} --scenario ${script.scenario} --runtime ${runtime}` +
+    (commit ? `  # at commit ${commit}` : "");
   if (!options.shrinks) {
     showEvents(outcome);
     console.log(`seed ${script.seed}: ${textOf(outcome)}\n${replay}`);
     return;
   }
   console.log(`seed ${script.seed}: ${textOf(outcome)}\n${replay}`);
-  const small = await shrink(script, outcome, (each) => runScript(each, immediateMacrotask, stray));
+  const small = await shrink(script, outcome, run);
   const file = `simulation-${script.seed}.json`;
   writeFileSync(file, `${JSON.stringify(small.script, null, 2)}\n`);
   showEvents(small.outcome);
@@ -140,7 +156,8 @@ function textOf({ violation }: RunOutcome): string {
 }
 
 try {
-  process.exitCode = await main(readOptions());
+  if (process.argv.includes("--help")) console.log(HELP);
+  else process.exitCode = await main(readOptions());
 } catch (thrown) {
   console.error(
     thrown instanceof Error && thrown.stack?.includes("runScript") ? thrown.stack : (thrown as Error).message,

@@ -1,5 +1,6 @@
 /** What the clients know: topics and their incarnations, records by id, and which offsets were promised to last. */
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
+import { concatBytes } from "../../src/bytes/concat.ts";
 import { crc32c } from "../../src/bytes/crc32c.ts";
 import { encodeHex } from "../../src/bytes/hex.ts";
 import type { Durability } from "../../src/cluster/commit_rule.ts";
@@ -159,7 +160,7 @@ export class Model {
     const isInHeader = random.chance(3, 4);
     const record: RecordInput = {
       key: keyOf(random, options.isCompacted),
-      value: isInHeader ? (random.chance(1, 8) ? null : body) : Uint8Array.from([...idBytes, ...body]),
+      value: isInHeader ? (random.chance(1, 8) ? null : body) : concatBytes([idBytes, body]),
       headers: isInHeader ? [{ key: "id", value: idBytes }] : [],
       timestamp: options.nowMs - random.below(2_000),
     };

@@ -67,8 +67,8 @@ export class Probes<Name extends string> {
     if (isTrue) this.fired.set(probe, (this.fired.get(probe) ?? 0) + 1);
   }
 
-  add(other: Probes<Name>): void {
-    for (const [probe, count] of other.fired) this.fired.set(probe, (this.fired.get(probe) ?? 0) + count);
+  add(fired: Iterable<readonly [Name, number]>): void {
+    for (const [probe, count] of fired) this.fired.set(probe, (this.fired.get(probe) ?? 0) + count);
   }
 
   get silent(): Name[] {

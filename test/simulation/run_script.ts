@@ -1,12 +1,10 @@
 /** One run from its script to its outcome: the driver's loop, one event a macrotask. */
 import type { Macrotask } from "../../adapters/simulation/scheduler.ts";
 import type { TracedEvent } from "../../adapters/simulation/trace.ts";
-import { CLUSTER_SCENARIOS } from "./cluster/cluster_swarm.ts";
-import { ClusterWorld } from "./cluster/cluster_world.ts";
 import type { Probes } from "./probes.ts";
 import type { Script } from "./script.ts";
 import type { SimulatedRun } from "./simulated_run.ts";
-import { World } from "./world.ts";
+import { worldOf } from "./worlds.ts";
 
 export interface RunOutcome {
   readonly violation: Error | null;
@@ -34,7 +32,7 @@ export class StrayFailures {
 }
 
 export async function runScript(script: Script, macrotask: Macrotask, stray: StrayFailures): Promise<RunOutcome> {
-  const world = Object.hasOwn(CLUSTER_SCENARIOS, script.scenario) ? new ClusterWorld(script) : new World(script);
+  const world = new (worldOf(script.scenario).Run)(script);
   stray.current = world;
   void world.guard(() => world.play());
   const { scheduler } = world;
@@ -42,12 +40,9 @@ export async function runScript(script: Script, macrotask: Macrotask, stray: Str
   await macrotask();
   while (!world.isDone && world.violation === null) {
     if (script.eventsMax > 0 && trace.count >= script.eventsMax) world.isEnding = true;
-    if (!scheduler.step()) {
-      world.violate("I52", "nothing happens any more, and the run is not over");
-      break;
-    }
-    await macrotask();
     try {
+      if (!scheduler.step()) world.violate("I52", "nothing happens any more, and the run is not over");
+      await macrotask();
       world.look();
     } catch (thrown) {
       world.fail(thrown);

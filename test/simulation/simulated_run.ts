@@ -7,6 +7,9 @@ import { Violation } from "./observation.ts";
 import type { Probes } from "./probes.ts";
 import type { Script } from "./script.ts";
 
+/** Virtual time that clients and faults have to come to their end once they are asked to. */
+const ENDING_MS_MAX = 120_000;
+
 export abstract class SimulatedRun {
   readonly script: Script;
   readonly random: SimulatedRandom;
@@ -21,6 +24,7 @@ export abstract class SimulatedRun {
   /** Clients and faults come to their end. */
   isEnding = false;
   isDone = false;
+  #actors = 0;
 
   constructor(script: Script, random: SimulatedRandom, networkTiming: NetworkTiming) {
     this.script = script;
@@ -37,6 +41,11 @@ export abstract class SimulatedRun {
   /** The world ends: its processes are dead. */
   abstract end(): void;
 
+  /** Virtual time since the run began. */
+  get nowMs(): number {
+    return this.scheduler.nowUs / 1_000;
+  }
+
   hasFault(name: string): boolean {
     return this.faults.includes(name) && !this.script.faultsOff.includes(name);
   }
@@ -44,7 +53,7 @@ export abstract class SimulatedRun {
   /** Whether a decision is carried out; those that are can be taken out of the script one by one. */
   decides(decision: string, what: string): boolean {
     if (this.script.skipped.includes(decision)) return false;
-    this.decisions.set(decision, `${Math.floor(this.scheduler.nowUs / 1_000)} ms: ${what}`);
+    this.decisions.set(decision, `${Math.floor(this.nowMs)} ms: ${what}`);
     return true;
   }
 
@@ -60,6 +69,28 @@ export abstract class SimulatedRun {
   /** The first fault counts; the run ends with it. */
   fail(thrown: unknown): void {
     this.violation ??= thrown instanceof Error ? thrown : new Error(String(thrown));
+  }
+
+  /** Lets an actor run beside all others. It should come to its end when `isEnding` is set. */
+  begin(actor: () => Promise<void>): void {
+    this.#actors += 1;
+    void this.guard(async () => {
+      await actor();
+      this.#actors -= 1;
+    });
+  }
+
+  /** Gives the actors so much time, then ends the faults with `heal`, and resolves when all have come to their end. */
+  async endActorsAfter(durationMs: number, heal: () => void): Promise<void> {
+    for (let passedMs = 0; passedMs < durationMs && !this.isEnding; passedMs += 100) await this.sleep(100);
+    this.isEnding = true;
+    heal();
+    for (let passedMs = 0; this.#actors > 0; passedMs += 100) {
+      if (passedMs > ENDING_MS_MAX) {
+        throw new Violation("I52", `${this.#actors} of the world's actors do not come to their end`);
+      }
+      await this.sleep(100);
+    }
   }
 
   /** Runs an actor of the world; a fault in it is a fault of the run. */

@@ -3,7 +3,7 @@ import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { Broker } from "../../../src/broker/broker.ts";
 import { Probes } from "../probes.ts";
 import type { Script } from "../script.ts";
-import { SimulatedRun } from "../simulated_run.ts";
+import { HostsRun } from "../hosts/hosts_run.ts";
 import { CLUSTER_PROBES } from "./cluster_probes.ts";
 import { type ClusterConfiguration, drawCluster } from "./cluster_swarm.ts";
 import { EqualTables } from "./checkers/equal_tables.ts";
@@ -20,7 +20,7 @@ const CHECKERS = [oneRecordPerOffset, nothingMissing] as const;
 /** How often the nodes are held against each other. */
 const LOOK_US = 100_000;
 
-export class ClusterWorld extends SimulatedRun {
+export class ClusterWorld extends HostsRun {
   readonly configuration: ClusterConfiguration;
   readonly probes = new Probes(CLUSTER_PROBES);
   readonly hosts: readonly NodeHost[];
@@ -38,10 +38,6 @@ export class ClusterWorld extends SimulatedRun {
     this.configuration = configuration;
     const names = Array.from({ length: configuration.nodes }, (_, at) => `n${at + 1}`);
     this.hosts = names.map((name) => new NodeHost(this, name, names));
-  }
-
-  get faults(): ClusterConfiguration["faults"] {
-    return this.configuration.faults;
   }
 
   play(): Promise<void> {
@@ -66,10 +62,6 @@ export class ClusterWorld extends SimulatedRun {
 
   isKnownToMost(topic: string, topicId: string | null): boolean {
     return 2 * this.idsOf(topic).filter((id) => id === topicId).length > this.hosts.length;
-  }
-
-  end(): void {
-    for (const host of this.hosts) host.process?.halt(0);
   }
 
   observe(observation: ClusterObservation): void {

@@ -8,6 +8,7 @@ import { TopicHistory } from "./history.ts";
 import { failureOf } from "./sequenced_producer.ts";
 
 const STEP_MS = 2_000;
+const PATIENCE_MS = 10_000;
 /** Time for a change while things go wrong. */
 const CHANGE_MS_MAX = 120_000;
 
@@ -91,10 +92,16 @@ export class TopicAdmin {
   async #change(fault: string, work: (broker: BrokerApi) => Promise<void>, isSo: () => boolean): Promise<void> {
     const { world } = this.#client;
     const endMs = world.scheduler.nowUs / 1_000 + CHANGE_MS_MAX;
+    let restartMs = world.nowMs + PATIENCE_MS;
     let lastFailure = "";
     while (!isSo()) {
       if (world.violation !== null) throw world.violation;
       if (world.scheduler.nowUs / 1_000 > endMs) throw new Violation("I52", `${fault}: ${lastFailure}`);
+      // He does what the log of a node asks for whose disk has failed.
+      if (world.nowMs > restartMs) {
+        restartMs = world.nowMs + PATIENCE_MS;
+        world.restartFailed();
+      }
       const { host } = this.#controller;
       try {
         await this.#client.call(host, work);

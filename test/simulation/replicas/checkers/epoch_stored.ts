@@ -1,0 +1,19 @@
+import type { Epoch } from "../../../../src/base/ids.ts";
+import { Violation } from "../../observation.ts";
+import { nameOf } from "../ledger.ts";
+import type { ReplicaChecker } from "../replica_checker.ts";
+
+/** I6: a replica's epoch is durable before anybody hears of it, and never falls, also over a crash. */
+export function epochStored(): ReplicaChecker {
+  const stored = new Map<string, Epoch>();
+  return {
+    promised(from, _to, message, durable) {
+      const name = nameOf(from);
+      const epoch = durable?.epoch ?? -1;
+      if (epoch < (stored.get(name) ?? 0)) throw new Violation("I6", `the stored epoch of ${name} fell to ${epoch}`);
+      stored.set(name, Math.max(message.epoch, stored.get(name) ?? 0));
+      if (message.epoch <= epoch) return;
+      throw new Violation("I6", `${name} sends ${message.kind} of epoch ${message.epoch}, and has stored ${epoch}`);
+    },
+  };
+}

@@ -1,0 +1,46 @@
+/** The worst network that Raft must bear: frames are lost, overtake each other, and come again seconds later. */
+import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
+import { crc32c } from "../../../src/bytes/crc32c.ts";
+import type { GroupDriver } from "../../../src/cluster/group_driver.ts";
+import type { ReplicaHost } from "./replica_host.ts";
+import type { ReplicasWorld } from "./replicas_world.ts";
+
+const LATE_US_MAX = 3_000_000;
+
+export class FrameNetwork {
+  readonly #world: ReplicasWorld;
+  readonly #random: SimulatedRandom;
+
+  constructor(world: ReplicasWorld) {
+    this.#world = world;
+    this.#random = world.random.stream("frames");
+  }
+
+  reaches(from: ReplicaHost, to: ReplicaHost): boolean {
+    return to.running !== null && !this.#world.networks.isBlocked(from.name, to.name);
+  }
+
+  send(from: ReplicaHost, to: ReplicaHost, frame: Uint8Array): void {
+    const { configuration: { lossOneIn }, networks, isEnding } = this.#world;
+    const hear = (driver: GroupDriver): void => driver.receive(from.node, frame.slice());
+    const fate = isEnding ? -1 : this.#random.below(lossOneIn);
+    if (fate === 0 || !this.reaches(from, to)) return;
+    this.#deliver(to, networks.delayUs(), hear, crc32c(frame));
+    if (fate === 1) this.#deliver(to, this.#random.below(LATE_US_MAX), hear);
+  }
+
+  /** The others find that this host refuses connections. */
+  tellStopped(host: ReplicaHost): void {
+    for (const other of this.#world.hosts) {
+      if (other === host || !this.reaches(host, other)) continue;
+      this.#deliver(other, this.#world.networks.delayUs(), (driver) => driver.nodeStopped(host.node));
+    }
+  }
+
+  #deliver(to: ReplicaHost, delayUs: number, hear: (driver: GroupDriver) => void, payload = 0): void {
+    const arrive = (): void => {
+      if (to.running !== null) hear(to.running.driver);
+    };
+    this.#world.scheduler.after(delayUs, "frame", () => to.process?.gate.pass(arrive), payload);
+  }
+}

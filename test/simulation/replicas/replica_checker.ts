@@ -1,0 +1,33 @@
+import type { Offset, ReplicaId } from "../../../src/base/ids.ts";
+import type { Replica } from "../../../src/cluster/replica.ts";
+import type { Addressed, Present, RaftMessage } from "../../../src/raft/messages.ts";
+import type { StoredVote } from "../../../src/raft/raft_output.ts";
+import type { RecordBatch } from "../../../src/records/record_batch.ts";
+import type { PartitionLog } from "../../../src/storage/partition_log.ts";
+import type { Entry } from "./ledger.ts";
+import type { WatchedReplica } from "./watched_replica.ts";
+
+/**
+ * One invariant. It listens to what concerns it, and throws a `Violation`. A name in the present tense is told before it
+ * happens, one in the past tense after.
+ */
+export interface ReplicaChecker {
+  /** After every event, for each replica that runs. `served`: what clients can ask it. */
+  stepped?(replica: WatchedReplica, served: Replica): void;
+  made?(id: ReplicaId): void;
+  proposes?(leader: WatchedReplica, entry: Entry): void;
+  copied?(follower: WatchedReplica, batch: RecordBatch): void;
+  truncates?(replica: WatchedReplica, offset: Offset): void;
+  commits?(replica: WatchedReplica, offset: Offset): void;
+  sent?(from: WatchedReplica, sent: Addressed): void;
+  /** A message of an election, or the first of an epoch. `durable`: the vote that the sender's device had at that moment. */
+  promised?(from: ReplicaId, to: ReplicaId, message: Exclude<RaftMessage, Present>, durable: StoredVote | null): void;
+  /** A start has found `log` where `replica` has ended, or would if the power failed now. */
+  recovered?(replica: WatchedReplica, log: PartitionLog): void;
+  /** The same, with all batches of it. */
+  audited?(replica: WatchedReplica, log: PartitionLog, batches: readonly RecordBatch[]): void;
+  acknowledged?(leader: WatchedReplica, first: Offset, batch: RecordBatch): void;
+  read?(leader: WatchedReplica, batches: readonly RecordBatch[]): void;
+  /** A leader was confirmed. When it was asked, the log was committed up to `committedBefore`. */
+  confirmed?(leader: WatchedReplica, committedBefore: Offset): void;
+}

@@ -1,0 +1,52 @@
+import { acknowledgedCommitted } from "./checkers/acknowledged_committed.ts";
+import { committedStays } from "./checkers/committed_stays.ts";
+import { confirmedIsNewest } from "./checkers/confirmed_is_newest.ts";
+import { durableSurvives } from "./checkers/durable_survives.ts";
+import { epochStored } from "./checkers/epoch_stored.ts";
+import { historiesReplayed } from "./checkers/histories_replayed.ts";
+import { idsUsedOnce } from "./checkers/ids_used_once.ts";
+import { leaderCompleteness } from "./checkers/leader_completeness.ts";
+import { leaderOnlyAppends } from "./checkers/leader_only_appends.ts";
+import { logMatching } from "./checkers/log_matching.ts";
+import { majorityCommits } from "./checkers/majority_commits.ts";
+import { offsetsInOrder } from "./checkers/offsets_in_order.ts";
+import { oneChangeOfVoters } from "./checkers/one_change_of_voters.ts";
+import { oneLeader } from "./checkers/one_leader.ts";
+import { oneVote } from "./checkers/one_vote.ts";
+import { readsCommitted } from "./checkers/reads_committed.ts";
+import { readyLeaders } from "./checkers/ready_leaders.ts";
+import { sameCommits } from "./checkers/same_commits.ts";
+import { sameContent } from "./checkers/same_content.ts";
+import { startByTrims } from "./checkers/start_by_trims.ts";
+import { storedOnce } from "./checkers/stored_once.ts";
+import { trueAnswers } from "./checkers/true_answers.ts";
+import { trueSnapshots } from "./checkers/true_snapshots.ts";
+import type { Ledger } from "./ledger.ts";
+import type { ReplicaChecker } from "./replica_checker.ts";
+
+/** All that must hold of a replicated partition, by the invariants' numbers. Each run makes its own. */
+export const REPLICA_CHECKERS: readonly ((ledger: Ledger) => ReplicaChecker)[] = [
+  oneLeader,
+  leaderOnlyAppends,
+  logMatching,
+  leaderCompleteness,
+  sameCommits,
+  epochStored,
+  oneVote,
+  offsetsInOrder,
+  majorityCommits,
+  committedStays,
+  acknowledgedCommitted,
+  trueAnswers,
+  trueSnapshots,
+  oneChangeOfVoters,
+  idsUsedOnce,
+  confirmedIsNewest,
+  readyLeaders,
+  sameContent,
+  storedOnce,
+  readsCommitted,
+  startByTrims,
+  historiesReplayed,
+  durableSurvives,
+];

@@ -1,0 +1,24 @@
+/** What happens to a partition's replicas, beside `HOST_FAULTS`. */
+import type { Faults, Strike } from "../hosts/host_faults.ts";
+import type { ReplicasWorld } from "./replicas_world.ts";
+
+export const REPLICA_FAULTS: Faults<ReplicasWorld> = {
+  "hand-over": ({ world, host }) => void world.leaders[0]?.replica.handOverTo(host.node),
+  // A firewall that refuses connections looks like a process that has ended.
+  "false alarm": ({ world, host }) => world.network.tellStopped(host),
+  "lost replica": ({ world, host }) => {
+    // The others must have all that it had, and be a majority.
+    if (world.members.length < 3 || !world.isWhole) return;
+    world.probes.sometimes("a replica was made again");
+    host.loseDisk();
+  },
+  "move": (strike) => reassign(strike, Math.max(strike.world.members.length, 3)),
+  "more or fewer replicas": (strike) => reassign(strike, strike.random.between(1, 5)),
+};
+
+/** At any time, also while the voters are on their way to other nodes. Replicas that are not wanted run on. */
+function reassign({ world, random }: Strike<ReplicasWorld>, count: number): void {
+  const nodes = Array.from({ length: world.configuration.hostsMax }, (_, at) => at + 1);
+  while (nodes.length > count) nodes.splice(random.below(nodes.length), 1);
+  world.assign(nodes);
+}

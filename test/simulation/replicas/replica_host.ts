@@ -1,0 +1,174 @@
+/** A host with one replica of the partition: the broker's own log, votes, driver and partition, and nothing above them. */
+import { SimulatedDisk } from "../../../adapters/simulation/disk.ts";
+import { overwrite } from "../../../adapters/simulation/disk_damage.ts";
+import type { SimulatedProcess } from "../../../adapters/simulation/platform.ts";
+import { afterPowerLoss } from "../../../adapters/simulation/power_loss.ts";
+import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
+import { BLOCK_BYTES, Volume } from "../../../adapters/simulation/volume.ts";
+import { SentinelError } from "../../../src/base/errors.ts";
+import type { NodeId } from "../../../src/base/ids.ts";
+import { LIMITS } from "../../../src/base/limits.ts";
+import { firstReplica, GroupDriver, newReplica, type VoteStore } from "../../../src/cluster/group_driver.ts";
+import { LocalReplica } from "../../../src/cluster/local_replica.ts";
+import { decodeRaftFrame } from "../../../src/cluster/raft_frames.ts";
+import { NODE_STATE_FILE, NodeState } from "../../../src/storage/node_state.ts";
+import type { StoredVote } from "../../../src/raft/raft_output.ts";
+import type { RecordBatch } from "../../../src/records/record_batch.ts";
+import { joined } from "../../cluster/memory_peers.ts";
+import { YieldingClock } from "../../storage/compaction/compaction_fixture.ts";
+import type { OpenEngine } from "../../storage/log_engines.ts";
+import { DATA_PATH, Host } from "../hosts/host.ts";
+import { powerLoss } from "../nemesis.ts";
+import type { ReplicasWorld } from "./replicas_world.ts";
+import { WatchedReplica } from "./watched_replica.ts";
+
+const GROUP = { id: "orders-0", name: "orders-0" };
+const ROTTEN_PAGE = new Uint8Array(BLOCK_BYTES).fill(0xaa);
+
+export interface RunningReplica {
+  readonly engine: OpenEngine;
+  readonly driver: GroupDriver;
+  readonly replica: LocalReplica;
+  readonly watched: WatchedReplica;
+}
+
+export class ReplicaHost extends Host<RunningReplica> {
+  readonly node: NodeId;
+  readonly #world: ReplicasWorld;
+  /** What the next start makes on an empty disk; null: the replica is there. */
+  #makes: "first" | "later" | null;
+  /** The epoch of the last message that this process has sent. */
+  #toldEpoch = -1;
+
+  constructor(world: ReplicasWorld, node: NodeId, makes: "first" | "later") {
+    super(world, `n${node}`);
+    this.#world = world;
+    this.node = node;
+    this.#makes = makes;
+  }
+
+  get isLeading(): boolean {
+    return this.running?.replica.isLeader === true;
+  }
+
+  override kill(): void {
+    super.kill();
+    this.#world.network.tellStopped(this);
+  }
+
+  loseDisk(): void {
+    this.kill();
+    this.volume = new Volume();
+    this.#makes = "later";
+    this.start();
+  }
+
+  /** Shows the checkers the log that a power loss of this moment would leave. It takes no virtual time. */
+  async audit(random: SimulatedRandom): Promise<void> {
+    if (this.running === null) return;
+    const { watched } = this.running;
+    const { engine, log: settings } = this.#world.configuration;
+    const image = afterPowerLoss(this.volume, powerLoss(random));
+    image.capacityBytes = Infinity;
+    const { log } = await engine.open(new SimulatedDisk(image), settings, {
+      clock: new YieldingClock(),
+      commits: false,
+    });
+    const batches: RecordBatch[] = [];
+    for (let next = log.startOffset; next < log.endOffset; next = batches.at(-1)!.endOffset) {
+      const read = await log.read(next, { maxBytes: 100_000, upTo: log.endOffset });
+      if (read.length === 0) break;
+      batches.push(...read);
+    }
+    this.#world.tell((checker) => checker.recovered?.(watched, log));
+    this.#world.tell((checker) => checker.audited?.(watched, log, batches));
+  }
+
+  protected async open({ disk, clock, platform: { random } }: SimulatedProcess): Promise<RunningReplica> {
+    const [world, node] = [this.#world, this.node];
+    const { log: settings, cacheBytes } = world.configuration;
+    if (this.#makes !== null) await this.#make(this.#makes);
+    const votes = await this.#openVotes(disk, false);
+    this.#toldEpoch = -1;
+    const engine = await world.configuration.engine.open(disk, settings, { clock, cacheBytes, commits: false });
+    const stored = votes.get(GROUP.id)!;
+    const watched = new WatchedReplica(world, { node, incarnation: stored.incarnation }, engine.log, stored.voters);
+    const peers = {
+      hasRoom: (to: NodeId) => world.network.reaches(this, world.hostOf(to)),
+      send: (to: NodeId, slices: readonly Uint8Array[]) => {
+        if (!disk.isHalted) this.#send(watched, to, joined(slices));
+      },
+    };
+    const driver = new GroupDriver({ node, clock, random, votes: this.#watchVotes(votes, watched), peers });
+    const join = (nodes: readonly NodeId[]) => watched.rule = driver.join(GROUP, engine.log, nodes);
+    const replica = new LocalReplica(engine.log, {
+      ...{ node, topic: "orders", partition: 0, clock, flushIntervalMs: 1, join },
+      settings: { durability: "fsync", log: settings },
+      ...(world.hosts.length === 1 ? {} : { rule: join(world.members) }),
+    });
+    return { engine, driver, replica, watched };
+  }
+
+  protected async close({ engine, driver, replica, watched }: RunningReplica): Promise<void> {
+    await driver.handOver(LIMITS.raftElectionMs);
+    watched.isClosed = true;
+    await replica.close(new SentinelError("not_leader", "The node stops"));
+    await engine.close();
+  }
+
+  /** In no time: crashes while a replica is made belong to the world of whole clusters. */
+  async #make(when: "first" | "later"): Promise<void> {
+    const { configuration: { engine, log }, members, random } = this.#world;
+    this.#makes = null;
+    const disk = new SimulatedDisk(this.volume);
+    await (await engine.open(disk, log, { clock: new YieldingClock(), isNew: true })).close();
+    const stored = when === "first" ? firstReplica(members) : newReplica(random);
+    await (await this.#openVotes(disk, true)).put(GROUP.id, stored);
+    this.#world.tell((checker) => checker.made?.({ node: this.node, incarnation: stored.incarnation }));
+  }
+
+  /** A replica may take another id while it runs. */
+  #watchVotes(votes: VoteStore, watched: WatchedReplica): VoteStore {
+    const world = this.#world;
+    const put: VoteStore["put"] = (group, stored) => {
+      if (stored.incarnation !== watched.id.incarnation) {
+        watched.become({ node: this.node, incarnation: stored.incarnation });
+        world.ledger.replicas.set(watched.name, watched);
+        world.tell((checker) => checker.made?.(watched.id));
+        world.probes.sometimes("a learner was behind a dropped tombstone");
+      }
+      return votes.put(group, stored);
+    };
+    return { get: (group) => votes.get(group), put };
+  }
+
+  #send(watched: WatchedReplica, node: NodeId, frame: Uint8Array): void {
+    const world = this.#world;
+    for (const { toIncarnation: incarnation, message } of decodeRaftFrame(frame)) {
+      const sent = { to: { node, incarnation }, message };
+      world.tell((checker) => checker.sent?.(watched, sent));
+      if (
+        message.kind === "Present" || ("isPreVote" in message ? message.isPreVote : message.epoch === this.#toldEpoch)
+      ) continue;
+      this.#toldEpoch = message.epoch;
+      const { id } = watched;
+      void world.guard(async () => {
+        const durable = await this.#durableVote();
+        world.tell((checker) => checker.promised?.(id, sent.to, message, durable));
+      });
+    }
+    world.network.send(this, world.hostOf(node), frame);
+  }
+
+  /** What a start would find if a power loss took everything pending, and one of the two copies were rotten. */
+  async #durableVote(): Promise<StoredVote | null> {
+    const { random } = this.#world;
+    const image = afterPowerLoss(this.volume, { kind: "all-lost" });
+    overwrite(image, `${DATA_PATH}/${NODE_STATE_FILE}`, random.below(2) * BLOCK_BYTES, ROTTEN_PAGE);
+    return (await this.#openVotes(new SimulatedDisk(image), false)).get(GROUP.id);
+  }
+
+  #openVotes(disk: SimulatedDisk, isNew: boolean): Promise<NodeState> {
+    return NodeState.open(disk, this.#world.random, { path: DATA_PATH, directoryId: this.name, isNew });
+  }
+}

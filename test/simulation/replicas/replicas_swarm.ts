@@ -1,0 +1,59 @@
+/** The configuration that a seed draws first for a run of one partition's replicas. */
+import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
+import type { LogSettings } from "../../../src/storage/partition_log.ts";
+import { COMPACTION } from "../../storage/compaction/compaction_fixture.ts";
+import { type LogEngine, SEGMENTS, treeEngine } from "../../storage/log_engines.ts";
+import { SETTINGS } from "../../storage/log_fixture.ts";
+import { drawHosts, type HostsConfiguration } from "../hosts/hosts_run.ts";
+import { REPLICA_FAULTS } from "./replica_faults.ts";
+
+export interface ReplicasConfiguration extends HostsConfiguration {
+  /** Replicas with which the partition begins, and hosts that there are for it. */
+  readonly replicas: number;
+  readonly hostsMax: number;
+  /** Virtual time of clients and faults, before everything heals. */
+  readonly durationMs: number;
+  readonly producers: number;
+  readonly thinkMs: number;
+  readonly trims: boolean;
+  readonly engine: LogEngine;
+  readonly log: LogSettings;
+  readonly cacheBytes: number;
+  /** One of so many frames is lost, and one comes again later. */
+  readonly lossOneIn: number;
+}
+
+/** What a named scenario fixes. `replicas` fixes nothing. */
+export const REPLICAS_SCENARIOS: Readonly<Record<string, Partial<ReplicasConfiguration>>> = {
+  "replicas": {},
+  "replicas-one": { replicas: 1, hostsMax: 1 },
+  "replicas-three": { replicas: 3, hostsMax: 3 },
+  "replicas-leaders": {
+    ...{ replicas: 3, hostsMax: 3, faultEveryMs: 300, thinkMs: 40 },
+    faults: ["hand-over", "cut off", "cut one way", "slow disk", "false alarm", "crash at an effect"],
+  },
+};
+
+export function drawReplicas(random: SimulatedRandom, scenario: string): ReplicasConfiguration {
+  const isCompacted = random.chance(1, 4);
+  const thinkMs = random.pick([60, 120, 200]);
+  return {
+    ...drawHosts(random, Object.keys(REPLICA_FAULTS)),
+    faultEveryMs: random.pick([150, 400, 1_000]),
+    replicas: random.pick([1, 2, 3, 3, 3, 3, 3, 5]),
+    hostsMax: 5,
+    durationMs: 4_000 + 50 * thinkMs,
+    producers: random.between(1, 3),
+    thinkMs,
+    trims: random.chance(1, 2),
+    engine: random.chance(1, 3) ? treeEngine("written") : SEGMENTS,
+    log: {
+      ...SETTINGS,
+      segmentBytes: random.pick(isCompacted ? [500, 1_000] : [500, 1_500, 1_000_000]),
+      ...(isCompacted ? { compaction: { ...COMPACTION, deleteRetentionMs: 0 } } : {}),
+    },
+    cacheBytes: random.pick([0, 1_000_000]),
+    lossOneIn: random.pick([10, 50, 1_000]),
+    ...REPLICAS_SCENARIOS[scenario],
+  };
+}

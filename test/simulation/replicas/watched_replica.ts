@@ -1,0 +1,82 @@
+/** One replica during the life of one process. Whatever changes its log is shown to the checkers. */
+import type { Epoch, ReplicaId } from "../../../src/base/ids.ts";
+import type { CommitRule } from "../../../src/cluster/commit_rule.ts";
+import type { VoterSet } from "../../../src/raft/raft_log.ts";
+import type { PartitionLog } from "../../../src/storage/partition_log.ts";
+import { nameOf } from "./ledger.ts";
+import type { ReplicasWorld } from "./replicas_world.ts";
+
+export class WatchedReplica {
+  id: ReplicaId;
+  /** The id as text. */
+  name: string;
+  readonly log: PartitionLog;
+  /** Null: it stands alone. */
+  rule: CommitRule | null = null;
+  isClosed = false;
+  readonly #firstVoters: VoterSet;
+
+  constructor(world: ReplicasWorld, id: ReplicaId, log: PartitionLog, firstVoters: VoterSet) {
+    this.id = id;
+    this.name = nameOf(id);
+    this.log = log;
+    this.#firstVoters = firstVoters;
+    const before = world.ledger.replicas.get(this.name);
+    if (before !== undefined) world.tell((checker) => checker.recovered?.(before, log));
+    world.ledger.replicas.set(this.name, this);
+    this.#watch(world);
+  }
+
+  become(id: ReplicaId): void {
+    this.id = id;
+    this.name = nameOf(id);
+  }
+
+  get epoch(): Epoch {
+    return this.rule?.epoch ?? 0;
+  }
+
+  /** It was elected, and may not be ready yet. */
+  get leads(): boolean {
+    return this.rule?.leader === this.id.node;
+  }
+
+  get voters(): VoterSet {
+    return this.log.epochs.voterSets.at(-1)?.voters ?? this.#firstVoters;
+  }
+
+  #watch(world: ReplicasWorld): void {
+    const { log } = this;
+    const { appendAsLeader, appendAsFollower, truncateFrom, commitTo, resetTo } = log;
+    log.appendAsLeader = (batch, epoch) => {
+      const entry = world.ledger.entryFor(log, batch, epoch);
+      if (log.failure === null) world.tell((checker) => checker.proposes?.(this, entry));
+      const appended = appendAsLeader.call(log, batch, epoch);
+      world.ledger.add(entry);
+      world.probes.sometimes("the voters changed", entry.voters !== null);
+      world.probes.sometimes("a partition that stood alone got company", entry.before?.epoch === 0 && epoch > 0);
+      return appended;
+    };
+    log.appendAsFollower = (batches) => {
+      appendAsFollower.call(log, batches);
+      for (const batch of batches) world.tell((checker) => checker.copied?.(this, batch));
+    };
+    log.truncateFrom = (offset) => {
+      world.probes.sometimes("a follower cut its log", this.rule !== null);
+      world.tell((checker) => checker.truncates?.(this, offset));
+      truncateFrom.call(log, offset);
+      world.auditSoon(this.id.node);
+    };
+    log.commitTo = (offset) => {
+      if (offset <= log.committedOffset) return;
+      world.tell((checker) => checker.commits?.(this, offset));
+      world.ledger.commit(this, offset);
+      commitTo.call(log, offset);
+    };
+    log.resetTo = (snapshot) => {
+      world.probes.sometimes("a log began anew");
+      resetTo.call(log, snapshot);
+      world.auditSoon(this.id.node);
+    };
+  }
+}

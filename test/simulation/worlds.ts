@@ -1,0 +1,37 @@
+/** The three simulated worlds, and which one plays a scenario. */
+import { CLUSTER_PROBES } from "./cluster/cluster_probes.ts";
+import { CLUSTER_SCENARIOS } from "./cluster/cluster_swarm.ts";
+import { ClusterWorld } from "./cluster/cluster_world.ts";
+import { PROBES } from "./probes.ts";
+import { REPLICAS_SCENARIOS } from "./replicas/replicas_swarm.ts";
+import { REPLICAS_PROBES, ReplicasWorld } from "./replicas/replicas_world.ts";
+import type { Script } from "./script.ts";
+import type { SimulatedRun } from "./simulated_run.ts";
+import { SCENARIOS } from "./swarm.ts";
+import { World } from "./world.ts";
+
+interface WorldKind {
+  readonly about: string;
+  readonly Run: new (script: Script) => SimulatedRun;
+  /** The first one leaves nothing out: all probes must fire in a batch of it. */
+  readonly scenarios: readonly string[];
+  readonly probes: readonly string[];
+}
+
+export const WORLDS: readonly WorldKind[] = [
+  { about: "one whole broker", Run: World, scenarios: Object.keys(SCENARIOS), probes: PROBES },
+  {
+    about: "the replicas of one partition",
+    Run: ReplicasWorld,
+    scenarios: Object.keys(REPLICAS_SCENARIOS),
+    probes: REPLICAS_PROBES,
+  },
+  { about: "a whole cluster", Run: ClusterWorld, scenarios: Object.keys(CLUSTER_SCENARIOS), probes: CLUSTER_PROBES },
+];
+
+/** Fails with a plain `Error` that names the scenarios. */
+export function worldOf(scenario: string): WorldKind {
+  const world = WORLDS.find(({ scenarios }) => scenarios.includes(scenario));
+  if (world !== undefined) return world;
+  throw new Error(`--scenario is one of ${WORLDS.flatMap(({ scenarios }) => scenarios).join(", ")}, not ${scenario}`);
+}
