@@ -5,6 +5,7 @@ import type { Broker } from "../../src/broker/broker.ts";
 import { createPartitionsApi } from "../../src/protocols/kafka/wire/messages/create_partitions.ts";
 import { createTopicsApi } from "../../src/protocols/kafka/wire/messages/create_topics.ts";
 import { describeClusterApi } from "../../src/protocols/kafka/wire/messages/describe_cluster.ts";
+import { describeLogDirsApi } from "../../src/protocols/kafka/wire/messages/describe_log_dirs.ts";
 import { metadataApi } from "../../src/protocols/kafka/wire/messages/metadata.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { sessionOf } from "../protocols/kafka/handlers/admin_session.ts";
@@ -33,6 +34,10 @@ test("Kafka's clients choose how many nodes have a topic, or which", async () =>
   assert.deepEqual(await create("two", 3, 2), [0, null, 2]);
   assert.match(String(await create("four", 1, 4)), /^38,Unable to replicate the partition 4 time.* only 3 broker/);
   assert.deepEqual(await create("chosen", -1, -1, [[3, 1], [2, 3]]), [0, null, 2]);
+  const own = { topics: [{ topic: "chosen", partitions: [0, 1] }] };
+  await cluster.until(() => cluster.broker(2).partitionCount("chosen") === 2);
+  const { results } = await sessionOf(cluster.broker(2), 2, clock, internal)(describeLogDirsApi, 4, own);
+  assert.deepEqual(results[0]!.topics[0]!.partitions.map(({ partitionIndex }) => partitionIndex), [1]);
   const uneven =
     `${INCLUDES} a partition with 1 replica(s), but this is not consistent with previous partitions, which ` +
     "have 2 replica(s).";
