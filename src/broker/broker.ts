@@ -183,7 +183,7 @@ export class Broker implements BrokerApi {
     this.placement = new Placement({ topics, calls, changes: this.#changes, nodeKeeper });
     const parts = { broker: this, calls, topics, producing: this.#producing, keyIndexes: this.#keyIndexes, clock };
     this.routed = this;
-    if (member !== null) this.leaders = this.routed = new RoutedBroker(parts);
+    if (member !== null) this.leaders = this.routed = new RoutedBroker({ ...parts, view: member.view });
   }
 
   /**

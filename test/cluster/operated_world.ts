@@ -48,8 +48,8 @@ export class OperatedWorld extends PeerWorld {
   }
 
   /** A new cluster, its nodes by their ids. */
-  async found(list: string): Promise<Record<1 | 2 | 3 | 4 | 5, OperatedNode>> {
-    const nodes = addressesOf(list).map(({ host }) => this.launch(host, list));
+  async found(list: string, more: Partial<Settings> = {}): Promise<Record<1 | 2 | 3 | 4 | 5, OperatedNode>> {
+    const nodes = addressesOf(list).map(({ host }) => this.launch(host, list, undefined, more));
     for (const node of nodes) await this.ready(node);
     return [null, ...nodes] as never;
   }

@@ -1,8 +1,11 @@
 /** Fear: what docs/operating.md tells an operator to do loses records, or never ends. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { PlatformError } from "../../src/base/errors.ts";
 import { LIMITS } from "../../src/base/limits.ts";
+import type { Broker } from "../../src/broker/broker.ts";
 import { OFFSETS_TOPIC } from "../../src/broker/coordinator/internal_topics.ts";
+import { produce } from "../broker/broker_fixture.ts";
 import type { FaultyDisk } from "../storage/faulty_disk.ts";
 import { bySize, deepTest } from "../test_size.ts";
 import { type OperatedNode, OperatedWorld, replicasOf } from "./operated_world.ts";
@@ -203,6 +206,61 @@ deepTest(
     assert.ok(viewAgeMs > LIMITS.passedOnMsMax);
   },
 );
+
+deepTest("a token counts on every node as soon as it is made, and on none as soon as it is taken back", async () => {
+  const world = new OperatedWorld();
+  const nodes = await world.found(THREE, { secretFile: "/secret" });
+  const known = (): number[] => [nodes[2], nodes[3]].map(({ broker }) => broker.access.tokens().length);
+  const { access } = nodes[1].broker;
+  const rules = [{ permission: "allow", operation: "read", resource: "topic", pattern: "literal", name: "a" }] as const;
+  await world.done(access.createToken({ name: "app", rules, expiresMs: null }));
+  assert.deepEqual(known(), [1, 1]);
+  await world.done(access.revokeToken(access.tokens()[0]!.id));
+  assert.deepEqual(known(), [0, 0]);
+});
+
+deepTest("a node whose replica has failed passes requests on to the one that leads then", async () => {
+  const world = new OperatedWorld();
+  const nodes = await world.found(THREE);
+  await world.done(nodes[1].broker.createTopic("orders", { assignment: [[1, 2, 3]] }));
+  await world.send(nodes[1], "orders", "old");
+  nodes[1].disk.before = ({ operation, path }) => {
+    if (operation === "sync" && path.includes("orders-0")) throw new PlatformError("io", operation, path);
+  };
+  await world.send(nodes[1], "orders", "stored or not").catch(() => {});
+  await world.pass(A_WHILE_MS);
+  for (const node of [nodes[2], nodes[1]]) await world.send(node, "orders", node.name);
+  assert.deepEqual((await world.read(nodes[1], "orders")).slice(-2), ["n2", "n1"]);
+});
+
+deepTest("no producer waits for a heartbeat while a cluster grows, is balanced and shrinks", async () => {
+  for (let seed = 1; seed <= bySize(1, 1, 20); seed++) {
+    const world = new OperatedWorld(seed);
+    const first = await world.serve("n1", THREE, await loneDisk(world));
+    await world.done(first.broker.alterTopic("orders", { partitions: 3 }));
+    await world.done(first.broker.deleteTopic("quick"));
+    const { broker, clock } = await world.serve("n2", THREE);
+    await world.done(produce(broker.routed as Broker, "orders", "first", 0));
+    let longestMs = 0;
+    const send = async (partition: number): Promise<void> => {
+      const sinceMs = clock.monotonicMs();
+      await produce(broker.routed as Broker, "orders", "more", partition).catch((error) =>
+        assert.ok(error.row.retryable)
+      );
+      longestMs = Math.max(longestMs, clock.monotonicMs() - sinceMs);
+      clock.after(100, () => void send(partition));
+    };
+    for (const partition of [0, 1, 2]) void send(partition);
+    await world.serve("n3", THREE);
+    await world.placed(first, "orders", "1,2,3");
+    const last = await world.serve("n4", "n1,n4");
+    await world.done(broker.placement.balance(false));
+    await world.until(() => broker.placement.moves().length === 0);
+    await world.remove(last, seed % 2 === 1 ? 1 : 3);
+    await world.pass(A_WHILE_MS);
+    assert.ok(longestMs < LIMITS.raftHeartbeatMs, `seed ${seed}: ${longestMs} ms of simulated time`);
+  }
+});
 
 /** The disks of node 3, which has missed the last record, and of the others. */
 async function lastOfThree(

@@ -76,6 +76,17 @@ export class MetadataChanges {
     await calls.call(controller, "learnMetadata", [], LIMITS.metadataLagMsMax).result.catch(() => {});
   }
 
+  /** Whoever gets a token may take it to any node next, and one that is taken back must open no door. */
+  async #changeEverywhere<Method extends MethodName>(
+    method: Method,
+    args: Arguments<Method>,
+    isRepeatable: boolean,
+  ): Promise<Answer<Method>> {
+    const answer = await this.change(method, args, isRepeatable);
+    await this.#options.calls.whenOthersKnow();
+    return answer;
+  }
+
   /** Users, tokens, ACLs and quotas: this node knows them, and the controller changes them. */
   accessOf(access: Access): AccessApi {
     return {
@@ -85,13 +96,13 @@ export class MetadataChanges {
       quotas: () => access.quotas(),
       tokens: () => access.tokens(),
       users: () => access.users(),
-      createAcls: (acls) => this.change("createAcls", [acls], true),
-      alterQuotas: (changes) => this.change("alterQuotas", [changes], true),
-      deleteAcls: (filters) => this.change("deleteAcls", [filters], false),
-      createToken: (asked) => this.change("createToken", [asked], false),
-      revokeToken: (id) => this.change("revokeToken", [id], false),
-      setPasswords: (user, passwords) => this.change("setPasswords", [user, passwords], true),
-      removePasswords: (user, mechanism) => this.change("removePasswords", [user, mechanism], false),
+      createAcls: (acls) => this.#changeEverywhere("createAcls", [acls], true),
+      alterQuotas: (changes) => this.#changeEverywhere("alterQuotas", [changes], true),
+      deleteAcls: (filters) => this.#changeEverywhere("deleteAcls", [filters], false),
+      createToken: (asked) => this.#changeEverywhere("createToken", [asked], false),
+      revokeToken: (id) => this.#changeEverywhere("revokeToken", [id], false),
+      setPasswords: (user, passwords) => this.#changeEverywhere("setPasswords", [user, passwords], true),
+      removePasswords: (user, mechanism) => this.#changeEverywhere("removePasswords", [user, mechanism], false),
     };
   }
 }

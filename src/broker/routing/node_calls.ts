@@ -47,8 +47,7 @@ export interface NodeCallsOptions {
   /** Null: this node is alone. */
   readonly peers: Pick<Peers, "call"> | null;
   readonly metadata: Pick<MetadataLog, "appliedOffset" | "whenApplied">;
-  /** Names the nodes that are missing when nobody can be asked. */
-  readonly view?: Pick<ClusterView, "down"> | undefined;
+  readonly view?: Pick<ClusterView, "nodes" | "down"> | undefined;
   readonly clock: Clock;
   readonly service: NodeService;
 }
@@ -130,6 +129,15 @@ export class NodeCalls {
       if (this.isClosed || clock.monotonicMs() + LIMITS.ownerRetryMs >= deadlineMs) throw this.unavailable(refusal);
       await this.pause();
     }
+  }
+
+  /** Resolves when the nodes that are up know the metadata as far as this one, or after `metadataLagMsMax`. */
+  async whenOthersKnow(): Promise<void> {
+    const others = this.#options.view?.nodes.filter(({ id }) => id !== this.node) ?? [];
+    // No question is answered before that, and this one costs nothing.
+    await Promise.all(
+      others.map(({ id }) => this.call(id, "ownPartitions", [[]], LIMITS.metadataLagMsMax).result.catch(() => {})),
+    );
   }
 
   /** `not_leader`, with the nodes that are down. */

@@ -5,6 +5,7 @@
 import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../../base/ids.ts";
 import { partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
+import type { ClusterView } from "../../cluster/cluster_view.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { ProducerState } from "../../storage/producer_states.ts";
@@ -51,6 +52,7 @@ export interface RoutedBrokerOptions {
   /** This node's own. */
   readonly broker: Broker;
   readonly calls: NodeCalls;
+  readonly view: Pick<ClusterView, "leaderOf">;
   readonly topics: Topics;
   readonly producing: Producing;
   readonly keyIndexes: KeyIndexes;
@@ -311,8 +313,14 @@ export class RoutedBroker implements BrokerApi, Leaders {
     return this.#options.topics.get(topic)?.replicas[partition];
   }
 
-  #leaderOf(topic: string, partition: PartitionId): NodeId | null {
-    return this.#replica(topic, partition)?.leader ?? null;
+  /** A replica that is new or offline has not heard of its leader, but the leader has told every node. */
+  #leaderOf(name: string, partition: PartitionId): NodeId | null {
+    const topic = this.#options.topics.get(name);
+    const replica = topic?.replicas[partition];
+    if (topic === undefined || replica === undefined) return null;
+    if (replica.leader !== null) return replica.leader;
+    const told = this.#options.view.leaderOf(topic.entry.topicId, partition);
+    return told !== null && told.epoch > replica.epoch ? told.node : null;
   }
 
   async #appendRecords(
@@ -352,9 +360,9 @@ export class RoutedBroker implements BrokerApi, Leaders {
     const owner: Owner = {
       of: partitionName(topic, partition),
       node: () => {
-        const replica = this.#replica(topic, partition);
-        // This node says what is wrong with one that does not exist, or that only it has.
-        return replica === undefined || replica.failure !== null ? calls.node : replica.leader;
+        // This node says what is wrong with one that does not exist, or that has failed here and is led nowhere.
+        const isSound = this.#replica(topic, partition)?.failure === null;
+        return this.#leaderOf(topic, partition) ?? (isSound ? null : calls.node);
       },
     };
     return await calls.ask(owner, method, args, options);
