@@ -32,7 +32,7 @@ export async function showStatus(output: Output, client: NativeClient): Promise<
       .filter(([, replicas]) => replicas < REPLICAS_DEFAULT);
     showList(output, "Topics with too few replicas to bear any stop", ["TOPIC", "REPLICAS"], few);
   }
-  return isSafe;
+  return isSafe && metadata.controller >= 0;
 }
 
 export function showMoves(output: Output, title: string, moves: ClusterStatusReply["moves"]): void {

@@ -1,0 +1,40 @@
+/** The drill of docs/operating.md in a shell, as it stands there but for the ports. */
+import assert from "node:assert/strict";
+import { readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { ROOT } from "../../tools/paths.mjs";
+import { currentPlatform } from "../adapters/current.ts";
+import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
+import { freeClusterPorts } from "../cluster/free_ports.ts";
+import { HANG_MS_MAX } from "../hang_limit.ts";
+import { type ProgramKind, shell, shellWord } from "../processes/sentinel_command.ts";
+import { check, IS_NAMED, runChecks } from "./counted_checks.mjs";
+import { install } from "./suite.mjs";
+
+async function drill(kind: ProgramKind): Promise<void> {
+  await using directory = await makeTemporaryDirectory();
+  const { path } = directory;
+  const ports = await freeClusterPorts(currentPlatform().network, 3);
+  const [lines] = /^nodes=[^`]+/m.exec(await readFile(join(ROOT, "docs/operating.md"), "utf8"))!;
+  await writeFile(join(path, "drill"), lines.replace(/8\d80/g, "0").replace(/9(\d)92/g, (_, at) => String(ports[at])));
+  await writeFile(join(path, "sentinel"), `#!/bin/sh\nexec ${shellWord(kind)} "$@"\n`, { mode: 0o755 });
+  const variables = `PATH="$PWD:$PATH" SENTINEL_BROKER=localhost:${ports[0]}`;
+  // It ends the nodes too.
+  const { code, out, errors } = await shell(
+    `cd '${path}' && ${variables} timeout -s KILL ${HANG_MS_MAX / 1_000 - 1} sh drill`,
+  );
+  assert.equal(code, 0, out + errors);
+  assert.match(out, /without these nodes: 2, 3\n[^]*^Done\. Start node 1/m);
+  // The record may have been on the two lost disks alone. Then it was not promised.
+  assert.match(out, /^drill +0 +from offset [1-9]/m.test(out) ? /^before\nafter$/m : /^after$/m);
+}
+
+await runChecks(async () => {
+  install("timeout", ["--version"]);
+  for (const kind of IS_NAMED ? ["bun", "deno"] as const : ["bun"] as const) {
+    await check(
+      `two of three disks are lost, and the cluster is made again from the third, on ${kind}`,
+      () => drill(kind),
+    );
+  }
+});
