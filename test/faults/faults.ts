@@ -1,6 +1,5 @@
 import { bitFlips } from "./bit_flips.ts";
 import { clusterFaults } from "./cluster/cluster_faults.ts";
-import { clusterRestart } from "./cluster/restart_in_turn.ts";
 import { descriptorLimit } from "./descriptor_limit.ts";
 import type { Fault } from "./fault.ts";
 import { fullExt4, fullTmpfs } from "./full_disk.ts";
@@ -21,5 +20,4 @@ export const FAULTS: readonly Fault[] = [
   descriptorLimit,
   bitFlips,
   ...clusterFaults,
-  clusterRestart,
 ];

@@ -31,6 +31,8 @@ export interface ProducerTarget {
   readonly partition: number;
   /** Where the broker is now, `host:port`; null while there is none. */
   readonly address: () => string | null;
+  /** The operator's, where the broker asks. */
+  readonly password?: string | undefined;
   readonly onAcknowledged: (offset: number, values: readonly string[]) => void;
   /** Between new batches. Default: as fast as it can. */
   readonly paceMs?: number;
@@ -61,7 +63,9 @@ export class IdempotentProducer {
   async run(): Promise<void> {
     while (!this.#isStopping || this.#unanswered.length > 0) {
       const address = this.#target.address();
-      const connection = address === null ? null : await KafkaConnection.open(address).catch(() => null);
+      const connection = address === null
+        ? null
+        : await KafkaConnection.open(address, this.#target.password).catch(() => null);
       this.#connection = connection;
       // The broker may have moved since.
       if (connection !== null && address === this.#target.address()) await this.#produceOver(connection);

@@ -2,6 +2,10 @@
 import { concatBytes } from "../../src/bytes/concat.ts";
 import type { Connection } from "../../src/platform/network.ts";
 import type { KafkaApi } from "../../src/protocols/kafka/wire/api.ts";
+import { saslAuthenticateApi } from "../../src/protocols/kafka/wire/messages/sasl_authenticate.ts";
+import { saslHandshakeApi } from "../../src/protocols/kafka/wire/messages/sasl_handshake.ts";
+import { ScramClient } from "../../src/sasl/scram.ts";
+import { ADMIN } from "../../src/sasl/secret_file.ts";
 import type { AnySchema, MessageInput, MessageValue } from "../../src/schema/message_schema.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { addressOf } from "../processes/broker_process.ts";
@@ -20,9 +24,17 @@ export class KafkaConnection {
     void this.#readResponses();
   }
 
-  /** `address`: `host:port`. */
-  static async open(address: string): Promise<KafkaConnection> {
-    return new KafkaConnection(await currentPlatform().network.connect(addressOf(address)));
+  /** `address`: `host:port`. With a password it signs in as the operator. */
+  static async open(address: string, password?: string): Promise<KafkaConnection> {
+    const { network, pbkdf2 } = currentPlatform();
+    const connection = new KafkaConnection(await network.connect(addressOf(address)));
+    if (password === undefined) return connection;
+    const mechanism = "SCRAM-SHA-256";
+    const scram = new ScramClient(pbkdf2, mechanism, { user: ADMIN, password }, crypto.randomUUID());
+    await connection.call(saslHandshakeApi, 1, { mechanism });
+    const { authBytes } = await connection.call(saslAuthenticateApi, 1, { authBytes: scram.first() });
+    await connection.call(saslAuthenticateApi, 1, { authBytes: (await scram.final(authBytes))! });
+    return connection;
   }
 
   /** The response; fails when the connection ends before it. Requests leave in the order of the calls. */

@@ -20,7 +20,7 @@ interface Wanted {
 
 const USAGE = `Usage: npm run faults -- [NAME…] [--cycles N] [--kind bun|deno|binary] [--seed S] [--list]
 ${
-  FAULTS.map(({ name, cycles, summary }) => `  ${name.padEnd(15)} ${String(cycles).padStart(4)}  ${summary}`).join("\n")
+  FAULTS.map(({ name, cycles, summary }) => `  ${name.padEnd(16)} ${String(cycles).padStart(4)}  ${summary}`).join("\n")
 }`;
 
 function readWanted(args: readonly string[]): Wanted | string {
@@ -61,7 +61,7 @@ async function runOne(fault: Fault, kind: ProgramKind, wanted: Wanted): Promise<
       toldMs = nowMs;
     }
   };
-  const name = `${fault.name.padEnd(15)} ${kind.padEnd(6)}`;
+  const name = `${fault.name.padEnd(16)} ${kind.padEnd(6)}`;
   const clear = process.stderr.isTTY ? "\r\x1b[K" : "";
   try {
     const figures = await fault.run({ kind, cycles, seed: wanted.seed, onProgress });

@@ -15,19 +15,24 @@ export interface SmallDisk extends AsyncDisposable {
   load(): Promise<void>;
   /** Lets the ballast take every byte that is left. */
   fill(): Promise<void>;
+  /** Of ext4, which nobody has open: all that was not synced is gone, and the journal is replayed. */
+  losePower(): void;
 }
 
+/** EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH: how xfstests cuts the power. */
+const SHUT_DOWN =
+  "import fcntl, os, struct, sys; fcntl.ioctl(os.open(sys.argv[1], 0), 0x8004587D, struct.pack('I', 2))";
 const BALLAST_BYTES = 3 * 1024 * 1024;
 
 export async function mountSmallDisk(kind: FileSystemKind, mebibytes: number): Promise<SmallDisk> {
   const directory = await makeTemporaryDirectory();
   const path = join(directory.path, "mounted");
+  const image = join(directory.path, "image");
   await mkdir(path);
   try {
     if (kind === "tmpfs") {
       runTool("mount", ["-t", "tmpfs", "-o", `size=${mebibytes}m`, "tmpfs", path]);
     } else {
-      const image = join(directory.path, "image");
       runTool("truncate", ["-s", `${mebibytes}M`, image]);
       runTool("mkfs.ext4", ["-q", "-F", "-m", "0", image]);
       runTool("mount", ["-o", "loop", image, path]);
@@ -44,6 +49,11 @@ export async function mountSmallDisk(kind: FileSystemKind, mebibytes: number): P
     release: () => rm(ballast),
     load,
     fill: () => takeAll(ballast),
+    losePower() {
+      runTool("python3", ["-c", SHUT_DOWN, path]);
+      runTool("umount", [path]);
+      runTool("mount", ["-o", "loop", image, path]);
+    },
     async [Symbol.asyncDispose]() {
       runTool("umount", [path]);
       await directory.remove();

@@ -1,13 +1,18 @@
-/** Producers of librdkafka, Java and franz-go go on while the nodes of a cluster are restarted in turn. */
+/**
+ * Producers of librdkafka, Java and franz-go go on while the nodes of a cluster are restarted in turn. By name also while
+ * leaders fail, with `request.timeout.ms=1000`. It prints how long each got no answer.
+ */
 import { join } from "node:path";
 import process from "node:process";
 import { ROOT } from "../../tools/paths.mjs";
 import type { ProducerCommand } from "../faults/cluster/producer_program.ts";
-import { restartInTurn } from "../faults/cluster/restart_in_turn.ts";
+import { type ClusterFaultOptions, strikeClusters } from "../faults/cluster/cluster_faults.ts";
+import { CUTS, FREEZE, KILL, RESTART, STOP } from "../faults/cluster/node_faults.ts";
+import { check, IS_NAMED, runChecks } from "./counted_checks.mjs";
 import { buildGoProgram } from "./go_program.mjs";
 import { JAVA_FLAGS, kafkaClassPath } from "./kafka_libraries.mjs";
 import { pythonEnvironment } from "./python_program.mjs";
-import { cacheDirectory, CannotRun, install } from "./suite.mjs";
+import { cacheDirectory, install } from "./suite.mjs";
 
 const PROGRAMS = join(ROOT, "test/interop/programs");
 const RESTARTS = 6;
@@ -36,13 +41,19 @@ function prepare(cache: string): readonly ProducerCommand[] {
   ];
 }
 
-try {
-  const commands = prepare(cacheDirectory());
-  const figures = await restartInTurn({ kind: "bun", cycles: RESTARTS, seed: 1, onProgress: () => {} }, commands);
-  console.log(Object.entries(figures).map(([figure, value]) => `${value} ${figure}`).join(", "));
-  console.log(`${commands.length} passed, 0 failed`);
-} catch (thrown) {
-  if (!(thrown instanceof CannotRun)) throw thrown;
-  console.log(`cannot run: ${thrown.message}`);
+function strike(what: string, cycles: number, options: ClusterFaultOptions): Promise<void> {
+  return check(what, async () => {
+    const figures = await strikeClusters({ kind: "bun", cycles, seed: 1, onProgress: () => {} }, options);
+    for (const [figure, value] of Object.entries(figures)) console.log(`${String(value).padStart(14)} ${figure}`);
+  });
 }
-process.exit(0);
+
+await runChecks(async () => {
+  const all = prepare(cacheDirectory());
+  await strike("nodes are restarted in turn", RESTARTS, { faults: [RESTART], programs: all });
+  if (!IS_NAMED) return;
+  const programs = all.filter(({ name }) => name !== "franz-go")
+    .map((program) => ({ ...program, env: { ...process.env, ...program.env, REQUEST_TIMEOUT_MS: "1000" } }));
+  await strike("leaders end", 20, { faults: [KILL, STOP], programs });
+  await strike("leaders fall silent", 16, { faults: [FREEZE, ...CUTS], network: "proxies", programs });
+});

@@ -9,18 +9,23 @@ import { setTimeout as pause } from "node:timers/promises";
 import { connectNative, type NativeClient } from "../../src/client/native_client.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { HANG_MS_MAX } from "../hang_limit.ts";
-import { ended, type Ending, gather, ownKind, type ProgramKind, spawnSentinel } from "./sentinel_command.ts";
+import {
+  ended,
+  type Ending,
+  gather,
+  ownKind,
+  type ProgramKind,
+  type SpawnOptions,
+  spawnSentinel,
+} from "./sentinel_command.ts";
 
 const READY_POLL_MS = 5;
 
-export interface BrokerOptions {
+export interface BrokerOptions extends Omit<SpawnOptions, "stdio"> {
   readonly kind?: ProgramKind;
   /** The data directory; none: in memory. */
   readonly dataPath?: string;
   readonly args?: readonly string[];
-  readonly environment?: Readonly<Record<string, string>>;
-  /** As many files and sockets may be open (`ulimit -n`). */
-  readonly descriptorsMax?: number;
 }
 
 let brokersStarted = 0;
@@ -38,17 +43,14 @@ export class BrokerProcess implements AsyncDisposable {
   http = "";
 
   /** Only starts it. `ready` waits for it; `startBroker` does both. */
-  constructor({ kind = ownKind, dataPath, args = [], environment, descriptorsMax }: BrokerOptions) {
+  constructor({ kind = ownKind, dataPath, args = [], ...spawned }: BrokerOptions) {
     brokersStarted += 1;
     this.#readyFile = join(tmpdir(), `sentinel-ready-${process.pid}-${brokersStarted}.json`);
     const where = dataPath === undefined ? ["--memory"] : ["--data", dataPath];
     this.#child = spawnSentinel(
       kind,
       ["serve", "--port", "0", "--http-port", "0", ...where, "--ready-file", this.#readyFile, ...args],
-      {
-        ...(environment === undefined ? {} : { environment }),
-        ...(descriptorsMax === undefined ? {} : { descriptorsMax }),
-      },
+      spawned,
     );
     this.#out = gather(this.#child.stdout);
     this.#errors = gather(this.#child.stderr);

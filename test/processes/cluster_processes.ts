@@ -1,8 +1,9 @@
 /** The nodes of one cluster, each a process of its own on this machine. */
-import { join } from "node:path";
+import { mkdtemp } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import { currentPlatform } from "../adapters/current.ts";
 import { freeClusterPorts } from "../cluster/free_ports.ts";
-import { BrokerProcess } from "./broker_process.ts";
+import { type BrokerOptions, BrokerProcess } from "./broker_process.ts";
 import { PeerProxies } from "./peer_proxies.ts";
 import type { ProgramKind } from "./sentinel_command.ts";
 
@@ -17,19 +18,23 @@ export interface ClusterProcessesOptions {
   readonly canCut?: boolean;
   /** More options, the same for each node. */
   readonly args?: readonly string[];
+  /** What is special about each node. */
+  readonly nodes?: readonly Partial<NodeOptions>[];
 }
 
-interface NodeOptions {
+export interface NodeOptions extends BrokerOptions {
   readonly kind: ProgramKind;
   readonly dataPath: string;
   readonly args: readonly string[];
   readonly port: number;
-  readonly cluster: string;
+  readonly host: string;
+  /** Null: it stands alone. */
+  readonly cluster: string | null;
 }
 
 /** A node that can be ended and started again: the same directory and port. */
 export class NodeProcess {
-  readonly #options: NodeOptions;
+  #options: NodeOptions;
   #process: BrokerProcess;
 
   constructor(options: NodeOptions) {
@@ -41,28 +46,40 @@ export class NodeProcess {
     return this.#options.port;
   }
 
+  get options(): NodeOptions {
+    return this.#options;
+  }
+
+  /** `host:port`, for clients. */
+  get address(): string {
+    return `${this.#options.host}:${this.port}`;
+  }
+
   get process(): BrokerProcess {
     return this.#process;
   }
 
-  /** Starts it again, this once with `more` options, and waits until it is ready. */
+  /** Starts it again, maybe with more options for this time, and waits until it is ready. */
   async start(more: readonly string[] = []): Promise<void> {
     this.#process = this.#spawn(more);
     await this.#process.ready();
   }
 
+  /** Counts from the next start on. */
+  change(changes: Partial<NodeOptions>): this {
+    this.#options = { ...this.#options, ...changes };
+    return this;
+  }
+
   #spawn(more: readonly string[] = []): BrokerProcess {
-    const { kind, dataPath, args, port, cluster } = this.#options;
-    return new BrokerProcess({
-      kind,
-      dataPath,
-      args: ["--port", String(port), "--cluster", cluster, ...args, ...more],
-    });
+    const { args, port, cluster } = this.#options;
+    const list = cluster === null ? [] : ["--cluster", cluster];
+    return new BrokerProcess({ ...this.#options, args: ["--port", String(port), ...list, ...args, ...more] });
   }
 }
 
 export class ClusterProcesses implements AsyncDisposable {
-  readonly nodes: readonly NodeProcess[];
+  nodes: readonly NodeProcess[];
   readonly #proxies: PeerProxies | null;
 
   private constructor(nodes: readonly NodeProcess[], proxies: PeerProxies | null) {
@@ -77,11 +94,11 @@ export class ClusterProcesses implements AsyncDisposable {
     const nodes: NodeProcess[] = [];
     const proxies = canCut ? new PeerProxies(() => nodes.map(({ process }) => process.pid)) : null;
     const named = await proxies?.open(ports) ?? ports;
-    const cluster = named.map((port) => `127.0.0.1:${port}`).join(",");
+    const host = "127.0.0.1";
+    const cluster = named.map((port, at) => `${options.nodes?.[at]?.host ?? host}:${port}`).join(",");
     for (const [at, kind] of kinds.entries()) {
-      nodes.push(
-        new NodeProcess({ kind, dataPath: join(dataPath, `node-${at + 1}`), args, port: ports[at]!, cluster }),
-      );
+      const own = { kind, dataPath: join(dataPath, `node-${at + 1}`), port: ports[at]!, ...options.nodes?.[at] };
+      nodes.push(new NodeProcess({ args, host, cluster, ...own }));
     }
     const started = new ClusterProcesses(nodes, proxies);
     try {
@@ -93,6 +110,18 @@ export class ClusterProcesses implements AsyncDisposable {
     }
   }
 
+  /** Starts an empty node like the first one, and waits until it is ready. */
+  async add(): Promise<NodeProcess> {
+    const { options } = this.nodes[0]!;
+    const [port] = await freeClusterPorts(currentPlatform().network, 1) as [number];
+    const cluster = [...this.addresses, `${options.host}:${port}`].join(",");
+    const dataPath = await mkdtemp(join(dirname(options.dataPath), "node-"));
+    const node = new NodeProcess({ ...options, dataPath, port, cluster });
+    this.nodes = [...this.nodes, node];
+    await node.process.ready();
+    return node;
+  }
+
   /** What stands between the nodes, where ways can be cut. */
   get proxies(): PeerProxies {
     if (this.#proxies === null) throw new Error("This cluster was started without canCut");
@@ -101,7 +130,7 @@ export class ClusterProcesses implements AsyncDisposable {
 
   /** `host:port` of each node, for clients. */
   get addresses(): string[] {
-    return this.nodes.map(({ port }) => `127.0.0.1:${port}`);
+    return this.nodes.map(({ address }) => address);
   }
 
   /** What the nodes wrote last, for a failure's text. */

@@ -3,6 +3,7 @@
  * a network, what is held arrives when the way is mended, and before that nobody hears that a connection has ended.
  */
 import { readdir, readFile, readlink } from "node:fs/promises";
+import { setTimeout as pause } from "node:timers/promises";
 import { PEER_PORT_DISTANCE } from "../../src/base/address.ts";
 import type { Connection, Listener } from "../../src/platform/network.ts";
 import { currentPlatform } from "../adapters/current.ts";
@@ -18,6 +19,8 @@ export class PeerProxies implements AsyncDisposable {
   readonly #pids: () => readonly number[];
   /** The nodes that hear nothing of a node, by its place. */
   #cuts = new Map<number, ReadonlySet<number>>();
+  /** How late all is that a node sends or hears, by its place. */
+  #delaysMs = new Map<number, number>();
   #mended = Promise.withResolvers<void>();
 
   /** `pids`: the process of each node now. */
@@ -42,9 +45,15 @@ export class PeerProxies implements AsyncDisposable {
     this.#cuts.set(from, new Set([...this.#cuts.get(from) ?? [], to]));
   }
 
+  /** From now on what this node sends and hears is so much later. */
+  delay(node: number, delayMs: number): void {
+    this.#delaysMs.set(node, delayMs);
+  }
+
   /** Mends all ways. */
   mend(): void {
     this.#cuts.clear();
+    this.#delaysMs.clear();
     this.#mended.resolve();
     this.#mended = Promise.withResolvers<void>();
   }
@@ -73,14 +82,21 @@ export class PeerProxies implements AsyncDisposable {
 
   /** What comes from one connection goes to the other, and so does its end. */
   async #carry(source: Connection, sink: Connection, from: number, to: number): Promise<void> {
+    let sent = Promise.resolve();
     try {
       for (let bytes = await source.read(); bytes !== null; bytes = await source.read()) {
         await this.#whole(from, to);
-        await sink.write([bytes]);
+        const delayMs = this.#delaysMs.get(from) ?? this.#delaysMs.get(to) ?? 0;
+        const held = new Uint8Array(bytes);
+        sent = Promise.all([sent, delayMs > 0 && pause(delayMs)]).then(() => sink.write([held]))
+          .catch(() => source.close({ abort: true }));
+        // What is late holds up nothing behind it.
+        if (delayMs === 0) await sent;
       }
     } catch {
       // It was reset.
     }
+    await sent;
     await this.#whole(from, to);
     sink.close();
   }

@@ -14,13 +14,13 @@ export type ProgramKind = Runtime | "binary";
 export const ownKind: ProgramKind = currentRuntime;
 
 /** Deno runs with the permissions that `npm start` gives it: a missing one shows here. */
-function commandLine(kind: ProgramKind): readonly [string, readonly string[]] {
-  if (kind === "bun") return [BUN, [join(ROOT, "adapters/bun/main.ts")]];
+function commandLine(kind: ProgramKind, root: string = ROOT): readonly [string, readonly string[]] {
+  if (kind === "bun") return [BUN, [join(root, "adapters/bun/main.ts")]];
   // Only Node.js itself runs its tests: `process` is one that can.
-  if (kind === "node") return [process.execPath, [join(ROOT, "adapters/node/main.ts")]];
+  if (kind === "node") return [process.execPath, [join(root, "adapters/node/main.ts")]];
   if (kind === "binary") return [binaryPath(), []];
-  const flags = ["--config", join(ROOT, "deno.json"), ...DENO_PERMISSIONS];
-  return [DENO, ["run", ...flags, join(ROOT, "adapters/deno/main.ts")]];
+  const flags = ["--config", join(root, "deno.json"), ...DENO_PERMISSIONS];
+  return [DENO, ["run", ...flags, join(root, "adapters/deno/main.ts")]];
 }
 
 export function binaryPath(): string {
@@ -43,11 +43,16 @@ export interface SpawnOptions {
   readonly stdio?: StdioOptions;
   /** As many files and sockets may be open (`ulimit -n`). */
   readonly descriptorsMax?: number;
+  /** The sources of another version. */
+  readonly root?: string;
+  /** It runs in this network namespace. */
+  readonly namespace?: string;
 }
 
 export function spawnSentinel(kind: ProgramKind, args: readonly string[], options: SpawnOptions = {}): ChildProcess {
-  const [program, first] = limited(commandLine(kind), options.descriptorsMax);
-  return spawn(program, [...first, ...args], {
+  const within = options.namespace === undefined ? [] : ["ip", "netns", "exec", options.namespace];
+  const [program, ...first] = [...within, ...limited(commandLine(kind, options.root), options.descriptorsMax).flat()];
+  return spawn(program!, [...first, ...args], {
     stdio: options.stdio ?? ["ignore", "pipe", "pipe"],
     env: environmentWith(options.environment ?? {}),
     ...(options.workingDirectory === undefined ? {} : { cwd: options.workingDirectory }),

@@ -2,75 +2,45 @@
  * Faults of nodes in a cluster of processes, while clients produce and consume. Each strikes the leader of some
  * partition. The cluster must go on as long as it has a majority, and the clients' history must have no anomaly.
  */
-import { existsSync } from "node:fs";
-import { makeTemporaryDirectory } from "../../adapters/temporary_directory.ts";
-import { TCP_TABLE } from "../../processes/peer_proxies.ts";
-import type { ProgramKind } from "../../processes/sentinel_command.ts";
+import { join } from "node:path";
+import { BUN, ROOT } from "../../../tools/paths.mjs";
 import { SeededRandom } from "../../seeded_random.ts";
 import { CannotRun, type Fault, type FaultFigures, type FaultRun } from "../fault.ts";
-import { ClusterProcesses, type NodeProcess } from "../../processes/cluster_processes.ts";
-import { createTopic, RecordedTopic } from "./recorded_topic.ts";
+import {
+  ADD_AND_REMOVE,
+  CUTS,
+  delayOf,
+  FLIPPED_BIT,
+  FREEZE,
+  FULL_DISK,
+  GROWTH,
+  KILL,
+  killOf,
+  type NodeFault,
+  POWER_LOSS,
+  REPLACE,
+  RESTART,
+  STOP,
+} from "./node_faults.ts";
+import type { ProducerCommand } from "./producer_program.ts";
+import { openStage, PARTITIONS, type Stage, type StageOptions } from "./stage.ts";
 
-const TOPIC = "orders";
-const PARTITIONS = 3;
 /** Answers from each partition before, during and after a fault. */
 const ANSWERS = 20;
-/** A fresh cluster after so many: a consumer reads from the beginning at the end. */
-const CYCLES_PER_CLUSTER = 25;
 
-interface NodeFault {
-  readonly name: string;
-  /** How many nodes it strikes; the first leads the partition whose gap is measured. */
-  readonly nodes: number;
-  readonly strike: (node: NodeProcess, cluster: ClusterProcesses) => Promise<unknown>;
-  readonly heal: (node: NodeProcess, cluster: ClusterProcesses) => Promise<unknown>;
-}
-
-const KILL: NodeFault = {
-  name: "SIGKILL",
-  nodes: 1,
-  strike: ({ process }) => process.kill(),
-  heal: (node) => node.start(),
+const KAFKAJS: ProducerCommand = {
+  name: "kafkajs",
+  command: BUN,
+  args: [join(ROOT, "test/interop/programs/kafkajs_producer.mjs")],
 };
-const STOP: NodeFault = { ...KILL, name: "SIGTERM", strike: ({ process }) => process.stop() };
-const FREEZE: NodeFault = {
-  name: "SIGSTOP",
-  nodes: 1,
-  strike: async ({ process }) => process.signal("SIGSTOP"),
-  heal: async ({ process }) => process.signal("SIGCONT"),
-};
-const killOf = (nodes: number): NodeFault => ({ ...KILL, name: `SIGKILL of ${nodes}`, nodes });
 
-/** Clients still reach the node, and the other nodes do not. */
-function cut(name: string, { hears, isHeard }: { readonly hears: boolean; readonly isHeard: boolean }): NodeFault {
-  return {
-    name,
-    nodes: 1,
-    strike: async (node, { nodes, proxies }) => {
-      const struck = nodes.indexOf(node);
-      for (const other of nodes.keys()) {
-        if (!isHeard) proxies.cut(struck, other);
-        if (!hears) proxies.cut(other, struck);
-      }
-    },
-    heal: async (_, { proxies }) => proxies.mend(),
-  };
-}
-
-const CUTS = [
-  cut("a cut", { hears: false, isHeard: false }),
-  cut("a cut of what it hears", { hears: false, isHeard: true }),
-  cut("a cut of what it says", { hears: true, isHeard: false }),
-];
-
-interface ClusterFaultOptions {
-  readonly cycles: number;
+export interface ClusterFaultOptions extends StageOptions {
   /** In turn. */
   readonly faults: readonly NodeFault[];
-  readonly nodes?: number;
-  /** One node runs under another runtime. */
-  readonly isMixed?: boolean;
-  readonly canCut?: boolean;
+  /** A fresh cluster after so many: a consumer reads from the beginning at the end. Default: 25. */
+  readonly cyclesPerCluster?: number;
+  /** Other people's producers beside ours. */
+  readonly programs?: readonly ProducerCommand[];
 }
 
 export const clusterFaults: readonly Fault[] = [
@@ -100,77 +70,135 @@ export const clusterFaults: readonly Fault[] = [
   clusterFault("cluster-cut", "a leader is cut off from the other nodes, in both directions and in each", {
     cycles: 30,
     faults: CUTS,
-    canCut: true,
+    network: "proxies",
+  }),
+  clusterFault("cluster-machines", "the same by nft, and kill -9, with nodes in network namespaces, a secret and TLS", {
+    cycles: 20,
+    faults: [...CUTS, KILL],
+    network: "machines",
+    isMixed: true,
+  }),
+  clusterFault(
+    "cluster-delay",
+    "all that a leader says and hears is late, by less than an election timeout and by more",
+    {
+      cycles: 12,
+      faults: [50, 400, 1_500].map(delayOf),
+      network: "proxies",
+    },
+  ),
+  clusterFault(
+    "cluster-power",
+    "all nodes lose their power twice, on ext4; then a leader is killed, stopped and frozen",
+    {
+      cycles: 20,
+      faults: [POWER_LOSS, POWER_LOSS, KILL, STOP, FREEZE],
+      cyclesPerCluster: 10,
+      hasDisks: true,
+    },
+  ),
+  clusterFault("cluster-enospc", "a leader's disk is full, and has room again; then a leader is killed", {
+    cycles: 12,
+    faults: [FULL_DISK, KILL],
+    cyclesPerCluster: 6,
+    hasDisks: true,
+  }),
+  clusterFault("cluster-flips", "a bit flips in one replica: nobody gets it, and the replica is made again", {
+    cycles: 10,
+    faults: [FLIPPED_BIT],
+    cyclesPerCluster: 5,
+  }),
+  clusterFault("cluster-members", "one broker becomes three; a node is added, one removed, one replaced, one killed", {
+    cycles: 12,
+    faults: [GROWTH, ADD_AND_REMOVE, REPLACE, KILL],
+    cyclesPerCluster: 4,
+    nodes: 1,
+  }),
+  clusterFault(
+    "cluster-restart",
+    "each node is restarted in turn, the next when the last is ready: kafkajs hears of no error",
+    {
+      cycles: 12,
+      faults: [RESTART],
+      programs: [KAFKAJS],
+    },
+  ),
+  clusterFault("cluster-upgrade", "the same from the commit before, or from SENTINEL_UPGRADE_FROM, to this tree", {
+    cycles: 3,
+    faults: [RESTART],
+    cyclesPerCluster: 3,
+    programs: [KAFKAJS],
+    isOld: true,
   }),
 ];
 
-function clusterFault(
-  name: string,
-  summary: string,
-  { cycles, faults, nodes = 3, isMixed = false, canCut = false }: ClusterFaultOptions,
-): Fault {
-  const run = async ({ kind, cycles, seed, onProgress }: FaultRun): Promise<FaultFigures> => {
-    if (canCut && !existsSync(TCP_TABLE)) throw new CannotRun(`there is no ${TCP_TABLE}`);
-    const random = new SeededRandom(seed);
-    const other = kind === "deno" ? "bun" : "deno";
-    const kinds = Array.from({ length: nodes }, (_, at): ProgramKind => isMixed && at === nodes - 1 ? other : kind);
-    const gaps: { readonly fault: NodeFault; readonly ms: number }[] = [];
-    let records = 0;
-    while (gaps.length < cycles) {
-      const count = Math.min(CYCLES_PER_CLUSTER, cycles - gaps.length);
-      const strikes = Array.from({ length: count }, (_, at) => faults[(gaps.length + at) % faults.length]!);
-      await using directory = await makeTemporaryDirectory();
-      await using cluster = await ClusterProcesses.start({ kinds, dataPath: directory.path, canCut });
-      try {
-        records += await runOne(cluster, strikes, random, (fault, ms) => {
-          gaps.push({ fault, ms });
-          onProgress(gaps.length, `no answer for ${ms.toFixed(0)} ms after ${fault.name}`);
-        });
-      } catch (thrown) {
-        const reason = thrown instanceof Error ? thrown.message : String(thrown);
-        throw new Error(`${reason}\n${cluster.lastWords()}`, { cause: thrown });
-      }
-    }
-    const figures = faults.map((fault) => gapFigures(fault, gaps.flatMap((gap) => gap.fault === fault ? gap.ms : [])));
-    return Object.assign({ faults: gaps.length, records }, ...figures);
-  };
-  return { name, summary, cycles, run };
+function clusterFault(name: string, summary: string, options: ClusterFaultOptions & Pick<Fault, "cycles">): Fault {
+  return { name, summary, cycles: options.cycles, run: (run) => strikeClusters(run, options) };
 }
 
-/** How long partitions gave no answer after a fault. */
-function gapFigures({ name }: NodeFault, gapsMs: number[]): FaultFigures {
-  gapsMs.sort((one, other) => one - other);
-  const at = (share: number): number => Math.round(gapsMs[Math.ceil(share * gapsMs.length) - 1] ?? 0);
-  return { [`ms p50 after ${name}`]: at(0.5), [`ms p99 after ${name}`]: at(0.99) };
-}
-
-/** Returns how many records the topic has in the end. */
-async function runOne(
-  cluster: ClusterProcesses,
-  strikes: readonly NodeFault[],
-  random: SeededRandom,
-  onGap: (fault: NodeFault, gapMs: number) => void,
-): Promise<number> {
-  await createTopic(cluster, TOPIC, PARTITIONS);
-  await using topic = new RecordedTopic(TOPIC, PARTITIONS, cluster, random);
-  topic.consume("early");
-  await topic.moreAnswers(ANSWERS);
-  for (const fault of strikes) {
-    const partition = random.below(PARTITIONS);
-    const leader = topic.leaders.addressOf(partition)!;
-    const at = cluster.addresses.indexOf(leader);
-    const struck = [...cluster.nodes.slice(at), ...cluster.nodes.slice(0, at)].slice(0, fault.nodes);
-    topic.takeGapMs(partition);
-    await Promise.all(struck.map((node) => fault.strike(node, cluster)));
-    const hasMajority = 2 * fault.nodes < cluster.nodes.length;
-    if (hasMajority) {
-      await topic.leaderMoved(partition, leader);
+/** A cycle is one fault. The figures say how long clients got no answer. */
+export async function strikeClusters(
+  { kind, cycles, seed, onProgress }: FaultRun,
+  options: ClusterFaultOptions,
+): Promise<FaultFigures> {
+  const { faults, cyclesPerCluster = 25, programs = [] } = options;
+  const random = new SeededRandom(seed);
+  const gaps: Gap[] = [];
+  let records = 0;
+  for (let done = 0; done < cycles;) {
+    await using ending = new AsyncDisposableStack();
+    const stage = await openStage(options, kind, random, ending);
+    const { cluster, topic } = stage;
+    try {
+      for (const program of programs) topic.produceWith(program, cluster.addresses);
+      topic.consume("early");
       await topic.moreAnswers(ANSWERS);
+      for (let turn = 0; turn < cyclesPerCluster && done < cycles; turn += 1) {
+        const found = await strikeOnce(stage, faults[done % faults.length]!, turn);
+        gaps.push(...found);
+        onProgress(++done, `no answer for ${found.map(({ ms, what }) => `${ms} ms ${what}`).join(", ")}`);
+      }
+      records += await topic.check();
+    } catch (thrown) {
+      if (thrown instanceof CannotRun) throw thrown;
+      const reason = thrown instanceof Error ? thrown.message : String(thrown);
+      throw new Error(`${reason}\n${cluster.lastWords()}`, { cause: thrown });
     }
-    const gapMs = topic.takeGapMs(partition);
-    await Promise.all(struck.map((node) => fault.heal(node, cluster)));
-    await topic.moreAnswers(ANSWERS);
-    onGap(fault, hasMajority ? gapMs : topic.takeGapMs(partition));
   }
-  return await topic.check();
+  const figures = [...Map.groupBy(gaps, ({ what }) => what)].map(([what, some]) => {
+    some.sort((one, other) => one.ms - other.ms);
+    const at = (share: number): number => some[Math.ceil(share * some.length) - 1]!.ms;
+    return { [`ms p50 ${what}`]: at(0.5), [`ms p99 ${what}`]: at(0.99) };
+  });
+  return Object.assign({ faults: cycles, records }, ...figures);
+}
+
+/** The longest time without an answer: until others had taken over, or else until all was healed. */
+interface Gap {
+  readonly what: string;
+  readonly ms: number;
+}
+
+async function strikeOnce(stage: Stage, { name, run }: NodeFault, turn: number): Promise<readonly Gap[]> {
+  const { cluster, topic, random } = stage;
+  const partition = random.below(PARTITIONS);
+  const leader = topic.leaders.addressOf(partition)!;
+  const place = cluster.addresses.indexOf(leader);
+  const takeGaps = (): Gap[] => [
+    { what: `after ${name}`, ms: Math.round(topic.takeGapMs(partition)) },
+    ...topic.programs.map((program) => ({
+      what: `for ${program.name} after ${name}`,
+      ms: Math.round(program.takeGapMs()),
+    })),
+  ];
+  let gaps: Gap[] | undefined;
+  const othersGoOn = async (): Promise<void> => {
+    await topic.leaderMoved(partition, leader);
+    await topic.moreAnswers(ANSWERS);
+    gaps = takeGaps();
+  };
+  takeGaps();
+  await run({ ...stage, partition, node: cluster.nodes[place]!, place, turn, othersGoOn });
+  await topic.moreAnswers(ANSWERS);
+  return gaps ?? takeGaps();
 }

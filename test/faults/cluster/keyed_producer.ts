@@ -13,6 +13,7 @@ export interface KeyedTarget {
   readonly partition: number;
   /** Where some node has its HTTP API now, `http://host:port`. */
   readonly url: () => string;
+  readonly token?: string | undefined;
   readonly onAcknowledged: (offset: number) => void;
 }
 
@@ -70,13 +71,14 @@ export class KeyedProducer {
   }
 
   async #post(key: string, records: readonly KeyedRecord[]): Promise<void> {
-    const { topic, partition, url, onAcknowledged } = this.#target;
+    const { topic, partition, url, token, onAcknowledged } = this.#target;
+    const signed = token === undefined ? {} : { authorization: `Bearer ${token}` };
     let status: number;
     let text: string;
     try {
       const response = await fetch(`${url()}/v1/topics/${topic}/records?partition=${partition}`, {
         method: "POST",
-        headers: { "content-type": "application/json", "idempotency-key": `"${key}"` },
+        headers: { "content-type": "application/json", "idempotency-key": `"${key}"`, ...signed },
         body: JSON.stringify({ records: records.map(({ value }) => ({ value })) }),
         signal: AbortSignal.any([this.#stopped.signal, AbortSignal.timeout(ANSWER_MS_MAX)]),
       });

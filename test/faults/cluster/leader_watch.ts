@@ -16,13 +16,15 @@ export class LeaderWatch {
   /** Called when a partition has another leader. */
   readonly onMoved = new Set<(partition: number) => void>();
   readonly #topic: string;
+  readonly #password: string | undefined;
   readonly #leaders = new Map<number, Leader>();
   #connections: KafkaConnection[] = [];
   #isClosed = false;
 
-  constructor(topic: string, addresses: readonly string[]) {
+  constructor(topic: string, addresses: readonly string[], password?: string) {
+    this.#password = password;
     this.#topic = topic;
-    for (const address of addresses) void this.#watch(address);
+    for (const address of addresses) void this.watch(address);
   }
 
   /** `host:port` of the last leader that a node knew of; null: none has had one yet. */
@@ -35,9 +37,10 @@ export class LeaderWatch {
     for (const connection of this.#connections) connection.close();
   }
 
-  async #watch(address: string): Promise<void> {
+  /** Asks this node too, until all is closed. */
+  async watch(address: string): Promise<void> {
     while (!this.#isClosed) {
-      const connection = await KafkaConnection.open(address).catch(() => null);
+      const connection = await KafkaConnection.open(address, this.#password).catch(() => null);
       if (connection !== null) {
         this.#connections.push(connection);
         // It ends with its node, or is closed here.

@@ -19,6 +19,8 @@ export interface ConsumerTarget {
   readonly partition: number;
   /** Where the leader is now, `host:port`; null while there is none. */
   readonly address: () => string | null;
+  /** The operator's, where the broker asks. */
+  readonly password?: string | undefined;
   readonly onRecords: (records: readonly { readonly offset: number; readonly value: string }[]) => void;
 }
 
@@ -38,7 +40,9 @@ export class PartitionConsumer {
   async run(): Promise<void> {
     while (!this.#isClosed) {
       const address = this.#target.address();
-      const connection = address === null ? null : await KafkaConnection.open(address).catch(() => null);
+      const connection = address === null
+        ? null
+        : await KafkaConnection.open(address, this.#target.password).catch(() => null);
       this.#connection = connection;
       if (connection !== null && address === this.#target.address()) await this.#readOver(connection);
       connection?.close();

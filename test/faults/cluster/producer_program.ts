@@ -2,6 +2,7 @@
  * Another client's producer as a program: `PROGRAM HOST:PORT,… TOPIC PARTITIONS NAME`. It sends the values `NAME 0`,
  * `NAME 1` and so on to the partitions in turn, about a hundred a second, until its standard input ends. For each record it
  * prints `PARTITION OFFSET NUMBER` when it is acknowledged, or `error TEXT` when the application is told that it was not.
+ * `REQUEST_TIMEOUT_MS` in its environment is its `request.timeout.ms`, if it knows that.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -37,8 +38,7 @@ export class ProducerProgram implements AsyncDisposable {
   readonly #ended: Promise<unknown>;
   readonly #answers: Answer[] = [];
   readonly #answeredMs = new Map<number, number>();
-  /** The longest time in which a partition gave no answer. */
-  longestGapMs = 0;
+  #longestGapMs = 0;
 
   constructor({ name, command, args, env }: ProducerCommand, target: ProducerProgramTarget) {
     const { addresses, topic, partitions } = target;
@@ -53,8 +53,16 @@ export class ProducerProgram implements AsyncDisposable {
     this.#ended = Promise.all([once(this.#child, "close"), once(lines, "close")]);
   }
 
-  get answers(): number {
-    return this.#answers.length;
+  /** Whether each partition has answered since that moment, by `performance.now()`. */
+  isAnsweredSince(sinceMs: number): boolean {
+    return [...this.#answeredMs.values()].filter((atMs) => atMs > sinceMs).length === this.#target.partitions;
+  }
+
+  /** The longest time in which a partition gave no answer since the last call. */
+  takeGapMs(): number {
+    const gapMs = this.#longestGapMs;
+    this.#longestGapMs = 0;
+    return gapMs;
   }
 
   /** In the order of sending. */
@@ -85,7 +93,7 @@ export class ProducerProgram implements AsyncDisposable {
     if (numbers === null) return void this.errors.push(line);
     const [partition, offset, number] = numbers.slice(1).map(Number) as [number, number, number];
     const nowMs = performance.now();
-    this.longestGapMs = Math.max(this.longestGapMs, nowMs - (this.#answeredMs.get(partition) ?? nowMs));
+    this.#longestGapMs = Math.max(this.#longestGapMs, nowMs - (this.#answeredMs.get(partition) ?? nowMs));
     this.#answeredMs.set(partition, nowMs);
     this.#answers.push({ partition, offset, number });
     this.#target.onAcknowledged(partition, offset);

@@ -1,7 +1,6 @@
 /** A topic with producers and consumers that write down all that they are told. */
 import assert from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
-import kafkajs from "kafkajs";
 import type { ClusterProcesses } from "../../processes/cluster_processes.ts";
 import type { SeededRandom } from "../../seeded_random.ts";
 import { IdempotentProducer } from "../idempotent_producer.ts";
@@ -9,13 +8,14 @@ import { describeAnomaly, findAnomalies, type HistoryEvent, type Poll, type Send
 import { KeyedProducer } from "./keyed_producer.ts";
 import { LeaderWatch } from "./leader_watch.ts";
 import { PartitionConsumer } from "./partition_consumer.ts";
+import { type ProducerCommand, ProducerProgram } from "./producer_program.ts";
 
 const LOOK_MS = 5;
 /** Clients that take all of the machine would measure themselves. */
 const PACE_MS = 10;
 const ANOMALIES_SHOWN = 10;
 /** Clients that get nowhere for so long will not. Any election is long over by then, on a busy machine too. */
-const STUCK_MS_MAX = 60_000;
+export const STUCK_MS_MAX = 60_000;
 
 /** What a partition has told its producer. */
 interface Progress {
@@ -26,9 +26,18 @@ interface Progress {
   longestGapMs: number;
 }
 
+/** For a cluster that asks: the operator's password for Kafka's protocol, a token for HTTP. */
+export interface ClientSecrets {
+  readonly password?: string;
+  readonly token?: string;
+}
+
 export class RecordedTopic implements AsyncDisposable {
   readonly leaders: LeaderWatch;
+  /** Other people's producers. They must not tell the application of any error. */
+  readonly programs: ProducerProgram[] = [];
   readonly #name: string;
+  readonly #password: string | undefined;
   readonly #progress: readonly Progress[];
   readonly #producers: readonly IdempotentProducer[];
   readonly #keyedProducers: readonly KeyedProducer[];
@@ -40,9 +49,16 @@ export class RecordedTopic implements AsyncDisposable {
   #fault: unknown = null;
 
   /** Begins to produce, to each partition with a producer over Kafka's protocol and one over HTTP. The topic is there. */
-  constructor(name: string, partitions: number, cluster: ClusterProcesses, random: SeededRandom) {
+  constructor(
+    name: string,
+    partitions: number,
+    cluster: ClusterProcesses,
+    random: SeededRandom,
+    { password, token }: ClientSecrets,
+  ) {
+    this.#password = password;
     this.#name = name;
-    this.leaders = new LeaderWatch(name, cluster.addresses);
+    this.leaders = new LeaderWatch(name, cluster.addresses, password);
     this.#progress = Array.from({ length: partitions }, () => ({
       answers: 0,
       end: 0,
@@ -56,13 +72,18 @@ export class RecordedTopic implements AsyncDisposable {
         address: () => this.leaders.addressOf(partition),
         onAcknowledged: (offset, values) => noteAnswer(progress, offset + values.length),
         paceMs: PACE_MS,
+        password,
       }, random)
     );
     this.#keyedProducers = this.#progress.map((progress, partition) =>
       new KeyedProducer(`h${partition}`, {
         topic: name,
         partition,
-        url: () => random.pick(cluster.nodes).process.http,
+        url: () => {
+          const { process, options } = random.pick(cluster.nodes);
+          return process.http.replace("0.0.0.0", options.host);
+        },
+        token,
         onAcknowledged: (offset) => progress.end = Math.max(progress.end, offset + 1),
       }, random)
     );
@@ -102,6 +123,7 @@ export class RecordedTopic implements AsyncDisposable {
         topic: this.#name,
         partition,
         address: () => this.leaders.addressOf(partition),
+        password: this.#password,
         onRecords: (records) =>
           this.#polls.push({ kind: "poll", consumer, partition: `${this.#name}-${partition}`, records }),
       });
@@ -120,6 +142,13 @@ export class RecordedTopic implements AsyncDisposable {
       () => goals.flatMap((goal, at) => this.#progress[at]!.answers < goal ? [at] : []),
       "producers get no answer",
     );
+    const nowMs = performance.now();
+    await this.until(
+      () =>
+        this.programs.flatMap((program, at) => program.isAnsweredSince(nowMs) || program.errors.length > 0 ? [] : [at]),
+      "a client gets no answer",
+    );
+    this.#assertNoErrors();
   }
 
   /** Waits until a partition is led from another address. */
@@ -135,17 +164,22 @@ export class RecordedTopic implements AsyncDisposable {
     return gapMs;
   }
 
-  /** Another client's record is acknowledged below this offset. */
-  noteEnd(partition: number, end: number): void {
-    const progress = this.#progress[partition]!;
-    progress.end = Math.max(progress.end, end);
+  produceWith(command: ProducerCommand, addresses: readonly string[]): void {
+    const onAcknowledged = (partition: number, offset: number): void => {
+      const progress = this.#progress[partition]!;
+      progress.end = Math.max(progress.end, offset + 1);
+    };
+    const partitions = this.#progress.length;
+    this.programs.push(new ProducerProgram(command, { addresses, topic: this.#name, partitions, onAcknowledged }));
   }
 
   /** Ends producing, reads all once more, and finds no anomaly in what clients were told, others too. How many records were sent. */
-  async check(others: readonly Send[] = []): Promise<number> {
+  async check(): Promise<number> {
+    for (const program of this.programs) await program.finish();
+    this.#assertNoErrors();
     this.consume("late");
     await this.#finish();
-    const history = [...this.history, ...others];
+    const history = [...this.history, ...this.programs.flatMap(({ sends }) => sends)];
     const anomalies = findAnomalies(history);
     const shown = anomalies.slice(0, ANOMALIES_SHOWN).map(describeAnomaly).join("\n");
     assert.equal(anomalies.length, 0, `${anomalies.length} anomalies:\n${shown}`);
@@ -160,8 +194,14 @@ export class RecordedTopic implements AsyncDisposable {
       () => [...this.#producers, ...this.#keyedProducers].flatMap(({ isDone }, at) => isDone ? [] : [at % partitions]),
       "producers get no answer",
     );
-    const isBehind = (reader: PartitionConsumer, at: number): boolean =>
-      reader.offset < this.#progress[at % partitions]!.end;
+    await this.allRead();
+  }
+
+  /** Waits until every consumer has read what is acknowledged now. */
+  async allRead(): Promise<void> {
+    const ends = this.#progress.map(({ end }) => end);
+    const partitions = ends.length;
+    const isBehind = (reader: PartitionConsumer, at: number): boolean => reader.offset < ends[at % partitions]!;
     await this.until(
       () => this.#consumers.flatMap((reader, at) => isBehind(reader, at) ? [at % partitions] : []),
       "consumers do not get to the end",
@@ -172,6 +212,7 @@ export class RecordedTopic implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     for (const client of [...this.#producers, ...this.#keyedProducers, ...this.#consumers]) client.close();
     this.leaders.close();
+    for (const program of this.programs) await program[Symbol.asyncDispose]();
     await Promise.all([this.#producing, ...this.#consuming]);
   }
 
@@ -184,22 +225,13 @@ export class RecordedTopic implements AsyncDisposable {
     }
   }
 
+  #assertNoErrors(): void {
+    for (const { name, errors } of this.programs) assert.deepEqual(errors, [], `${name}: ${errors[0]}`);
+  }
+
   #watched(running: Promise<void>): Promise<void> {
     return running.catch((thrown) => void (this.#fault ??= thrown));
   }
-}
-
-/** With a replica on each node. */
-export async function createTopic(
-  { addresses, nodes }: ClusterProcesses,
-  topic: string,
-  partitions: number,
-): Promise<void> {
-  const kafka = new kafkajs.Kafka({ brokers: addresses, logLevel: kafkajs.logLevel.NOTHING });
-  const admin = kafka.admin();
-  await admin.connect();
-  await admin.createTopics({ topics: [{ topic, numPartitions: partitions, replicationFactor: nodes.length }] });
-  await admin.disconnect();
 }
 
 function noteAnswer(progress: Progress, end: number): void {

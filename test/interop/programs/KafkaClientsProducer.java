@@ -14,8 +14,9 @@ public final class KafkaClientsProducer {
         waiting.setDaemon(true);
         waiting.start();
         StringSerializer text = new StringSerializer();
-        try (KafkaProducer<String, String> producer =
-                new KafkaProducer<>(Map.of("bootstrap.servers", args[0]), text, text)) {
+        String timeoutMs = System.getenv().getOrDefault("REQUEST_TIMEOUT_MS", "30000");
+        Map<String, Object> settings = Map.of("bootstrap.servers", args[0], "request.timeout.ms", timeoutMs);
+        try (KafkaProducer<String, String> producer = new KafkaProducer<>(settings, text, text)) {
             for (int number = 0; !isStopping; number++) {
                 int sent = number;
                 var record = new ProducerRecord<String, String>(topic, number % partitions, null, args[3] + " " + number);

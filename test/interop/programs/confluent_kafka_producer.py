@@ -1,12 +1,17 @@
 """confluent-kafka-python (librdkafka) as a producer for test/faults/cluster/producer_program.ts."""
 
+import os
 import sys
 import threading
 
 from confluent_kafka import Producer
 
 addresses, topic, partitions, name = sys.argv[1:]
-producer = Producer({"bootstrap.servers": addresses, "enable.idempotence": True, "log_level": 0})
+settings = {"bootstrap.servers": addresses, "enable.idempotence": True, "log_level": 0}
+if "REQUEST_TIMEOUT_MS" in os.environ:
+    # Here the first is only told to the broker; the second is how long the client waits.
+    settings["request.timeout.ms"] = settings["socket.timeout.ms"] = os.environ["REQUEST_TIMEOUT_MS"]
+producer = Producer(settings)
 stopping = threading.Event()
 
 
