@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { connect } from "node:net";
+import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
@@ -63,6 +63,39 @@ export async function startBroker(runtime, { dataPath, args = [] } = {}) {
       if (!isEnded) throw new Error(`The broker on ${runtime} ended with ${code}: ${errors}`);
     },
   };
+}
+
+/** The clients' suites run against three nodes. The clients' programs read the same variable. */
+export const IS_CLUSTER = process.env.SENTINEL_TEST_NODES === "3";
+
+/** As `startBroker`; for a cluster three of them, below `dataPath`. Clients are given the last one only. */
+export async function startNodes(runtime, { dataPath, args = [] } = {}) {
+  if (!IS_CLUSTER) return await startBroker(runtime, { dataPath, args });
+  const ports = await freePorts(3);
+  const list = ports.map((port) => `127.0.0.1:${port}`).join(",");
+  const nodes = await Promise.all(
+    ports.map((port, at) =>
+      startBroker(runtime, {
+        dataPath: dataPath && join(dataPath, `node${at + 1}`),
+        args: [...args, "--port", String(port), "--cluster", list],
+      })
+    ),
+  );
+  return { ...nodes.at(-1), stop: () => Promise.all(nodes.map((node) => node.stop())) };
+}
+
+/** Each with its peer port. */
+async function freePorts(count) {
+  const held = [];
+  const hold = (port) => {
+    const server = createServer().listen(port, "127.0.0.1");
+    held.push(server);
+    return once(server, "listening").then(() => [server.address().port], () => []);
+  };
+  const ports = [];
+  while (ports.length < count) ports.push(...await hold((await hold(0))[0] - 2));
+  await Promise.all(held.map((server) => new Promise((resolve) => server.close(resolve))));
+  return ports;
 }
 
 /** The keys of the APIs that a broker offers. */

@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { ROOT } from "../../tools/paths.mjs";
-import { apisOf, peerAddress } from "./broker_process.mjs";
+import { apisOf, IS_CLUSTER, peerAddress } from "./broker_process.mjs";
 
 const RUN_MS_MAX = 240_000;
 const LINE = /^(ok|failed|none) ([a-z ]+): (.*)$/;
@@ -67,9 +67,9 @@ export class ClientRun {
     }
   }
 
-  /** Keeps the result for `npm run test:interop -- --table`; runs against another broker do not count there. */
+  /** Keeps the result for `npm run test:interop -- --table`; runs against another broker or a cluster do not count there. */
   save() {
-    if (peerAddress() !== null) return;
+    if (peerAddress() !== null || IS_CLUSTER) return;
     const directory = join(ROOT, ".interop", "clients");
     mkdirSync(directory, { recursive: true });
     const file = join(directory, `${this.#file.replace(/[^\w.-]+/g, "_")}.json`);

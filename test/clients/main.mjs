@@ -10,7 +10,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { BUN, ROOT } from "../../tools/paths.mjs";
-import { peerAddress, startBroker } from "./broker_process.mjs";
+import { peerAddress, startNodes } from "./broker_process.mjs";
 import { ClientRun } from "./client_run.mjs";
 
 const CLIENTS = { kafkajs: "kafkajs", platformatic: "@platformatic/kafka" };
@@ -32,7 +32,7 @@ async function runClients(address, command, runtime, isInTree = false) {
 }
 
 async function runAgainstOwn(brokerRuntime, command, runtime, isInTree = false) {
-  const broker = await startBroker(brokerRuntime, { args: isInTree ? ["--storage-engine", "lsm"] : [] });
+  const broker = await startNodes(brokerRuntime, { args: isInTree ? ["--storage-engine", "lsm"] : [] });
   const runs = await runClients(broker.address, command, runtime, isInTree);
   try {
     await broker.stop();

@@ -337,8 +337,9 @@ async function adminChecks() {
       topics: [{ name: topic, partitions: [{ partition: 0, offset: 4n }] }],
     });
     equal(partitions.map(({ lowWatermark }) => lowWatermark), [4], "the start");
-    const [{ results }] = await admin.describeLogDirs({ topics: [{ name: topic, partitions: [0] }] });
-    hold(results[0].topics[0].partitions[0].partitionSize > 0n, "a partition without a size");
+    const nodes = await admin.describeLogDirs({ topics: [{ name: topic, partitions: [0] }] });
+    const replicas = nodes.flatMap(({ results }) => results[0].topics).flatMap(({ partitions }) => partitions);
+    equal(replicas.map(({ partitionSize }) => partitionSize > 0n), [true], "replicas with a size");
   });
 }
 

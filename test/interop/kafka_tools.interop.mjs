@@ -1,7 +1,8 @@
 /** Kafka's own command-line tools, as administrators run them. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { equal, freshName, hold, numbered } from "../clients/checks.mjs";
+import { IS_CLUSTER } from "../clients/broker_process.mjs";
+import { equal, freshName, hold, numbered, until } from "../clients/checks.mjs";
 import { groupCommandChecks, linesOf } from "./kafka_group_tools.mjs";
 import { JAVA_FLAGS, kafkaClassPath } from "./kafka_libraries.mjs";
 import { install, runSuite } from "./suite.mjs";
@@ -26,7 +27,10 @@ async function topicTools(check, tool, at) {
     hold(linesOf(await tool("TopicCommand", [...at, "--list"])).includes(topic), "not listed");
     await tool("TopicCommand", [...at, "--alter", "--topic", topic, "--partitions", "5"]);
     const text = await tool("TopicCommand", [...at, "--describe", "--topic", topic]);
-    hold(/PartitionCount: 5\b/.test(text) && /ReplicationFactor: 1\b/.test(text), text);
+    hold(
+      /PartitionCount: 5\b/.test(text) && /ReplicationFactor: (\d+)/.exec(text)[1] === (IS_CLUSTER ? "3" : "1"),
+      text,
+    );
     hold(/Configs: .*retention.ms=123456/.test(text), text);
     equal(linesOf(text).filter((line) => /Partition: \d+\s+Leader: \d+/.test(line)).length, 5, "lines of partitions");
     await tool("TopicCommand", [...at, "--create", "--topic", topic], { code: 1 });
@@ -78,7 +82,9 @@ async function clusterTools(check, tool, at) {
     const reassign = [...at, "--reassignment-json-file", file];
     const begun = await tool(`${TOOLS}.reassign.ReassignPartitionsCommand`, [...reassign, "--execute"]);
     hold(begun.includes(`Successfully started partition reassignment for ${topic}-0`), begun);
-    const ended = await tool(`${TOOLS}.reassign.ReassignPartitionsCommand`, [...reassign, "--verify"]);
+    const verify = () => tool(`${TOOLS}.reassign.ReassignPartitionsCommand`, [...reassign, "--verify"]);
+    if (IS_CLUSTER) await until(async () => !(await verify()).includes("still in progress"), "it has moved");
+    const ended = await verify();
     hold(ended.includes(`Reassignment of partition ${topic}-0 is completed.`), ended);
   });
   await check("admin", "ConfigCommand: what is wrong is refused, quotas are none", async () => {

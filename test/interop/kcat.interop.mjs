@@ -1,7 +1,7 @@
 /** kcat over librdkafka, as Debian 12 ships them (1.7.1 and 2.0.2): what scripts on servers use. */
 import { spawn } from "node:child_process";
 import process from "node:process";
-import { commandLine, peerAddress } from "../clients/broker_process.mjs";
+import { commandLine, IS_CLUSTER, peerAddress } from "../clients/broker_process.mjs";
 import { CODECS, equal, freshName, hold, numbered, until } from "../clients/checks.mjs";
 import { debianProgram, install, PARTITIONS_DEFAULT, runSuite } from "./suite.mjs";
 
@@ -113,10 +113,12 @@ async function checkAll(clientRun, broker) {
     const topic = freshName("kcat-list");
     await produce(topic, "a\n");
     const { brokers, topics, controllerid } = JSON.parse(await run([...b, "-L", "-J"]));
-    equal(brokers.map(({ name }) => name), [broker], "brokers");
-    equal(controllerid, brokers[0].id, "the controller");
+    const ids = brokers.map(({ id }) => id).sort();
+    equal(ids.length, IS_CLUSTER ? 3 : 1, "brokers");
+    hold(brokers.some(({ name }) => name === broker), "the broker that was asked is missing");
+    hold(ids.includes(controllerid), "the controller is no broker");
     const found = topics.find((one) => one.topic === topic);
-    equal(found.partitions.map(({ leader }) => leader), Array(PARTITIONS_DEFAULT).fill(controllerid), "leaders");
+    equal(found.partitions.map(({ leader }) => ids.includes(leader)), Array(PARTITIONS_DEFAULT).fill(true), "leaders");
   });
   clientRun.add("none", "admin", "topics, settings, groups: kcat only lists");
 }

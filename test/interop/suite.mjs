@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } fro
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { peerAddress, startBroker } from "../clients/broker_process.mjs";
+import { peerAddress, startNodes } from "../clients/broker_process.mjs";
 import { ClientRun } from "../clients/client_run.mjs";
 import { dumpLogSegments, faultInDump, kafkaClassPath } from "./kafka_libraries.mjs";
 
@@ -102,7 +102,7 @@ async function runAgainstOwn(clientRun, cache, codecs, run) {
   const dataPath = join(directory, "data");
   const runtime = process.env.SENTINEL_INTEROP_RUNTIME ?? "bun";
   try {
-    const broker = await startBroker(runtime, { dataPath, args: ["--partitions", String(PARTITIONS_DEFAULT)] });
+    const broker = await startNodes(runtime, { dataPath, args: ["--partitions", String(PARTITIONS_DEFAULT)] });
     try {
       await run(broker.address);
     } finally {
@@ -152,7 +152,7 @@ function codecsOf(dump, part) {
     const file = /^Dumping .*\/([^/]+)-\d+\/\d{20}\.log$/.exec(line);
     if (file !== null) isOurs = file[1].includes(part);
     const codec = /^baseOffset: .* compresscodec: (\w+)/.exec(line);
-    if (isOurs && codec !== null) found.add(codec[1]);
+    if (isOurs && codec !== null && !line.includes("isControl: true")) found.add(codec[1]);
   }
   return [...found];
 }

@@ -2,11 +2,13 @@
 
 import asyncio
 import inspect
+import os
 import time
 import uuid
 
 # A check that waits longer than that for anything never gets it.
 WAIT_S_MAX = 40
+NODES = int(os.environ.get("SENTINEL_TEST_NODES", "1"))
 
 
 def check(capability, what):

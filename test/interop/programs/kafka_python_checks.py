@@ -8,7 +8,7 @@ from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import ConfigResource
 from kafka.errors import MessageSizeTooLargeError, TopicAlreadyExistsError
 
-from checks import HEADERS, SHAPES, WAIT_S_MAX, check, equal, fresh, numbered, until
+from checks import HEADERS, NODES, SHAPES, WAIT_S_MAX, check, equal, fresh, numbered, until
 
 BASE = {"bootstrap_servers": sys.argv[1]}
 admin = KafkaAdminClient(**BASE)
@@ -228,4 +228,4 @@ def _():
     consumer = KafkaConsumer(**BASE)
     equal(consumer.beginning_offsets([partition])[partition], 4)
     consumer.close()
-    equal(len(admin.describe_cluster()["brokers"]), 1)
+    equal(len(admin.describe_cluster()["brokers"]), NODES)

@@ -25,6 +25,14 @@ func Broker() string {
 	return os.Args[1]
 }
 
+// Nodes is how many brokers there are.
+func Nodes() int {
+	if os.Getenv("SENTINEL_TEST_NODES") == "3" {
+		return 3
+	}
+	return 1
+}
+
 // Check runs one check and prints how it went; a panic is a failure too.
 func Check(capability, what string, run func() error) {
 	err := func() (err error) {

@@ -498,7 +498,7 @@ func adminChecks() {
 		if err != nil {
 			return err
 		}
-		return checks.Equal([]any{deleted[topic][0].LowWatermark, len(cluster.Brokers)}, []any{4, 1}, "start, brokers")
+		return checks.Equal([]any{deleted[topic][0].LowWatermark, len(cluster.Brokers)}, []any{4, checks.Nodes()}, "start, brokers")
 	})
 }
 

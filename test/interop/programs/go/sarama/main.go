@@ -460,6 +460,11 @@ func adminChecks() {
 			return errors.New("a broker that is not there is accepted")
 		}
 		moving, err := admin.ListPartitionReassignments(topic, []int32{0, 1})
+		// In a cluster they do move.
+		for end := time.Now().Add(checks.WaitMax); checks.Nodes() > 1 && len(moving[topic]) > 0 && time.Now().Before(end); {
+			time.Sleep(100 * time.Millisecond)
+			moving, err = admin.ListPartitionReassignments(topic, []int32{0, 1})
+		}
 		if err != nil {
 			return err
 		}
@@ -480,7 +485,7 @@ func adminChecks() {
 		if err != nil {
 			return err
 		}
-		return checks.Equal([]any{must(client.GetOffset(topic, 0, sarama.OffsetOldest)), len(brokers)}, []any{4, 1}, "start, brokers")
+		return checks.Equal([]any{must(client.GetOffset(topic, 0, sarama.OffsetOldest)), len(brokers)}, []any{4, checks.Nodes()}, "start, brokers")
 	})
 }
 
