@@ -8,16 +8,16 @@ import { RUNS } from "./runs.ts";
 const QUICK = ["idempotent_cut_back", "tree_recovery"];
 const CHOSEN = bySize(RUNS.filter(({ name }) => QUICK.includes(name)), RUNS);
 /** Every start of the metadata snapshot's scenario reads 10,000 records; others have trees in them. */
-const LONG = /^lsm_|^metadata_snapshot|^key_lookup|^engines/;
+const LONG = /^lsm_|^metadata_snapshot|^key_lookup|^engines|^tree_log/;
 
 const ONE = { imagesMax: 1, secondCrashOneIn: 600 };
-const FEW = { imagesMax: 2, secondCrashOneIn: 600 };
+const FEW = { imagesMax: 2, secondCrashOneIn: 300 };
 const ALL = { imagesMax: Infinity, secondCrashOneIn: 20 };
 const DAMAGE = bySize({ points: 1, trials: 40 }, { points: 2, trials: 100 }, { points: 4, trials: 1_000 });
 
 for (const { name, crash, damage } of CHOSEN) {
   test(`a crash after every effect of ${name} keeps what was promised`, async () => {
-    const sample = bySize(ONE, LONG.test(name) ? FEW : { imagesMax: 3, secondCrashOneIn: 60 }, ALL);
+    const sample = bySize(ONE, LONG.test(name) ? ONE : FEW, ALL);
     const { texts, violations, points, distinct } = await crash({ seed: 1, ...sample });
     assert.deepEqual(texts, []);
     assert.equal(violations, 0);

@@ -85,7 +85,7 @@ test("runTarget() names the first input that throws, rejects, takes too long or 
   assert.match(slow.failure!.reason, /ms; -1 are allowed/);
   // The process only waits, as it does for its turn on a busy machine.
   const waits = planted(() => new Promise<void>((resolve) => setTimeout(resolve, 60)));
-  assert.equal((await runTarget(waits, { ...options, count: 1, inputMsMax: 50 })).failure, null);
+  assert.equal((await runTarget(waits, { ...options, count: 1, inputMsMax: 50, processorMs: () => 0 })).failure, null);
   const large = await runTarget(planted(() => {}), { ...options, rssBytesMax: 1 });
   assert.match(large.failure!.reason, /bytes are resident/);
 });

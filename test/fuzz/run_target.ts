@@ -19,6 +19,8 @@ export interface FuzzOptions {
   /** In place of `INPUT_MS_MAX` and `RSS_BYTES_MAX`, for the tests of this file. */
   readonly inputMsMax?: number;
   readonly rssBytesMax?: number;
+  /** The processor time used so far. Default: that of the process, with its compiler's and collector's threads. */
+  readonly processorMs?: () => number;
   /** Told now and then how far the run is. */
   readonly onProgress?: (done: number) => void;
 }
@@ -53,13 +55,14 @@ export function randomOf(target: string, seed: number, index: number): SeededRan
 /** Stops at the first failure. `from` is rounded down to where a subject is opened: later inputs may rest on earlier ones. */
 export async function runTarget(target: FuzzTarget, options: FuzzOptions): Promise<FuzzReport> {
   const { from = 0, inputMsMax = INPUT_MS_MAX, rssBytesMax: rssLimit = RSS_BYTES_MAX } = options;
+  const { processorMs = ownProcessorMs } = options;
   const end = from + options.count;
   const startMs = performance.now();
   let index = from - from % target.inputsPerSubject;
   const first = index;
   const coverage: Coverage = new Map();
   let slowestMs = 0;
-  let usage = process.cpuUsage();
+  let usedMs = processorMs();
   let rssBytesMax = process.memoryUsage().rss;
   const report = (failure: FuzzFailure | null): FuzzReport => {
     rssBytesMax = Math.max(rssBytesMax, process.memoryUsage().rss);
@@ -83,11 +86,11 @@ export async function runTarget(target: FuzzTarget, options: FuzzOptions): Promi
       slowestMs = Math.max(slowestMs, tookMs);
       if (tookMs > inputMsMax) {
         // On a busy machine the process may only have waited for its turn.
-        const workedMs = Math.min(tookMs, processorMs(process.cpuUsage(usage)));
+        const workedMs = Math.min(tookMs, processorMs() - usedMs);
         if (workedMs > inputMsMax) reason ??= `It took ${Math.round(workedMs)} ms; ${inputMsMax} are allowed`;
       }
       if (index % USAGE_EVERY_INPUTS === 0) {
-        usage = process.cpuUsage();
+        usedMs = processorMs();
         rssBytesMax = Math.max(rssBytesMax, process.memoryUsage().rss);
         if (rssBytesMax > rssLimit) reason ??= `${rssBytesMax} bytes are resident; ${rssLimit} are allowed`;
         options.onProgress?.(index - first);
@@ -103,7 +106,8 @@ export async function runTarget(target: FuzzTarget, options: FuzzOptions): Promi
   return report(null);
 }
 
-function processorMs({ user, system }: { readonly user: number; readonly system: number }): number {
+function ownProcessorMs(): number {
+  const { user, system } = process.cpuUsage();
   return (user + system) / 1_000;
 }
 

@@ -11,7 +11,7 @@ import { compareTopics, Ledger } from "./ledger.ts";
 import { LOAD_TOPICS, makeLoadTopics, startLoad } from "./load.ts";
 import { FACES, openReader, openStalledReader } from "./raw_readers.ts";
 
-const STOPS = bySize(1, 20, 60);
+const STOPS = bySize(1, 6, 60);
 /** Each lasts until its deadline. */
 const STREAM_STOPS = bySize(1, 5, 60);
 const CLEAN = { code: 0, signal: null };

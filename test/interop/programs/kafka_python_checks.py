@@ -34,7 +34,8 @@ def produce(topic, records, **options):
 def take(consumer, count):
     found, end = [], time.monotonic() + WAIT_S_MAX
     while len(found) < count and time.monotonic() < end:
-        for records in consumer.poll(200).values():
+        # One long poll: kafka-python 3.0 can drop an assignment that arrives between two polls.
+        for records in consumer.poll(WAIT_S_MAX * 1000).values():
             found.extend(records)
     equal(len(found), count, "the number of records")
     return found
@@ -161,7 +162,7 @@ def _():
         consumer = member(group, topic)
         try:
             while not stop.is_set():
-                for records in consumer.poll(100).values():
+                for records in consumer.poll(1000).values():
                     seen.update(values_of(records))
         except Exception as error:
             failures.append(error)
