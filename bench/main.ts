@@ -29,6 +29,7 @@ import { WORKLOADS } from "./workloads.ts";
 /** They run for minutes, or need a JVM: by name only. */
 const NOT_IN_ALL = [
   "soak",
+  "bucket",
   "kafka-peer",
   "kafka-cluster",
   "kafka-connections",
@@ -38,7 +39,7 @@ const NOT_IN_ALL = [
 ];
 
 function list(): void {
-  console.log("Workloads (all: every one but soak, lsm-fill-large and kafka-*; --smoke: all, tiny):\n");
+  console.log("Workloads (all: every one but soak, bucket, lsm-fill-large and kafka-*; --smoke: all, tiny):\n");
   for (const { name, summary } of WORKLOADS) console.log(`  ${name.padEnd(18)} ${summary}`);
 }
 

@@ -1,3 +1,4 @@
+import { bucket } from "./workloads/bucket.ts";
 import { checksum } from "./workloads/checksum.ts";
 import { clusterPartitions } from "./workloads/cluster_partitions.ts";
 import { httpConsume } from "./workloads/http_consume.ts";
@@ -62,6 +63,7 @@ export const WORKLOADS: readonly Workload[] = [
   smallHttp,
   tls,
   startUp,
+  bucket,
   kafkaPeer,
   kafkaCluster,
   clusterPartitions,

@@ -28,6 +28,7 @@ const LIBRARIES = [
   "@preact/signals",
   "@preact/signals-core",
   "asn1js",
+  "aws4fetch",
   "cbor-x",
   "hono",
   "preact",

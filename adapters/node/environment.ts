@@ -1,4 +1,4 @@
-/** The variables that are Sentinel's; no other is read. */
+/** The variables that are Sentinel's; no other is read, but for those of AWS with a bucket. */
 export function sentinelEnvironment(all: Readonly<Record<string, string | undefined>>): ReadonlyMap<string, string> {
   const own = new Map<string, string>();
   for (const [name, value] of Object.entries(all)) {

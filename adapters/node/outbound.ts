@@ -1,3 +1,4 @@
+import process from "node:process";
 import { PlatformError } from "../../src/base/errors.ts";
 import type { Outbound } from "../../src/platform/outbound.ts";
 
@@ -17,6 +18,10 @@ export const webOutbound: Outbound = {
       const detail = cause instanceof Error ? cause.message : String(cause);
       throw new PlatformError(signal.aborted ? "timed_out" : "connection_refused", "reach", url, { cause, detail });
     }
+  },
+  async openBucket(url) {
+    const { S3Bucket } = await import("./s3_bucket.ts");
+    return new S3Bucket(url, process.env);
   },
   async sign(privateKey, message) {
     const key = await imported(privateKey);

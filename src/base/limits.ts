@@ -1,6 +1,6 @@
 /**
  * Every bound there is, with its reason. A queue, buffer, list or wait without a row here is a defect: what has no bound
- * grows until the process dies. Relations between rows are asserted at the end of this file.
+ * grows until the process dies. Relations between rows are asserted at the end of this file. See also `bucket_limits.ts`.
  */
 import { assert } from "./assert.ts";
 

@@ -5,6 +5,7 @@
  */
 import { z } from "zod";
 import { type Address, formatAddress, parseAddress, PEER_PORT_DISTANCE } from "./address.ts";
+import { BUCKET_LIMITS } from "./bucket_limits.ts";
 import { LIMITS } from "./limits.ts";
 import { choice, flag, integer, notBuilt, text, trueOrFalse } from "./option.ts";
 import { corsOriginFault, httpNameFault, pushUrlFault } from "./web_origin.ts";
@@ -45,6 +46,11 @@ function listFault(value: string, addresses: readonly (Address | null)[]): strin
   const names = addresses.map((address) => formatAddress(address!));
   const twin = names.find((name, place) => names.indexOf(name) !== place);
   return twin === undefined ? null : `names ${twin} twice`;
+}
+
+function bucketFault(url: string): string | null {
+  if (/^s3:\/(\/\w[\w.-]*)+\/?$/.test(url)) return null;
+  return `${url} is not s3://NAME/PREFIX, of letters, digits and . _ - /`;
 }
 
 export const SETTINGS = z.object({
@@ -163,6 +169,21 @@ export const SETTINGS = z.object({
     valueName: "N",
     help: "how fast cold data is read again once a week, to find rot before a reader does; 0: never",
   }),
+  bucket: flag(text().optional().superRefine(refuse(bucketFault)), {
+    valueName: "URL",
+    help: "keep the log's past and a backup in s3://NAME/PREFIX; keys and endpoint come from AWS_* (docs/backup.md)",
+  }),
+  bucketUploadInterval: flag(integer(1, INT32_MAX).default(600), {
+    valueName: "SECONDS",
+    help: "with -bucket: after this time records and groups' offsets are uploaded, also if their segment is not full",
+  }),
+  bucketCacheBytes: flag(integer(BUCKET_LIMITS.downloadsMax * BUCKET_LIMITS.blockBytes, 2 ** 40).default(2 ** 30), {
+    valueName: "N",
+    help: "with -bucket: room in the data directory for what was read from there",
+  }),
+  bucketIsNew: flag(trueOrFalse().default(false), {
+    help: "take an empty -bucket in place of one that is lost, and give up what only that one had",
+  }),
   config: flag(text().optional(), { valueName: "FILE", help: "settings in JSON, keys as these flags" }),
   logFormat: flag(choice(["text", "json"]).default("text"), {
     valueName: "FORM",
@@ -192,10 +213,14 @@ export const SETTINGS = z.object({
     help: "ask nobody for credentials, also on a -host that other machines reach",
   }),
   listeners: notBuilt("LIST"),
+  /** Set by the command `restore`. */
+  restore: flag(trueOrFalse().default(false), {}),
 
   // -- For tests only -----------------------------------------------------------------------------------------------
 
   tlsFilesCheckMs: flag(integer(1, INT32_MAX).default(LIMITS.tlsFilesCheckMs), {}),
+  bucketCheckMs: flag(integer(1, INT32_MAX).default(1_000), {}),
+  bucketBlockBytes: flag(integer(1, INT32_MAX).default(BUCKET_LIMITS.blockBytes), {}),
   compactionCheckMs: flag(integer(1, INT32_MAX).default(LIMITS.compactionCheckMs), {}),
   offsetsExpiryCheckMs: flag(integer(1, INT32_MAX).default(LIMITS.offsetsExpiryCheckMs), {}),
   scrubPeriodMs: flag(integer(1, Number.MAX_SAFE_INTEGER).default(LIMITS.scrubPeriodMs), {}),

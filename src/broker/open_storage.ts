@@ -17,6 +17,7 @@ import { MetadataTables } from "./metadata_tables.ts";
 import { ClusterNodes } from "./placement/cluster_nodes.ts";
 import { ProducerIds } from "./produce/producer_ids.ts";
 import { LocalPartitions } from "./topics/local_partitions.ts";
+import { isInBucket } from "./topics/remote_storage.ts";
 import { TopicChanges } from "./topics/topic_changes.ts";
 import { TopicController } from "./topics/topic_controller.ts";
 import { TopicTable } from "./topics/topic_table.ts";
@@ -43,7 +44,7 @@ export async function openStorage(
   { disk, clock, random }: Platform,
   settings: Settings,
   directory: DataDirectory,
-  { cluster, onError, onFirstAcl, ruleOf }: BrokerHooks,
+  { cluster, onError, onFirstAcl, ruleOf, tier }: BrokerHooks,
 ): Promise<OpenStorage> {
   const { data: path, flushIntervalMs, partitions: partitionsDefault, durability, segmentBytesMin } = settings;
   const { directoryId } = directory;
@@ -56,7 +57,7 @@ export async function openStorage(
   const node = { node: settings.nodeId, clock, random, state, member };
   const told = onError === undefined ? {} : { onError };
   const tree = new NodeTree({ disk, clock, path, directoryId, memtableBytes: settings.treeMemtableBytes, ...told });
-  const replicated = ruleOf === undefined ? { member } : { member, ruleOf };
+  const replicated = { member, pastOf: tier?.pastOf, ...(ruleOf === undefined ? {} : { ruleOf }) };
   const store = new PartitionStore({ ...node, disk, path, flushIntervalMs, tree, ...replicated });
   let topics: Topics | null = null;
   try {
@@ -72,7 +73,12 @@ export async function openStorage(
       asks: settings.secretFile !== undefined,
       ...(onFirstAcl === undefined ? {} : { onFirstAcl }),
     });
-    const configDefaults = { durability, engine: settings.storageEngine, segmentBytesMin };
+    const configDefaults = {
+      durability,
+      engine: settings.storageEngine,
+      segmentBytesMin,
+      hasBucket: tier !== undefined,
+    };
     const nodes = member === null ? null : new ClusterNodes({ member, metadata });
     const table = new TopicTable(member?.founders[0]?.id);
     const parts = { ...node, ...told, store, table, metadata, partitionsDefault, configDefaults };
@@ -84,6 +90,9 @@ export async function openStorage(
       tables.apply(records);
       local.follow();
     });
+    const needy = settings.bucket === undefined ? [...table.entries()].find(isInBucket) : undefined;
+    if (needy) throw new SentinelError("invalid_config", `${needy.name} has its past in a bucket: start with --bucket`);
+    if (tier !== undefined) tier.topics = topics;
     const report = await local.open();
     metadata.keepShort(tables);
     return { topics, metadata, producerIds, access, member, nodes, tree, state, report };

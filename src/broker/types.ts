@@ -3,6 +3,8 @@ import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from
 import type { SentinelError } from "../base/errors.ts";
 import type { ClusterNode } from "../cluster/cluster_node.ts";
 import type { NodeDescription } from "../cluster/cluster_view.ts";
+import type { LogPast, LogPresent } from "../cluster/log_past.ts";
+import type { Topics } from "./topics/topics.ts";
 import type { RuleOf } from "../cluster/partition_store.ts";
 import type { FollowerState } from "../cluster/replica.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
@@ -138,7 +140,7 @@ export interface EpochEnd {
 }
 
 /** What `listOffset` looks for: an end of the log, its newest record by time, or the first one at or after a time. */
-export type OffsetSpec = "earliest" | "latest" | "newest" | TimestampMs;
+export type OffsetSpec = BucketPlace | "earliest" | "latest" | "newest" | TimestampMs;
 
 /** Where something is in a log. */
 export interface ListedOffset extends OffsetAndTimestamp {
@@ -272,6 +274,14 @@ export interface BrokerCounters {
   compactionFailures: number;
   /** Compacted partitions that could not be compacted and were not since. */
   compactionFailedPartitions: number;
+  /** Bytes of segments that went to the bucket and came from it; work with it that failed. */
+  bucketUploadedBytes: number;
+  bucketDownloadedBytes: number;
+  bucketFailures: number;
+  /** Bytes of the partitions that this node leads which should be in the bucket, and are not yet. */
+  readonly bucketPendingBytes: number;
+  /** Topics and offsets in the bucket are at least as new as this; 0: this node has saved none. */
+  bucketSavedMs: TimestampMs;
   /** What the scrub has read, and its passes that came to their end. */
   scrubReadBytes: number;
   scrubPasses: number;
@@ -302,6 +312,17 @@ export interface BrokerHooks {
   readonly onDirectoryReady?: () => void;
   /** Left out: the broker is alone. */
   readonly cluster?: ClusterNode;
+  /** Left out: it has no bucket. */
+  readonly tier?: BucketHooks | undefined;
   /** Only tests set it. */
   readonly ruleOf?: RuleOf;
 }
+
+export interface BucketHooks {
+  readonly pastOf: (present: LogPresent) => LogPast;
+  /** Set by the broker. */
+  topics: Topics;
+}
+
+/** The first offset on the disk, the last one in the bucket, and the one behind that (KIP-405, 1005, 1023). */
+export type BucketPlace = "earliest-local" | "latest-uploaded" | "earliest-pending";

@@ -22,7 +22,7 @@ import { Output } from "./output.ts";
 import { produceCommand } from "./produce_command.ts";
 import { quotasCommand } from "./quotas_command.ts";
 import { secretCommand } from "./secret_command.ts";
-import { serveCommand, type StartServer } from "./serve_command.ts";
+import { restoreCommand, serveCommand, type StartServer } from "./serve_command.ts";
 import { StopSignals } from "./stop_signals.ts";
 import { tokensCommand } from "./tokens_command.ts";
 import { topicsCommand } from "./topics_command.ts";
@@ -49,6 +49,7 @@ export async function runCli(platform: Platform, terminal: Terminal, parts: CliP
     groupsCommand,
     clusterCommand,
     serve,
+    restoreCommand(parts.startServer),
     healthCommand,
     secretCommand,
     tokensCommand,

@@ -46,12 +46,32 @@ export function serveCommand(startServer: StartServer): Command {
   return {
     name: "serve",
     summary: "Run a broker",
-    run: (context, args) => run(context, startServer, args),
+    run: (context, args) => run(context, startServer, "serve", args),
   };
 }
 
-async function run(context: CommandContext, startServer: StartServer, args: readonly string[]): Promise<number> {
-  const settings = await readSettings(context, args);
+export function restoreCommand(startServer: StartServer): Command {
+  return {
+    name: "restore",
+    summary: "Run a new broker with what a lost one has left in its bucket",
+    run: (context, args) => run(context, startServer, "restore", args),
+  };
+}
+
+const RESTORE_HELP = `  sentinel restore -bucket s3://NAME/PREFIX -data EMPTY_DIRECTORY
+
+Takes the bucket over with its topics, settings, groups' offsets and records, and then serves. The cluster that had it
+can never use it again: to try a restore, use a copy of the bucket. With -cluster, start the same line on each node.
+
+`;
+
+async function run(
+  context: CommandContext,
+  startServer: StartServer,
+  name: "serve" | "restore",
+  args: readonly string[],
+): Promise<number> {
+  const settings = await readSettings(context, name, args);
   if (typeof settings === "number") return settings;
   const { output, platform, terminal } = context;
   const stop = listenForStop(context);
@@ -101,14 +121,19 @@ async function run(context: CommandContext, startServer: StartServer, args: read
 }
 
 /** The checked settings, or the exit code of a command that ends here. */
-async function readSettings(context: CommandContext, args: readonly string[]): Promise<Settings | number> {
+async function readSettings(
+  context: CommandContext,
+  name: string,
+  args: readonly string[],
+): Promise<Settings | number> {
   const { output, platform, terminal } = context;
+  const restore = name === "restore";
   const given = readArguments(SETTINGS, args);
   if (given.kind === "help") {
-    await output.lineNow(`Usage of serve:\n${describeFlags(SETTINGS)}`.trimEnd());
+    await output.lineNow(`Usage of ${name}:\n${restore ? RESTORE_HELP : ""}${describeFlags(SETTINGS)}`.trimEnd());
     return EXIT_DONE;
   }
-  const wrong = (message: string): Promise<number> => refuseUsage(context, "serve", SETTINGS, message);
+  const wrong = (message: string): Promise<number> => refuseUsage(context, name, SETTINGS, message);
   if (given.kind === "fault") return await wrong(given.message);
   if (given.positionals.length > 0) return await wrong(`Unexpected argument: ${given.positionals[0]}`);
   const path = given.flags.get("config") ?? terminal.environment.get("SENTINEL_CONFIG");
@@ -144,7 +169,9 @@ async function readSettings(context: CommandContext, args: readonly string[]): P
       return await wrong(`${flag}${describeError(thrown)}`);
     }
   }
-  return values;
+  if (restore && values.bucket === undefined) return await wrong("-bucket: say from where, as s3://NAME/PREFIX");
+  if (values.memory && values.bucket !== undefined) return await wrong("-bucket: needs a data directory, not -memory");
+  return { ...values, restore };
 }
 
 /** The seeds' lines, as the server gets there. */

@@ -8,11 +8,14 @@ import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
-import type { LogOwner, PartitionLog } from "../storage/partition_log.ts";
+import type { LogOwner } from "../storage/log_owner.ts";
+import type { RetentionSettings } from "../storage/retention_point.ts";
+import type { PartitionLog } from "../storage/partition_log.ts";
 import type { ProducerBatch, ProducerState } from "../storage/producer_states.ts";
 import type { Scrubbing } from "../storage/scrubbing.ts";
 import type { CompactionBounds } from "../storage/log_compaction.ts";
 import { type CommitRule, DurableHere, type PartitionMembers } from "./commit_rule.ts";
+import type { LogPast } from "./log_past.ts";
 import { notLeader, outOfRange } from "./replica.ts";
 import type {
   AppendOptions,
@@ -43,6 +46,8 @@ export interface LocalReplicaOptions {
   readonly rule?: CommitRule;
   /** Makes the log a replica of a group with these nodes; null: there is no other. Left out: there never is. */
   readonly join?: (nodes: readonly NodeId[]) => CommitRule | null;
+  /** Null or left out: this node has no bucket. */
+  readonly pastOf?: ((replica: LocalReplica) => LogPast) | null;
 }
 
 export class LocalReplica implements Replica, LogOwner {
@@ -52,6 +57,8 @@ export class LocalReplica implements Replica, LogOwner {
   readonly onRole = new Set<() => void>();
   readonly compaction: ReplicaCompaction | null;
   readonly scrubbing: Scrubbing | null;
+  past: LogPast | null = null;
+  readonly #pastOf: LocalReplicaOptions["pastOf"];
   readonly #log: PartitionLog;
   readonly #clock: Clock;
   readonly #flushIntervalMs: number;
@@ -82,13 +89,25 @@ export class LocalReplica implements Replica, LogOwner {
       need: (nowMs) => compaction.need(this.#compactionBounds(nowMs)),
       compact: (nowMs, tools) => compaction.compact(this.#compactionBounds(nowMs), tools),
     };
+    this.#pastOf = options.pastOf;
+    this.#followBucket();
   }
 
   get highWatermark(): Offset {
     return this.#log.committedOffset;
   }
 
+  /** Of the whole log. */
+  get retention(): RetentionSettings {
+    return this.#settings.bucket ?? this.#settings.log;
+  }
+
   get startOffset(): Offset {
+    return this.past === null ? this.localStartOffset : this.past.startOffset;
+  }
+
+  /** Where the log begins without what is only in a bucket. */
+  get localStartOffset(): Offset {
     return Math.max(this.#log.startOffset, this.#rule.readableFrom ?? 0);
   }
 
@@ -169,11 +188,11 @@ export class LocalReplica implements Replica, LogOwner {
       const end = this.#log.endOffsetForEpoch(known);
       if (end !== null) return { epoch: known, endOffset: end };
     }
-    return { epoch, endOffset: startOffset };
+    return this.past?.endOfEpoch(epoch) ?? { epoch, endOffset: startOffset };
   }
 
   epochAt(offset: Offset): Epoch {
-    return this.#log.epochAt(offset);
+    return (this.past !== null && offset < this.localStartOffset ? this.past : this.#log).epochAt(offset);
   }
 
   producer(producerId: ProducerId): ProducerState | null {
@@ -186,27 +205,45 @@ export class LocalReplica implements Replica, LogOwner {
 
   read(from: Offset, maxBytes: number): RecordBatch[] | Promise<RecordBatch[]> {
     if (this.#closed !== null) throw this.#closed;
+    const hasPast = this.#settings.bucket !== undefined;
+    if (hasPast && from < this.localStartOffset) return this.#mustHavePast().read(from, maxBytes);
     if (from < this.startOffset) throw outOfRange(this, from);
-    return this.#log.read(from, { maxBytes, upTo: this.#log.committedOffset });
+    const read = this.#log.read(from, { maxBytes, upTo: this.#log.committedOffset });
+    if (!hasPast || Array.isArray(read)) return read;
+    // The disk may drop it meanwhile.
+    return read.catch((thrown) => from < this.localStartOffset ? this.read(from, maxBytes) : Promise.reject(thrown));
   }
 
   async batchForTimestamp(timestamp: TimestampMs, from = this.startOffset): Promise<RecordBatch | null> {
     if (this.#closed !== null) throw this.#closed;
+    if (this.past !== null) return await this.past.batchForTimestamp(timestamp, from);
     return await this.#log.batchForTimestamp(timestamp, this.#log.committedOffset, from);
   }
 
   trimBefore(offset: Offset): Promise<void> {
+    return this.#settings.bucket === undefined ? this.trimLocalBefore(offset) : this.#mustHavePast().trimBefore(offset);
+  }
+
+  /** Trims the disks of all replicas. */
+  trimLocalBefore(offset: Offset): Promise<void> {
     return this.#rule.trimBefore?.(offset) ?? this.#log.trimBefore(offset);
   }
 
-  /** Followers begin where their leader does. */
+  /** Followers begin where their leader does. What should be in a bucket stays until it is. */
   applyRetention(nowMs: TimestampMs): Promise<number> {
-    return this.isLeader ? this.#log.applyRetention(nowMs, (offset) => this.trimBefore(offset)) : Promise.resolve(0);
+    if (!this.isLeader) return Promise.resolve(0);
+    this.past?.requestRetention();
+    const hadPast = this.#settings.bucket !== undefined;
+    return this.#log.applyRetention(nowMs, (offset) => {
+      const hasPast = hadPast || this.#settings.bucket !== undefined;
+      return this.trimLocalBefore(hasPast ? Math.min(offset, this.past?.endOffset ?? 0) : offset);
+    });
   }
 
   configure(settings: ReplicaSettings): void {
     this.#settings = settings;
     this.#log.configure(settings.log);
+    this.#followBucket();
     // A stricter level counts for what is under way too, and a laxer one settles what waited for a sync.
     this.#log.requestSync();
     this.onProgress();
@@ -241,6 +278,7 @@ export class LocalReplica implements Replica, LogOwner {
 
   async close(reason: SentinelError): Promise<void> {
     this.#closed ??= reason;
+    this.past?.close();
     this.#rule.close();
     this.#flushTimer?.();
     this.#flushTimer = null;
@@ -290,6 +328,19 @@ export class LocalReplica implements Replica, LogOwner {
   }
 
   // -- Inside -------------------------------------------------------------------------------------------------------
+
+  #followBucket(): void {
+    if (this.#settings.bucket !== undefined && this.#closed === null) this.past ??= this.#pastOf?.(this) ?? null;
+    else {
+      this.past?.close();
+      this.past = null;
+    }
+  }
+
+  #mustHavePast(): LogPast {
+    if (this.past !== null) return this.past;
+    throw new SentinelError("storage_error", `${this.topic} has its past in a bucket, and this node has no --bucket`);
+  }
 
   #hearRule(): void {
     this.#rule.onRole = () => this.#tellRole();

@@ -4,15 +4,16 @@
  */
 import { asSentinelError, isPlatformError, PlatformError, SentinelError } from "../base/errors.ts";
 import { parseUuid, partitionName } from "../base/ids.ts";
-import type { NodeId, PartitionId } from "../base/ids.ts";
+import type { NodeId, Offset, PartitionId } from "../base/ids.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
 import type { Random } from "../platform/random.ts";
 import { inParallel } from "../storage/in_parallel.ts";
 import type { NodeState, StoredReplica } from "../storage/node_state.ts";
+import { NEW_LOG } from "../storage/log_snapshot.ts";
 import { loadPartitionMetadata, storePartitionMetadata } from "../storage/partition_metadata.ts";
 import { createLog, type LogLocation, type RecoveryReport } from "../storage/segments/recover_segments.ts";
-import { openSegmentLog } from "../storage/segments/segment_storage.ts";
+import { openSegmentLog, type SegmentStorage } from "../storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../storage/tail_cache.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import { ProducerBudget } from "../storage/producer_budget.ts";
@@ -20,6 +21,7 @@ import type { ClusterMember } from "./cluster_member.ts";
 import type { CommitRule } from "./commit_rule.ts";
 import { LocalReplica } from "./local_replica.ts";
 import { firstReplica, newReplica } from "./group_driver.ts";
+import type { LogPast, LogPresent } from "./log_past.ts";
 import { LsmPartitions, type Standing } from "./lsm_partitions.ts";
 import type { NodeTree } from "./node_tree.ts";
 import { OfflineReplica } from "./offline_replica.ts";
@@ -48,6 +50,8 @@ export interface PartitionStoreOptions {
   /** Null: the node is alone. */
   readonly member: ClusterMember | null;
   readonly ruleOf?: RuleOf;
+  /** Left out: the node has no bucket. */
+  readonly pastOf?: ((present: LogPresent) => LogPast) | undefined;
 }
 
 /** For tests: the commit rule of a partition, in place of the one that it would have; null: that one. */
@@ -70,6 +74,8 @@ interface PartitionPlace extends StoredTopic {
 export interface PartitionKey extends PartitionPlace {
   /** Those that have its replicas; null: the node is alone. */
   readonly nodes: readonly NodeId[] | null;
+  /** Where a new log begins; default 0. */
+  readonly firstOffset?: Offset;
 }
 
 export interface OpenedPartition {
@@ -102,7 +108,7 @@ export class PartitionStore {
     if (key.engine === "lsm") return await this.#inTree.create(key);
     const location = this.#locate(key);
     await this.#makeWay(location.directory);
-    await createLog(location);
+    await createLog(location, { ...NEW_LOG, startOffset: key.firstOffset ?? 0 });
     await storePartitionMetadata(this.#options.disk, location.directory, key.topicId);
   }
 
@@ -131,8 +137,8 @@ export class PartitionStore {
   /** Opens a partition; one that is damaged or missing comes back offline, saying why. */
   async open(key: PartitionKey, settings: ReplicaSettings): Promise<OpenedPartition> {
     try {
-      const { log, report } = await this.#openLog(key, settings);
-      return { replica: this.#replicaOf(key, log, settings), report, isLost: false };
+      const { log, storage, report } = await this.#openLog(key, settings);
+      return { replica: this.#replicaOf(key, log, settings, storage), report, isLost: false };
     } catch (thrown) {
       if (thrown instanceof Error && thrown.name === "AssertionError") throw thrown;
       const error = thrown instanceof SentinelError ? thrown : new SentinelError(
@@ -151,14 +157,20 @@ export class PartitionStore {
     }
   }
 
-  #replicaOf(key: Omit<PartitionKey, "engine">, log: PartitionLog, settings: ReplicaSettings): Replica {
-    const { node, clock, flushIntervalMs, member, ruleOf } = this.#options;
+  #replicaOf(
+    key: Omit<PartitionKey, "engine">,
+    log: PartitionLog,
+    settings: ReplicaSettings,
+    storage?: SegmentStorage,
+  ): Replica {
+    const { node, clock, flushIntervalMs, member, ruleOf, pastOf } = this.#options;
     const { topic, topicId, partition, nodes } = key;
     const replicated = nodes === null ? null : { topic, topicId, partition, nodes };
     const joined = replicated === null ? null : member?.join(replicated, log) ?? null;
     const rule = ruleOf?.(topic, partition, log) ?? joined;
     const replica = new LocalReplica(log, {
       ...{ node, topic, partition, clock, settings, flushIntervalMs },
+      pastOf: pastOf && storage ? (replica) => pastOf({ topicId, replica, log, storage }) : null,
       ...(rule === null ? {} : { rule }),
       ...(replicated === null
         ? {}
@@ -171,7 +183,9 @@ export class PartitionStore {
   async #openLog(
     key: PartitionKey,
     settings: ReplicaSettings,
-  ): Promise<{ readonly log: PartitionLog; readonly report: RecoveryReport | null }> {
+  ): Promise<
+    { readonly log: PartitionLog; readonly storage?: SegmentStorage; readonly report: RecoveryReport | null }
+  > {
     if (key.engine === "lsm") {
       const budgets = { tail: this.#tailCaches, producers: this.#producers };
       return { log: await this.#inTree.open(key, settings.log, budgets), report: null };

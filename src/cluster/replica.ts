@@ -6,12 +6,16 @@ import type { Durability, PartitionMembers } from "./commit_rule.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { CompactionNeed, CompactionResult, CompactionTools } from "../storage/log_compaction.ts";
 import type { LogSettings } from "../storage/partition_log.ts";
+import type { RetentionSettings } from "../storage/retention_point.ts";
+import type { LogPast } from "./log_past.ts";
 import type { Scrubbing } from "../storage/scrubbing.ts";
 import type { ProducerBatch, ProducerState } from "../storage/producer_states.ts";
 
 export interface ReplicaSettings {
   readonly durability: Durability;
   readonly log: LogSettings;
+  /** Set when the log's past is in a bucket: the retention of all of it. That of `log` is about the disk then. */
+  readonly bucket?: RetentionSettings;
 }
 
 /** An append that has its offsets. */
@@ -94,6 +98,8 @@ export interface Replica {
   readonly compaction?: ReplicaCompaction | null;
   /** Left out or null where the partition has no files of its own. */
   readonly scrubbing?: Scrubbing | null;
+  /** Left out or null where nothing is in a bucket. */
+  readonly past?: LogPast | null;
   configure(settings: ReplicaSettings): void;
   /**
    * Resolves when a majority has said that this replica still leads: then it knows all that was committed before the call

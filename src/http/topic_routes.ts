@@ -1,6 +1,7 @@
 /** Topics: list, make, show, change, remove. */
 import type { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
+import { isInBucket, REMOTE_STORAGE } from "../broker/topics/remote_storage.ts";
 import { normalizeTopicConfig } from "../broker/topics/topic_config.ts";
 import { wholeTopic, wholeTopics } from "../broker/topics/whole_topic.ts";
 import type { CreateTopicOptions, TopicDescription, WholeTopic } from "../broker/types.ts";
@@ -144,9 +145,11 @@ function differenceBetween(app: HttpAppContext, existing: TopicDescription, want
   const durability = app.durability === "os" || app.durability === "interval" ? app.durability : "fsync";
   const defaults = app.broker.describeConfig({});
   const engine = defaults.find(({ name }) => name === "storage.engine")?.value === "lsm" ? "lsm" : "log";
-  const config = normalizeTopicConfig(wanted.config, { durability, engine, segmentBytesMin: 0 });
+  const config = normalizeTopicConfig(wanted.config, { durability, engine, segmentBytesMin: 0, hasBucket: true });
   for (const name of new Set([...Object.keys(existing.config), ...Object.keys(config)])) {
     const [is, should] = [existing.config[name], config[name]];
+    // A broker with a bucket sets this one by itself.
+    if (name === REMOTE_STORAGE && (should === undefined || should === String(isInBucket(existing)))) continue;
     if (is !== should) return `its ${name} is ${is ?? "the default"}, not ${should ?? "the default"}`;
   }
   return null;

@@ -64,7 +64,8 @@ function brokerFamilies(broker: BrokerApi, extra: MetricsExtra): string {
       "Requests that were answered from an idempotency key",
       counters.idempotencyReplays,
     ) +
-    compactionFamilies(counters) + scrubFamilies(counters) + keyFamilies(counters) + treeFamilies(broker.treeStats());
+    compactionFamilies(counters) + scrubFamilies(counters) + bucketFamilies(counters) + keyFamilies(counters) +
+    treeFamilies(broker.treeStats());
 }
 
 function httpFamilies({ httpRequestsInWork, httpWaits, httpAnswerBytes }: MetricsExtra): string {
@@ -99,6 +100,18 @@ function compactionFamilies(counters: BrokerCounters): string {
       "sentinel_cleaner_failed_partitions",
       "Compacted partitions that cannot be compacted now",
       counters.compactionFailedPartitions,
+    );
+}
+
+function bucketFamilies(counters: BrokerCounters): string {
+  return counter("sentinel_bucket_uploaded_bytes_total", "Bytes of segments sent", counters.bucketUploadedBytes) +
+    counter("sentinel_bucket_downloaded_bytes_total", "Bytes of segments fetched", counters.bucketDownloadedBytes) +
+    counter("sentinel_bucket_failures_total", "Work with the bucket that failed", counters.bucketFailures) +
+    gauge("sentinel_bucket_pending_bytes", "Bytes that are not in the bucket yet", counters.bucketPendingBytes) +
+    gauge(
+      "sentinel_bucket_saved_timestamp_seconds",
+      "When this node last saved topics and offsets",
+      Math.floor(counters.bucketSavedMs / 1_000),
     );
 }
 

@@ -1,3 +1,5 @@
+import type { Bucket } from "./bucket.ts";
+
 /** Servers elsewhere: what the broker tells them, and the signature by which they know who tells it. */
 export interface Outbound {
   /** Sends a body by PUT. Fails with a `PlatformError` when there is no answer within `timeoutMs`. */
@@ -6,6 +8,8 @@ export interface Outbound {
   sign(privateKey: Uint8Array, message: Uint8Array): Promise<Uint8Array>;
   /** What checks these signatures: 32 bytes in base64url. */
   publicKeyOf(privateKey: Uint8Array): Promise<string>;
+  /** `s3://NAME/PREFIX`. Sends nothing yet. Fails with `invalid_config` when this process has no keys. */
+  openBucket(url: string): Promise<Bucket>;
 }
 
 export interface PutOptions {

@@ -19,6 +19,7 @@ import { SignIn } from "../broker/access/sign_in.ts";
 import { Broker } from "../broker/broker.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
 import { RequestTimes } from "../broker/request_times.ts";
+import { BucketTier } from "../bucket/bucket_tier.ts";
 import { createHttpApp } from "../http/app.ts";
 import type { HttpApp } from "../http/app.ts";
 import { DiskTimes, measuredDisk } from "../metrics/measured_disk.ts";
@@ -132,19 +133,27 @@ async function startParts(
   const { clock } = platform;
   const outcomes = new RefusedWrites(clock, hooks.log);
   const measured = { ...platform, disk: measuredDisk(platform.disk, clock, diskTimes, outcomes) };
+  const bucket = settings.bucket === undefined ? undefined : await openBucket(platform, settings, hooks);
   const { broker, report } = await Broker.open(measured, settings, {
+    tier: bucket,
     onDirectoryReady: () => hooks.onStep?.({ step: "directory-ready" }),
     onError: (error) => hooks.log("error", error.message),
     ...(node === null ? {} : { cluster: node }),
     onFirstAcl: () => hooks.log("warn", FIRST_ACL),
   });
   logFindings(report, hooks);
+  try {
+    await bucket?.start(broker);
+  } catch (thrown) {
+    await Promise.all([bucket?.close(), broker.close()]);
+    throw thrown;
+  }
   hooks.onStep?.({ step: "recovered", report });
   const onDone = (line: string): void => hooks.log("info", line);
   const gate = await Gate.open({ broker: broker.routed, access: broker.accounts, platform, adminPasswords, onDone });
   // Kafka's clients find the leaders by themselves.
   const kafkaGate = gate.to(broker);
-  const parts = new ServerParts(platform, settings, hooks, { broker, gate, kafkaGate, diskTimes, node });
+  const parts = new ServerParts(platform, settings, hooks, { broker, gate, kafkaGate, diskTimes, node, bucket });
   try {
     await parts.listen();
   } catch (thrown) {
@@ -152,6 +161,13 @@ async function startParts(
     throw thrown;
   }
   return parts;
+}
+
+async function openBucket(platform: Platform, settings: Settings, hooks: ServerHooks): Promise<BucketTier> {
+  const tier = new BucketTier(platform, await platform.outbound!.openBucket(settings.bucket!), settings, hooks.log);
+  // A restore may wait for long.
+  void hooks.stopAsked?.then(() => tier.stop());
+  return tier;
 }
 
 const FIRST_ACL = "There is a first ACL: from now on users may do only what ACLs allow, also when it is removed again";
@@ -163,6 +179,7 @@ interface OpenedParts {
   /** Of the disk that the broker uses. */
   readonly diskTimes: DiskTimes;
   readonly node: FormedNode | null;
+  readonly bucket: BucketTier | undefined;
 }
 
 class ServerParts implements Server {
@@ -175,6 +192,7 @@ class ServerParts implements Server {
   readonly #kafkaGate: Gate;
   readonly #diskTimes: DiskTimes;
   readonly #node: FormedNode | null;
+  readonly #bucket: BucketTier | undefined;
   readonly #requestTimes = new RequestTimes();
   readonly #eventLoop: EventLoopDelay;
   readonly #history: NodeHistory;
@@ -189,7 +207,7 @@ class ServerParts implements Server {
     platform: Platform,
     settings: Settings,
     hooks: ServerHooks,
-    { broker, gate, kafkaGate, diskTimes, node }: OpenedParts,
+    { broker, gate, kafkaGate, diskTimes, node, bucket }: OpenedParts,
   ) {
     this.#platform = platform;
     this.#settings = settings;
@@ -199,6 +217,7 @@ class ServerParts implements Server {
     this.#kafkaGate = kafkaGate;
     this.#diskTimes = diskTimes;
     this.#node = node;
+    this.#bucket = bucket;
     const { clock } = platform;
     this.#eventLoop = new EventLoopDelay(clock);
     this.#history = new NodeHistory({ clock, broker, eventLoop: this.#eventLoop });
@@ -256,7 +275,7 @@ class ServerParts implements Server {
     const requestsMs = deadlineMs * 0.8;
     await Promise.all([this.#binaryListener?.stop(requestsMs), this.#httpListener?.stop(requestsMs)]);
     for (const cancel of this.#cancelTimers) cancel();
-    await this.broker.close();
+    await Promise.all([this.#bucket?.close(), this.broker.close()]);
     await this.#node?.close();
   }
 

@@ -40,6 +40,8 @@ export interface LogStorage {
 
   /** Writes batches from the first on, as many as one write takes; returns how many. Begins a new segment where it must. */
   write(batches: readonly RecordBatch[]): Promise<number>;
+  /** Begins a new segment, unless the last one is empty. Nothing is written meanwhile. */
+  seal?(): Promise<void>;
   /** Everything that was written before the call survives a power loss when it resolves. A failed sync is final. */
   sync(): Promise<void>;
   /** Ends at `endOffset`, where a batch begins or what was written ends. Nothing is written meanwhile. */

@@ -26,11 +26,12 @@ import type { RecordBatch } from "../records/record_batch.ts";
 import { isCorruption } from "./corruption.ts";
 import { LeaderEpochs } from "./leader_epochs.ts";
 import type { CompactionSettings, LogCompaction } from "./log_compaction.ts";
+import type { LogOwner } from "./log_owner.ts";
 import type { LogSnapshot } from "./log_snapshot.ts";
 import { LogChanged, type LogStorage, type OpenLog, type RecoveredLog } from "./log_storage.ts";
 import { LogWaiters, type WaitKind } from "./log_waiters.ts";
 import type { ProducerStates } from "./producer_states.ts";
-import { type MetSegment, retentionPoint } from "./retention_point.ts";
+import { type MetSegment, retentionPoint, type RetentionSettings } from "./retention_point.ts";
 import type { Scrubbing } from "./scrubbing.ts";
 import type { TailCache } from "./tail_cache.ts";
 import { notStored, writesEnded } from "./write_failures.ts";
@@ -40,21 +41,6 @@ export interface ReadOptions {
   readonly maxBytes: number;
   /** Nothing that reaches above it is returned. */
   readonly upTo: Offset;
-}
-
-/** Who owns a log. Called synchronously. */
-export interface LogOwner {
-  /** `writtenOffset` or `durableOffset` has risen. */
-  onProgress(): void;
-  /** `committedOffset` has risen. */
-  onCommitted?(): void;
-  /**
-   * What is above `writtenOffset` could not be written. It stays in the queue, and nothing is written, until the owner
-   * truncates there or calls `retryWrite`.
-   */
-  onWriteRefused(error: SentinelError): void;
-  /** The log takes no more writes until a restart: what is not durable now will never be. */
-  onFailure(error: SentinelError): void;
 }
 
 /** No offset that is known now. */
@@ -99,6 +85,7 @@ export class PartitionLog implements OpenLog {
   #writing: Promise<void> | null = null;
   #syncing: Promise<void> | null = null;
   #isRefused = false;
+  #isSealWanted = false;
   /** Somebody wants everything below it durable. */
   #syncWanted: Offset = 0;
   #unsyncedBytes = 0;
@@ -212,6 +199,19 @@ export class PartitionLog implements OpenLog {
     this.#startWriting();
   }
 
+  /** Has the active segment sealed soon, though it is not full. Nothing happens where the disk has no room. */
+  seal(): void {
+    if (this.#closing !== null) return;
+    this.#isSealWanted = true;
+    this.#startWriting();
+  }
+
+  async #sealFiles(): Promise<void> {
+    this.#isSealWanted = false;
+    await this.#storage.seal?.().catch(ignore);
+    if (this.#storage.failure !== null) this.fail(this.#storage.failure);
+  }
+
   #startWriting(): void {
     this.#writing ??= this.#write();
   }
@@ -225,6 +225,7 @@ export class PartitionLog implements OpenLog {
       if (this.#reset !== null) await this.#resetFiles(this.#reset);
       else if (this.#storedOffset > this.#writtenOffset) await this.#cutFiles();
       else if (trim !== undefined && trim.offset <= this.#writtenOffset) await this.#trimFiles(trim);
+      else if (this.#isSealWanted) await this.#sealFiles();
       else if (this.#queue.length > 0) await this.#writeQueue();
       else break;
     }
@@ -669,17 +670,13 @@ export class PartitionLog implements OpenLog {
 function ignore(): void {}
 
 /** The topic settings that a log obeys, with Kafka's names in the comments. */
-export interface LogSettings {
+export interface LogSettings extends RetentionSettings {
   /** `segment.bytes`: a segment does not grow past it. */
   readonly segmentBytes: number;
   /** `segment.ms`: a segment does not span a longer time. */
   readonly segmentMs: number;
   /** `index.interval.bytes`: bytes between two index entries; 0 = an entry for every batch but the first. */
   readonly indexIntervalBytes: number;
-  /** `retention.ms`; −1: for ever. */
-  readonly retentionMs: number;
-  /** `retention.bytes`; −1: without bound. */
-  readonly retentionBytes: number;
   /** `max.message.bytes`. Batches that are stored may be larger: a reader goes by the hard limit. */
   readonly batchBytesMax: number;
   /** Set when `cleanup.policy` has `compact`. Without `delete` in it, both retentions are −1. */

@@ -1,6 +1,12 @@
 import type { Offset, TimestampMs } from "../base/ids.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
-import type { LogSettings } from "./partition_log.ts";
+
+export interface RetentionSettings {
+  /** `retention.ms`; −1: for ever. */
+  readonly retentionMs: number;
+  /** `retention.bytes`; −1: without bound. */
+  readonly retentionBytes: number;
+}
 
 /** What retention must know of a segment, in whatever engine. */
 export interface RetainedSegment {
@@ -17,7 +23,7 @@ export interface RetentionPoint {
 
 /** What retention asks a log, in whatever engine. */
 export interface RetainedLog<Kind extends RetainedSegment> {
-  readonly settings: LogSettings;
+  readonly settings: RetentionSettings;
   readonly segments: readonly Kind[];
   readonly startOffset: Offset;
   /** No segment that ends above it goes. */

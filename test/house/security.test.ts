@@ -24,7 +24,7 @@ test("the broker runs on few libraries, each of which DESIGN.md gives a reason f
   const { dependencies } = await readJson("package.json");
   const design = await readFile(new URL("../../DESIGN.md", import.meta.url), "utf8");
   const names = Object.keys(dependencies);
-  ok(names.length <= 5, names.join());
+  ok(names.length <= 6, names.join());
   for (const name of names) match(design, new RegExp(`^\\| [^|]*${name}\\b`, "im"), name);
 });
 

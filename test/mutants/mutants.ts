@@ -30,14 +30,8 @@ export const MUTANTS: readonly Mutant[] = [
   ]),
   mutant("high watermark before the records are stored", "produce", [
     REPLICA,
-    `upTo: this.#log.committedOffset });
-  }
-
-  async`,
-    `upTo: this.#log.endOffset });
-  }
-
-  async`,
+    "maxBytes, upTo: this.#log.committedOffset });",
+    "maxBytes, upTo: this.#log.endOffset });",
   ]),
   mutant("fsync tried again after a failure", "failed_sync", [
     FILES,

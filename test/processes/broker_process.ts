@@ -23,6 +23,7 @@ const READY_POLL_MS = 5;
 
 export interface BrokerOptions extends Omit<SpawnOptions, "stdio"> {
   readonly kind?: ProgramKind;
+  readonly subcommand?: "serve" | "restore";
   /** The data directory; none: in memory. */
   readonly dataPath?: string;
   readonly args?: readonly string[];
@@ -43,13 +44,13 @@ export class BrokerProcess implements AsyncDisposable {
   http = "";
 
   /** Only starts it. `ready` waits for it; `startBroker` does both. */
-  constructor({ kind = ownKind, dataPath, args = [], ...spawned }: BrokerOptions) {
+  constructor({ kind = ownKind, subcommand = "serve", dataPath, args = [], ...spawned }: BrokerOptions) {
     brokersStarted += 1;
     this.#readyFile = join(tmpdir(), `sentinel-ready-${process.pid}-${brokersStarted}.json`);
     const where = dataPath === undefined ? ["--memory"] : ["--data", dataPath];
     this.#child = spawnSentinel(
       kind,
-      ["serve", "--port", "0", "--http-port", "0", ...where, "--ready-file", this.#readyFile, ...args],
+      [subcommand, "--port", "0", "--http-port", "0", ...where, "--ready-file", this.#readyFile, ...args],
       spawned,
     );
     this.#out = gather(this.#child.stdout);

@@ -294,7 +294,9 @@ export class FakeBroker implements BrokerApi {
   }
 
   async listOffset(topic: string, partition: PartitionId, at: OffsetSpec): Promise<ListedOffset | null> {
-    return { ...await this.offsetFor(topic, partition, at === "newest" ? "latest" : at), epoch: 0 };
+    if (at === "latest-uploaded" || at === "earliest-pending") return null;
+    const place = at === "newest" ? "latest" : at === "earliest-local" ? "earliest" : at;
+    return { ...await this.offsetFor(topic, partition, place), epoch: 0 };
   }
 
   async offsetForLeaderEpoch(topic: string, partition: PartitionId, epoch: Epoch): Promise<EpochEnd | null> {

@@ -67,7 +67,7 @@ interface Target {
   /** Empty without a replica. */
   readonly topicId: string;
   readonly replica: Replica | null;
-  readonly offset: Offset;
+  offset: Offset;
   readonly error: SentinelError | null;
   /** The offset is beyond the end of this replica. */
   readonly beyond?: Replica;
@@ -234,17 +234,22 @@ class WaitingFetch {
 
   async #readOne(target: Target, bytesLeft: number, isFirst: boolean): Promise<FetchedPartition> {
     const { maxBytes } = target.request;
-    const { replica, offset } = target;
+    const { replica } = target;
     if (replica === null) return failed(target, -1, -1, await confirmedRefusal(target.beyond, target.error!));
     const { highWatermark, startOffset } = replica;
     try {
+      // A new leader learns from the bucket where its log begins.
+      if (replica.past && target.request.offset === "earliest") {
+        await replica.past.whenKnown();
+        target.offset = replica.startOffset;
+      }
       assertLeads(replica);
       const diverging = divergence(replica, target);
       if (diverging !== null) return { ...ends(target, replica), batches: [], diverging };
       const wanted = Math.min(maxBytes, bytesLeft);
       let batches: readonly RecordBatch[] = [];
       if (wanted > 0 || isFirst) {
-        batches = await readOn(replica, offset, wanted);
+        batches = await readOn(replica, target.offset, wanted);
         // Only the first batch of the whole answer may pass the bound.
         if (!isFirst && batches.length > 0 && batches[0]!.sizeBytes > wanted) batches = [];
       }
@@ -315,6 +320,8 @@ async function readOn(replica: Replica, from: Offset, maxBytes: number): Promise
     for (; counted < batches.length; counted += 1) bytes += batches[counted]!.sizeBytes;
     const next = batches.at(-1)!.endOffset;
     if (bytes >= maxBytes || next >= replica.highWatermark) break;
+    // The bucket may be slow or fail: what is there should not wait for it.
+    if (replica.past && next < replica.past.localStartOffset) break;
     const read = replica.read(next, maxBytes - bytes);
     const more = read instanceof Promise ? await read : read;
     if (more.length === 0 || more[0]!.sizeBytes > maxBytes - bytes) break;

@@ -20,9 +20,19 @@ export async function lookUpOffset(
   spec: OffsetSpec,
   compression: Compression,
 ): Promise<ListedOffset | null> {
-  if (spec === "earliest") return endAt(replica, replica.startOffset);
-  await replica.confirmLeadership?.();
+  if (spec !== "earliest" && spec !== "earliest-local") await replica.confirmLeadership?.();
   if (spec === "latest") return endAt(replica, replica.highWatermark);
+  const { past } = replica;
+  if (spec === "earliest-local") return endAt(replica, past?.localStartOffset ?? replica.startOffset);
+  if (past) {
+    await past.whenKnown();
+    assertLeads(replica);
+  }
+  if (spec === "earliest") return endAt(replica, replica.startOffset);
+  if (spec === "latest-uploaded" || spec === "earliest-pending") {
+    if (!past || past.endOffset <= past.startOffset) return null;
+    return endAt(replica, past.endOffset - Number(spec === "latest-uploaded"));
+  }
   const timestamp = spec === "newest" ? await newestTimestamp(replica) : spec;
   return timestamp === null ? null : await firstAtOrAfter(replica, timestamp, compression);
 }

@@ -181,8 +181,9 @@ export class ReplicaFiles {
   }
 }
 
-function keyOf({ name, topicId, engine, assignment }: TopicEntry, partition: PartitionId): PartitionKey {
-  return { topic: name, topicId, engine, partition, nodes: assignment?.[partition] ?? null };
+function keyOf({ name, topicId, engine, assignment, firstOffsets }: TopicEntry, partition: PartitionId): PartitionKey {
+  const firstOffset = firstOffsets?.[partition] ?? 0;
+  return { topic: name, topicId, engine, partition, firstOffset, nodes: assignment?.[partition] ?? null };
 }
 
 /** The numbers of a topic's partitions, `from` and up. */

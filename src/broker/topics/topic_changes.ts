@@ -8,6 +8,7 @@ import type { Random } from "../../platform/random.ts";
 import type { CreateTopicOptions, TopicChange, TopicPlan } from "../types.ts";
 import { changedConfig } from "./config_change.ts";
 import { assertReplicable, replicaCount, REPLICAS_DEFAULT } from "./replica_count.ts";
+import { withRemoteStorage } from "./remote_storage.ts";
 import { shownConfig, storedSettings, withKeptEngine } from "./storage_engine.ts";
 import { normalizeTopicConfig, topicSettings } from "./topic_config.ts";
 import type { TopicConfigDefaults } from "./topic_config.ts";
@@ -46,7 +47,7 @@ export class TopicChanges {
     }
     const { configDefaults } = this.#options;
     const config = normalizeTopicConfig(options.config ?? {}, configDefaults);
-    const stored = storedSettings(config, configDefaults);
+    const stored = withRemoteStorage(name, {}, storedSettings(config, configDefaults), configDefaults);
     const wanted = options.assignment?.[0]?.length ?? options.replicas ?? -1;
     const nodes = this.#options.member?.nodes.length ?? 1;
     const replicas = replicaCount(name, wanted, nodes, topicSettings(stored.config, configDefaults));
@@ -89,7 +90,7 @@ export class TopicChanges {
       );
     }
     this.#assertPartitionCount(partitions, partitions - entry.partitions);
-    const stored = withKeptEngine(name, entry, after, changes);
+    const stored = withRemoteStorage(name, entry.config, withKeptEngine(name, entry, after, changes), configDefaults);
     if (entry.assignment === null) return { ...entry, partitions, ...stored };
     const replicas = entry.assignment[0]!.length;
     if (replicas > 1) assertReplicable(name, topicSettings(stored.config, configDefaults));

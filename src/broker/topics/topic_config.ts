@@ -10,6 +10,7 @@ import type { ReplicaSettings } from "../../cluster/replica.ts";
 import type { Codec } from "../../platform/compression.ts";
 import type { LogSettings } from "../../storage/partition_log.ts";
 import type { ConfigType } from "./config_entry.ts";
+import { isInBucket, REMOTE_STORAGE } from "./remote_storage.ts";
 import { INT32_MAX, INT32_MIN, INT64_MAX, INT64_MIN, TOPIC_SETTINGS, topicSettingRow } from "./topic_settings.ts";
 import type { SettingRow, SettingType, TopicSettingName } from "./topic_settings.ts";
 
@@ -22,6 +23,7 @@ export interface TopicConfigDefaults {
   readonly engine: StorageEngine;
   /** Below Kafka's 1 MiB only for tests. */
   readonly segmentBytesMin: number;
+  readonly hasBucket?: boolean;
 }
 
 /** A setting as it is described. */
@@ -73,7 +75,7 @@ export function topicSettingFault(name: string, value: string, defaults: TopicCo
   if (type === undefined) return `Unknown topic config name: ${name}`;
   switch (type.kind) {
     case "boolean":
-      return booleanFault(name, value);
+      return booleanFault(name, value, defaults);
     case "choice":
       return choiceFault(name, value, type);
     case "list": {
@@ -89,12 +91,12 @@ export function topicSettingFault(name: string, value: string, defaults: TopicCo
   }
 }
 
-function booleanFault(name: string, value: string): string | null {
+function booleanFault(name: string, value: string, { hasBucket }: TopicConfigDefaults): string | null {
   const word = value.trim().toLowerCase();
   if (word !== "true" && word !== "false") {
     return `${badValue(name, value)}: Expected value to be either true or false`;
   }
-  if (name !== "remote.storage.enable" || word === "false") return null;
+  if (name !== REMOTE_STORAGE || word === "false" || hasBucket) return null;
   return "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.";
 }
 
@@ -175,7 +177,9 @@ export function normalizeTopicConfig(
       faults.push({ pointer: `/config/${name.replaceAll("~", "~0").replaceAll("/", "~1")}`, detail: fault });
     } else {
       const written = canonical(name as TopicSettingName, value);
-      if (written !== defaultOf(name as TopicSettingName, defaults)) kept[name] = written;
+      // With a bucket, to say no is not the same as to say nothing.
+      const isChoice = name === REMOTE_STORAGE && defaults.hasBucket;
+      if (isChoice || written !== defaultOf(name as TopicSettingName, defaults)) kept[name] = written;
     }
   }
   if (faults.length === 0) faults.push(...lagFaults(kept), ...flushFaults(kept, defaults));
@@ -234,6 +238,7 @@ export function topicSettings(config: TopicConfig, defaults: TopicConfigDefaults
   const isCompacted = policies.includes("compact");
   const compressionType = text("compression.type");
   const codec = compressionType === "producer" ? null : compressionType === "uncompressed" ? "none" : compressionType;
+  const log = logSettings(number, isCompacted, policies.includes("delete"));
   const hasLevel = codec === "gzip" || codec === "zstd";
   return {
     batchBytesMax: number("max.message.bytes"),
@@ -245,9 +250,16 @@ export function topicSettings(config: TopicConfig, defaults: TopicConfigDefaults
     timestampBeforeMsMax: number("message.timestamp.before.max.ms"),
     replica: {
       durability: text("durability") as Durability,
-      log: logSettings(number, isCompacted, policies.includes("delete")),
+      ...(isInBucket({ config }) ? inTwoTiers(log, number) : { log }),
     },
   };
+}
+
+/** `retention.*` is about the whole log, and `local.retention.*` about the disk; −2: the same. */
+function inTwoTiers(log: LogSettings, number: (name: TopicSettingName) => number): Omit<ReplicaSettings, "durability"> {
+  const local = (unit: "ms" | "bytes"): number =>
+    number(number(`local.retention.${unit}`) === -2 ? `retention.${unit}` : `local.retention.${unit}`);
+  return { bucket: log, log: { ...log, retentionMs: local("ms"), retentionBytes: local("bytes") } };
 }
 
 function logSettings(

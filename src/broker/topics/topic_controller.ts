@@ -38,6 +38,16 @@ export class TopicController {
     return this.#inTurn(name, () => this.#create(name, options));
   }
 
+  /** The same for a topic from a bucket. */
+  restore(
+    name: string,
+    options: CreateTopicOptions,
+    kept: Pick<TopicEntry, "topicId" | "firstOffsets">,
+  ): Promise<void> {
+    const decide = (): TopicEntry => ({ ...this.#options.changes.made(name, options), ...kept });
+    return this.#inTurn(name, () => this.#put(decide, 0, topicRecord));
+  }
+
   /** The topic, made now when it is not there; two at once get the same. */
   getOrCreate(name: string, options: CreateTopicOptions): Promise<Topic> {
     return this.#inTurn(name, async () => {

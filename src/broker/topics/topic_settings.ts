@@ -8,7 +8,7 @@
  * - `broker/topics/topic_settings.ts` is the table of every topic setting that Kafka has. MirrorMaker, Terraform and
  *   Kafka Streams copy settings from topic to topic, so that a setting without effect here is accepted, kept and
  *   described when the broker already does more than it asks for. A setting is refused only when it would be a false
- *   promise: another tier, or `flush.messages` where nothing is synced before an acknowledgement.
+ *   promise: a bucket that is not there, or `flush.messages` where nothing is synced before an acknowledgement.
  * - A broker's settings are how it was started: those that are true are listed, all read-only
  *   (`broker/topics/broker_config.ts`). Changing one is refused as Kafka refuses what is not dynamic.
  * - A setting that is set to its default is not kept, so that it is told as the default; a number is told in one form.
@@ -144,15 +144,13 @@ export const TOPIC_SETTINGS = {
     type: long(-2),
     default: "-2",
     brokerName: "log.local.retention.bytes",
-    documentation: "Bytes kept here of a topic in tiers: there is one tier, and retention.bytes holds",
-    isKept: true,
+    documentation: "Bytes of a partition that stay on the disk though they are in the bucket; -2 as retention.bytes",
   },
   "local.retention.ms": {
     type: long(-2),
     default: "-2",
     brokerName: "log.local.retention.ms",
-    documentation: "Time kept here of a topic in tiers: there is one tier, and retention.ms holds",
-    isKept: true,
+    documentation: "How long records stay on the disk though they are in the bucket; -2 as retention.ms",
   },
   "max.compaction.lag.ms": {
     type: long(1),
@@ -214,19 +212,18 @@ export const TOPIC_SETTINGS = {
   "remote.log.copy.disable": {
     type: BOOLEAN,
     default: "false",
-    documentation: "Stops copying segments to another tier; there is none",
+    documentation: "Stops copying segments to the bucket: they are copied, whatever this says",
     isKept: true,
   },
   "remote.log.delete.on.disable": {
     type: BOOLEAN,
     default: "false",
-    documentation: "Deletes what another tier holds; there is none",
-    isKept: true,
+    documentation: "Lets remote.storage.enable become false, for good: what only the bucket has is lost",
   },
   "remote.storage.enable": {
     type: BOOLEAN,
     default: "false",
-    documentation: "Keeps old segments in another tier; there is none, and true is refused",
+    documentation: "Keeps the log's past in the bucket; a broker with --bucket sets it, one without refuses it",
   },
   "retention.bytes": {
     type: long(-1),

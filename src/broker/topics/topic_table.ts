@@ -4,7 +4,7 @@
  */
 import type { MetadataRecord } from "../../cluster/metadata_log.ts";
 import type { StorageEngine } from "../../cluster/partition_store.ts";
-import type { NodeId, PartitionId } from "../../base/ids.ts";
+import type { NodeId, Offset, PartitionId } from "../../base/ids.ts";
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { REPLICAS_DEFAULT } from "./replica_count.ts";
@@ -23,6 +23,8 @@ export interface TopicEntry extends StoredSettings {
   readonly moves: ReadonlyMap<PartitionId, readonly NodeId[] | null>;
   /** It has fewer replicas than this for lack of nodes, and gets them when there are enough. */
   readonly growsTo?: number;
+  /** Of a topic that was restored: where the logs of its partitions began in this cluster. */
+  readonly firstOffsets?: readonly Offset[];
 }
 
 /** A partition that is assigned anew, or has come to where it belongs. */
@@ -34,11 +36,11 @@ export interface PartitionMove {
 }
 
 export function topicRecord(entry: TopicEntry): MetadataRecord {
-  const { name, topicId: id, partitions, engine, config, assignment, moves, growsTo } = entry;
+  const { name, topicId: id, partitions, engine, config, assignment, moves, growsTo, firstOffsets } = entry;
   // Records from before there was a choice have no engine.
   const chosen = { ...(engine === "log" ? {} : { engine }), ...(assignment === null ? {} : { assignment }) };
   const moved = { ...(moves.size === 0 ? {} : { moves: [...moves] }), ...(growsTo === undefined ? {} : { growsTo }) };
-  return { type: "topic", name, id, partitions, ...chosen, ...moved, config };
+  return { type: "topic", name, id, partitions, ...chosen, ...moved, ...(firstOffsets && { firstOffsets }), config };
 }
 
 export function changeRecord(entry: TopicEntry): MetadataRecord {
@@ -138,6 +140,7 @@ export class TopicTable {
           assignment: assignment(record),
           moves: moves(record),
           ...(record["growsTo"] === undefined ? {} : { growsTo: count(record, "growsTo") }),
+          ...restored(record),
         });
       case "change": {
         const entry = this.#entryOf(text(record, "id"));
@@ -238,6 +241,13 @@ function assignment(record: MetadataRecord): readonly (readonly NodeId[])[] | nu
   if (value === undefined) return null;
   if (Array.isArray(value) && value.length === record["partitions"] && value.every(isNodes)) return value;
   throw new SentinelError("storage_error", `A ${record.type} record of the metadata log has no valid assignment`);
+}
+
+function restored({ type, firstOffsets }: MetadataRecord): Pick<TopicEntry, "firstOffsets"> {
+  if (firstOffsets === undefined) return {};
+  const isOffset = (value: number): boolean => Number.isSafeInteger(value) && value >= 0;
+  if (Array.isArray(firstOffsets) && firstOffsets.every(isOffset)) return { firstOffsets };
+  throw new SentinelError("storage_error", `A ${type} record of the metadata log has no valid firstOffsets`);
 }
 
 function isNodes(value: unknown): value is readonly NodeId[] {

@@ -126,7 +126,7 @@ export class SegmentScanner {
  * batch is good only until its `onBatch` returns: the next piece is read over it.
  */
 export async function scanSegment(
-  file: DiskFile,
+  file: Pick<DiskFile, "readAt">,
   options: ScanOptions,
   onBatch: (batch: RecordBatch, position: number) => string | null,
 ): Promise<ScanEnd> {

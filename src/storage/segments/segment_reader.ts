@@ -16,12 +16,24 @@ const BEFORE_OFFSET_BYTES = 8_192;
 /** A look at one or two batches needs no full piece. */
 const LOOK_BYTES = 16_384;
 
+/** A segment on the disk, or in a bucket. */
+export interface ReadSegment
+  extends Pick<Segment, "baseOffset" | "endOffset" | "sizeBytes" | "logPath" | "rebuildIndexes"> {
+  readonly file: Pick<Segment["file"], "readAt">;
+  readonly indexes: Pick<Segment["indexes"], "offsets" | "times">;
+  /** Null: no offset is missing. */
+  readonly compacted: object | null;
+}
+
 export class SegmentReader {
-  readonly #segment: Segment;
+  readonly #segment: ReadSegment;
+  readonly #checksAgain: boolean;
   readonly #verified = new VerifiedRegions();
   readonly #hints = new Map<Offset, number>();
 
-  constructor(segment: Segment) {
+  /** `checksAgain`: bytes that were right once may come over a network the next time. */
+  constructor(segment: ReadSegment, { checksAgain = false } = {}) {
+    this.#checksAgain = checksAgain;
     this.#segment = segment;
   }
 
@@ -186,7 +198,7 @@ export class SegmentReader {
     if (expectedOffset !== null && batch.baseOffset !== expectedOffset && !mayHaveGaps) {
       return `offset ${batch.baseOffset} where ${expectedOffset} is due`;
     }
-    if (verifyCrc) this.#verified.add(position, position + batch.sizeBytes);
+    if (verifyCrc && !this.#checksAgain) this.#verified.add(position, position + batch.sizeBytes);
     return batch;
   }
 

@@ -57,7 +57,7 @@ export async function openSegmentLog(
   settings: LogSettings,
   budget: TailCacheBudget,
   producerBudget = new ProducerBudget(),
-): Promise<{ readonly log: PartitionLog; readonly report: RecoveryReport }> {
+): Promise<{ readonly log: PartitionLog; readonly storage: SegmentStorage; readonly report: RecoveryReport }> {
   const { recovered, report } = await recoverSegments(location, settings, producerBudget);
   const storage = new SegmentStorage(recovered, settings);
   const { clock, epochs, producers, committedOffset } = recovered;
@@ -66,7 +66,7 @@ export async function openSegmentLog(
     { storage, clock, epochs, producers, endOffset, committedOffset },
     new TailCache(budget),
   );
-  return { log, report };
+  return { log, storage, report };
 }
 
 export class SegmentStorage implements LogStorage {
@@ -186,6 +186,14 @@ export class SegmentStorage implements LogStorage {
       bytes += next.sizeBytes;
     }
     return count;
+  }
+
+  seal(): Promise<void> {
+    return this.#exclusively(async () => {
+      if (this.active.sizeBytes === 0) return;
+      await this.#takeBackCleanMark();
+      await this.#roll();
+    });
   }
 
   /** Seals the active segment and begins the next. */

@@ -85,7 +85,7 @@ const UNLISTED_BROKER_SETTINGS: readonly (readonly [reason: string, ...names: st
     ],
     ...["listener.security.protocol.map$", "inter.broker.listener.name$", "controller.listener.names$"],
   ],
-  ["there is one tier", "remote.", "follower.fetch."],
+  ["the bucket has flags of its own, and only leaders read it", "remote.", "follower.fetch."],
   [
     "one node is its own quorum",
     "controller.",

@@ -8,14 +8,13 @@ type RequestedPartition = ListOffsetsRequest["topics"][number]["partitions"][num
 type PartitionResponse = ListOffsetsResponse["topics"][number]["partitions"][number];
 
 /** Timestamps that mean a place, with the first version that has them (protocol §11). */
-const SPECIAL: ReadonlyMap<number, { readonly spec: OffsetSpec | "nowhere"; readonly sinceVersion: number }> = new Map([
+const SPECIAL: ReadonlyMap<number, { readonly spec: OffsetSpec; readonly sinceVersion: number }> = new Map([
   [-1, { spec: "latest", sinceVersion: 1 }],
   [-2, { spec: "earliest", sinceVersion: 1 }],
   [-3, { spec: "newest", sinceVersion: 7 }],
-  // Without tiered storage everything is local, and nothing is or waits to be elsewhere.
-  [-4, { spec: "earliest", sinceVersion: 8 }],
-  [-5, { spec: "nowhere", sinceVersion: 9 }],
-  [-6, { spec: "nowhere", sinceVersion: 11 }],
+  [-4, { spec: "earliest-local", sinceVersion: 8 }],
+  [-5, { spec: "latest-uploaded", sinceVersion: 9 }],
+  [-6, { spec: "earliest-pending", sinceVersion: 11 }],
 ]);
 
 const LEADER_EPOCH_VERSION = 4;
@@ -56,11 +55,9 @@ async function listOne(
   const spec = specOf(timestamp, apiVersion);
   if (spec === null) return failed(partition, KAFKA_ERRORS.UNSUPPORTED_VERSION);
   try {
-    // What is nowhere is still asked of the partition, whose errors come first.
-    const asked = spec === "nowhere" ? "earliest" : spec;
-    const found = await broker.listOffset(topic, partitionIndex, asked, currentLeaderEpoch);
+    const found = await broker.listOffset(topic, partitionIndex, spec, currentLeaderEpoch);
     const answer = { partitionIndex, errorCode: KAFKA_ERRORS.NONE };
-    if (found === null || spec === "nowhere") return answer;
+    if (found === null) return answer;
     const { timestamp: foundTimestamp, offset, epoch } = found;
     const leaderEpoch = apiVersion < LEADER_EPOCH_VERSION ? undefined : epoch;
     return { ...answer, timestamp: foundTimestamp, offset, leaderEpoch };
@@ -69,7 +66,7 @@ async function listOne(
   }
 }
 
-function specOf(timestamp: number, apiVersion: number): OffsetSpec | "nowhere" | null {
+function specOf(timestamp: number, apiVersion: number): OffsetSpec | null {
   if (timestamp >= 0) return timestamp;
   const special = SPECIAL.get(timestamp);
   return special === undefined || apiVersion < special.sinceVersion ? null : special.spec;
