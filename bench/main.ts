@@ -10,7 +10,7 @@
  *   never because something is slow.
  * - `--json`: one line a figure, for programs: workload, figure, value, unit, beside, besideValue, ratio, runtime, commit.
  * - `--out FILE`: appends the results to FILE, one line of JSON each, with the machine.
- * - `--table FILE`: makes `bench/RESULTS.md` from such a file. The page in the tree is made so:
+ * - `--table FILE`: puts such a file into `bench/RESULTS.md`; other workloads stay there. The whole page is made so:
  *   `npm run bench -- all --out results.jsonl`, the same with `--runtime deno`, then `npm run bench -- --table results.jsonl`.
  *
  * Files go to `.bench/` in the project, not to the system's temporary directory, which often is memory and syncs for
@@ -82,7 +82,8 @@ async function runAll(wanted: BenchArguments): Promise<void> {
 
 async function makePage(path: string): Promise<void> {
   const lines = (await readFile(path, "utf8")).split("\n").filter((line) => line !== "");
-  await writeFile(`${ROOT}bench/RESULTS.md`, markdownPage(lines.map((line) => JSON.parse(line) as Result)));
+  const page = `${ROOT}bench/RESULTS.md`;
+  await writeFile(page, markdownPage(lines.map((line) => JSON.parse(line) as Result), await readFile(page, "utf8")));
 }
 
 async function main(): Promise<number> {

@@ -58,8 +58,8 @@ function grouped(value: number): string {
 }
 
 /** The heading and a row for each figure, columns as wide as their widest cell. */
-function alignedRows(figures: readonly Figure[]): string[][] {
-  const rows = [[...COLUMNS], ...figures.map(cells)];
+function alignedRows(figures: readonly string[][]): string[][] {
+  const rows = [[...COLUMNS], ...figures];
   const widths = COLUMNS.map((_, column) => Math.max(...rows.map((row) => row[column]!.length)));
   return rows.map((row) =>
     row.map((cell, column) =>
@@ -69,15 +69,27 @@ function alignedRows(figures: readonly Figure[]): string[][] {
 }
 
 export function textTable(figures: readonly Figure[]): string {
-  return alignedRows(figures).map((row) => row.join("  ").trimEnd()).join("\n");
+  return alignedRows(figures.map(cells)).map((row) => row.join("  ").trimEnd()).join("\n");
 }
 
-/** A page with a table for each machine, runtime and commit, in the order of the results. */
-export function markdownPage(results: readonly Result[]): string {
-  const groups = new Map<string, Result[]>();
+/**
+ * A page with a table for each machine, runtime and commit, in the order of the results. Workloads of `earlierPage` that
+ * were not measured again on their runtime stay, under their own commit.
+ */
+export function markdownPage(results: readonly Result[], earlierPage = ""): string {
+  const groups = new Map<string, string[][]>();
+  const add = (heading: string, row: string[]) => groups.set(heading, [...groups.get(heading) ?? [], row]);
   for (const result of results) {
-    const heading = `${result.runtime}, ${result.commit || "no commit"}, ${result.machine}`;
-    groups.set(heading, [...groups.get(heading) ?? [], result]);
+    add(`${result.runtime}, ${result.commit || "no commit"}, ${result.machine}`, cells(result));
+  }
+  const firstWord = (text: string): string => text.split(" ")[0]!;
+  const measured = new Set(results.map(({ runtime, workload }) => `${firstWord(runtime)} ${workload}`));
+  for (const section of earlierPage.split("\n## ").slice(1)) {
+    const [heading = "", ...lines] = section.split("\n");
+    for (const line of lines.filter((line) => line.startsWith("|")).slice(2)) {
+      const row = line.split("|").slice(1, -1).map((cell) => cell.trim());
+      if (!measured.has(`${firstWord(heading)} ${row[0]}`)) add(heading, row);
+    }
   }
   const lines = [
     "# Benchmarks",

@@ -55,6 +55,13 @@ test("markdownPage() has one table for each machine, runtime and commit", () => 
   assert.match(bunPart, /^\| soak +\| memory_at_end_mb +\| +152.7 \| MB +\|/m);
 });
 
+test("markdownPage() keeps the workloads that were not measured again, under their own commit", () => {
+  const kept = [resultOf(LONE, MACHINE), resultOf(BESIDE, { ...MACHINE, runtime: "deno 2.9.6" })];
+  const earlier = markdownPage([resultOf(BESIDE, MACHINE), ...kept]);
+  const again = resultOf(BESIDE, { ...MACHINE, runtime: "bun 1.4.5", commit: "def5678" });
+  assert.equal(markdownPage([again], earlier), markdownPage([again, ...kept]));
+});
+
 test("judge() at, below and above a bound", () => {
   const ratio = { of: "ratio", atLeast: 0.7 } as const;
   assert.equal(judge(1, 0.7, ratio), "ratio ≥ 0.7: yes");
