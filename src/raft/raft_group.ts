@@ -14,16 +14,8 @@
 import { assert } from "../base/assert.ts";
 import { type Epoch, isSameReplica, type NodeId, type Offset, type ReplicaId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
-import type {
-  Addressed,
-  AppendEntries,
-  AppendReply,
-  InstallSnapshot,
-  RaftMessage,
-  RequestVote,
-  TimeoutNow,
-  VoteReply,
-} from "./messages.ts";
+import type { AppendEntries, AppendReply, InstallSnapshot, RequestVote, TimeoutNow, VoteReply } from "./messages.ts";
+import type { Addressed, RaftMessage } from "./messages.ts";
 import { type AppendRange, Progress } from "./progress.ts";
 import { isIn, isMajority, reachedByMajority } from "./quorum.ts";
 import type { LogBatch, RaftLog, VoterSet } from "./raft_log.ts";

@@ -628,8 +628,8 @@ export class PartitionLog implements OpenLog {
 
   async #close(): Promise<void> {
     await this.compaction.stop();
-    // What is refused, or fails, was told to those who wait for it.
-    await this.flush().catch(ignore);
+    if (this.#isRefused) this.retryWrite();
+    await this.flush().catch(ignore); // What is refused, or fails, was told to those who wait for it.
     while (this.#writing !== null || this.#syncing !== null) await (this.#writing ?? this.#syncing);
     try {
       const isWhole = this.#failure === null && this.#reset === null;

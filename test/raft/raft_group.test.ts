@@ -349,3 +349,33 @@ test("the list of scripts names each of them, and no other", () => {
   const files = readdirSync(directory).filter((name) => name.endsWith(".txt"));
   assert.deepEqual([...new Set(linked)].sort(), files.sort());
 });
+
+test("a replica begins as a follower in epoch 0, takes no records, and refuses a gap in the sender's epoch", () => {
+  const group = groupOf(logOf([]));
+  assert.deepEqual([group.role, group.epoch, group.takesRecords], ["follower", 0, false]);
+  group.receive(OTHER, appendOf(3, { offset: 5, epoch: 2 }, []), 0);
+  const reply = drive(group).find((message) => message.kind === "AppendReply")!;
+  assert.deepEqual([reply.epoch, reply.diverging !== null], [3, true]);
+});
+
+test("a leader that is refused again and again goes back to offset 0, and no further", () => {
+  const group = leaderOf(logOf([0, 0]));
+  for (let round = 10; round < 15; round++) {
+    group.receive(OTHER, { ...replyOf(group, 0), round, diverging: { epoch: 0, endOffset: 0 } }, 0);
+    assert.equal(group.followers[0]!.nextOffset, 0);
+  }
+});
+
+test("a voter whose answer comes twice counts once", () => {
+  const voters = [1, 2, 3, 4, 5].map((node) => ({ node, incarnation: 0 }));
+  const group = groupOf(new MemoryLog({ startOffset: 0, epoch: 0, voters, records: [] }, 0));
+  group.campaign(0);
+  const roles = [true, false].flatMap((isPreVote) =>
+    [OTHER, OTHER, THIRD].map((from) => {
+      group.receive(from, { kind: "VoteReply", epoch: 1, isPreVote, isGranted: true }, 0);
+      drive(group);
+      return group.role;
+    })
+  );
+  assert.deepEqual(roles, ["prospective", "prospective", "candidate", "candidate", "candidate", "leader"]);
+});

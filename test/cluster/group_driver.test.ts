@@ -1,0 +1,94 @@
+/** One replica under its driver, with the other nodes' messages written by hand. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { SimulatedClock } from "../../adapters/simulation/clock.ts";
+import { immediateMacrotask } from "../../adapters/simulation/macrotask.ts";
+import { SimulatedRandom } from "../../adapters/simulation/random.ts";
+import { Scheduler } from "../../adapters/simulation/scheduler.ts";
+import { PlatformError, SentinelError } from "../../src/base/errors.ts";
+import { GroupDriver } from "../../src/cluster/group_driver.ts";
+import { LocalReplica } from "../../src/cluster/local_replica.ts";
+import { RaftOutbox } from "../../src/cluster/raft_outbox.ts";
+import type { RaftMessage } from "../../src/raft/messages.ts";
+import type { RecordBatch } from "../../src/records/record_batch.ts";
+import type { StoredReplica } from "../../src/storage/node_state.ts";
+import { FaultyDisk } from "../storage/faulty_disk.ts";
+import { SEGMENTS } from "../storage/log_engines.ts";
+import { batchOf, SETTINGS } from "../storage/log_fixture.ts";
+import { joined } from "./memory_peers.ts";
+
+const STOPS = new SentinelError("shutting_down", "The node stops");
+
+/** Node 1 in a group that began with these voters. `hear` gives it a message of node 2. */
+async function replicaAmong(voters: readonly number[]) {
+  const [scheduler, disk, stored] = [new Scheduler(), new FaultyDisk(), [] as StoredReplica[]];
+  const clock = new SimulatedClock(scheduler);
+  const { log } = await SEGMENTS.open(disk, {}, { clock, isNew: true, commits: false });
+  const driver = new GroupDriver({
+    ...{ node: 1, clock, random: new SimulatedRandom(1), peers: { hasRoom: () => true, send: () => {} } },
+    votes: { get: () => null, put: async (_, replica) => void stored.push(replica) },
+  });
+  const replica = new LocalReplica(log, {
+    ...{ node: 1, topic: "orders", partition: 0, clock, flushIntervalMs: 1 },
+    settings: { durability: "fsync", log: SETTINGS },
+    rule: driver.join({ id: "orders-0", name: "orders-0" }, log, voters),
+  });
+  const outbox = new RaftOutbox({ send: (_, slices) => driver.receive(2, joined(slices)) });
+  const hear = async (message: RaftMessage): Promise<void> => {
+    outbox.send(1, { group: "orders-0", fromIncarnation: 0, toIncarnation: 0, message });
+    await immediateMacrotask();
+  };
+  const elect = async (): Promise<void> => {
+    for (const isPreVote of [true, false]) await hear({ kind: "VoteReply", epoch: 1, isPreVote, isGranted: true });
+  };
+  return { scheduler, disk, stored, log, replica, hear, elect };
+}
+
+/** Node 2 leads epoch 2, and has committed one record. */
+async function firstAppend(): Promise<RaftMessage> {
+  const batch: RecordBatch = batchOf(2, { records: 1 });
+  (await replicaAmong([2])).log.appendAsLeader(batch, 2);
+  const offsets = { prevOffset: 0, commitOffset: 1, startOffset: 0, everywhereOffset: 0 };
+  return { kind: "AppendEntries", epoch: 2, prevEpoch: 0, round: 1, batches: [batch], ...offsets };
+}
+
+test("a producer is not acknowledged when the next leader commits another record at its offset", async () => {
+  const { replica, hear, elect } = await replicaAmong([1, 2, 3]);
+  await elect();
+  const refused = assert.rejects(replica.append([batchOf(1, { records: 1 })]).acknowledged, { code: "not_leader" });
+  await hear(await firstAppend());
+  assert.equal(replica.highWatermark, 1);
+  await refused;
+});
+
+test("a learner takes another id before it forgets its log", async () => {
+  const { replica, stored, log, hear } = await replicaAmong([2, 3]);
+  await hear(await firstAppend());
+  const snapshot = { startOffset: 0, epoch: 0, voters: replica.members!.voters, producers: [] };
+  await hear({ kind: "InstallSnapshot", epoch: 2, round: 2, snapshot, onlyAtEnd: 1 });
+  assert.deepEqual([log.endOffset, stored.map(({ incarnation }) => incarnation === 0)], [0, [true, false]]);
+});
+
+test("whoever is told of a new role may ask the replica at once", async () => {
+  const { replica, elect } = await replicaAmong([1, 2, 3]);
+  assert.throws(() => replica.append([batchOf(1)]), { code: "not_leader" });
+  const told: number[][] = [];
+  replica.onRole.add(() => replica.isLeader && told.push([replica.epoch, replica.append([batchOf(1)]).first]));
+  await elect();
+  assert.deepEqual(told, [[1, 0]]);
+});
+
+test("a replica closes also with a full disk: nobody waits for it then, and no timer is left", async () => {
+  const { scheduler, disk, log, replica, elect } = await replicaAmong([1, 2, 3]);
+  await elect();
+  disk.before = ({ operation, path }) => {
+    if (operation === "write" && path.endsWith(".log")) throw new PlatformError("no_space", "write", path);
+  };
+  const waits = [replica.append([batchOf(1)]).acknowledged, replica.confirmLeadership()!];
+  const refused = Promise.all(waits.map((wait) => assert.rejects(wait)));
+  while (!log.isFull) await immediateMacrotask();
+  await replica.close(STOPS);
+  await refused;
+  assert.throws(() => replica.append([batchOf(1)]), STOPS);
+  assert.equal(await scheduler.run(immediateMacrotask, () => scheduler.nowUs > 60_000_000), false);
+});
