@@ -505,6 +505,10 @@ export const LIMITS = {
   peerStrangersMax: 100,
   /** A connection between nodes that was silent for so long is asked for a sign of life. */
   peerPingMs: 1_000,
+  /** How often nodes tell each other their wall clocks: so soon a clock that was set right counts. */
+  clockTellMs: 10_000,
+  /** A wall clock that is further from the middle one of its cluster is wrong. No delay of a frame comes near it. */
+  clockSkewMsMax: 60_000,
   /** A node of which nothing came for so long counts as down. Only lists and placement go by it. */
   peerUpMsMax: 3_000,
   /** A connection between nodes on which nothing came for so long is made anew: the other machine may be another one now. */

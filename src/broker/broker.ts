@@ -159,11 +159,12 @@ export class Broker implements BrokerApi {
       deleteRecordsBefore: (topic, partition, offset) => this.deleteRecordsBefore(topic, partition, offset),
     };
     const leaders = () => this.leaders;
-    this.#keyed = new KeyedProducing({ ...shared, producing, leaders, onError });
+    const aging = { clock: member?.clusterClock ?? clock };
+    this.#keyed = new KeyedProducing({ ...shared, ...aging, producing, leaders, onError });
     this.#fetching = new Fetching({ topics, clock, counters, latency: this.fetchLatency });
-    this.#groups = new Groups({ ...shared, random: platform.random, settings, leaders, onError });
+    this.#groups = new Groups({ ...shared, ...aging, random: platform.random, settings, leaders, onError });
     this.#keyIndexes = new KeyIndexes(platform, { topics, tree, partitioner, counters, onError });
-    this.#maintenance = new Maintenance(platform, { topics, tree, counters, settings, onError });
+    this.#maintenance = new Maintenance({ ...platform, ...aging }, { topics, tree, counters, settings, onError });
     this.#node = { id: settings.nodeId, host: "localhost", port: 0, http: null };
     const memberKeeper = this.#memberKeeper = new MemberKeeper({
       ...{ topics, view: member?.view, clock, settings },

@@ -6,6 +6,7 @@ import type { Random } from "../platform/random.ts";
 import type { Founder } from "../storage/data_directory.ts";
 import type { StoredReplica } from "../storage/node_state.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
+import { ClusterClock } from "./cluster_clock.ts";
 import type { ClusterNode, PeerAddress } from "./cluster_node.ts";
 import { ClusterView } from "./cluster_view.ts";
 import type { CommitRule } from "./commit_rule.ts";
@@ -31,6 +32,7 @@ export class ClusterMember {
   readonly node: NodeId;
   readonly founders: readonly Founder[];
   readonly view: ClusterView;
+  readonly clusterClock: ClusterClock;
   readonly peers: Peers;
   readonly #cluster: ClusterNode;
   readonly #driver: GroupDriver;
@@ -47,7 +49,9 @@ export class ClusterMember {
     this.founders = founders;
     this.#nodes = founders.map(({ id }) => id);
     this.peers = peers;
-    this.view = new ClusterView(this.node, founders.filter(({ id }) => id !== this.node), peers);
+    const others = founders.filter(({ id }) => id !== this.node);
+    this.view = new ClusterView(this.node, others, peers);
+    this.clusterClock = new ClusterClock(clock, others.map(({ id }) => id), peers);
     this.#driver = new GroupDriver({ node: this.node, clock, random, votes, peers });
   }
 
@@ -59,19 +63,27 @@ export class ClusterMember {
   /** Nodes have come or gone. */
   setNodes(nodes: readonly PeerAddress[], leaving: readonly NodeId[], gone: readonly NodeId[]): void {
     this.#nodes = nodes.map(({ id }) => id).filter((id) => !leaving.includes(id));
-    this.view.setOthers(nodes.filter(({ id }) => id !== this.node));
+    const others = nodes.filter(({ id }) => id !== this.node);
+    this.view.setOthers(others);
+    this.clusterClock.setOthers(others.map(({ id }) => id));
     this.#cluster.setNodes(nodes, gone);
   }
 
   /** Begins to hear the other nodes. `onCall` does what another node asks for. */
   begin({ onCall, onJoin }: Pick<PeerEvents, "onCall" | "onJoin">): void {
+    this.clusterClock.start();
     this.#cluster.begin({
       onFrame: (from, frame) => {
-        if (!this.view.receive(from, frame)) this.#driver.receive(from, frame);
+        if (!this.view.receive(from, frame) && !this.clusterClock.receive(from, frame)) {
+          this.#driver.receive(from, frame);
+        }
       },
       onCall,
       onJoin,
-      onConnected: (node) => this.view.tellAll(node),
+      onConnected: (node) => {
+        this.clusterClock.tell(node);
+        this.view.tellAll(node);
+      },
       onStopped: (node) => this.#driver.nodeStopped(node),
     });
   }
@@ -136,6 +148,7 @@ export class ClusterMember {
 
   /** Ends all connections. */
   async close(): Promise<void> {
+    this.clusterClock.stop();
     this.#driver.close();
     await this.#cluster.close();
   }
