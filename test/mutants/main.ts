@@ -30,7 +30,8 @@ for (const mutant of chosen) {
   }
   found += 1;
   const { scenario, seeds, images, text } = finding;
-  console.log(`found     ${mutant.name}: ${scenario}, seed ${seeds}, ${images} images: ${text.slice(0, 160)}`);
+  const effort = mutant.isSimulated ? `seed ${seeds}` : `seed ${seeds}, ${images} images`;
+  console.log(`found     ${mutant.name}: ${scenario}, ${effort}: ${text.slice(0, 160)}`);
 }
 console.log(`${chosen.length} mutants, ${found} found`);
 process.exit(found === chosen.length && found > 0 ? 0 : 1);

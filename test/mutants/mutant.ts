@@ -12,6 +12,8 @@ export interface Mutant {
   readonly edits: readonly MutantEdit[];
   /** Scenarios of the crash harness, tried in this order. */
   readonly scenarios: readonly string[];
+  /** Its one scenario is one of the simulation. */
+  readonly isSimulated?: boolean;
 }
 
 /** `scenarios`: names, with spaces between them. */

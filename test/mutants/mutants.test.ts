@@ -9,6 +9,7 @@ const FOUND_AT_ONCE: readonly string[] = [
   "a run's id not stored before its first write",
   "a failed write's bytes not cut back",
   "recovery point not synced",
+  "replicas: a vote is sent before it is stored",
 ];
 const PLANTED = bySize([], FOUND_AT_ONCE, MUTANTS.map(({ name }) => name));
 /** Each mutant is to be found within so many seeds of its scenarios. */
@@ -21,7 +22,7 @@ test("every mutant can still be planted, and has a name of its own", () => {
 });
 
 for (const name of PLANTED) {
-  test(`the crash harness finds the mutant "${name}"`, async () => {
+  test(`the mutant "${name}" is found`, async () => {
     const mutant = MUTANTS.find((each) => each.name === name);
     const finding = await findMutant(mutant!, SEEDS_MAX);
     assert.ok(finding !== null && finding.text !== "", "it survived");

@@ -1,4 +1,4 @@
-/** Plants a mutant in a copy of the tree, and lets the crash harness look for it. */
+/** Plants a mutant in a copy of the tree, and lets the crash harness or the simulation look for it. */
 import { spawn } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -43,9 +43,12 @@ export function mutatedFiles(mutant: Mutant): Map<string, string> {
 export async function findMutant(mutant: Mutant, seedsMax: number): Promise<Finding | null> {
   const directory = mkdtempSync(join(tmpdir(), "sentinel-mutant-"));
   try {
-    for (const name of COPIED) cpSync(join(ROOT, name), join(directory, name), { recursive: true });
+    for (const name of mutant.isSimulated ? [...COPIED, "test"] : COPIED) {
+      cpSync(join(ROOT, name), join(directory, name), { recursive: true });
+    }
     symlinkSync(join(ROOT, "node_modules"), join(directory, "node_modules"));
     for (const [path, text] of mutatedFiles(mutant)) writeFileSync(join(directory, path), text);
+    if (mutant.isSimulated) return await simulate(directory, mutant.scenarios[0]!, seedsMax);
     let seeds = 0;
     for (let seed = 1; seed <= seedsMax; seed++) {
       for (const scenario of mutant.scenarios) {
@@ -66,18 +69,28 @@ export async function findMutant(mutant: Mutant, seedsMax: number): Promise<Find
   }
 }
 
-function runHarness(directory: string, scenario: string, seed: number): Promise<{ code: number; output: string }> {
+async function simulate(directory: string, scenario: string, seedsMax: number): Promise<Finding | null> {
+  const options = ["--scenario", scenario, "--seeds", String(seedsMax), "--jobs", "1", "--no-shrink"];
+  const { code, output } = await runProgram(directory, "test/simulation/main.ts", options);
+  if (code === 0) return null;
+  const [, seed, text] = /^seed (\d+): (.*)/m.exec(output) ?? [];
+  if (text === undefined) throw new Error(`The simulation broke: ${output}`);
+  return { scenario, seeds: Number(seed), images: 0, text };
+}
+
+interface Exit {
+  readonly code: number;
+  readonly output: string;
+}
+
+function runHarness(directory: string, scenario: string, seed: number): Promise<Exit> {
+  const options = ["--scenario", scenario, "--seed", String(seed), "--images", String(IMAGES_AT_POINT)];
+  return runProgram(directory, "test/crash/main.ts", [...options, "--stop-at-first"]);
+}
+
+function runProgram(directory: string, path: string, options: readonly string[]): Promise<Exit> {
   const isDeno = "Deno" in globalThis;
-  const main = join(directory, "test/crash/main.ts");
-  const options = [
-    "--scenario",
-    scenario,
-    "--seed",
-    String(seed),
-    "--images",
-    String(IMAGES_AT_POINT),
-    "--stop-at-first",
-  ];
+  const main = join(directory, path);
   const runtimeOptions = isDeno ? ["run", "-A", "--no-check", "--quiet", "--config", join(directory, "deno.json")] : [];
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, [...runtimeOptions, main, ...options], {

@@ -1,0 +1,68 @@
+/** Bugs that replicas can have, with the scenario of the simulation that must find each. */
+import { RAFT_MUTANTS } from "../raft/mutants.ts";
+import { type Mutant, mutant } from "./mutant.ts";
+
+const DRIVER = "src/cluster/group_driver.ts";
+const REPLICA = "src/cluster/local_replica.ts";
+const GROUP = "src/raft/raft_group.ts";
+
+/** Scripts find these in the core alone. Here they show that the checkers see them over real logs. */
+const OF_THE_CORE = [
+  "records are answered from memory",
+  "a minority commits",
+  "a new leader is ready at once",
+  "a leader confirms itself",
+  "the record before an append is not compared",
+];
+
+export const REPLICA_MUTANTS: readonly Mutant[] = [
+  ...OF_THE_CORE.map((name) => ({ ...RAFT_MUTANTS.find((each) => each.name === name)!, scenarios: ["replicas"] })),
+  mutant("records are answered when they are written", "replicas", [
+    "src/cluster/replicated_log.ts",
+    "return this.#log.durableOffset;",
+    "return this.#log.writtenOffset;",
+  ]),
+  mutant("readers get what is not committed", "replicas", [
+    REPLICA,
+    "{ maxBytes, upTo: this.#log.committedOffset }",
+    "{ maxBytes, upTo: this.#log.endOffset }",
+  ]),
+  mutant("a batch that is sent again is appended again", "replicas", [
+    REPLICA,
+    "const original = this.#originalOf(batches);",
+    "const original = null;",
+  ]),
+  mutant("a vote is sent before it is stored", "replicas", [
+    DRIVER,
+    "void this.#storeVote(vote, send);",
+    "send();\nvoid this.#storeVote(vote, () => {});",
+  ]),
+  mutant("an epoch is stored without its vote", "replicas", [
+    DRIVER,
+    "{ ...this.#stored, ...vote }",
+    "{ ...this.#stored, epoch: vote.epoch }",
+  ]),
+  mutant("a leader takes back what its disk refuses", "replicas", [
+    DRIVER,
+    "onWriteRefused(): void {}",
+    `onWriteRefused(): void {
+      const { writtenOffset, committedOffset } = this.#log;
+      if (this.isLeader && writtenOffset >= committedOffset) this.#log.truncateFrom(writtenOffset);
+    }`,
+  ]),
+  mutant("a replica is made again under its old id", "replicas", [
+    DRIVER,
+    "1 + random.uint32() * 2 ** 20 + (random.uint32() >>> 12)",
+    "0",
+  ]),
+  mutant("a replaced leader acknowledges its successor's records", "replicas-leaders", [
+    DRIVER,
+    "if (isLeaders(message) && message.epoch > this.epoch) this.#endLeadership();",
+    "",
+  ]),
+  mutant("a leader that is asked often never steps down", "replicas", [
+    GROUP,
+    "// The next heartbeat stays due:",
+    "this.#heartbeatMs = nowMs + LIMITS.raftHeartbeatMs; //",
+  ]),
+].map((each) => ({ ...each, name: `replicas: ${each.name}`, isSimulated: true }));
