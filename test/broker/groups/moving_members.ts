@@ -1,30 +1,32 @@
 /** Members of a group that do what clients do while its coordinator moves, and a model of what they may be told. */
-import type { Broker } from "../../../src/broker/broker.ts";
 import { readAssignment, writeAssignment, writeSubscription } from "../../../src/broker/groups/consumer_protocol.ts";
 import type { JoinAnswer } from "../../../src/broker/groups/group_types.ts";
+import type { GroupsApi } from "../../../src/broker/groups/groups_api.ts";
 import type { SeededRandom } from "../../seeded_random.ts";
 import { GROUP, GROUP_PARTITIONS, GROUP_TOPIC, GroupModel } from "../../simulation/group_model.ts";
 
+export type MemberCalls = Pick<GroupsApi, "join" | "sync" | "heartbeat" | "leave" | "commitOffsets" | "fetchOffsets">;
+
 /** Where the members are. */
-export interface MembersWorld {
-  readonly random: SeededRandom;
+export interface MembersWorld<Groups = GroupsApi> {
+  readonly random: Pick<SeededRandom, "below">;
   /** Members end what they do. */
   readonly isOver: boolean;
   /** For a few turns of the event loop, or until the end. */
   pause(turnsMax: number): Promise<void>;
   /** Whom a member holds for the coordinator. */
-  coordinator(): Broker;
+  coordinator(): { readonly groups: Groups };
 }
 
 const GONE: ReadonlySet<string | null> = new Set(["unknown_member", "illegal_generation", "member_fenced"]);
 
 export class MovingMembers {
-  readonly #world: MembersWorld;
+  readonly #world: MembersWorld<MemberCalls>;
   readonly #sessionMs: number;
   readonly #model = new GroupModel();
   readonly seen = { generations: 0, commits: 0, moved: 0 };
 
-  constructor(world: MembersWorld, sessionMs: number) {
+  constructor(world: MembersWorld<MemberCalls>, sessionMs: number) {
     this.#world = world;
     this.#sessionMs = sessionMs;
   }

@@ -20,11 +20,11 @@ export class ClusterClient {
   /** As over HTTP: the node asks the leader where it does not lead itself. Else as Kafka's clients, who ask the leader. */
   readonly #isRouted: boolean;
 
-  constructor(world: ClusterWorld, name: string) {
+  constructor(world: ClusterWorld, name: string, isRouted?: boolean) {
     this.world = world;
     this.name = name;
     this.random = world.random.stream(name);
-    this.#isRouted = this.random.chance(1, 2);
+    this.#isRouted = isRouted ?? this.random.chance(1, 2);
   }
 
   /** Asks one node. Fails with what it refuses, or with `NoAnswer`. */

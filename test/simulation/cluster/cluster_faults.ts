@@ -1,8 +1,19 @@
-/** What goes wrong in a whole cluster, beside `HOST_FAULTS`. */
+/** What happens to a whole cluster, beside `HOST_FAULTS`. */
 import type { Faults } from "../hosts/host_faults.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
+import { failureOf } from "./sequenced_producer.ts";
 
 export const CLUSTER_FAULTS: Faults<ClusterWorld> = {
   "lost connections": ({ world, host, random }) =>
     world.networks.resetBetween(host.name, random.pick(world.hosts).name),
+  // To any nodes, and any number of them; also while the partition is on its way, or its topic is being deleted.
+  "move": ({ world, host: { broker, process }, random }) => {
+    const nodes = world.hosts.map((_, at) => at + 1).filter(() => random.chance(2, 3));
+    if (broker === null || world.topics.length === 0 || nodes.length === 0) return;
+    const { topic, partition } = random.pick(random.pick(world.topics).partitions);
+    const move = () =>
+      broker.placement.reassign(topic, [[partition, nodes]])
+        .then(() => world.probes.sometimes("a partition began to move"), (thrown) => void failureOf(thrown));
+    process!.gate.pass(() => void world.guard(move));
+  },
 };

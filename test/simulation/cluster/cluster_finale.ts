@@ -36,20 +36,29 @@ export async function finishCluster(
   for (const committer of committers) {
     await world.within(() => `a group has no position: ${committer.lastFailure}`, () => committer.look());
   }
+  await world.within(
+    "a move does not end",
+    () => world.hosts.every(({ broker }) => broker!.placement.moves().length === 0),
+  );
   const client = new ClusterClient(world, "finale");
-  await readEverything(world, client);
+  await readEverything(world, client, 1);
   for (const host of world.hosts) {
     if (world.violation !== null) return;
     await host.stop();
-    await readEverything(world, client);
+    await readEverything(world, client, 3);
     host.start();
     await world.within(`${host.name} does not come back`, () => host.broker?.isReady === true);
   }
 }
 
-async function readEverything(world: ClusterWorld, client: ClusterClient): Promise<void> {
+/** Of all partitions that have at least so many replicas. */
+async function readEverything(world: ClusterWorld, client: ClusterClient, replicasMin: number): Promise<void> {
+  const broker = world.hosts.find(({ broker }) => broker !== null)!.broker!;
   for (const { partitions } of world.topics) {
     for (const partition of partitions) {
+      if (broker.describeTopic(partition.topic)!.partitions[partition.partition]!.replicas.length < replicasMin) {
+        continue;
+      }
       const reader = new PartitionReader(client, partition);
       await world.within(() => `${partition.name} cannot be read: ${reader.lastFailure}`, async () => {
         const answer = await reader.read(0, 1_000_000);

@@ -12,5 +12,8 @@ export const CLUSTER_PROBES = [
   "a topic was made again under its old name",
   "a group's position was committed",
   "a group's position was read from another coordinator",
+  "a member of a group committed",
+  "a request with a key was answered",
+  "a partition began to move",
   "two nodes had equal tables",
 ];

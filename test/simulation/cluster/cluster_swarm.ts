@@ -22,11 +22,15 @@ export interface ClusterConfiguration extends HostsConfiguration {
   readonly deleteOneIn: number;
   /** Groups whose positions are committed. */
   readonly groups: number;
+  /** Of one more group, which they join and leave. */
+  readonly groupMembers: number;
 }
 
 /** What a named scenario fixes. `cluster` fixes nothing. */
 export const CLUSTER_SCENARIOS: Readonly<Record<string, Partial<ClusterConfiguration>>> = {
   cluster: {},
+  "cluster-five": { nodes: 5 },
+  "cluster-moves": { faults: ["move", "move", "crash at an effect", "cut off"], faultEveryMs: 300 },
   "cluster-calm": { faults: [] },
   "cluster-power": { faults: ["power", "power of all", "cut off"], faultEveryMs: 1_500 },
 };
@@ -47,7 +51,8 @@ export function drawCluster(random: SimulatedRandom, scenario: string): ClusterC
     ...drawHosts(random, Object.keys(CLUSTER_FAULTS)),
     hasEarlyFaults: random.chance(1, 4),
     deleteOneIn: random.pick([0, 2, 4]),
-    groups: random.pick([0, 1, 2]),
+    groups: random.pick([0, 1]),
+    groupMembers: random.pick([0, 2]),
   };
   return { ...drawn, ...CLUSTER_SCENARIOS[scenario] };
 }

@@ -26,7 +26,6 @@ export class ClusterWorld extends HostsRun {
   readonly hosts: readonly NodeHost[];
   /** Those that clients use now. */
   readonly topics: TopicHistory[] = [];
-  readonly oldNames = new Set<string>();
   readonly membership = new Membership();
   readonly #tables = new EqualTables();
   #nextLookUs = 0;

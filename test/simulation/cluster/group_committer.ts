@@ -53,11 +53,13 @@ export class GroupCommitter {
   async #commit(): Promise<void> {
     const position = this.#position;
     const offset = position.sent += 1;
+    position.underWay.add(offset);
     const place = { ...PLACE, offset, leaderEpoch: -1, metadata: "" };
     await this.#ask(
       ({ groups }) => groups.commitOffsets(position.group, NOBODY, [place]),
       ([outcome], node) => {
         if (outcome!.error !== null) return outcome!.error;
+        position.underWay.delete(offset);
         position.show(node, offset, 0);
         this.#client.world.probes.sometimes("a group's position was committed");
         return null;

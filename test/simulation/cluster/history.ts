@@ -18,6 +18,8 @@ export class PartitionHistory {
   readonly partition: number;
   /** Every record that was sent, by its value. */
   readonly sent = new Set<string>();
+  /** Those of which a copy may still be on its way. A request names its topic: it may reach the next one of that name. */
+  readonly underWay = new Set<string>();
   /** Records that somebody has seen there, or was told of, by their offsets; and the other way round. */
   readonly records = new Map<number, string>();
   readonly offsets = new Map<string, number>();

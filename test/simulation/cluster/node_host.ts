@@ -7,6 +7,7 @@ import { joinCluster } from "../../../src/server/peers/formation.ts";
 import { DATA_PATH, Host } from "../hosts/host.ts";
 import { Violation } from "../observation.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
+import { SESSION_MS } from "./group_members.ts";
 
 const BINARY_PORT = 9092;
 
@@ -43,6 +44,8 @@ export class NodeHost extends Host<Broker> {
       autoCreate: false,
       segmentBytesMin: 100,
       offsetsTopicPartitions: 1,
+      groupInitialRebalanceDelayMs: 0,
+      groupMinSessionTimeoutMs: SESSION_MS,
       scrubBytesPerSecond: 0,
       storageEngine: world.configuration.engine,
     });

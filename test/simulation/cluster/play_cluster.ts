@@ -5,10 +5,12 @@ import { finishCluster } from "./cluster_finale.ts";
 import { CLUSTER_FAULTS } from "./cluster_faults.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
 import { GroupCommitter } from "./group_committer.ts";
+import { GroupMembers } from "./group_members.ts";
+import { callWithKeys } from "./keyed_caller.ts";
 import { TopicAdmin } from "./topic_admin.ts";
 
 export async function playCluster(world: ClusterWorld): Promise<void> {
-  const { clients, durationMs, groups, hasEarlyFaults } = world.configuration;
+  const { clients, durationMs, groups, groupMembers, deleteOneIn, hasEarlyFaults } = world.configuration;
   const admin = new TopicAdmin(world);
   const actors = Array.from({ length: clients }, (_, at) => new ClusterActor(world, `client${at}`));
   const committers = Array.from({ length: groups }, (_, at) => new GroupCommitter(world, `group${at}`));
@@ -18,6 +20,9 @@ export async function playCluster(world: ClusterWorld): Promise<void> {
   await admin.begin();
   if (!hasEarlyFaults) world.begin(nemesis);
   for (const actor of [...actors, ...committers, admin]) world.begin(() => actor.run());
+  const members = new GroupMembers(world);
+  for (let at = 0; at < groupMembers; at += 1) world.begin(() => members.run(`member${at}`));
+  if (deleteOneIn === 0) world.begin(() => callWithKeys(world, world.topics[0]!.partitions[0]!));
   await world.endActorsAfter(durationMs, () => world.heal());
   await finishCluster(world, actors, committers);
   world.isDone = true;

@@ -54,7 +54,10 @@ export class SequencedProducer {
       const padding = "x".repeat(random.skewed(20, 1_000));
       const source = `${name} ${this.partition.name} ${this.partition.topicId}`;
       const values = Array.from({ length: records }, (_, at) => `${source} ${sequence + at} ${padding}`);
-      for (const value of values) this.partition.sent.add(value);
+      for (const value of values) {
+        this.partition.sent.add(value);
+        this.partition.underWay.add(value);
+      }
       const timestamp = 1_767_225_600_000 + Math.floor(world.scheduler.nowUs / 1_000);
       this.#unanswered.push({ number: this.#made, sequence, values, timestamp, attempts: 0 });
       this.#made += 1;
@@ -78,6 +81,11 @@ export class SequencedProducer {
     if (first === undefined || first === null) return;
     this.lastFailure = `${host.name}: ${first}`;
     this.#leader.next();
+  }
+
+  /** Then an answer may be one of the next topic of this name. */
+  get #isDeleted(): boolean {
+    return !this.#client.world.topics.some(({ topicId }) => topicId === this.partition.topicId);
   }
 
   async #hasId(): Promise<boolean> {
@@ -107,6 +115,8 @@ export class SequencedProducer {
     batch.attempts += 1;
     try {
       const { first, count } = await answer;
+      if (this.#isDeleted) return null;
+      if (batch.attempts === 1) batch.values.forEach((value) => this.partition.underWay.delete(value));
       if (count !== batch.values.length) {
         world.violate("I49", `${count} of ${batch.values.length} records acknowledged`);
       }
@@ -119,7 +129,7 @@ export class SequencedProducer {
       return null;
     } catch (thrown) {
       const failure = failureOf(thrown);
-      if (failure instanceof NoAnswer || failure.row.retryable) return failure;
+      if (failure instanceof NoAnswer || failure.row.retryable || this.#isDeleted) return failure;
       // Those behind one that was refused are refused with it.
       if (failure.code !== "out_of_order_sequence" || isNext) {
         world.violate("I21", `${name}: ${node} refuses what was never acknowledged: ${failure.message}`);

@@ -1,6 +1,7 @@
 /** Makes and deletes topics, at whichever node takes the change. */
 import { type ErrorCode, SentinelError } from "../../../src/base/errors.ts";
 import type { BrokerApi } from "../../../src/broker/broker_api.ts";
+import { GROUP_PARTITIONS, GROUP_TOPIC } from "../group_model.ts";
 import { Violation } from "../observation.ts";
 import { ClusterClient, LeaderSearch } from "./cluster_client.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
@@ -17,6 +18,7 @@ export class TopicAdmin {
   readonly #controller: LeaderSearch;
   /** Of all topics that were made. */
   readonly #ids = new Set<string>();
+  readonly #former: TopicHistory[] = [];
   #deleted: string[] = [];
   #lastNumber = 0;
 
@@ -28,7 +30,8 @@ export class TopicAdmin {
   /** The topics with which the clients begin. */
   async begin(): Promise<void> {
     const { world } = this.#client;
-    const { topics, groups } = world.configuration;
+    const { topics, groups, groupMembers } = world.configuration;
+    if (groupMembers > 0) await this.#make(GROUP_TOPIC, GROUP_PARTITIONS);
     if (groups > 0) await this.#make("positions", 1);
     for (let at = 0; at < topics; at++) await this.#add(this.#newName());
   }
@@ -55,11 +58,14 @@ export class TopicAdmin {
   async #add(name: string): Promise<void> {
     const { world, random } = this.#client;
     const partitions = random.between(1, world.configuration.partitionsMax);
-    const isAgain = world.oldNames.has(name);
-    world.oldNames.add(name);
     const topicId = await this.#make(name, partitions);
-    world.topics.push(new TopicHistory(name, topicId, partitions));
-    world.probes.sometimes("a topic was made again under its old name", isAgain);
+    const topic = new TopicHistory(name, topicId, partitions);
+    const before = this.#former.filter((each) => each.name === name).flatMap((each) => each.partitions);
+    for (const { partition, underWay } of before) {
+      underWay.forEach((value) => topic.partitions[partition]?.sent.add(value));
+    }
+    world.topics.push(topic);
+    world.probes.sometimes("a topic was made again under its old name", before.length > 0);
   }
 
   /** Resolves with the topic's id when a majority has it: then no older one of its name can take a record. */
@@ -84,6 +90,7 @@ export class TopicAdmin {
       await unless("unknown_topic", broker.deleteTopic(name, topicId));
       isDeleted = true;
     }, () => isDeleted && world.isKnownToMost(name, null));
+    this.#former.push(topic);
     this.#deleted.push(name);
     world.probes.sometimes("a topic was deleted");
   }
@@ -91,12 +98,12 @@ export class TopicAdmin {
   /** Asks until it is so: an answer may be lost, and a node may be behind. */
   async #change(fault: string, work: (broker: BrokerApi) => Promise<void>, isSo: () => boolean): Promise<void> {
     const { world } = this.#client;
-    const endMs = world.scheduler.nowUs / 1_000 + CHANGE_MS_MAX;
+    const endMs = world.nowMs + CHANGE_MS_MAX;
     let restartMs = world.nowMs + PATIENCE_MS;
     let lastFailure = "";
     while (!isSo()) {
       if (world.violation !== null) throw world.violation;
-      if (world.scheduler.nowUs / 1_000 > endMs) throw new Violation("I52", `${fault}: ${lastFailure}`);
+      if (world.nowMs > endMs) throw new Violation("I52", `${fault}: ${lastFailure}`);
       // He does what the log of a node asks for whose disk has failed.
       if (world.nowMs > restartMs) {
         restartMs = world.nowMs + PATIENCE_MS;

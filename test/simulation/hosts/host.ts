@@ -84,7 +84,7 @@ export abstract class Host<Running> {
     if (process === null || running === null) return;
     // A log that takes no more writes says so once more.
     const closing = this.close(running).catch((thrown: unknown) => {
-      if (!this.needsRestart) throw thrown;
+      if (!this.needsRestart && !this.#isFull) throw thrown;
     });
     await Promise.race([closing, process.disk.halted]);
     if (this.process === process) this.kill();
@@ -99,7 +99,8 @@ export abstract class Host<Running> {
   setFree(freeBytes: number): void {
     const { volume } = this;
     volume.capacityBytes = freeBytes === Infinity ? 2 ** 40 : volume.capacityBytes - volume.freeBytes + freeBytes;
-    if (this.#isFull) this.needsRestart = true;
+    // I46: a process that runs goes on by itself when there is room again.
+    if (this.#isFull && this.running === null) this.needsRestart = true;
   }
 
   /** A start on a full disk may leave partitions offline until the next one. */
