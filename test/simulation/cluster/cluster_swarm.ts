@@ -32,7 +32,11 @@ export const CLUSTER_SCENARIOS: Readonly<Record<string, Partial<ClusterConfigura
   "cluster-five": { nodes: 5 },
   "cluster-moves": { faults: ["move", "move", "crash at an effect", "cut off"], faultEveryMs: 300 },
   "cluster-calm": { faults: [] },
-  "cluster-power": { faults: ["power", "power of all", "cut off"], faultEveryMs: 1_500 },
+  "cluster-power": {
+    ...{ faults: ["power", "power of all", "power of all"], faultEveryMs: 1_500, hasEarlyFaults: false, thinkMs: 40 },
+    // Most of the time something is not synced yet.
+    diskTiming: { cachedUs: 50, syncUs: 100_000, stallOneIn: 1_000, stallUs: 0 },
+  },
 };
 
 export function drawCluster(random: SimulatedRandom, scenario: string): ClusterConfiguration {
