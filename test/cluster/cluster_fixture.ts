@@ -119,11 +119,11 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** The process ends, or the machine loses its power. The broker that ran goes on with a disk that nobody reads. */
-  async crashNode(node: NodeId, mode: CrashMode, random: SeededRandom): Promise<void> {
+  async crashNode(node: NodeId, mode: CrashMode, random: SeededRandom, found?: FaultyDisk): Promise<void> {
     const broker = this.broker(node);
     this.#brokers.delete(node);
     this.peers.disconnect(node);
-    this.#disks.set(node, this.#disks.get(node)!.crash(mode, random));
+    this.#disks.set(node, found ?? this.#disks.get(node)!.crash(mode, random));
     await broker.close().catch(() => {});
   }
 

@@ -4,7 +4,13 @@ import { test } from "node:test";
 import type { Broker } from "../../src/broker/broker.ts";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { Disk } from "../../src/platform/disk.ts";
+import { readIdentity } from "../../src/storage/data_directory.ts";
+import { NodeState, type ReplicaRow } from "../../src/storage/node_state.ts";
+import { currentPlatform } from "../adapters/current.ts";
 import { produce, values } from "../broker/broker_fixture.ts";
+import { SeededRandom } from "../seeded_random.ts";
+import type { FaultyDisk } from "../storage/faulty_disk.ts";
+import { bySize, deepTest } from "../test_size.ts";
 import { TestCluster } from "./cluster_fixture.ts";
 
 async function produceAnywhere(cluster: TestCluster, topic: string, value: string): Promise<Broker> {
@@ -44,6 +50,7 @@ const LOSSES = [
     lose: (disk: Disk) => damage(disk, "/data/orders-0/00000000000000000000.log"),
   },
   { name: "the node's tree is gone", engine: "lsm", lose: (disk: Disk) => removeAll(disk, "/data/tree") },
+  { name: "the node's votes are gone", engine: "log", lose: (disk: Disk) => disk.remove("/data/node-state") },
 ] as const;
 
 for (const { name, engine, lose } of LOSSES) {
@@ -77,4 +84,64 @@ test("a replica without others stays offline when it is damaged, and keeps its f
   assert.match(again.ownPartitions("orders")[0]!.offline ?? "", /Damaged file/);
   const names = await cluster.diskOf(3).list("/data");
   assert.deepEqual(names.filter((name) => name.startsWith("orders")), ["orders-0"]);
+});
+
+async function rowsOn(disk: FaultyDisk): Promise<ReplicaRow[]> {
+  const directory = { ...(await readIdentity(disk, "/data"))!, path: "/data", isNew: false };
+  return (await NodeState.open(disk.crash("lost"), currentPlatform({ memory: true }).random, directory)).rows();
+}
+
+deepTest("a node that has lost its votes keeps its logs, and its old id only where it is the only voter", async () => {
+  await using cluster = await TestCluster.start(3, { storageEngine: "log" });
+  const { topicId } = await cluster.controller.createTopic("own", { assignment: [[3]] });
+  await cluster.createTopic("orders");
+  await produceAnywhere(cluster, "own", "one");
+  await cluster.stopNode(3);
+  const disk = cluster.diskOf(3);
+  await disk.remove("/data/node-state");
+  const again = await cluster.startNode(3);
+  const kept = (await rowsOn(disk)).filter(({ incarnation }) => incarnation === 0);
+  assert.deepEqual(kept.map(({ group }) => group), [`${topicId}-0`]);
+  await cluster.until(() => again.isReady);
+  assert.deepEqual(await values(await produceAnywhere(cluster, "own", "two"), "own"), ["one", "two"]);
+  assert.deepEqual((await disk.list("/data")).filter((name) => name.endsWith("stray")), []);
+});
+
+deepTest("a node that loses its power between record, files and row makes or removes the rest", async () => {
+  await using cluster = await TestCluster.start(3, { storageEngine: "log", offsetsTopicPartitions: 1 });
+  const random = new SeededRandom(1);
+  const isCurrent = (): boolean =>
+    cluster.broker(3).isReady && cluster.broker(3).metadataOffset >= cluster.broker(1).metadataOffset;
+  const files = async () => (await cluster.diskOf(3).list("/data")).filter((name) => /^own|deleted$/.test(name));
+  /** The node's disk is left as after so many effects of the change, or after all of them. */
+  const interrupt = async (effects: number, change: () => Promise<unknown>): Promise<void> => {
+    // A controller that ends would leave the change without an answer.
+    while (cluster.broker(3).describeCluster().controller === 3) await cluster.broker(3).handOver(1_000);
+    const disk = cluster.diskOf(3);
+    let found: FaultyDisk | undefined;
+    disk.after = ({ path }) => {
+      if (!/own|deleted|node-state/.test(path) || effects-- !== 0) return;
+      found = disk.crash("some", random);
+      cluster.peers.disconnect(3);
+    };
+    const changing = change();
+    await Promise.race([changing, cluster.until(() => found !== undefined || cluster.diskOf(3) !== disk)]);
+    disk.after = () => {};
+    await cluster.crashNode(3, "some", random, found);
+    await cluster.startNode(3);
+    await changing;
+    await cluster.until(isCurrent);
+    await cluster.broker(3).whenLed("own");
+  };
+  for (let effects = 1; effects < 30; effects += bySize(7, 7, 1)) {
+    await interrupt(effects, () => cluster.broker(1).createTopic("own", { assignment: [[3]] }));
+    assert.equal(await produce(cluster.broker(3), "own", "one"), 0);
+    assert.deepEqual(await files(), ["own-0"]);
+    await interrupt(effects, async () => {
+      await cluster.broker(1).deleteTopic("own");
+      await cluster.until(() => cluster.find(3)?.describeTopic("own") === null);
+      await cluster.find(3)?.whenLed("own");
+    });
+    assert.deepEqual(await files(), []);
+  }
 });

@@ -4,9 +4,11 @@ import { memoryDisk } from "../../adapters/memory/disk.ts";
 import { METADATA_LOG_SETTINGS, MetadataLog } from "../../src/cluster/metadata_log.ts";
 import { ManualClock } from "../manual_clock.ts";
 import { LIMITS } from "../../src/base/limits.ts";
-import { deepTest } from "../test_size.ts";
+import { bySize, deepTest } from "../test_size.ts";
 import { LocalReplica } from "../../src/cluster/local_replica.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
+import { TopicTable } from "../../src/broker/topics/topic_table.ts";
+import { FaultyDisk } from "../storage/faulty_disk.ts";
 import { newLog, openLog } from "../storage/log_fixture.ts";
 
 function metadataPartition(log: PartitionLog): LocalReplica {
@@ -37,6 +39,43 @@ deepTest("a snapshot of many topics with long settings can be read again", async
   const { log } = await openLog(disk, METADATA_LOG_SETTINGS);
   await new MetadataLog(metadataPartition(log), new ManualClock()).follow((some) => void (records += some.length));
   assert.equal(records, 60_001);
+});
+
+deepTest("a kill in each part of a snapshot of very many topics, and in the trim behind it, loses none", async () => {
+  const count = bySize(0, 25_000, LIMITS.topicsMax);
+  const disk = new FaultyDisk();
+  const metadata = new MetadataLog(metadataPartition(await newLog(disk, METADATA_LOG_SETTINGS)), new ManualClock());
+  await metadata.follow(() => {});
+  const topics = Array.from({ length: count }, (_, at) => (
+    { type: "topic", name: `topic-${at}`, id: String(at).padStart(22, "A"), partitions: 1, config: {} }
+  ));
+  await metadata.append([topics[0]!]);
+  await metadata.snapshot(topics);
+  await metadata.append([{ type: "delete", id: topics.pop()!.id }]);
+  const kills: FaultyDisk[] = [];
+  let [parts, from] = [0, 0];
+  disk.before = ({ operation, path }) => {
+    if (operation === "write" && path.endsWith(".log")) from = disk.bytesOf(path).length;
+  };
+  disk.after = ({ operation, path }) => {
+    if (operation === "remove" || (operation === "sync" && path.endsWith("point"))) kills.push(disk.crash("kill"));
+    if (operation !== "write" || !path.endsWith(".log")) return;
+    // One write may have several parts: it ends inside each of them.
+    const bytes = disk.bytesOf(path);
+    for (let at = from; at < bytes.length; at += 12 + new DataView(bytes.buffer).getInt32(at + 8), parts++) {
+      kills.push(disk.crash("kill"));
+      kills.at(-1)!.put(path, bytes.slice(0, at + 100));
+    }
+  };
+  await metadata.snapshot(topics);
+  assert.ok(parts >= 3 && kills.length > parts, `${parts} parts`);
+  for (const found of kills) {
+    const table = new TopicTable();
+    const { log } = await openLog(found, METADATA_LOG_SETTINGS);
+    const again = new MetadataLog(metadataPartition(log), new ManualClock());
+    await again.follow((records) => records.forEach((record) => table.apply(record)));
+    assert.equal(table.size, count - 1);
+  }
 });
 
 test("a snapshot that a crash has ended in the middle does not count", async () => {

@@ -8,7 +8,7 @@ import { type MembersWorld, MovingMembers } from "../broker/groups/moving_member
 import { HANG_MS_MAX } from "../hang_limit.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { GROUP, GROUP_PARTITIONS, GROUP_TOPIC } from "../simulation/group_model.ts";
-import { bySize } from "../test_size.ts";
+import { bySize, deepTest } from "../test_size.ts";
 import { TestCluster } from "./cluster_fixture.ts";
 
 const MOVES = bySize(2, 12, 400);
@@ -77,4 +77,23 @@ test("a group keeps its positions and has one owner a partition while nodes hand
     }
   }
   assert.ok(seen.moved > 0);
+});
+
+deepTest("positions that have outlived their topic do not count for the next of its name", async () => {
+  await using cluster = await TestCluster.start(1, SETTINGS);
+  await cluster.createTopic(GROUP_TOPIC);
+  const loaded = async () => {
+    while (await cluster.broker(1).groups.prepare(GROUP) !== null) await nextTurn();
+    return cluster.broker(1).groups;
+  };
+  const position = { topic: GROUP_TOPIC, partition: 0, offset: 5, leaderEpoch: -1, metadata: "" };
+  const claim = { memberId: "", instanceId: null, generation: -1 };
+  assert.equal((await (await loaded()).commitOffsets(GROUP, claim, [position]))[0]!.error, null);
+  // It hears of both changes, and its coordinator cannot write down what they mean.
+  cluster.diskOf(1).failNext("write", "io", { suffix: `${OFFSETS_TOPIC}-0/00000000000000000000.log` });
+  await cluster.broker(1).deleteTopic(GROUP_TOPIC);
+  await cluster.broker(1).createTopic(GROUP_TOPIC);
+  await cluster.stopNode(1);
+  await cluster.startNode(1);
+  assert.deepEqual(await (await loaded()).fetchOffsets(GROUP, null), { error: null, offsets: [] });
 });

@@ -1,0 +1,101 @@
+/** Fear: a node forgets a vote and does not know that it has. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { LIMITS } from "../../src/base/limits.ts";
+import { NodeState, type ReplicaRow } from "../../src/storage/node_state.ts";
+import { currentPlatform } from "../adapters/current.ts";
+import { SeededRandom } from "../seeded_random.ts";
+import { bySize } from "../test_size.ts";
+import { FaultyDisk } from "./faulty_disk.ts";
+
+const PATH = "/node-state";
+const { random: chance } = currentPlatform({ memory: true });
+
+const open = (disk: FaultyDisk, isNew = false, directoryId = "one"): Promise<NodeState> =>
+  NodeState.open(disk, chance, { path: "", directoryId, isNew });
+
+/** As large as a row gets: one voter more than there may be nodes, while a replica is replaced. */
+function row(partition: number, epoch = 0): ReplicaRow {
+  const voters = Array.from({ length: LIMITS.foundersMax + 1 }, (_, node) => ({ node, incarnation: 2 ** 52 + node }));
+  const group = `AAAAAAAAAAAAAAAAAAAAFQ-${partition}`;
+  return { group, since: partition, isRemoved: false, incarnation: 2 ** 52, epoch, votedFor: voters[1]!, voters };
+}
+
+async function withRows(count: number): Promise<{ disk: FaultyDisk; state: NodeState }> {
+  const disk = new FaultyDisk();
+  const state = await open(disk, true);
+  await state.putRows(Array.from({ length: count }, (_, at) => row(at)));
+  return { disk, state };
+}
+
+test("a power loss after any effect keeps each vote that was stored, also while the file grows and the disk fails", async () => {
+  for (let seed = 1; seed <= bySize(1, 10, 200); seed++) {
+    const random = new SeededRandom(seed);
+    const { disk, state } = await withRows(12);
+    const stored = new Map<number, number>();
+    const crashes: [FaultyDisk, Map<number, number>][] = [];
+    disk.after = () => void crashes.push([disk.crash("some", random), new Map(stored)]);
+    for (let epoch = 1; epoch <= 12; epoch++) {
+      const skip = random.below(2);
+      if (epoch % 4 === 0) disk.failNext(random.below(2) === 0 ? "write" : "sync", "io", { skip });
+      const voted = [random.below(12), 12 + epoch, 40 + epoch];
+      await Promise.all(voted.map((at) => state.putRows([row(at, epoch)]).then(() => stored.set(at, epoch), () => {})));
+    }
+    assert.ok(stored.size > 16);
+    for (const [found, votes] of crashes) {
+      const again = await open(found);
+      assert.equal(again.wasLost, false);
+      for (const [at, epoch] of votes) assert.ok(again.get(row(at).group)!.epoch >= epoch, `seed ${seed}`);
+    }
+  }
+});
+
+test("a copy that is damaged or stale is mended from the other; both, a cut file and another node's are a loss", async () => {
+  const { disk, state } = await withRows(20);
+  const old = disk.bytesOf(PATH).slice();
+  await state.putRows([row(19, 7)]);
+  const half = old.length / 2;
+  const flip = (...places: number[]): void =>
+    disk.put(PATH, disk.bytesOf(PATH).map((byte, at) => places.includes(at) ? byte ^ 1 : byte));
+  const stale = (): void => disk.put(PATH, disk.bytesOf(PATH).map((byte, at) => at < half ? old[at]! : byte));
+  const at = 20 * 256 + 50;
+  for (const damage of [stale, () => flip(half + at), () => flip(at), () => flip(half + at)]) {
+    damage();
+    assert.deepEqual((await open(disk)).get(row(19).group), row(19, 7));
+  }
+  assert.equal((await open(disk, false, "another")).wasLost, true);
+  flip(at, half + at);
+  assert.equal((await open(disk)).wasLost, true);
+  disk.put(PATH, old.subarray(0, half));
+  assert.equal((await open(disk)).wasLost, true);
+});
+
+test("after a loss nothing is stored until every replica has its row", async () => {
+  const disk = new FaultyDisk();
+  const state = await open(disk);
+  const vote = state.putRows([row(0, 1)]);
+  await new Promise(setImmediate);
+  assert.deepEqual(disk.effects, []);
+  state.adopt(row(1));
+  await Promise.all([state.begin(), vote]);
+  assert.equal((await open(disk.crash("lost"))).rows().length, 2);
+});
+
+test("a full disk takes no new replica and stops no election; votes that wait together share two syncs", async () => {
+  const { disk, state } = await withRows(15);
+  disk.failNext("write", "no_space", { suffix: ".tmp" });
+  await assert.rejects(state.putRows([row(15)]), { code: "no_space" });
+  disk.effects.length = 0;
+  await Promise.all([0, 7, 14].map((at) => state.put(row(at).group, row(at, 3))));
+  assert.deepEqual(disk.effects.map(({ operation }) => operation), ["write", "sync", "write", "sync"]);
+  assert.deepEqual((await open(disk.crash("lost"))).get(row(7).group), row(7, 3));
+});
+
+test("a row that is gone still says how far the metadata were known", async () => {
+  const { disk, state } = await withRows(1);
+  await state.putRows([{ ...row(0), since: 99, isRemoved: true }]);
+  assert.equal(state.get(row(0).group), null);
+  await state.remove([row(0).group]);
+  const again = await open(disk.crash("lost"));
+  assert.deepEqual([again.rows(), again.metadataOffset], [[], 99]);
+});
