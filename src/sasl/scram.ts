@@ -65,7 +65,7 @@ export class ScramServer {
   readonly #mechanism: ScramMechanism;
   readonly #nonce: string;
   readonly #credentialOf: (user: string) => ScramCredential;
-  #begun: { user: string; credential: ScramCredential; withoutProof: string; firstMessages: string } | null = null;
+  #begun: { user: string; credential: ScramCredential; finalStarts: string[]; firstMessages: string } | null = null;
 
   /** `nonce`: visible ASCII without a comma, new for each sign-in. */
   constructor(mechanism: ScramMechanism, nonce: string, credentialOf: (user: string) => ScramCredential) {
@@ -91,15 +91,18 @@ export class ScramServer {
     const credential = this.#credentialOf(user);
     const nonce = clientNonce + this.#nonce;
     const reply = `r=${nonce},s=${encodeBase64(credential.salt)},i=${credential.iterations}`;
-    const withoutProof = `c=${encodeBase64(encoder.encode(header))},r=${nonce}`;
-    this.#begun = { user, credential, withoutProof, firstMessages: `${bare},${reply}` };
+    // Older librdkafka (2.0 in Debian 12) repeats its own nonce before the whole one. The proof covers ours all the same.
+    const finalStarts = [nonce, clientNonce + nonce].map((each) =>
+      `c=${encodeBase64(encoder.encode(header))},r=${each}`
+    );
+    this.#begun = { user, credential, finalStarts, firstMessages: `${bare},${reply}` };
     return { reply: encoder.encode(reply), user: null };
   }
 
   #takeFinal(text: string): ScramAnswer | null {
-    const { user, credential, withoutProof, firstMessages } = this.#begun!;
-    const start = `${withoutProof},p=`;
-    const proof = text.startsWith(start) ? decodeBase64(text.slice(start.length)) : null;
+    const { user, credential, finalStarts, firstMessages } = this.#begun!;
+    const withoutProof = finalStarts.find((start) => text.startsWith(`${start},p=`));
+    const proof = withoutProof === undefined ? null : decodeBase64(text.slice(`${withoutProof},p=`.length));
     const hash = HASHES[this.#mechanism];
     if (proof === null || proof.length !== hash.outputLen) return null;
     const authMessage = encoder.encode(`${firstMessages},${withoutProof}`);

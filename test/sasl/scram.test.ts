@@ -1,4 +1,5 @@
 import { equal, notEqual, ok } from "node:assert/strict";
+import { createHmac } from "node:crypto";
 import { test } from "node:test";
 import { saltPassword, ScramClient, type ScramCredential, scramKeys, ScramServer } from "../../src/sasl/scram.ts";
 import { currentPlatform } from "../adapters/current.ts";
@@ -82,6 +83,22 @@ test("a proof for other nonces, another header or another user is refused", asyn
     equal(again.take(utf8(changed)), null);
   }
   equal(server.take(utf8(proof))?.user, "a");
+});
+
+test("a client may repeat its own nonce before the whole one, as older librdkafka does, and put nothing else there", async () => {
+  const known = await credential("SCRAM-SHA-256", "password");
+  const salted = await saltPassword(pbkdf2, "SCRAM-SHA-256", "password", SALT, 4_096);
+  const clientKey = createHmac("sha256", salted).update("Client Key").digest();
+  const signIn = (nonce: string): string | null => {
+    const server = new ScramServer("SCRAM-SHA-256", "server", () => known);
+    const reply = textOf(server.take(utf8("n,,n=a,r=client"))!.reply);
+    const signed = `n=a,r=client,${reply},c=biws,r=${nonce}`;
+    const signature = createHmac("sha256", known.keys[0]!.storedKey).update(signed).digest();
+    const proof = btoa(String.fromCharCode(...signature.map((byte, at) => byte ^ clientKey[at]!)));
+    return server.take(utf8(`c=biws,r=${nonce},p=${proof}`))?.user ?? null;
+  };
+  for (const nonce of ["clientserver", "clientclientserver"]) equal(signIn(nonce), "a");
+  for (const nonce of ["xclientserver", "clientclientother", "clientclient", "server"]) equal(signIn(nonce), null);
 });
 
 test("first messages that are none of SCRAM's are refused", async () => {
