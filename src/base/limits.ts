@@ -62,10 +62,14 @@ export const LIMITS = {
   frameReadMsMax: 30_000,
   /** What a connection may send before it has signed in: Kafka's sasl.server.max.receive.size. */
   signInBytesMax: 512 * 1024,
+  /** The same while a quarter of `binaryBytesMax` is in use: else a thousand strangers would take all of it. */
+  crowdedSignInBytesMax: 8 * 1024,
   /** Time to sign in, from the connection's first moment. */
   signInMsMax: 10_000,
   /** How long a refused sign-in waits for its answer, so that nobody guesses fast: Kafka's connection.failed.authentication.delay.ms. */
   signInFailureDelayMs: 100,
+  /** Binary ports beside the first. Each has connections of its own, and its address is in all news of a node. */
+  namedListenersMax: 8,
   /** Rounds with which a SCRAM password is hashed (RFC 7677 asks for 4,096 at least); Kafka's bounds. */
   scramIterationsMin: 4_096,
   scramIterationsMax: 16_384,

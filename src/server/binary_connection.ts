@@ -42,6 +42,7 @@ export interface ConnectionLimits {
   readonly connectionIdleMsMax: number;
   readonly frameReadMsMax: number;
   readonly signInBytesMax: number;
+  readonly crowdedSignInBytesMax: number;
   readonly signInMsMax: number;
 }
 
@@ -197,6 +198,13 @@ export class BinaryConnection {
     return this.#kafka?.isSignedIn !== true && this.#native?.isSignedIn !== true;
   }
 
+  /** True: so many bytes are too many for one that has not signed in, and the connection is cut. */
+  #cutsStranger(bytes: number): boolean {
+    const bytesMax = this.#share.isCrowded ? this.#limits.crowdedSignInBytesMax : this.#limits.signInBytesMax;
+    if (bytes > bytesMax) this.cut(`it sent or announced more than ${bytesMax} bytes before it had signed in`);
+    return bytes > bytesMax;
+  }
+
   #isIdle(): boolean {
     return this.#requestsInWork === 0 && !this.#isWriting && !this.#decoder.isInsideFrame;
   }
@@ -217,15 +225,14 @@ export class BinaryConnection {
       isFirst = false;
       if (this.#isStranger()) {
         this.#strangerBytes += chunk.length;
-        if (this.#strangerBytes > this.#limits.signInBytesMax) {
-          this.cut(`it sent more than ${this.#limits.signInBytesMax} bytes before it had signed in`);
-          return;
-        }
+        if (this.#cutsStranger(this.#strangerBytes)) return;
       }
       this.#decoder.push(chunk, new Lease(() => this.#connection.recycle(chunk)));
       while (true) {
         const body = this.#decoder.next();
         if (body === null) {
+          // A few bytes that announce a large frame take a whole buffer.
+          if (this.#isStranger() && this.#share.isCrowded && this.#cutsStranger(this.#decoder.heldBytes)) return;
           this.#hold();
           break;
         }

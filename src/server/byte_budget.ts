@@ -104,6 +104,11 @@ export class BudgetShare {
     return this.#budget.isFull;
   }
 
+  /** Whether they hold a quarter of that. */
+  get isCrowded(): boolean {
+    return this.#budget.heldBytes >= this.#budget.bytesMax / 4;
+  }
+
   /** The part of all connections' memory that is for answers. */
   get answers(): AnswerBudget {
     return this.#budget.answers;

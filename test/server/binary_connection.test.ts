@@ -139,6 +139,20 @@ test("BinaryConnection takes only so many bytes, for only so long, from a client
   deepEqual([known.lines, known.session.held.length], [[], 2]);
 });
 
+test("many who have not signed in cannot fill the memory of all, and may still send what a sign-in needs", async () => {
+  const budget = new ByteBudget(4_000);
+  const send = async (bytes: number, sentBytes = bytes): Promise<string> => {
+    const stranger = serve({ signInBytesMax: 1_000, crowdedSignInBytesMax: 100 }, { asksCredentials: true, budget });
+    stranger.connection.send(request(1, 0x5308, bytes - 10).slice(0, sentBytes));
+    await turns();
+    return stranger.lines.join();
+  };
+  for (let count = 0; count < 10; count++) await send(1_000, 5);
+  equal(budget.isFull, false);
+  deepEqual([await send(99), await send(100)], ["", ""]);
+  match(await send(101), /more than 100 bytes before it had signed in/);
+});
+
 test("BinaryConnection sends replies as they are ready: a slow request holds up no other", async () => {
   const { connection, session } = serve();
   connection.send(new Uint8Array([...request(1), ...request(2), ...request(3)]));
