@@ -60,7 +60,19 @@ export interface KeyedOutcome {
   readonly outcomes: readonly ProduceOutcome[];
 }
 
-export interface BrokerApi {
+export interface BrokerApi extends RecordsApi, TopicsApi, NodeApi {
+  /** Consumer groups and the positions that they commit. */
+  readonly groups: GroupsApi;
+  /** The newest records of keys. */
+  readonly keys: KeysApi;
+  /** Users, and tokens. */
+  readonly access: AccessApi;
+  readonly placement: PlacementApi;
+  describeCluster(): ClusterDescription;
+}
+
+/** Done where the partition is led. */
+export interface RecordsApi {
   /**
    * Appends records, each to the partition it names or the partitioner picks (keyed: murmur2 as the Java client; the
    * rest of one call stick to one partition, round robin between calls). Everything is validated before a byte is
@@ -139,7 +151,10 @@ export interface BrokerApi {
 
   /** Removes everything before `offset` (Kafka's DeleteRecords); returns the new log start offset. */
   deleteRecordsBefore(topic: string, partition: PartitionId, offset: Offset): Promise<Offset>;
+}
 
+/** What the metadata know is answered at once. What needs the controller or a leader is a promise. */
+export interface TopicsApi {
   /** Durable when it resolves. `topic_exists`, `invalid_topic`, `invalid_config`, `invalid_partitions`, `invalid_replication_factor`. */
   createTopic(name: string, options?: CreateTopicOptions): Promise<WholeTopic>;
   /** Everything that `createTopic` checks, and nothing made. What it would be, with an id of its own. */
@@ -176,18 +191,13 @@ export interface BrokerApi {
   describeTopicConfig(name: string): readonly ConfigEntry[] | null;
   /** As it would be for a topic with these settings. */
   describeConfig(config: TopicConfig): readonly ConfigEntry[];
+}
+
+/** Of this node alone. */
+export interface NodeApi {
   /** Every setting of this broker that is true, sorted by name. */
   describeBrokerConfig(): readonly ConfigEntry[];
   describeLogDirectory(): Promise<LogDirectoryDescription>;
-  /** Consumer groups and the positions that they commit. */
-  readonly groups: GroupsApi;
-  /** The newest records of keys. */
-  readonly keys: KeysApi;
-  /** Users, and tokens. */
-  readonly access: AccessApi;
-  readonly placement: PlacementApi;
-
-  describeCluster(): ClusterDescription;
   /** False until recovery is done and after a stop began. */
   readonly isReady: boolean;
 
