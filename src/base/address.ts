@@ -8,6 +8,11 @@ export interface Address {
   readonly port: number;
 }
 
+/** That of a listener. */
+export interface NamedAddress extends Address {
+  readonly name: string;
+}
+
 /** `host:port`, `[::1]:port` or a host alone, which means port 9092; null when it is neither. */
 export function parseAddress(text: string): Address | null {
   const match = /^(?:\[([0-9a-fA-F:.%]+)\]|([^:[\]\s]+))(?::(\d{1,5}))?$/.exec(text);

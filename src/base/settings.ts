@@ -53,6 +53,25 @@ function bucketFault(url: string): string | null {
   return `${url} is not s3://NAME/PREFIX, of letters, digits and . _ - /`;
 }
 
+/** `inside://0.0.0.0:19092,vpn://10.8.0.1:29092`, as Kafka writes listeners: addresses by name. */
+const listenerList = () =>
+  text().transform((value, context): ReadonlyMap<string, Address> => {
+    const refused = (message: string): never => {
+      context.addIssue({ code: "custom", message });
+      return z.NEVER;
+    };
+    const addresses = new Map<string, Address>();
+    for (const each of value.split(",")) {
+      const [, name = "", rest = ""] = /^([A-Za-z]\w{0,63}):\/\/(.+:\d+)$/.exec(each.trim()) ?? [];
+      const parsed = parseAddress(rest);
+      if (parsed === null) return refused(`${each} is not name://host:port`);
+      if (addresses.has(name)) return refused(`names ${name} twice`);
+      addresses.set(name, parsed);
+    }
+    const max = LIMITS.namedListenersMax;
+    return addresses.size > max ? refused(`has more than ${max} listeners`) : addresses;
+  });
+
 export const SETTINGS = z.object({
   port: flag(port.default(9092), { valueName: "PORT", help: "Kafka and native frames; 0: any free port" }),
   data: flag(text().min(1, NOT_EMPTY).default("./data"), {
@@ -212,9 +231,22 @@ export const SETTINGS = z.object({
   insecure: flag(trueOrFalse().default(false), {
     help: "ask nobody for credentials, also on a -host that other machines reach",
   }),
-  listeners: notBuilt("LIST"),
   /** Set by the command `restore`. */
   restore: flag(trueOrFalse().default(false), {}),
+
+  listeners: flag(listenerList().optional(), {
+    valueName: "LIST",
+    help: "more ports like -port, for clients in other networks: inside://0.0.0.0:19092,vpn://10.8.0.1:29092",
+  }),
+  advertisedListeners: flag(listenerList().optional(), {
+    valueName: "LIST",
+    help: "the addresses that their clients are told: inside://broker:19092; default: those listened on",
+  }),
+  plaintextListener: flag(z.array(text()).default([]), {
+    valueName: "NAME",
+    isList: true,
+    help: "one of -listeners that speaks no TLS although there is a certificate; may be given again",
+  }),
 
   // -- For tests only -----------------------------------------------------------------------------------------------
 

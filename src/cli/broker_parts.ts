@@ -41,6 +41,7 @@ async function start(
     addresses: {
       binary: formatAddress(server.binary),
       http: `${scheme}://${formatAddress({ host: server.binary.host, port: server.http.port })}`,
+      ...Object.fromEntries([...server.listeners].map(([name, address]) => [`binary.${name}`, formatAddress(address)])),
       ...(server.peer === null ? {} : { peer: formatAddress(server.peer) }),
     },
     whenReady: () => server.whenReady(),

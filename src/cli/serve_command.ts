@@ -11,6 +11,7 @@ import {
   assertTlsIsWhole,
   namesOtherMachines,
 } from "../server/listen_rules.ts";
+import { plannedListeners } from "../server/listeners.ts";
 import type { Output } from "./output.ts";
 import { readConfigFile } from "./config_file.ts";
 
@@ -32,7 +33,7 @@ export interface StartHooks {
 
 /** A server that listens and has recovered. */
 export interface RunningServer {
-  /** By listener: `binary` and `peer` as `host:port`, `http` as a URL. */
+  /** By listener: `binary`, `binary.NAME` and `peer` as `host:port`, `http` as a URL. */
   readonly addresses: Readonly<Record<string, string>>;
   /** Resolves when it takes work: a node of a cluster first catches up with the others. */
   whenReady(): Promise<void>;
@@ -156,6 +157,7 @@ async function readSettings(
   const checks: readonly (readonly [string, () => void])[] = [
     ["-cluster: ", () => assertMayCluster(values)],
     ["-host: ", () => assertMayListen(values)],
+    ["-listeners: ", () => plannedListeners(values)],
     ["", () => assertTlsIsWhole(values)],
     [
       `-${advertise === undefined ? "host" : "advertise"}: `,

@@ -2,7 +2,7 @@
  * What the nodes that are up tell each other: how clients reach them, and which partitions they lead. It is never written
  * down, and only a hint: whoever follows a wrong one is refused.
  */
-import { clientAddressOf } from "../base/address.ts";
+import { clientAddressOf, type NamedAddress } from "../base/address.ts";
 import type { Epoch, NodeId, PartitionId } from "../base/ids.ts";
 import { partitionName } from "../base/ids.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
@@ -16,6 +16,8 @@ export interface NodeDescription {
   readonly port: number;
   /** `http://host:port`, or null without an HTTP listener. */
   readonly http: string | null;
+  /** What the clients of its other binary ports are told. */
+  readonly listeners?: readonly NamedAddress[];
 }
 
 /** The node that leads a partition, and since which epoch. */
@@ -162,8 +164,8 @@ export class ClusterView {
   }
 
   #tell(to: NodeId, leads: readonly Lead[], resigned: readonly Lead[] = []): void {
-    const { host, port, http } = this.#nodes.get(this.#node) ?? {};
-    const node = host === undefined ? null : { host, port: port!, http: http! };
+    const { host, port, http, listeners } = this.#nodes.get(this.#node) ?? {};
+    const node = host === undefined ? null : { host, port: port!, http: http!, ...(listeners && { listeners }) };
     const news: News = { node, leads, resigned, isStopping: this.#stopping.has(this.#node) };
     this.#peers.send(to, [new TextEncoder().encode(JSON.stringify(news))]);
   }
@@ -201,8 +203,14 @@ function parseNews(frame: Uint8Array): News | null {
 }
 
 function isEndpoint(value: unknown): value is Omit<NodeDescription, "id"> {
-  const { host, port, http } = (value ?? {}) as Record<string, unknown>;
+  const { host, port, http, listeners = [] } = (value ?? {}) as Record<string, unknown>;
+  if (!Array.isArray(listeners) || !listeners.every(isNamedAddress)) return false;
   return typeof host === "string" && Number.isInteger(port) && (http === null || typeof http === "string");
+}
+
+function isNamedAddress(value: unknown): value is NamedAddress {
+  const { name, host, port } = (value ?? {}) as Record<string, unknown>;
+  return typeof name === "string" && typeof host === "string" && Number.isInteger(port);
 }
 
 function isLeads(value: unknown): value is readonly Lead[] {

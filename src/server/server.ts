@@ -5,7 +5,7 @@
  * Stop: other nodes lead what this one led → no new connections → waits end → requests in work finish, or are cut at the
  * deadline → logs are synced and marked clean → the directory is free. What was acknowledged is on disk long before.
  */
-import { clientAddressOf } from "../base/address.ts";
+import { clientAddressOf, type NamedAddress } from "../base/address.ts";
 import type { SentinelError } from "../base/errors.ts";
 import { addressOfPeer } from "../base/ip_address.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -49,6 +49,7 @@ import {
   isLoopbackHost,
   plainTextWarning,
 } from "./listen_rules.ts";
+import { advertisedAddress, type ListenerPlan, plannedListeners } from "./listeners.ts";
 import { type FormedNode, joinCluster } from "./peers/formation.ts";
 import { HTTP_BOUNDS } from "./http_bounds.ts";
 import { PROGRAM_NAME, PROGRAM_VERSION } from "./program.ts";
@@ -76,6 +77,8 @@ export interface Server {
   readonly broker: BrokerApi;
   readonly binary: Address;
   readonly http: Address;
+  /** Where those of `--listeners` listen, by name. */
+  readonly listeners: ReadonlyMap<string, Address>;
   /** Where other nodes reach this one; null: it stands alone. */
   readonly peer: Address | null;
   /** Resolves when the broker takes work, or stops before. */
@@ -100,6 +103,10 @@ export async function startServer(
   assertTlsIsWhole(settings);
   const warning = plainTextWarning(settings);
   if (warning !== null) hooks.log("warn", warning);
+  for (const { name, address, isEncrypted } of plannedListeners(settings)) {
+    if (name === null || isEncrypted || isLoopbackHost(address.host)) continue;
+    hooks.log("warn", `Connections to the listener ${name} are not encrypted: whoever is on the way can read records`);
+  }
   if (settings.cluster === undefined) return await startParts(platform, settings, hooks, null);
   const node = await join(platform, settings, hooks);
   try {
@@ -184,6 +191,7 @@ interface OpenedParts {
 
 class ServerParts implements Server {
   readonly broker: Broker;
+  readonly listeners = new Map<string, Address>();
   readonly #platform: Platform;
   readonly #settings: Settings;
   readonly #hooks: ServerHooks;
@@ -198,7 +206,7 @@ class ServerParts implements Server {
   readonly #history: NodeHistory;
   readonly #cancelTimers: Cancel[] = [];
   #app: HttpApp | null = null;
-  #binaryListener: BinaryListener | null = null;
+  readonly #binaryListeners: BinaryListener[] = [];
   #httpListener: HttpListener | null = null;
   #certificate: CertificateFiles | null = null;
   #stopping: Promise<void> | null = null;
@@ -224,7 +232,7 @@ class ServerParts implements Server {
   }
 
   get binary(): Address {
-    return this.#binaryListener?.address ?? { host: this.#settings.host, port: this.#settings.port };
+    return this.#binaryListeners[0]?.address ?? { host: this.#settings.host, port: this.#settings.port };
   }
 
   get http(): Address {
@@ -242,17 +250,29 @@ class ServerParts implements Server {
   async listen(): Promise<void> {
     const { host, advertise: advertised, nodeId } = this.#settings;
     this.#certificate = await CertificateFiles.open(this.#platform, this.#settings, this.#hooks.log);
-    this.#binaryListener = await this.#openBinary();
+    const plans = plannedListeners(this.#settings);
+    const shared = {
+      fetchSessions: new FetchSessions(this.#platform),
+      buffers: new BufferPool({ spoils: this.#platform.network.spoilsMemory ?? false }),
+    };
+    const listeners: NamedAddress[] = [];
+    for (const plan of plans) {
+      const listener = await this.#openBinary(plan, shared);
+      this.#binaryListeners.push(listener);
+      if (plan.name === null) continue;
+      this.listeners.set(plan.name, listener.address);
+      listeners.push({ name: plan.name, ...advertisedAddress(plan, listener.address) });
+    }
     this.#hooks.onStep?.({ step: "listening", listener: "binary", address: this.binary });
     this.#httpListener = await this.#openHttp();
     this.#hooks.onStep?.({ step: "listening", listener: "http", address: this.http });
-    // On loopback, Kafka's clients are told the address itself: many take only the first that "localhost" stands for.
-    const reached = advertised ?? { host: isLoopbackHost(host) ? this.binary.host : host, port: this.binary.port };
+    const reached = advertisedAddress(plans[0]!, this.binary);
     const httpHost = advertised === undefined && isLoopbackHost(host) ? "localhost" : reached.host;
     this.broker.setEndpoints({
       id: nodeId,
       host: reached.host,
       port: reached.port,
+      ...(listeners.length === 0 ? {} : { listeners }),
       http: `${this.#certificate === null ? "http" : "https"}://${
         httpHost.includes(":") ? `[${httpHost}]` : httpHost
       }:${this.http.port}`,
@@ -273,7 +293,7 @@ class ServerParts implements Server {
     this.#app?.stop();
     // Storage needs its share of the time: requests get most of it, and are cut then.
     const requestsMs = deadlineMs * 0.8;
-    await Promise.all([this.#binaryListener?.stop(requestsMs), this.#httpListener?.stop(requestsMs)]);
+    await Promise.all([...this.#binaryListeners, this.#httpListener].map((listener) => listener?.stop(requestsMs)));
     for (const cancel of this.#cancelTimers) cancel();
     await Promise.all([this.#bucket?.close(), this.broker.close()]);
     await this.#node?.close();
@@ -308,9 +328,12 @@ class ServerParts implements Server {
     });
   }
 
-  #openBinary(): Promise<BinaryListener> {
-    const { clock, compression, network, random } = this.#platform;
-    const { host, port, nodeId } = this.#settings;
+  #openBinary(
+    { name, address, isEncrypted }: ListenerPlan,
+    { fetchSessions, buffers }: { readonly fetchSessions: FetchSessions; readonly buffers: BufferPool },
+  ): Promise<BinaryListener> {
+    const { clock, compression, network } = this.#platform;
+    const { nodeId } = this.#settings;
     const { log } = this.#hooks;
     const onInternalError = (error: SentinelError): void => log("error", internalErrorText(error));
     const onUnread = (): void => void (this.broker.counters.errors += 1);
@@ -319,7 +342,8 @@ class ServerParts implements Server {
       broker: this.#kafkaGate.anonymous,
       clock,
       nodeId,
-      fetchSessions: new FetchSessions({ clock, random }),
+      listener: name,
+      fetchSessions,
       readMemory: budget.answers,
       requestTimes: this.#requestTimes,
       onTopicDeleted: this.#onTopicDeleted,
@@ -332,9 +356,9 @@ class ServerParts implements Server {
       log,
       budget,
       asksCredentials: this.#gate.asks,
-      buffers: new BufferPool({ spoils: network.spoilsMemory ?? false }),
-      address: { host, port },
-      ...this.#identity(),
+      buffers,
+      address,
+      ...(isEncrypted ? this.#identity() : {}),
       openNativeSession: (peer, tls) =>
         new NativeSession({
           broker: this.#gate.anonymous,
@@ -384,7 +408,8 @@ class ServerParts implements Server {
       advertisedHosts: advertise === undefined ? [] : [advertise.host],
       durability: memory ? "memory" : durability,
       activeConnections: () =>
-        (this.#binaryListener?.activeConnections ?? 0) + (this.#httpListener?.openRequests() ?? 0),
+        this.#binaryListeners.reduce((sum, { activeConnections }) => sum + activeConnections, 0) +
+        (this.#httpListener?.openRequests() ?? 0),
       onInternalError: (requestId, thrown) =>
         this.#hooks.log("error", `request ${requestId}: ${internalErrorText(thrown)}`),
       node: {

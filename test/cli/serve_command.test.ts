@@ -118,7 +118,7 @@ test("serve refuses configuration files that are none", async () => {
     ['{"prot":1}', /^Unknown setting in the configuration file: prot\n/],
     ['{"port":"x"}', /^-port: x is not an integer\n/],
     ['{"cluster":["x"]}', /^-cluster: \["x"\] is not text\n/],
-    ['{"listeners":"x"}', /^Setting listeners is not built yet\n/],
+    ['{"grpc-port":"x"}', /^Setting grpc-port is not built yet\n/],
   ];
   for (const [content, expected] of cases) {
     await writeFile(path, content);

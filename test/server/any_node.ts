@@ -66,8 +66,8 @@ async function startLastOfThree(platform: Platform, settings: Settings, hooks: S
   try {
     const servers = await Promise.all(starts);
     await Promise.all(servers.map((server) => server.whenReady()));
-    const { broker, binary, http, peer } = servers.at(-1)!;
-    return { broker, binary, http, peer, whenReady: async () => {}, stop };
+    const { broker, binary, http, listeners, peer } = servers.at(-1)!;
+    return { broker, binary, http, listeners, peer, whenReady: async () => {}, stop };
   } catch (thrown) {
     await stop(0);
     throw thrown;

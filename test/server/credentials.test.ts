@@ -5,22 +5,19 @@ import { memoryDisk } from "../../adapters/memory/disk.ts";
 import { settingsWith } from "../../src/base/settings.ts";
 import { connectNative } from "../../src/client/native_client.ts";
 import type { Credentials } from "../../src/client/native_access.ts";
-import type { KafkaApi } from "../../src/protocols/kafka/wire/api.ts";
 import { createAclsApi } from "../../src/protocols/kafka/wire/messages/create_acls.ts";
 import { deleteAclsApi } from "../../src/protocols/kafka/wire/messages/delete_acls.ts";
 import { describeAclsApi } from "../../src/protocols/kafka/wire/messages/describe_acls.ts";
 import { alterUserScramCredentialsApi } from "../../src/protocols/kafka/wire/messages/alter_user_scram_credentials.ts";
 import { describeUserScramCredentialsApi } from "../../src/protocols/kafka/wire/messages/describe_user_scram_credentials.ts";
 import { metadataApi } from "../../src/protocols/kafka/wire/messages/metadata.ts";
-import { saslAuthenticateApi } from "../../src/protocols/kafka/wire/messages/sasl_authenticate.ts";
 import { saslHandshakeApi } from "../../src/protocols/kafka/wire/messages/sasl_handshake.ts";
-import { saltPassword, ScramClient, type ScramMechanism } from "../../src/sasl/scram.ts";
+import { saltPassword } from "../../src/sasl/scram.ts";
 import { adminPasswords, makeSecret } from "../../src/sasl/secret_file.ts";
-import type { AnySchema, MessageInput, MessageValue } from "../../src/schema/message_schema.ts";
+import type { MessageInput } from "../../src/schema/message_schema.ts";
 import { startServer } from "../../src/server/server.ts";
 import { currentPlatform } from "../adapters/current.ts";
-import { readResponse } from "../protocols/kafka/kafka_fixture.ts";
-import { requestFrame } from "../protocols/kafka/request_frame.ts";
+import { KafkaConnection } from "./kafka_connection.ts";
 
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -52,55 +49,6 @@ async function openServer() {
     kafka: () => KafkaConnection.open(platform, server.binary),
     [Symbol.asyncDispose]: () => server.stop(1_000),
   };
-}
-
-/** A Kafka client as far as this test needs one: a request at a time. */
-class KafkaConnection {
-  readonly #connection;
-
-  private constructor(connection: Awaited<ReturnType<ReturnType<typeof currentPlatform>["network"]["connect"]>>) {
-    this.#connection = connection;
-  }
-
-  static async open({ network }: ReturnType<typeof currentPlatform>, address: { host: string; port: number }) {
-    return new KafkaConnection(await network.connect(address));
-  }
-
-  /** Null: the broker has ended the connection. */
-  async ask<Q extends AnySchema, A extends AnySchema>(
-    api: KafkaApi<Q, A>,
-    version: number,
-    request: MessageInput<Q>,
-  ): Promise<MessageValue<A> | null> {
-    await this.#connection.write([requestFrame(api, version, request)]);
-    let answer = new Uint8Array(0);
-    while (answer.length < 4 || answer.length < 4 + new DataView(answer.buffer).getInt32(0)) {
-      const chunk = await this.#connection.read();
-      if (chunk === null) return null;
-      answer = new Uint8Array([...answer, ...chunk]);
-    }
-    return readResponse(api, version, answer);
-  }
-
-  async plain(user: string, password: string): Promise<number> {
-    const handshake = await this.ask(saslHandshakeApi, 1, { mechanism: "PLAIN" });
-    deepEqual(handshake, { errorCode: 0, mechanisms: ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"] });
-    const answer = await this.ask(saslAuthenticateApi, 2, { authBytes: utf8(`\0${user}\0${password}`) });
-    return answer!.errorCode;
-  }
-
-  async scram(platform: ReturnType<typeof currentPlatform>, mechanism: ScramMechanism, user: string, password: string) {
-    equal((await this.ask(saslHandshakeApi, 1, { mechanism }))!.errorCode, 0);
-    const client = new ScramClient(platform.pbkdf2, mechanism, { user, password }, "nonce");
-    const first = await this.ask(saslAuthenticateApi, 2, { authBytes: client.first() });
-    const last = await this.ask(saslAuthenticateApi, 2, { authBytes: (await client.final(first!.authBytes))! });
-    equal(client.isAnsweredBy(last!.authBytes), last!.errorCode === 0);
-    return last!.errorCode;
-  }
-
-  close(): void {
-    this.#connection.close();
-  }
 }
 
 test("without credentials only health is answered; tokens open HTTP, and native frames too, until they are revoked", async () => {

@@ -5,14 +5,14 @@
 import type { LIMITS } from "../../base/limits.ts";
 import { nameOf, optionDetails } from "../../base/option.ts";
 import { SETTINGS, type Settings } from "../../base/settings.ts";
-import type { Address } from "../../platform/network.ts";
+import { type Address, formatAddress, type NamedAddress } from "../../base/address.ts";
 import type { ConfigType } from "./config_entry.ts";
 import { OFFSETS_TOPIC_CONFIG } from "../coordinator/internal_topics.ts";
 
 /** Where a broker listens, and what clients are told; null before it listens. */
 export interface BrokerAddresses {
   readonly listens: Address | null;
-  readonly advertised: Address | null;
+  readonly advertised: (Address & { readonly listeners?: readonly NamedAddress[] }) | null;
 }
 
 export interface BrokerSettingRow {
@@ -71,15 +71,22 @@ function optionRows(settings: Settings): Row[] {
 }
 
 function processRows(settings: Settings, addresses: BrokerAddresses, limits: typeof LIMITS): Row[] {
+  const named = [...settings.listeners ?? []].map(([name, address]) => ({ name, ...address }));
   return [
     ["broker.id", "int", String(settings.nodeId), "-1", "The same as node.id"],
     ["broker.rack", "string", null, null, "Where this broker stands; not used"],
     ["process.roles", "list", "broker,controller", undefined, "What this process does: both, always"],
-    ["listeners", "list", listenerOf(addresses.listens), "PLAINTEXT://:9092", "The binary port (--host, --port)"],
+    [
+      "listeners",
+      "list",
+      listenersOf(addresses.listens, named),
+      "PLAINTEXT://:9092",
+      "The binary port (--host, --port)",
+    ],
     [
       "advertised.listeners",
       "list",
-      listenerOf(addresses.advertised),
+      listenersOf(addresses.advertised, addresses.advertised?.listeners ?? []),
       null,
       "The address that clients are told (--advertise)",
     ],
@@ -99,10 +106,9 @@ function processRows(settings: Settings, addresses: BrokerAddresses, limits: typ
   ];
 }
 
-function listenerOf(address: Address | null): string | null {
-  if (address === null) return null;
-  const { host, port } = address;
-  return `PLAINTEXT://${host.includes(":") ? `[${host}]` : host}:${port}`;
+function listenersOf(first: Address | null, named: readonly NamedAddress[]): string | null {
+  if (first === null) return null;
+  return [{ ...first, name: "PLAINTEXT" }, ...named].map((each) => `${each.name}://${formatAddress(each)}`).join(",");
 }
 
 function topicRows(limits: typeof LIMITS): Row[] {

@@ -23,6 +23,8 @@ export interface KafkaServices {
   readonly clock: Clock;
   /** This node's id. */
   readonly nodeId: NodeId;
+  /** The name of the listener at which the client has arrived, if it has one. */
+  readonly listener?: string | null;
   /** Absent: none are given out, and clients ask in full each time. */
   readonly fetchSessions?: FetchSessions;
   /** What the fetches of all connections may bring into memory together. */

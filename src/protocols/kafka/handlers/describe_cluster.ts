@@ -1,5 +1,6 @@
 import { OPERATIONS_OMITTED, operationsOnCluster } from "../authorized_operations.ts";
 import { defineHandler } from "../handler.ts";
+import { reachableNodes } from "../reachable_nodes.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { controllerFor } from "./metadata.ts";
 import { describeClusterApi, type DescribeClusterResponse } from "../wire/messages/describe_cluster.ts";
@@ -10,7 +11,8 @@ const CONTROLLERS = 2;
 
 /** Nodes, controller and cluster id, for admin clients. */
 export const describeClusterHandler = defineHandler(describeClusterApi, {
-  handle({ endpointType, includeClusterAuthorizedOperations }, { broker, nodeId }) {
+  handle({ endpointType, includeClusterAuthorizedOperations }, context) {
+    const { broker, nodeId } = context;
     if (endpointType !== BROKERS) {
       return endpointType === CONTROLLERS
         ? failed(
@@ -25,7 +27,7 @@ export const describeClusterHandler = defineHandler(describeClusterApi, {
       errorCode: KAFKA_ERRORS.NONE,
       clusterId: cluster.clusterId,
       controllerId: controllerFor({ broker, nodeId }),
-      brokers: cluster.nodes.map(({ id, host, port }) => ({ brokerId: id, host, port, isFenced: false })),
+      brokers: reachableNodes(context).map(({ id, host, port }) => ({ brokerId: id, host, port, isFenced: false })),
       clusterAuthorizedOperations: includeClusterAuthorizedOperations
         ? operationsOnCluster(broker)
         : OPERATIONS_OMITTED,

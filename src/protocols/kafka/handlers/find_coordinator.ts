@@ -2,6 +2,7 @@ import type { ErrorCode } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import { errorCodeOf } from "../error_answer.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
+import { reachableNodes } from "../reachable_nodes.ts";
 import { findCoordinatorApi } from "../wire/messages/find_coordinator.ts";
 
 const GROUP_KEY = 0;
@@ -41,14 +42,15 @@ const NOWHERE: Coordinator = { nodeId: -1, host: "", port: -1, errorCode: 0, err
 /** What an answer with a list has in place of the one coordinator that older ones have. */
 const NO_SINGLE = { throttleTimeMs: 0, errorCode: 0, errorMessage: null, nodeId: 0, host: "", port: 0 };
 
-async function find(key: string, keyType: number, { broker }: RequestContext): Promise<Coordinator> {
+async function find(key: string, keyType: number, context: RequestContext): Promise<Coordinator> {
+  const { broker } = context;
   const fault = keyType === GROUP_KEY
     ? await groupFault(key, broker)
     : keyType === TRANSACTION_KEY
     ? null
     : "invalid_request";
   if (fault !== null) return { ...NOWHERE, errorCode: errorCodeOf(fault), errorMessage: null };
-  const { nodes } = broker.describeCluster();
+  const nodes = reachableNodes(context);
   const coordinator = keyType === GROUP_KEY ? broker.groups.coordinatorOf(key) : nodes[0]?.id;
   const node = nodes.find(({ id }) => id === coordinator);
   if (node === undefined) return { ...NOWHERE, errorCode: errorCodeOf("coordinator_unavailable") };

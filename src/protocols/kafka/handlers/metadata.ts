@@ -8,6 +8,7 @@ import { UUID_NONE } from "../../../schema/schema_reader.ts";
 import { OPERATIONS_OMITTED, operationsOn, operationsOnCluster } from "../authorized_operations.ts";
 import { answerThrown } from "../error_answer.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
+import { reachableNodes } from "../reachable_nodes.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { metadataApi, type MetadataRequest, type MetadataResponse } from "../wire/messages/metadata.ts";
 
@@ -62,12 +63,12 @@ function withoutRepeats(topics: readonly RequestedTopic[]): RequestedTopic[] {
 
 function clusterPart(
   request: MetadataRequest,
-  context: Pick<RequestContext, "broker" | "nodeId">,
+  context: Pick<RequestContext, "broker" | "nodeId" | "listener">,
 ): Omit<MetadataResponse, "topics"> {
   const { broker } = context;
   const cluster = broker.describeCluster();
   return {
-    brokers: cluster.nodes.map(({ id, host, port }) => ({ nodeId: id, host, port })),
+    brokers: reachableNodes(context).map(({ id, host, port }) => ({ nodeId: id, host, port })),
     clusterId: cluster.clusterId,
     controllerId: controllerFor(context),
     clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
