@@ -31,7 +31,7 @@ export const LIMITS = {
   connectionBytesMax: 16 * MIB,
   /** One read of a socket. Frames that lie whole in it are not copied; what a connection holds before anyone counts it. */
   connectionReadBytesMax: 512 * KIB,
-  /** Buffers for frames that nobody uses now and that are kept for the next ones, in the whole broker. */
+  /** Buffers for frames that nobody uses now and that are kept for the next ones: of all clients, and of all nodes. */
   receiveBuffersFreeBytesMax: 16 * MIB,
   /**
    * Bytes that all connections of the binary port hold together, reads of the log for their answers too; above it no
@@ -246,6 +246,8 @@ export const LIMITS = {
   tailCacheBytesMax: 2 * MIB,
   /** The same for the whole broker. */
   brokerTailCacheBytesMax: 64 * MIB,
+  /** Of that, what a leader keeps besides for followers: a connection's requests, and as much as one lags behind the other. */
+  tailCacheUnsentBytesMax: 24 * MIB,
   /** One read of a segment: also the unit of recovery's scan. */
   segmentReadBytes: 1 * MIB,
   /** Index files of sealed segments that one partition keeps in memory. */

@@ -73,9 +73,9 @@ export class ClusterMember {
   begin({ onCall, onJoin }: Pick<PeerEvents, "onCall" | "onJoin">): void {
     this.clusterClock.start();
     this.#cluster.begin({
-      onFrame: (from, frame) => {
+      onFrame: (from, frame, lease) => {
         if (!this.view.receive(from, frame) && !this.clusterClock.receive(from, frame)) {
-          this.#driver.receive(from, frame);
+          this.#driver.receive(from, frame, lease);
         }
       },
       onCall,

@@ -5,6 +5,7 @@
 import { PlatformError, SentinelError } from "../base/errors.ts";
 import { type Epoch, isSameReplica, type NodeId, type Offset, type ReplicaId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
+import type { Lease } from "../bytes/lease.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
 import type { AppendEntries, InstallSnapshot, RaftMessage } from "../raft/messages.ts";
@@ -20,7 +21,7 @@ import type { CommitRule, PartitionMembers } from "./commit_rule.ts";
 import { fillGaps } from "./fill_gaps.ts";
 import { MajorityWaits } from "./majority_waits.ts";
 import type { Peers } from "./peers.ts";
-import { decodeRaftFrame } from "./raft_frames.ts";
+import { batchesOf, decodeRaftFrame } from "./raft_frames.ts";
 import { RaftOutbox } from "./raft_outbox.ts";
 import { ReplicatedLog } from "./replicated_log.ts";
 
@@ -94,8 +95,9 @@ export class GroupDriver {
   }
 
   /** What another node has sent. Bytes that are no message are passed over, as if they were lost. */
-  receive(from: NodeId, bytes: Uint8Array): void {
+  receive(from: NodeId, bytes: Uint8Array, lease: Lease | null = null): void {
     for (const { group, fromIncarnation, toIncarnation, message } of decodeRaftFrame(bytes)) {
+      for (const batch of batchesOf(message)) batch.lieIn(lease);
       const member = this.#members.get(group);
       if (member !== undefined) member.receive({ node: from, incarnation: fromIncarnation }, toIncarnation, message);
       else if (isLeaders(message)) this.#hearLeader(group);
@@ -207,6 +209,7 @@ class GroupMember implements CommitRule {
     this.#storedVotersOffset = this.#raftLog.votersOffset;
     this.#electedUntilMs = electedUntilMs(clock);
     this.#group = new RaftGroup(this.#me, this.#raftLog, stored, random, clock.monotonicMs());
+    log.unsentOffset = () => this.#unsentOffset;
     if (this.#isFirstVoter) this.#input(() => this.#group.campaign(clock.monotonicMs()));
     else this.#drive();
   }
@@ -523,6 +526,12 @@ class GroupMember implements CommitRule {
     for (const { replica } of this.#group.followers) this.#feedOne(replica);
   }
 
+  /** The first offset that a follower who can be reached has not been sent; Infinity without one. */
+  get #unsentOffset(): Offset {
+    const reached = this.#group.followers.filter(({ replica }) => this.#options.peers.hasRoom(replica.node));
+    return Math.min(...reached.map(({ nextOffset }) => nextOffset));
+  }
+
   #feedOne(follower: ReplicaId): void {
     const { peers } = this.#options;
     while (!this.#reading.has(follower.node)) {
@@ -583,5 +592,5 @@ function isLeaders(message: RaftMessage): message is AppendEntries | InstallSnap
 }
 
 function changesLog(message: RaftMessage): boolean {
-  return message.kind === "InstallSnapshot" || (message.kind === "AppendEntries" && message.batches.length > 0);
+  return message.kind === "InstallSnapshot" || batchesOf(message).length > 0;
 }

@@ -1,6 +1,7 @@
 /** The other nodes of the cluster, as the parts of a broker reach them. */
 import type { Address } from "../base/address.ts";
 import type { NodeId } from "../base/ids.ts";
+import type { Lease } from "../bytes/lease.ts";
 import type { Founder } from "../storage/data_directory.ts";
 
 /** A question to another node. */
@@ -17,8 +18,8 @@ export interface PendingCall {
 export interface Peers {
   /** Whether records should be read for this node now: little waits for its connection. */
   hasRoom(to: NodeId): boolean;
-  /** Sends one of Raft's frames. It may be lost, late or doubled. */
-  send(to: NodeId, frame: readonly Uint8Array[]): void;
+  /** Sends one of Raft's frames. It may be lost, late or doubled. `onSent`: its memory is free; maybe never called. */
+  send(to: NodeId, frame: readonly Uint8Array[], onSent?: () => void): void;
   call(to: NodeId, request: Uint8Array, timeoutMs: number): PendingCall;
   /** Whether something has come from this node in the last seconds; always true of this node itself. */
   isUp(node: NodeId): boolean;
@@ -35,7 +36,8 @@ export interface Newcomer {
 export interface PeerEvents {
   /** Makes a newcomer a node of the cluster; says which one, and who is there. Fails with a `SentinelError`. */
   onJoin(newcomer: Newcomer): Promise<{ readonly nodeId: NodeId; readonly nodes: readonly Founder[] }>;
-  onFrame(from: NodeId, frame: Uint8Array): void;
+  /** With a lease, the frame's memory is used again after the call, unless somebody holds it. */
+  onFrame(from: NodeId, frame: Uint8Array, lease?: Lease | null): void;
   /** Answers a question. `cancel` is called when the other node waits no longer. Never fails. */
   onCall(from: NodeId, request: Uint8Array): PendingCall;
   /** The node can be reached now. */

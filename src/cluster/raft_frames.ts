@@ -91,8 +91,12 @@ export class RaftFrameWriter {
 
 function bodyOf(message: RaftMessage): readonly Uint8Array[] {
   if (message.kind === "InstallSnapshot") return [encodeLogSnapshot(message.snapshot as LogSnapshot)];
-  if (message.kind !== "AppendEntries" || message.batches.length === 0) return [];
-  return message.batches.map((batch) => (batch as RecordBatch).bytes);
+  return batchesOf(message).map(({ bytes }) => bytes);
+}
+
+/** The records that a message carries. */
+export function batchesOf(message: RaftMessage): readonly RecordBatch[] {
+  return message.kind === "AppendEntries" ? message.batches as readonly RecordBatch[] : [];
 }
 
 /**

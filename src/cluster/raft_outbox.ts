@@ -1,6 +1,6 @@
 import type { NodeId } from "../base/ids.ts";
 import type { Peers } from "./peers.ts";
-import { type GroupMessage, RaftFrameWriter } from "./raft_frames.ts";
+import { batchesOf, type GroupMessage, RaftFrameWriter } from "./raft_frames.ts";
 
 /**
  * What the groups of this node tell other nodes. The messages of one turn of the event loop leave in one frame for each
@@ -15,12 +15,14 @@ export class RaftOutbox {
     this.#peers = peers;
   }
 
+  /** Batches come with the holds of the read that gave them; these are released when the frame has left. */
   send(to: NodeId, message: GroupMessage): void {
     let frame = this.#frames.get(to);
     if (frame === undefined) this.#frames.set(to, frame = new RaftFrameWriter());
     frame.add(message);
+    const batches = batchesOf(message.message);
     // Whoever sends records asks after each message whether there is room for more.
-    if (message.message.kind === "AppendEntries" && message.message.batches.length > 0) return this.#flush(to, frame);
+    if (batches.length > 0) return this.#flush(to, frame, () => batches.forEach(({ lease }) => lease?.release()));
     if (this.#waiting.size === 0) void Promise.resolve().then(() => this.#flushAll());
     this.#waiting.add(to);
   }
@@ -29,8 +31,8 @@ export class RaftOutbox {
     for (const to of this.#waiting) this.#flush(to, this.#frames.get(to)!);
   }
 
-  #flush(to: NodeId, frame: RaftFrameWriter): void {
+  #flush(to: NodeId, frame: RaftFrameWriter, onSent?: () => void): void {
     this.#waiting.delete(to);
-    this.#peers.send(to, frame.take());
+    this.#peers.send(to, frame.take(), onSent);
   }
 }

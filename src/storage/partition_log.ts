@@ -64,6 +64,8 @@ export class PartitionLog implements OpenLog {
   resets = 0;
   /** The disk has refused the last write, and what it refused still waits. */
   isFull = false;
+  /** From where on followers are still to get the log: it is kept in memory for them. */
+  unsentOffset: (() => Offset) | null = null;
 
   readonly #storage: LogStorage;
   readonly #tailCache: TailCache;
@@ -186,7 +188,7 @@ export class PartitionLog implements OpenLog {
     assert(batch.baseOffset === this.#endOffset, () => `batch ${batch.baseOffset} where ${this.#endOffset} is due`);
     this.epochs.append(batch);
     this.producers.append(batch, this.clock.monotonicMs());
-    this.#tailCache.append(batch);
+    this.#tailCache.append(batch, this.unsentOffset?.());
     this.#endOffset = batch.endOffset;
     this.#queue.push(batch);
     this.#queuedBytes += batch.sizeBytes;
@@ -440,11 +442,8 @@ export class PartitionLog implements OpenLog {
     this.#queue = [];
     this.#queuedBytes = 0;
     this.#endOffset = this.#committedOffset = startOffset;
-    this.#writtenOffset =
-      this.#durableOffset =
-      this.#writeProves =
-      this.#syncProves =
-        0;
+    this.#writtenOffset = this.#durableOffset = 0;
+    this.#writeProves = this.#syncProves = 0;
     this.#syncWanted = this.#recoveredOffset = 0;
     const error = new SentinelError("storage_error", `The log ${this.#storage.name} begins anew at ${startOffset}`);
     for (const trim of this.#trims.splice(0)) trim.reject(error);

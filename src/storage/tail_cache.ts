@@ -69,7 +69,8 @@ export class TailCache {
     return this.#batches[this.#first]?.batch.baseOffset ?? null;
   }
 
-  append(batch: RecordBatch): void {
+  /** From `unsentOffset` on batches stay beyond the bound, up to `tailCacheUnsentBytesMax`: they are read soon. */
+  append(batch: RecordBatch, unsentOffset: Offset = Infinity): void {
     const { bytes } = batch;
     const before = this.isEmpty ? undefined : this.#batches.at(-1);
     let heldBytes = bytes.buffer.byteLength;
@@ -85,7 +86,9 @@ export class TailCache {
     this.#batches.push({ batch: kept, heldBytes });
     this.#bytes += addedBytes;
     this.#budget.noteAppend(this, addedBytes);
-    if (this.#bytes > this.#bytesMax) this.evict(this.#bytes - this.#bytesMax);
+    if (this.#bytes > this.#bytesMax) this.evict(this.#bytes - this.#bytesMax, unsentOffset);
+    const excessBytes = this.#bytes - this.#bytesMax - LIMITS.tailCacheUnsentBytesMax;
+    if (excessBytes > 0) this.evict(excessBytes);
   }
 
   /**
@@ -114,11 +117,15 @@ export class TailCache {
     return found;
   }
 
-  /** Drops the oldest batches until at least `bytes` of memory are free, or all. */
-  evict(bytes: number): void {
+  /** Drops the oldest batches until at least `bytes` of memory are free, or all that end up to `upTo`. */
+  evict(bytes: number, upTo: Offset = Infinity): void {
     let freed = 0;
     let first = this.#first;
-    for (; freed < bytes && first < this.#batches.length; first += 1) freed += this.#batches[first]!.heldBytes;
+    for (; freed < bytes && first < this.#batches.length; first += 1) {
+      const { batch, heldBytes } = this.#batches[first]!;
+      if (batch.endOffset > upTo) break;
+      freed += heldBytes;
+    }
     this.#dropTo(first, freed);
   }
 

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { LIMITS } from "../../src/base/limits.ts";
 import { Lease } from "../../src/bytes/lease.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
 import { TailCache, TailCacheBudget } from "../../src/storage/tail_cache.ts";
@@ -28,6 +29,18 @@ test("a cache holds the newest batches up to its bound and answers only for what
   cache.clear();
   assert.equal(budget.usedBytes, 0);
   assert.equal(cache.read(299, 1, 300), null);
+});
+
+test("what followers are still to get stays beyond the bound, up to a bound of its own", () => {
+  const pieceBytes = LIMITS.tailCacheUnsentBytesMax / 4;
+  const cache = new TailCache(new TailCacheBudget(), pieceBytes);
+  const starts = [0, 0, 0, 0, 0, 0, 4, Infinity].map((unsentOffset, offset) => {
+    const bytes = new Uint8Array(pieceBytes);
+    bytes.set(at(offset).bytes);
+    cache.append(new RecordBatch(bytes), unsentOffset);
+    return cache.startOffset;
+  });
+  assert.deepEqual(starts, [0, 0, 0, 0, 0, 1, 4, 7]);
 });
 
 test("all caches together stay within the broker's budget; the one that was idle longest gives way", () => {

@@ -8,6 +8,7 @@ import { PlatformError, SentinelError } from "../../base/errors.ts";
 import { makeUuid } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Settings } from "../../base/settings.ts";
+import { BufferPool } from "../../bytes/buffer_pool.ts";
 import type { ClusterNode } from "../../cluster/cluster_node.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { readPayload } from "../../protocols/native/wire/payload.ts";
@@ -54,7 +55,8 @@ export async function joinCluster(platform: Platform, settings: Settings, hooks:
   const { disk, random, clock } = platform;
   const network = await openPeerNetwork(platform, settings.secretFile);
   const directory = await openNodeDirectory(disk, random, settings.data);
-  const dialing = { network, clock, time: new RunningTime(clock) };
+  const buffers = new BufferPool({ spoils: platform.network.spoilsMemory ?? false });
+  const dialing = { network, clock, time: new RunningTime(clock), buffers };
   try {
     return await new Formation(platform, dialing, directory, settings.cluster ?? [], hooks).run(peerListener(settings));
   } catch (thrown) {

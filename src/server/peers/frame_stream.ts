@@ -1,4 +1,6 @@
 import { LIMITS } from "../../base/limits.ts";
+import type { BufferPool } from "../../bytes/buffer_pool.ts";
+import { Lease } from "../../bytes/lease.ts";
 import type { Connection } from "../../platform/network.ts";
 import { encodeFrameHead, type Frame, readFrame } from "../../protocols/native/wire/frame.ts";
 import { FrameDecoder, isFrameFault } from "../../protocols/native/wire/frame_decoder.ts";
@@ -16,10 +18,12 @@ export class FrameStream {
   onRoom: (() => void) | null = null;
   readonly #connection: Connection;
   readonly #time: RunningTime;
-  readonly #decoder = new FrameDecoder({ bodyBytesMax: LIMITS.frameBytesMax });
+  readonly #decoder: FrameDecoder;
   /** What it may still send before it is trusted. */
   #strangerBytes: number = LIMITS.peerHelloBytesMax;
   #unsent: Uint8Array[] = [];
+  /** Who waits until the connection has taken the stream up to there. */
+  #waiting: { readonly endBytes: number; readonly onSent: () => void }[] = [];
   #isWriting = false;
   /** Positions in the stream: up to where the connection has taken it, was given it, and will be given it. */
   #takenBytes = 0;
@@ -27,7 +31,8 @@ export class FrameStream {
   #queuedBytes = 0;
   #end: string | null = null;
 
-  constructor(connection: Connection, time: RunningTime) {
+  constructor(connection: Connection, time: RunningTime, buffers: BufferPool) {
+    this.#decoder = new FrameDecoder({ bodyBytesMax: LIMITS.frameBytesMax, buffers });
     this.#connection = connection;
     this.peer = connection.peer;
     this.#time = time;
@@ -46,6 +51,11 @@ export class FrameStream {
 
   get hasRoom(): boolean {
     return this.#end === null && this.#unsentBytes < LIMITS.peerUnsentBytesMax;
+  }
+
+  /** Of the frame that `next` gave last, held once for it. */
+  get lease(): Lease | null {
+    return this.#decoder.lease;
   }
 
   /** The other side has shown that it is a node. */
@@ -71,20 +81,24 @@ export class FrameStream {
       this.heardMs = this.#time.now();
       this.#strangerBytes -= chunk.length;
       if (this.#strangerBytes < 0) return this.close("it sent too much before it said who it is");
-      this.#decoder.push(chunk);
+      this.#decoder.push(chunk, new Lease(() => this.#connection.recycle(chunk)));
     } catch (thrown) {
       this.close(describe(thrown));
     }
   }
 
-  /** Sends a frame, or nothing when the connection has ended. Returns its place in the stream, for `mayHaveLeft`. */
-  send(type: number, correlationId: number, payload: readonly Uint8Array[] = []): number {
+  /**
+   * Sends a frame, or nothing when the connection has ended. Returns its place in the stream, for `mayHaveLeft`. `onSent`
+   * is called when the payload's memory is needed no more, or never.
+   */
+  send(type: number, correlationId: number, payload: readonly Uint8Array[] = [], onSent?: () => void): number {
     if (this.#end !== null) return Infinity;
     const place = this.#queuedBytes;
     const payloadBytes = payload.reduce((bytes, slice) => bytes + slice.length, 0);
     const head = encodeFrameHead(type, correlationId, payloadBytes);
     this.#unsent.push(head, ...payload);
     this.#queuedBytes += head.length + payloadBytes;
+    if (onSent !== undefined) this.#waiting.push({ endBytes: this.#queuedBytes, onSent });
     if (!this.#isWriting) void this.#write();
     return place;
   }
@@ -105,6 +119,7 @@ export class FrameStream {
     if (this.#end !== null) return;
     this.#end = reason;
     this.#unsent = [];
+    this.#waiting = [];
     this.#connection.close({ abort: isLost });
     this.onRoom?.();
   }
@@ -121,6 +136,7 @@ export class FrameStream {
         const slices = this.#nextSlices();
         await this.#connection.write(slices);
         this.#takenBytes = this.#writtenBytes;
+        while ((this.#waiting[0]?.endBytes ?? Infinity) <= this.#takenBytes) this.#waiting.shift()!.onSent();
         this.onRoom?.();
       }
     } catch (thrown) {

@@ -74,8 +74,8 @@ export class PeerLinks implements Peers {
     return this.#nodes.get(to)?.hasRoom ?? false;
   }
 
-  send(to: NodeId, frame: readonly Uint8Array[]): void {
-    this.#nodes.get(to)?.send(frame);
+  send(to: NodeId, frame: readonly Uint8Array[], onSent?: () => void): void {
+    this.#nodes.get(to)?.send(frame, onSent);
   }
 
   call(to: NodeId, request: Uint8Array, timeoutMs: number): PendingCall {

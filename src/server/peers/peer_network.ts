@@ -1,6 +1,7 @@
 import { type Address, formatAddress } from "../../base/address.ts";
 import { PlatformError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
+import type { BufferPool } from "../../bytes/buffer_pool.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Connection, Listener } from "../../platform/network.ts";
 import type { Platform } from "../../platform/platform.ts";
@@ -31,11 +32,13 @@ export interface PeerDialing {
   readonly network: PeerNetwork;
   readonly clock: Clock;
   readonly time: RunningTime;
+  /** For frames that come in pieces. */
+  readonly buffers: BufferPool;
 }
 
 /** Connects, sends a first frame, and gives the answer to it. Fails with a `PlatformError`, at the latest after `peerHelloMsMax`. */
 export async function dialPeer(
-  { network, clock, time }: PeerDialing,
+  { network, clock, time, buffers }: PeerDialing,
   address: Address,
   first: { readonly type: number; readonly message: Uint8Array },
 ): Promise<{ readonly stream: FrameStream; readonly answer: Frame }> {
@@ -56,7 +59,7 @@ export async function dialPeer(
   });
   connecting.catch(() => {});
   try {
-    stream = new FrameStream(await Promise.race([connecting, late]), time);
+    stream = new FrameStream(await Promise.race([connecting, late]), time, buffers);
     stream.send(first.type, 0, [first.message]);
     const answer = await stream.next();
     if (answer !== null) return { stream, answer };

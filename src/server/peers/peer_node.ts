@@ -80,8 +80,8 @@ export class PeerNode {
     this.#calls = this.#dial(address, "calls");
   }
 
-  send(frame: readonly Uint8Array[]): void {
-    if (this.hasRoom) this.#raft!.stream!.send(PEER_FRAMES.raft, 0, frame);
+  send(frame: readonly Uint8Array[], onSent?: () => void): void {
+    if (this.hasRoom) this.#raft!.stream!.send(PEER_FRAMES.raft, 0, frame, onSent);
   }
 
   call(request: Uint8Array, timeoutMs: number): PendingCall {
@@ -199,8 +199,10 @@ export class PeerNode {
 
   #take(frame: Frame, stream: FrameStream, calls: IncomingCalls | null): void {
     this.#heard();
-    if (frame.type === PEER_FRAMES.raft) this.#events?.onFrame(this.#options.id, frame.payload);
-    else if (frame.type === PEER_FRAMES.ping) stream.send(PEER_FRAMES.pong, 0);
+    if (frame.type === PEER_FRAMES.raft) {
+      this.#events?.onFrame(this.#options.id, frame.payload, stream.lease);
+      stream.lease?.release();
+    } else if (frame.type === PEER_FRAMES.ping) stream.send(PEER_FRAMES.pong, 0);
     else calls?.take(frame);
   }
 

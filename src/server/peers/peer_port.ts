@@ -58,7 +58,7 @@ export class PeerPort {
 }
 
 async function meet(connection: Connection, strangers: Set<FrameStream>, options: PeerPortOptions): Promise<void> {
-  const stream = new FrameStream(connection, options.time);
+  const stream = new FrameStream(connection, options.time, options.buffers);
   strangers.add(stream);
   const late = `it did not say who it is within ${LIMITS.peerHelloMsMax} ms`;
   const cancel = options.clock.after(LIMITS.peerHelloMsMax, () => stream.close(late, { isLost: true }));

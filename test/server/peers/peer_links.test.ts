@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../src/base/limits.ts";
-import { CallFailed } from "../../../src/cluster/peers.ts";
+import { SPOILED } from "../../../src/bytes/buffer_pool.ts";
+import { CallFailed, type PeerEvents } from "../../../src/cluster/peers.ts";
 import { bytesOf, textOf } from "./heard.ts";
 import { PeerWorld } from "./peer_world.ts";
 
@@ -38,6 +39,20 @@ test("frames arrive in their order, and questions are answered, in both directio
   const answers = [one!.node.peers.call(2, bytesOf(large), 10_000), two!.node.peers.call(1, bytesOf("small"), 10_000)];
   assert.deepEqual(await during(world, Promise.all(answers.map(({ result }) => outcome(result)))), [large, "small"]);
   assert.equal(await outcome(one!.node.peers.call(7, bytesOf("?"), 10).result), "not sent: Node 7 is not known");
+});
+
+test("the memory of a frame is free when it has left, and where it came unless it is held", async () => {
+  const world = new PeerWorld();
+  const [one, two] = await world.form(LIST);
+  const came: Uint8Array[] = [];
+  const events: PeerEvents = two!.heard;
+  events.onFrame = (_, frame, lease) => {
+    if (came.push(frame) < 3) lease!.hold();
+  };
+  const sent = [1, 2, 3].map((byte) => new Uint8Array(600_000).fill(byte));
+  for (const bytes of sent) one!.node.peers.send(2, [bytes], () => bytes.fill(0));
+  await world.until(() => came.length === 3);
+  assert.deepEqual([...sent, ...came].map((bytes) => bytes.at(-1)), [0, 0, 0, 1, 2, SPOILED]);
 });
 
 test("a question that is cancelled is answered with what there is; one without an answer fails after its time", async () => {
