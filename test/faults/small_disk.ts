@@ -52,6 +52,9 @@ export async function mountSmallDisk(kind: FileSystemKind, mebibytes: number): P
     losePower() {
       runTool("python3", ["-c", SHUT_DOWN, path]);
       runTool("umount", [path]);
+      // Another mount namespace may still hold the file system that was shut down: the same image would give it again.
+      runTool("cp", [image, `${image}.copy`]);
+      runTool("mv", [`${image}.copy`, image]);
       runTool("mount", ["-o", "loop", image, path]);
     },
     async [Symbol.asyncDispose]() {
