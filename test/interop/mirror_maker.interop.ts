@@ -63,10 +63,15 @@ async function fill(kafka: Kafka): Promise<void> {
   const admin = kafka.admin();
   await admin.connect();
   const configEntries = Object.entries(SETTINGS).map(([name, value]) => ({ name, value }));
-  await admin.createTopics({
-    waitForLeaders: true,
-    topics: [{ topic: TOPIC, numPartitions: PARTITIONS, replicationFactor: 1, configEntries }],
-  });
+  const topics = [
+    { topic: TOPIC, numPartitions: PARTITIONS, replicationFactor: 1, configEntries },
+    { topic: TRANSACTIONS, numPartitions: 1 },
+  ];
+  // The wait of kafkajs fails when Kafka's broker has not yet heard of a topic from its controller.
+  await admin.createTopics({ topics, waitForLeaders: false, timeout: WAIT_MS_MAX });
+  for (const { topic } of topics) {
+    await until(async () => (await endOffsets(kafka, topic)).length > 0, `${topic} has leaders`, WAIT_MS_MAX);
+  }
   const producer = kafka.producer();
   await producer.connect();
   for (let partition = 0; partition < PARTITIONS; partition += 1) {
@@ -74,7 +79,6 @@ async function fill(kafka: Kafka): Promise<void> {
     await producer.send({ topic: TOPIC, messages: values.map((value) => ({ partition, key: value, value })) });
   }
   await producer.disconnect();
-  await admin.createTopics({ topics: [{ topic: TRANSACTIONS, numPartitions: 1 }], waitForLeaders: true });
   const payer = kafka.producer({ transactionalId: "payer", idempotent: true, maxInFlightRequests: 1 });
   await payer.connect();
   for (const end of ["abort", "commit"] as const) {
