@@ -12,6 +12,7 @@ import type { Platform } from "../platform/platform.ts";
 import { raiseFormat, storeIdentity } from "../storage/data_directory.ts";
 import type { DataDirectory } from "../storage/data_directory.ts";
 import { NODE_STATE_FILE, NodeState } from "../storage/node_state.ts";
+import { takeOldVotes } from "../storage/old_votes.ts";
 import { Access } from "./access/access.ts";
 import { MetadataTables } from "./metadata_tables.ts";
 import { ClusterNodes } from "./placement/cluster_nodes.ts";
@@ -48,7 +49,7 @@ export async function openStorage(
 ): Promise<OpenStorage> {
   const { data: path, flushIntervalMs, partitions: partitionsDefault, durability, segmentBytesMin } = settings;
   const { directoryId } = directory;
-  const wasOld = !directory.isNew && await raiseFormat(disk, path);
+  const wasOld = !directory.isNew && await raiseFormat(disk, path, () => takeOldVotes(disk, random, directory));
   const state = await NodeState.open(disk, random, directory);
   if (state.wasLost && !wasOld) {
     onError?.(new SentinelError("storage_error", `${path}/${NODE_STATE_FILE} is missing or damaged, and is made anew`));

@@ -121,12 +121,13 @@ export function storeMembership(disk: Disk, path: string, identity: DirectoryIde
   return writeMeta(disk, path, [...linesOf(identity), EMPTY_LINE]);
 }
 
-/** Keeps older programs out of a directory that one of them has made. True: it was such a one. */
-export async function raiseFormat(disk: Disk, path: string): Promise<boolean> {
+/** Keeps older programs out of a directory that one of them has made, after `convert`. True: it was such a one. */
+export async function raiseFormat(disk: Disk, path: string, convert: () => Promise<void>): Promise<boolean> {
   const bytes = await readSmallFile(disk, `${path}/${META_FILE}`, META_BYTES_MAX);
   const text = (bytes && decodeUtf8(bytes)) ?? "";
   const raised = text.replace(/^sentinel\.format=1$/m, `sentinel.format=${FORMAT_VERSION}`);
   if (raised === text) return false;
+  await convert();
   try {
     await replaceFile(disk, path, META_FILE, new TextEncoder().encode(raised));
   } catch (thrown) {

@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
 import { NodeState, type ReplicaRow } from "../../src/storage/node_state.ts";
+import { takeOldVotes } from "../../src/storage/old_votes.ts";
+import { replaceFile } from "../../src/storage/small_file.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { bySize } from "../test_size.ts";
@@ -89,6 +91,35 @@ test("a full disk takes no new replica and stops no election; votes that wait to
   await Promise.all([0, 7, 14].map((at) => state.put(row(at).group, row(at, 3))));
   assert.deepEqual(disk.effects.map(({ operation }) => operation), ["write", "sync", "write", "sync"]);
   assert.deepEqual((await open(disk.crash("lost"))).get(row(7).group), row(7, 3));
+});
+
+/** As a node has written them. */
+const OLD_VOTES = `2
+1317985979
+4
+AAAAAAAAAAAAAAAAAAAAAQ-0 3 1.0 0 1.0,2.0,3.0
+V44X7L-mQz2hzeAJAvdUmQ-0 1 1.0 0 1.0,2.0,3.0
+hd3sB3H-SdOIQBZAvPmKXw-0 3 2.0 0 2.0,3.0,1.0
+4buuAephTCWgFHiCRep2Cw-0 1 1.0 0 1.0,2.0,3.0
+`;
+
+test("the votes of format 1 are taken over, whenever the power fails, and damaged ones are not", async () => {
+  const take = (disk: FaultyDisk) => takeOldVotes(disk, chance, { path: "", directoryId: "one" });
+  const disk = new FaultyDisk();
+  await replaceFile(disk, "", "votes", new TextEncoder().encode(OLD_VOTES.replace(" 3 ", " 2 ")));
+  await assert.rejects(take(disk), /votes is damaged/);
+  await replaceFile(disk, "", "votes", new TextEncoder().encode(OLD_VOTES));
+  const crashes: FaultyDisk[] = [];
+  disk.after = () => void crashes.push(disk.crash("lost"), disk.crash("kill"));
+  await take(disk);
+  const group = "hd3sB3H-SdOIQBZAvPmKXw-0";
+  const voters = [2, 3, 1].map((node) => ({ node, incarnation: 0 }));
+  for (const found of crashes) {
+    await take(found);
+    assert.equal(await found.crash("lost").status("/votes"), null);
+    const wanted = { group, since: 4, isRemoved: false, incarnation: 0, epoch: 3, votedFor: voters[0], voters };
+    assert.deepEqual((await open(found)).get(group), wanted);
+  }
 });
 
 test("a row that is gone still says how far the metadata were known", async () => {
