@@ -17,6 +17,8 @@ const COLUMNS = [
   "admin",
   "TLS",
   "mutual TLS",
+  "PLAIN over TLS",
+  "SCRAM",
   "ACL denied",
   "quota",
   "files",

@@ -1,15 +1,24 @@
 """Sends the lines of its input as a user: send.py CLIENT HOST:PORT TOPIC USER PASSWORD. Fails as the client does."""
 
 import asyncio
+import os
+import ssl
 import sys
 
 client, address, topic, user, password = sys.argv[1:]
 values = [line.encode() for line in sys.stdin.read().splitlines()]
 BATCH_BYTES = 50_000
+MECHANISM = os.environ.get("SEND_MECHANISM", "PLAIN")
+CA, IDENTITY = os.environ.get("SEND_CA"), os.environ.get("SEND_IDENTITY")
+PROTOCOL = ("SASL_" if MECHANISM else "") + ("SSL" if CA else "PLAINTEXT")
+TLS = ssl.create_default_context(cafile=CA) if CA else None
+if IDENTITY:
+    TLS.load_cert_chain(IDENTITY)
 SASL = {
     "bootstrap_servers": address,
-    "security_protocol": "SASL_PLAINTEXT",
-    "sasl_mechanism": "PLAIN",
+    "security_protocol": PROTOCOL,
+    "ssl_context": TLS,
+    "sasl_mechanism": MECHANISM or "PLAIN",
     "sasl_plain_username": user,
     "sasl_plain_password": password,
 }
@@ -38,10 +47,10 @@ def confluent_kafka():
     faults = []
     producer = Producer({
         "bootstrap.servers": address,
-        "security.protocol": "sasl_plaintext",
-        "sasl.mechanism": "PLAIN",
-        "sasl.username": user,
-        "sasl.password": password,
+        "security.protocol": PROTOCOL,
+        **({"sasl.mechanism": MECHANISM, "sasl.username": user, "sasl.password": password} if MECHANISM else {}),
+        **({"ssl.ca.location": CA} if CA else {}),
+        **({"ssl.certificate.location": IDENTITY, "ssl.key.location": IDENTITY} if IDENTITY else {}),
         "batch.size": BATCH_BYTES,
     })
     for value in values:

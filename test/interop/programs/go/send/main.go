@@ -8,9 +8,7 @@ import (
 
 	"github.com/IBM/sarama"
 	"github.com/segmentio/kafka-go"
-	kafkaplain "github.com/segmentio/kafka-go/sasl/plain"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
 )
 
 const batch = 25
@@ -19,7 +17,11 @@ func withSarama(address, topic, user, password string, values []string) error {
 	config := sarama.NewConfig()
 	config.Version = sarama.V4_0_0_0
 	config.Producer.Return.Successes = true
-	config.Net.SASL.Enable = true
+	config.Net.TLS.Config = tlsConfig()
+	config.Net.TLS.Enable = config.Net.TLS.Config != nil
+	config.Net.SASL.Enable = mechanism() != ""
+	config.Net.SASL.Mechanism = sarama.SASLMechanism(mechanism())
+	config.Net.SASL.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &saramaScram{} }
 	config.Net.SASL.User = user
 	config.Net.SASL.Password = password
 	producer, err := sarama.NewSyncProducer([]string{address}, config)
@@ -40,10 +42,10 @@ func withSarama(address, topic, user, password string, values []string) error {
 }
 
 func withFranz(address, topic, user, password string, values []string) error {
-	auth := plain.Auth{User: user, Pass: password}.AsMechanism()
+	options := append(franzSecurity(user, password), kgo.SeedBrokers(address))
 	// It compresses by default, and a quota counts the bytes that are sent.
 	uncompressed := kgo.ProducerBatchCompression(kgo.NoCompression())
-	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.SASL(auth), uncompressed, kgo.ProducerBatchMaxBytes(50_000))
+	client, err := kgo.NewClient(append(options, uncompressed, kgo.ProducerBatchMaxBytes(50_000))...)
 	if err != nil {
 		return err
 	}
@@ -56,7 +58,7 @@ func withFranz(address, topic, user, password string, values []string) error {
 }
 
 func withKafkaGo(address, topic, user, password string, values []string) error {
-	transport := &kafka.Transport{SASL: kafkaplain.Mechanism{Username: user, Password: password}}
+	transport := &kafka.Transport{SASL: kafkaGoMechanism(user, password), TLS: tlsConfig()}
 	writer := &kafka.Writer{Addr: kafka.TCP(address), Topic: topic, Transport: transport, BatchSize: batch}
 	// By default it waits for no answer.
 	writer.RequiredAcks = kafka.RequireAll

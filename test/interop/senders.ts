@@ -1,0 +1,104 @@
+/**
+ * For each Kafka client a program that sends the lines of its input to a topic. It signs in by PLAIN without TLS, unless its
+ * environment says otherwise: see `Security`.
+ */
+import { spawn } from "node:child_process";
+import { join } from "node:path";
+import process from "node:process";
+import type { NativeClient } from "../../src/client/native_client.ts";
+import { PartitionReader } from "../../src/client/partition_reader.ts";
+import { BUN, ROOT } from "../../tools/paths.mjs";
+import { buildGoProgram } from "./go_program.mjs";
+import { JAVA_FLAGS, kafkaClassPath } from "./kafka_libraries.mjs";
+import { pythonEnvironment } from "./python_program.mjs";
+import { debianProgram, install } from "./suite.mjs";
+
+export interface Security {
+  /** Of SASL; empty: it does not sign in. */
+  readonly SEND_MECHANISM?: string;
+  /** The file of the authority that it trusts: it speaks TLS. */
+  readonly SEND_CA?: string;
+  /** One file with its own key and certificate. */
+  readonly SEND_IDENTITY?: string;
+}
+
+interface Program {
+  readonly command: string;
+  readonly args: readonly string[];
+  readonly env?: NodeJS.ProcessEnv;
+}
+
+/** The program that sends the lines of its input to a topic, as a user. */
+export type Prepare = (cache: string) => (address: string, topic: string, user: string, password: string) => Program;
+
+const programs = join(ROOT, "test/interop/programs");
+const RUN_MS_MAX = 120_000;
+
+const python = (client: string, requirement: string): Prepare => (cache) => {
+  const env = pythonEnvironment(cache, requirement);
+  return (...to) => ({ command: "python3", args: [join(programs, "send.py"), client, ...to], env });
+};
+const go = (client: string): Prepare => (cache) => {
+  const { program } = buildGoProgram(cache, "send", "github.com/IBM/sarama");
+  return (...to) => ({ command: program, args: [client, ...to] });
+};
+const javaScript = (client: string, command: string): Prepare => () => (...to) => ({
+  command,
+  args: [join(programs, "send.mjs"), client, ...to],
+});
+
+export const CLIENTS: Readonly<Record<string, Prepare>> = {
+  "kcat": (cache) => {
+    const { command, env } = debianProgram(cache, "kcat", ["kcat", "librdkafka1", "libyajl2"]);
+    return (...to) => ({ command: "sh", args: [join(programs, "send_kcat.sh"), command, ...to], env });
+  },
+  "confluent-kafka-python": python("confluent-kafka-python", "confluent-kafka==2.16.1"),
+  "kafka-python": python("kafka-python", "kafka-python==3.0.12"),
+  "aiokafka": python("aiokafka", "aiokafka[lz4,snappy,zstd]==0.14.0"),
+  "Java kafka-clients": (cache) => {
+    const classPath = kafkaClassPath(cache);
+    const classes = join(cache, "classes");
+    install("javac", ["-cp", classPath, "-d", classes, join(programs, "Send.java")]);
+    return (...to) => ({ command: "java", args: [...JAVA_FLAGS, "-cp", `${classes}:${classPath}`, "Send", ...to] });
+  },
+  "sarama": go("sarama"),
+  "franz-go": go("franz-go"),
+  "segmentio/kafka-go": go("segmentio/kafka-go"),
+  "kafkajs on Node.js": javaScript("kafkajs", "node"),
+  "kafkajs on Bun": javaScript("kafkajs", BUN),
+  "@platformatic/kafka on Node.js": javaScript("platformatic", "node"),
+  "@platformatic/kafka on Bun": javaScript("platformatic", BUN),
+};
+
+/** Null when it has sent everything; else what it says. */
+export function send(
+  { command, args, env = process.env }: Program,
+  values: readonly string[],
+  security: Security = {},
+): Promise<string | null> {
+  return new Promise((resolve) => {
+    const child = spawn(command, args, { env: { ...env, ...security }, cwd: ROOT, stdio: "pipe" });
+    const timer = setTimeout(() => child.kill("SIGKILL"), RUN_MS_MAX);
+    let said = "";
+    for (const stream of [child.stdout, child.stderr]) {
+      stream.on("data", (chunk) => said = (said + chunk).slice(-9_000));
+    }
+    child.on("error", (error) => resolve(error.message));
+    child.on("close", (code, signal) => {
+      clearTimeout(timer);
+      resolve(code === 0 ? null : `it ended with ${code ?? signal}: ${said.trim().replace(/\s*\n\s*/g, " | ")}`);
+    });
+    child.stdin.on("error", () => {});
+    child.stdin.end(values.map((value) => `${value}\n`).join(""));
+  });
+}
+
+export async function readAll(client: NativeClient, topic: string): Promise<string[]> {
+  const { highWatermark: end } = await client.fetch({ topic, partition: 0, offset: "earliest", maxRecords: 1 });
+  const reader = new PartitionReader(client, { topic, partition: 0, next: 0, end });
+  const values: string[] = [];
+  for (let records = await reader.read(1e6); records !== null; records = await reader.read(1e6)) {
+    values.push(...records.map(({ value }) => new TextDecoder().decode(value!)));
+  }
+  return values;
+}
