@@ -9,6 +9,8 @@ import { commandFor } from "./runtime.ts";
 /** Where a server listens; what it does not have is missing. */
 export interface ServerAddresses {
   readonly binaryPort?: number;
+  /** Of an encrypted broker: a binary port without TLS. */
+  readonly plainPort?: number | undefined;
   readonly httpPort?: number;
 }
 

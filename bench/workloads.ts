@@ -8,6 +8,7 @@ import { kafkaCodec } from "./workloads/kafka_codec.ts";
 import { kafkaCodecs } from "./workloads/kafka_codecs.ts";
 import { kafkaConnections } from "./workloads/kafka_connections.ts";
 import { kafkaPeer } from "./workloads/kafka_peer.ts";
+import { kafkaTls } from "./workloads/kafka_tls.ts";
 import { logAppend } from "./workloads/log_append.ts";
 import { logAppendFsync } from "./workloads/log_append_fsync.ts";
 import { kafkaCompact, logCompact } from "./workloads/log_compact.ts";
@@ -21,6 +22,7 @@ import { lsmPutFsync } from "./workloads/lsm_put_fsync.ts";
 import { lsmGet, lsmScan } from "./workloads/lsm_read.ts";
 import { lsmReadAmplification } from "./workloads/lsm_read_amplification.ts";
 import { manyPartitions } from "./workloads/many_partitions.ts";
+import { manyTopics } from "./workloads/many_topics.ts";
 import { nativeFetch } from "./workloads/native_fetch.ts";
 import { nativeProduce } from "./workloads/native_produce.ts";
 import { raftCore } from "./workloads/raft_core.ts";
@@ -55,6 +57,7 @@ export const WORKLOADS: readonly Workload[] = [
   raftCore,
   treeLog,
   manyPartitions,
+  manyTopics,
   nativeProduce,
   nativeFetch,
   httpProduce,
@@ -65,6 +68,7 @@ export const WORKLOADS: readonly Workload[] = [
   startUp,
   bucket,
   kafkaPeer,
+  kafkaTls,
   kafkaCluster,
   clusterPartitions,
   kafkaConnections,

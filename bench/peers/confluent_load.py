@@ -6,6 +6,7 @@ JSON is one of, with the answer as one line of JSON:
   {"do": "produce", "topic", "bytes", "seconds"}                 {"records", "seconds"}: acknowledged by all
   {"do": "consume", "topic", "partitions", "records"}            {"records", "bytes", "seconds"}
   {"do": "latency", "topic", "rate", "seconds"}                  {"p50", "p99", "records"}: ms from send to poll
+Each may have "client": more settings of librdkafka.
 """
 
 import json
@@ -128,5 +129,6 @@ def latency(topic, rate, seconds):
 
 
 options = json.loads(sys.argv[2])
+BASE.update(options.pop("client", {}))
 run = {"create": create, "delete": delete, "produce": produce, "consume": consume, "latency": latency}[options.pop("do")]
 print(json.dumps(run(**options)))

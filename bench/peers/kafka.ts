@@ -54,13 +54,20 @@ export async function startKafkaCluster(
   const nodes: KafkaNode[] = [];
   for (let id = 1; id <= count; id++) nodes.push({ id, port: await freePort(), controllerPort: await freePort() });
   const starts = await Promise.allSettled(
-    nodes.map((node) => startNode(libraries, { ...propertiesOf(node, nodes), ...overrides }, node, parentFolder)),
+    nodes.map((node) => startNode(libraries, overridden(propertiesOf(node, nodes), overrides), node, parentFolder)),
   );
   const running = starts.flatMap((start) => start.status === "fulfilled" ? [start.value] : []);
   const failed = starts.find((start) => start.status === "rejected");
   if (failed === undefined) return running;
   for (const node of running) await node.stop();
   throw failed.reason;
+}
+
+/** `listeners` come beside those that it needs to run. */
+function overridden(own: Record<string, string>, overrides: Readonly<Record<string, string>>): Record<string, string> {
+  const { listeners, ...others } = overrides;
+  const added = listeners === undefined ? [] : ["listeners", "advertised.listeners"];
+  return { ...own, ...Object.fromEntries(added.map((key) => [key, `${own[key]},${listeners}`])), ...others };
 }
 
 interface KafkaNode {

@@ -20,7 +20,12 @@ const KEPT_RECORDS = 400_000;
 const { dataPath, isEncrypted, trimEveryMs } = entryOptions<BrokerEntryOptions>();
 const platform = await currentPlatform();
 const tls = isEncrypted === true
-  ? { tlsCert: certificatePath("server.pem"), tlsKey: certificatePath("server.key") }
+  ? {
+    tlsCert: certificatePath("server.pem"),
+    tlsKey: certificatePath("server.key"),
+    listeners: new Map([["plain", { host: "127.0.0.1", port: 0 }]]),
+    plaintextListener: ["plain"],
+  }
   : {};
 const server = await startServer(platform, settingsWith({ data: dataPath, port: 0, httpPort: 0, ...tls }), {
   log: (level, message) => {
@@ -43,7 +48,7 @@ const timer = trimEveryMs === undefined ? null : setInterval(() => {
 }, trimEveryMs);
 
 await serveUntilInputEnds(
-  { binaryPort: server.binary.port, httpPort: server.http.port },
+  { binaryPort: server.binary.port, httpPort: server.http.port, plainPort: server.listeners.get("plain")?.port },
   async () => {
     if (timer !== null) clearInterval(timer);
     await trimming;
