@@ -179,7 +179,7 @@ function Settings({ path }: { path: string }) {
                   <Action title="Set" run={(form) => change(name, String(form.get("value")))}>
                     <label>
                       {name}
-                      <input name="value" value={value ?? ""} required />
+                      <input key={value} name="value" defaultValue={value ?? ""} required />
                     </label>
                   </Action>
                   {source === "topic" && (

@@ -27,7 +27,7 @@ export function Topics() {
               Name<input name="name" required pattern="[a-zA-Z0-9._\-]+" maxLength={249} />
             </label>
             <label>
-              Partitions<input name="partitions" type="number" min={1} max={10_000} value={1} required />
+              Partitions<input name="partitions" type="number" min={1} max={10_000} defaultValue="1" required />
             </label>
           </Action>
         )}

@@ -3,14 +3,13 @@
  * out. `SENTINEL_PICTURES=FOLDER` keeps a picture of each view.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { createServer, request as forward } from "node:http";
-import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import process from "node:process";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { startBroker } from "../clients/broker_process.mjs";
 import { equal, until } from "../clients/checks.mjs";
 import { ClusterProcesses } from "../processes/cluster_processes.ts";
+import { sentinel } from "../processes/sentinel_command.ts";
 import { findChromium, openPage } from "./chromium.mjs";
 import { check, runChecks } from "./counted_checks.mjs";
 import { cacheDirectory, install } from "./suite.mjs";
@@ -81,6 +80,14 @@ const fill = (page: Page, name: string, value: string) =>
     field.dispatchEvent(new Event("input", { bubbles: true }));
     field.dispatchEvent(new Event("change", { bubbles: true }));
   })()`);
+
+/** Until the page has drawn news of its node: what was typed must still be there. */
+async function untilRefreshed(page: Page): Promise<void> {
+  await page.run("performance.clearResourceTimings()");
+  await page.until(
+    `performance.getEntriesByType("resource").filter(({ name }) => name.includes("v1/node")).length > 1`,
+  );
+}
 
 /** Presses the tabulator until the focus is where it should come to. */
 async function tabTo(page: Page, isThere: string): Promise<void> {
@@ -212,6 +219,7 @@ const CHECKS: Readonly<Record<string, (opened: Opened) => Promise<void>>> = {
     await page.run(`[...document.querySelectorAll("tr")].find((row) => row.innerText.startsWith("retention.ms"))
       .querySelector("button").click()`);
     await fill(page, "value", "86400000");
+    await untilRefreshed(page);
     await click(page, "Set");
     await until(
       async () => (await send("GET", "/v1/topics/payments")).config["retention.ms"] === "86400000",
@@ -266,32 +274,14 @@ const CHECKS: Readonly<Record<string, (opened: Opened) => Promise<void>>> = {
   },
 };
 
-/** A proxy that wants a token for the API, as a broker does that has users. */
-async function withToken(http: string) {
-  const target = new URL(http);
-  const server = createServer((incoming, response) => {
-    const isAllowed = incoming.url === "/" && /html/.test(incoming.headers.accept ?? "") ||
-      incoming.headers.authorization === "Bearer secret";
-    if (!isAllowed) {
-      response.writeHead(401, { "content-type": "application/problem+json" }).end(`{"detail":"Who are you?"}`);
-      return;
-    }
-    const { url: path, method, headers } = incoming;
-    const outgoing = forward({ host: target.hostname, port: target.port, path, method, headers }, (answer) => {
-      response.writeHead(answer.statusCode!, answer.headers);
-      answer.pipe(response);
-    });
-    incoming.pipe(outgoing);
-  }).listen(0, "127.0.0.1");
-  await new Promise((resolve) => server.once("listening", resolve));
-  const { port } = server.address() as AddressInfo;
-  return { url: `http://127.0.0.1:${port}`, close: () => void (server.closeAllConnections(), server.close()) };
-}
-
 async function checkReadOnly(chromium: string, axe: string): Promise<void> {
-  const broker = await startBroker("bun", { args: [] });
-  const proxy = await withToken(broker.http);
-  const opened = await open(chromium, axe, proxy.url);
+  await using folder = await makeTemporaryDirectory();
+  const args = ["--secret-file", join(folder.path, "secret")];
+  writeFileSync(args[1]!, (await sentinel(["secret"])).out, { mode: 0o600 });
+  const broker = await startBroker("bun", { args });
+  const token = (await sentinel(["tokens", "create", "-admin", "-broker", broker.address, ...args])).out.trim();
+  const headers = { authorization: `Bearer ${token}` };
+  const opened = await open(chromium, axe, broker.http);
   try {
     const { page } = opened;
     await shows(page, "This broker asks who you are.");
@@ -299,13 +289,13 @@ async function checkReadOnly(chromium: string, axe: string): Promise<void> {
     await fill(page, "token", "wrong");
     await click(page, "Sign in");
     await shows(page, "The broker does not take this token.");
-    await fill(page, "token", "secret");
+    await fill(page, "token", token);
     await click(page, "Sign in");
     await shows(page, "Write a record");
     for (let first = 0; first < MANY_TOPICS; first += 100) {
       const puts = Array.from(
         { length: 100 },
-        (_, at) => fetch(`${broker.http}/v1/topics/tenant-${first + at}`, { method: "PUT" }),
+        (_, at) => fetch(`${broker.http}/v1/topics/tenant-${first + at}`, { method: "PUT", headers }),
       );
       for (const { status } of await Promise.all(puts)) equal(status, 201);
     }
@@ -317,7 +307,6 @@ async function checkReadOnly(chromium: string, axe: string): Promise<void> {
     await shows(page, "1 topic,");
   } finally {
     await opened.page.close();
-    proxy.close();
     await broker.stop();
   }
 }
