@@ -1,7 +1,11 @@
-# One broker with a disk of its own: kubectl apply -f sentinel.yaml
+# Three nodes, each with a disk of its own. Set `image` to where you have pushed it, then:
 #
-# Clients inside the cluster connect to sentinel-0.sentinel:9092, or to http://sentinel-http:8080.
-# The namespace's network policy decides who reaches it: the broker asks nobody who they are.
+#   sentinel secret | kubectl create secret generic sentinel --from-file=secret=/dev/stdin
+#   kubectl apply -f sentinel.yaml
+#   kubectl exec sentinel-0 -- sentinel cluster status
+#
+# Clients inside the cluster connect to sentinel:9092, or to http://sentinel-http:8080.
+# They need a user or a token, and so does Prometheus: docs/access.md.
 #
 # With TLS: mount the secret that cert-manager keeps, set SENTINEL_TLS_CERT and SENTINEL_TLS_KEY to its tls.crt and
 # tls.key, and give the three probes `scheme: HTTPS`. A renewed secret is taken without a restart.
@@ -30,15 +34,26 @@ spec:
   ports:
     - { name: http, port: 8080, targetPort: http }
 ---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: sentinel
+  labels: { app.kubernetes.io/name: sentinel }
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app.kubernetes.io/name: sentinel }
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: sentinel
   labels: { app.kubernetes.io/name: sentinel }
 spec:
-  # More than one would be brokers that do not know each other.
-  replicas: 1
+  # As many as SENTINEL_CLUSTER names. Before there are fewer: sentinel cluster remove.
+  replicas: 3
   serviceName: sentinel
+  # No node is ready before the others run.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app.kubernetes.io/name: sentinel }
@@ -50,6 +65,17 @@ spec:
         prometheus.io/port: "8080"
     spec:
       automountServiceAccountToken: false
+      # Else the service sentinel-http sets SENTINEL_HTTP_PORT to a URL, and no node starts.
+      enableServiceLinks: false
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels: { app.kubernetes.io/name: sentinel }
+      volumes:
+        - name: secret
+          secret: { secretName: sentinel }
       # A stop waits up to 30 s for requests in work, then closes the logs.
       terminationGracePeriodSeconds: 45
       securityContext:
@@ -68,11 +94,16 @@ spec:
             - name: POD_NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - { name: SENTINEL_ADVERTISE, value: "$(POD_NAME).sentinel.$(POD_NAMESPACE).svc:9092" }
+            - { name: SENTINEL_CLUSTER, value: "sentinel-0.sentinel,sentinel-1.sentinel,sentinel-2.sentinel" }
+            - { name: SENTINEL_SECRET_FILE, value: /etc/sentinel/secret }
+            - { name: SENTINEL_INSECURE, value: "false" }
           ports:
             - { name: kafka, containerPort: 9092 }
             - { name: http, containerPort: 8080 }
+            - { name: peers, containerPort: 9094 }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: secret, mountPath: /etc/sentinel, readOnly: true }
           resources:
             requests: { cpu: 500m, memory: 512Mi }
             limits: { memory: 2Gi }
@@ -82,7 +113,7 @@ spec:
             capabilities: { drop: [ALL] }
           # A recovery after a crash may take minutes; nothing listens before it is done.
           startupProbe:
-            httpGet: { path: /readyz, port: http }
+            httpGet: { path: /livez, port: http }
             periodSeconds: 2
             failureThreshold: 300
           readinessProbe:
