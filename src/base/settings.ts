@@ -73,7 +73,7 @@ const listenerList = () =>
   });
 
 export const SETTINGS = z.object({
-  port: flag(port.default(9092), { valueName: "PORT", help: "Kafka and native frames; 0: any free port" }),
+  port: flag(port.default(9092), { valueName: "PORT", help: "Kafka, gRPC and native frames; 0: any free port" }),
   data: flag(text().min(1, NOT_EMPTY).default("./data"), {
     valueName: "DIR",
     help: "where the log is kept",
@@ -210,7 +210,6 @@ export const SETTINGS = z.object({
   }),
   readyFile: flag(text().optional(), { valueName: "FILE", help: "write the addresses there once everything listens" }),
   memory: flag(trueOrFalse().default(false), { help: "keep everything in memory, nothing on disk" }),
-  grpcPort: notBuilt("PORT"),
   cluster: flag(nodeList.optional(), {
     valueName: "NODES",
     help: "the nodes that form a cluster, the same list on each: h1:9092,h2:9092,h3:9092; they meet on these ports + 2",

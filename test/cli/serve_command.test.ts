@@ -131,7 +131,7 @@ test("serve refuses configuration files that are none", async () => {
 
 test("serve refuses what is not built, unknown or out of range, with 2 and the flags", async () => {
   const cases: [string[], string][] = [
-    [["--grpc-port", "50051"], "-grpc-port is not built yet"],
+    [["--grpc-port", "50051"], "Unknown flag: -grpc-port"],
     [["--cluster", "h1,h2:0"], "-cluster: h2:0 is not host:port with a port from 1 to 65533"],
     [["--cluster", "h1,h2:9093,h1:9092"], "-cluster: names h1:9092 twice"],
     [["--cluster", "a,b,c,d,e,f,g,h,i,j"], "-cluster: has more than 9 nodes"],
