@@ -97,8 +97,11 @@ export interface ReadMemory {
   /** As much of `wantedBytes` as there is room for, at least a small part; to be given back when the read is over. */
   take(wantedBytes: number): number;
   giveBack(bytes: number): void;
-  /** A wait until there is room; null: `take` finds some now. Absent: reads never wait. */
-  awaitRoom?(wantedBytes: number): PendingRoom | null;
+  /**
+   * A wait until there is room; null: `take` finds some now. Absent: reads never wait. `hasAtMost` says whether all that
+   * there is to read has so many bytes at most: a small read need not wait behind large ones.
+   */
+  awaitRoom?(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): PendingRoom | null;
 }
 
 /** A read that waits for memory. */

@@ -220,6 +220,10 @@ export class LocalReplica implements Replica, LogOwner {
     return await this.#log.batchForTimestamp(timestamp, this.#log.committedOffset, from);
   }
 
+  tailBytes(from: Offset, bytesMax: number): number {
+    return from >= this.highWatermark ? 0 : this.#log.tailCache.bytesFrom(from, bytesMax);
+  }
+
   trimBefore(offset: Offset): Promise<void> {
     return this.#settings.bucket === undefined ? this.trimLocalBefore(offset) : this.#mustHavePast().trimBefore(offset);
   }

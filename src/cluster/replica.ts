@@ -79,6 +79,8 @@ export interface Replica {
   append(batches: readonly RecordBatch[], options?: AppendOptions): ReplicaAppend;
   /** Whole committed batches from `from` on; see `PartitionLog.read`. */
   read(from: Offset, maxBytes: number): RecordBatch[] | Promise<RecordBatch[]>;
+  /** The most that a read from `from` gives now. Infinity: more than `bytesMax`, or only the disk knows. */
+  tailBytes?(from: Offset, bytesMax: number): number;
   /**
    * Where the largest epoch up to `epoch` ends: the start of the next larger one, or the log's end. For one below all
    * that the log has, that epoch and the log's start. Null above them all.

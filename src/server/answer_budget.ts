@@ -4,6 +4,8 @@ import type { ByteBudget } from "./byte_budget.ts";
 
 /** Given out although little is left: whoever reads a log goes on, in small steps. */
 const GRANT_BYTES_MIN = 64 * 1024;
+/** So much more may be held for readers that lack no more than that grant. */
+const RESERVE_SHARE = 0.25;
 
 interface WaitingRead {
   readonly wantedBytes: number;
@@ -14,7 +16,7 @@ interface WaitingRead {
  * The part of all connections' memory that answers may take: from when their records are read until their clients have
  * taken them. The rest is always there for requests, so clients that do not read keep nobody from writing. While the part
  * is full, the next reads wait in the order in which they came; meanwhile clients are cut that have taken nothing for
- * `LIMITS.answerStallMsMax`.
+ * `LIMITS.answerStallMsMax`. Readers that keep up with their logs need little, and do not wait for that.
  */
 export class AnswerBudget implements ReadMemory {
   readonly bytesMax: number;
@@ -61,8 +63,10 @@ export class AnswerBudget implements ReadMemory {
     this.admitWaiting();
   }
 
-  awaitRoom(wantedBytes: number): PendingRoom | null {
+  awaitRoom(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): PendingRoom | null {
     if (this.#hasRoomFor(wantedBytes) && !this.isWanted) return null;
+    const hasReserve = this.#heldBytes < this.bytesMax * (1 + RESERVE_SHARE) && !this.#shared.isFull;
+    if (hasReserve && hasAtMost?.(GRANT_BYTES_MIN)) return null;
     let grant: (bytes: number) => void = () => {};
     const result = new Promise<number>((resolve) => grant = resolve);
     const read = { wantedBytes, grant };

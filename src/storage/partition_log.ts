@@ -68,7 +68,7 @@ export class PartitionLog implements OpenLog {
   unsentOffset: (() => Offset) | null = null;
 
   readonly #storage: LogStorage;
-  readonly #tailCache: TailCache;
+  readonly tailCache: TailCache;
   readonly #waiters = new LogWaiters();
   /** Appended and not written, in order. A truncation makes a new list: a running write keeps its own. */
   #queue: RecordBatch[] = [];
@@ -110,7 +110,7 @@ export class PartitionLog implements OpenLog {
     this.epochs = epochs;
     this.producers = producers;
     this.#storage = storage;
-    this.#tailCache = tailCache;
+    this.tailCache = tailCache;
     this.#endOffset =
       this.#writtenOffset =
       this.#durableOffset =
@@ -188,7 +188,7 @@ export class PartitionLog implements OpenLog {
     assert(batch.baseOffset === this.#endOffset, () => `batch ${batch.baseOffset} where ${this.#endOffset} is due`);
     this.epochs.append(batch);
     this.producers.append(batch, this.clock.monotonicMs());
-    this.#tailCache.append(batch, this.unsentOffset?.());
+    this.tailCache.append(batch, this.unsentOffset?.());
     this.#endOffset = batch.endOffset;
     this.#queue.push(batch);
     this.#queuedBytes += batch.sizeBytes;
@@ -414,7 +414,7 @@ export class PartitionLog implements OpenLog {
     this.#queuedBytes = this.#queue.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     this.epochs.truncateFrom(offset);
     this.producers.cutBackTo(offset);
-    this.#tailCache.truncateFrom(offset);
+    this.tailCache.truncateFrom(offset);
     this.#endOffset = offset;
     this.#writtenOffset = Math.min(this.#writtenOffset, offset);
     this.#durableOffset = Math.min(this.#durableOffset, offset);
@@ -437,7 +437,7 @@ export class PartitionLog implements OpenLog {
     // The files keep the old one until they have followed.
     this.epochs = LeaderEpochs.before(snapshot);
     this.producers.restore(producers, this.clock.monotonicMs());
-    this.#tailCache.clear();
+    this.tailCache.clear();
     this.#met.clear();
     this.#queue = [];
     this.#queuedBytes = 0;
@@ -536,7 +536,7 @@ export class PartitionLog implements OpenLog {
     const { maxBytes } = options;
     const upTo = Math.min(options.upTo, this.#endOffset);
     if (from >= upTo) return [];
-    return this.#tailCache.read(from, maxBytes, upTo) ??
+    return this.tailCache.read(from, maxBytes, upTo) ??
       (from >= this.#writtenOffset ? this.#readQueue(from, maxBytes, upTo) : this.#readStored(from, options));
   }
 
@@ -599,7 +599,7 @@ export class PartitionLog implements OpenLog {
   }
 
   forgetCached(offset: Offset): void {
-    this.#tailCache.dropBefore(offset);
+    this.tailCache.dropBefore(offset);
   }
 
   // -- Settings and end -----------------------------------------------------------------------------------------------
@@ -637,7 +637,7 @@ export class PartitionLog implements OpenLog {
       this.fail(thrown);
     }
     this.fail(this.#closedError());
-    this.#tailCache.clear();
+    this.tailCache.clear();
     this.producers.clear();
   }
 

@@ -117,6 +117,18 @@ export class TailCache {
     return found;
   }
 
+  /** Bytes from the batch that contains `from` to the end. Infinity: more than `bytesMax`, or not all of them are here. */
+  bytesFrom(from: Offset, bytesMax: number): number {
+    let bytes = 0;
+    for (let at = this.#batches.length - 1; at >= this.#first; at -= 1) {
+      const { batch } = this.#batches[at]!;
+      bytes += batch.sizeBytes;
+      if (bytes > bytesMax) break;
+      if (batch.baseOffset <= from) return bytes;
+    }
+    return Infinity;
+  }
+
   /** Drops the oldest batches until at least `bytes` of memory are free, or all that end up to `upTo`. */
   evict(bytes: number, upTo: Offset = Infinity): void {
     let freed = 0;

@@ -195,7 +195,7 @@ class WaitingFetch {
 
   async #readAll(): Promise<FetchedPartition[]> {
     const { maxBytes, memory } = this.#request;
-    const room = memory?.awaitRoom?.(maxBytes) ?? null;
+    const room = memory?.awaitRoom?.(maxBytes, (bytes) => this.#hasAtMost(bytes)) ?? null;
     const grantedBytes = room === null ? memory?.take(maxBytes) ?? maxBytes : await this.#grantOf(room);
     if (room !== null && grantedBytes === 0) return await this.#readTargets(0, false);
     const startedMs = this.#options.clock.monotonicMs();
@@ -207,6 +207,13 @@ class WaitingFetch {
     }
     if (!this.#request.isPeek) this.#options.latency.record(this.#options.clock.monotonicMs() - startedMs);
     return answer;
+  }
+
+  #hasAtMost(bytes: number): boolean {
+    let leftBytes = bytes;
+    return this.#targets.every(({ replica, offset }) =>
+      (leftBytes -= replica?.tailBytes?.(offset, leftBytes) ?? 0) >= 0
+    );
   }
 
   async #grantOf(room: PendingRoom): Promise<number> {

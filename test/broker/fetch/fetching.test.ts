@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
+import { ByteBudget } from "../../../src/server/byte_budget.ts";
 import { fetchOne, isLogOf, openBroker, produce, values, valuesOf } from "../broker_fixture.ts";
 
 /** Whether a promise is still open after all that could run has run. */
@@ -197,4 +198,35 @@ test("a fetch of a whole topic ends its wait when the topic gets partitions; oth
   assert.ok(await isPending(some.result));
   some.cancel();
   await some.result;
+});
+
+test("while answers have no room, a reader that lacks up to 64 KiB is served from a reserve, and others wait", async () => {
+  await using opened = await openBroker();
+  const { broker } = opened;
+  const { answers: memory } = new ByteBudget(8_000_000, 4_000_000);
+  const fetch = (...partitions: ReturnType<typeof one>[]) =>
+    broker.fetch({ partitions, minBytes: 1, waitMs: 1_000, maxBytes: 1_000_000, memory });
+  const isServed = async (...partitions: ReturnType<typeof one>[]): Promise<boolean> => {
+    const pending = fetch(...partitions);
+    pending.cancel();
+    return (await pending.result)[0]!.batches.length > 0;
+  };
+  // A batch has 72 bytes more than its one value.
+  for (const [topic, bytes] of [["below", 65_535], ["at", 65_536], ["above", 65_537]] as const) {
+    await produce(broker, topic, "x".repeat(bytes - 72));
+  }
+  memory.change(4_999_999);
+  const large = fetch(one("above", 0));
+  assert.ok(await isServed(one("below", 0)));
+  assert.ok(await isServed(one("at", 0), one("above", 1)));
+  assert.ok(!await isServed(one("above", 0)));
+  assert.ok(!await isServed(one("below", 0), one("at", 0)));
+  const following = fetch(one("above", 1));
+  await produce(broker, "above", "new");
+  assert.deepEqual(valuesOf((await following.result)[0]!), ["new"]);
+  memory.change(1);
+  assert.ok(!await isServed(one("below", 0)));
+  memory.change(-5_000_000);
+  assert.equal((await large.result)[0]!.batches.length, 2);
+  assert.equal(memory.heldBytes, 0);
 });
