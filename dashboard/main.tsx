@@ -26,7 +26,9 @@ function App() {
           ))}
         </nav>
         <span role="status">
-          {fault === null ? <Mark kind="good">Connected</Mark> : <Mark kind="bad">{fault.message}</Mark>}
+          {fault === null
+            ? <Mark kind="good">Connected</Mark>
+            : <Mark kind="bad">{needsToken.value ? "Not signed in" : fault.message}</Mark>}
         </span>
       </header>
       <main>
