@@ -1,4 +1,5 @@
-/** The three simulated worlds, and which one plays a scenario. */
+/** The simulated worlds, and which one plays a scenario. */
+import { BUCKET_PROBES, BucketWorld } from "./bucket/bucket_world.ts";
 import { CLUSTER_PROBES } from "./cluster/cluster_probes.ts";
 import { CLUSTER_SCENARIOS } from "./cluster/cluster_swarm.ts";
 import { ClusterWorld } from "./cluster/cluster_world.ts";
@@ -27,6 +28,7 @@ export const WORLDS: readonly WorldKind[] = [
     probes: REPLICAS_PROBES,
   },
   { about: "a whole cluster", Run: ClusterWorld, scenarios: Object.keys(CLUSTER_SCENARIOS), probes: CLUSTER_PROBES },
+  { about: "a cluster with a bucket", Run: BucketWorld, scenarios: ["bucket"], probes: BUCKET_PROBES },
 ];
 
 /** Fails with a plain `Error` that names the scenarios. */

@@ -1,6 +1,6 @@
 /** A world of several hosts, each with a disk of its own and a node of one cluster, and clients that know all of them. */
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
-import type { Broker } from "../../../src/broker/broker.ts";
+import { Broker } from "../../../src/broker/broker.ts";
 import { Probes } from "../probes.ts";
 import type { Script } from "../script.ts";
 import { HostsRun } from "../hosts/hosts_run.ts";
@@ -26,7 +26,9 @@ export class ClusterWorld extends HostsRun {
   readonly hosts: readonly NodeHost[];
   /** Those that clients use now. */
   readonly topics: TopicHistory[] = [];
-  readonly membership = new Membership();
+  /** Settings that every topic gets. */
+  readonly topicConfig: Readonly<Record<string, string>> = {};
+  membership = new Membership();
   readonly #tables = new EqualTables();
   #nextLookUs = 0;
 
@@ -39,8 +41,17 @@ export class ClusterWorld extends HostsRun {
     this.hosts = names.map((name) => new NodeHost(this, name, names));
   }
 
-  play(): Promise<void> {
-    return playCluster(this);
+  async play(): Promise<void> {
+    await playCluster(this);
+    this.isDone = true;
+  }
+
+  openBroker(...args: Parameters<typeof Broker.open>): ReturnType<typeof Broker.open> {
+    return Broker.open(...args);
+  }
+
+  closeBroker(broker: Broker): Promise<void> {
+    return broker.close();
   }
 
   look(): void {

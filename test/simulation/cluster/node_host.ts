@@ -2,7 +2,7 @@
 import type { SimulatedProcess } from "../../../adapters/simulation/platform.ts";
 import type { SentinelError } from "../../../src/base/errors.ts";
 import { settingsWith } from "../../../src/base/settings.ts";
-import { Broker } from "../../../src/broker/broker.ts";
+import type { Broker } from "../../../src/broker/broker.ts";
 import { joinCluster } from "../../../src/server/peers/formation.ts";
 import { DATA_PATH, Host } from "../hosts/host.ts";
 import { Violation } from "../observation.ts";
@@ -31,7 +31,7 @@ export class NodeHost extends Host<Broker> {
   }
 
   protected close(broker: Broker): Promise<void> {
-    return broker.close();
+    return this.#world.closeBroker(broker);
   }
 
   protected async open(process: SimulatedProcess): Promise<Broker> {
@@ -52,7 +52,7 @@ export class NodeHost extends Host<Broker> {
     const cluster = await joinCluster(process.platform, settings, { log: () => {} });
     const { clusterId, nodeId } = cluster.directory;
     world.membership.note(this.name, clusterId, nodeId);
-    const { broker, report } = await Broker.open(process.platform, settings, {
+    const { broker, report } = await world.openBroker(process.platform, settings, {
       cluster,
       onError: (error) => this.#onError(error),
     });

@@ -25,5 +25,4 @@ export async function playCluster(world: ClusterWorld): Promise<void> {
   if (deleteOneIn === 0) world.begin(() => callWithKeys(world, world.topics[0]!.partitions[0]!));
   await world.endActorsAfter(durationMs, () => world.heal());
   await finishCluster(world, actors, committers);
-  world.isDone = true;
 }

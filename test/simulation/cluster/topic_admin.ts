@@ -71,7 +71,7 @@ export class TopicAdmin {
   /** Resolves with the topic's id when a majority has it: then no older one of its name can take a record. */
   async #make(name: string, partitions: number): Promise<string> {
     const { world } = this.#client;
-    const config = { "segment.bytes": String(world.configuration.segmentBytes) };
+    const config = { "segment.bytes": String(world.configuration.segmentBytes), ...world.topicConfig };
     let topicId: string | undefined;
     await this.#change(`${name} cannot be made`, async (broker) => {
       await unless("topic_exists", broker.createTopic(name, { partitions, config }));
