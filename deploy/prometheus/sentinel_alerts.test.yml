@@ -67,3 +67,15 @@ tests:
             exp_annotations:
               summary: 9 partitions have no leader
               description: They take and give nothing until most of their nodes are back. sentinel cluster status names them.
+  - interval: 1m
+    input_series:
+      - { series: 'sentinel_bucket_failures_total{instance="always"}', values: "0+1x20" }
+      - { series: 'sentinel_bucket_failures_total{instance="once"}', values: "0x17 3x3" }
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: SentinelBucketFails
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: always }
+            exp_annotations:
+              summary: always cannot use its bucket
+              description: The backup grows old, and the disk keeps all that is not uploaded. The log says why.

@@ -83,3 +83,10 @@ groups:
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.instance }} cannot be compacted"
           description: "They grow without bound. The log says why."
+      - alert: SentinelBucketFails
+        expr: increase(sentinel_bucket_failures_total[5m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its bucket"
+          description: "The backup grows old, and the disk keeps all that is not uploaded. The log says why."

@@ -142,6 +142,13 @@ export class PartitionPast implements LogPast {
     }
   }
 
+  timestampNear(offset: Offset): TimestampMs | null {
+    const manifest = this.#manifest;
+    if (manifest === null || offset < manifest.startOffset || offset >= endOf(manifest)) return null;
+    const { maxTimestamp } = manifest.segments[this.#segmentOf(manifest, offset)]!;
+    return maxTimestamp < 0 ? null : maxTimestamp;
+  }
+
   epochAt(offset: Offset): Epoch {
     return this.#manifest === null ? -1 : epochIn(this.#manifest, offset);
   }

@@ -130,7 +130,7 @@ export class LocalReplica implements Replica, LogOwner {
   get followers(): readonly FollowerState[] {
     if (!this.isLeader) return [];
     return (this.#rule.followers ?? []).map(({ replica: { node }, matchOffset, caughtUpMs }) => {
-      const lag = Math.max(0, this.highWatermark - Math.max(matchOffset, this.startOffset));
+      const lag = Math.max(0, this.highWatermark - Math.max(matchOffset, this.localStartOffset));
       return { node, lag, isInSync: lag === 0 || this.#clock.monotonicMs() - caughtUpMs < LIMITS.replicaLagMsMax };
     });
   }

@@ -19,6 +19,8 @@ export interface LogPast {
   read(from: Offset, maxBytes: number): Promise<RecordBatch[]>;
   epochAt(offset: Offset): Epoch;
   endOfEpoch(epoch: Epoch): { readonly epoch: Epoch; readonly endOffset: Offset } | null;
+  /** The newest time in the segment that has `offset`, without a request; null: not known. */
+  timestampNear(offset: Offset): TimestampMs | null;
   /** These two are about the whole log. */
   batchForTimestamp(timestamp: TimestampMs, from: Offset): Promise<RecordBatch | null>;
   trimBefore(offset: Offset): Promise<void>;

@@ -214,3 +214,25 @@ deepTest("an old copy of the disk never drops its records for others at the same
   await world.pass(A_WHILE_MS);
   assert.equal(await world.values(1), "other");
 });
+
+deepTest("metrics know how far a group is behind without asking the store", async () => {
+  const world = await LoneWorld.with("a");
+  world.store.fateOf = () => ({ doneMs: null, answerMs: 60_000 });
+  await world.pass(A_WHILE_MS);
+  const lag = { groupId: "g", topic: "orders", partition: 0, offset: 0, end: 1, lag: 1, advancedMs: 0 };
+  const [lagMs] = await world.done(world.broker.groups.lagsMs([lag]));
+  assert.ok(lagMs! > A_WHILE_MS && lagMs! < A_WHILE_MS + 5_000, String(lagMs));
+});
+
+deepTest("at the limit of segments uploads stop, and the disk keeps the rest", async () => {
+  const { segmentsMax } = BUCKET_LIMITS;
+  Object.assign(BUCKET_LIMITS, { segmentsMax: 2 });
+  try {
+    const world = await LoneWorld.with("a", "b");
+    await world.write("c");
+    await world.said(/2 segments there, which is the limit/);
+    assert.deepEqual([await world.values(), await world.offset("earliest-local")], ["abc", 2]);
+  } finally {
+    Object.assign(BUCKET_LIMITS, { segmentsMax });
+  }
+});

@@ -46,6 +46,8 @@ export class LagTimes {
 
   /** Null: the partition cannot be read, or its records have no time. Infinity: none has come yet. */
   async #read(replica: Replica, offset: Offset): Promise<TimestampMs | null> {
+    // Metrics must not wait for a bucket: they are how one learns that it fails.
+    if (replica.past && offset < replica.past.localStartOffset) return replica.past.timestampNear(offset);
     try {
       let [batch] = await replica.read(offset, 1);
       for (let passed = 0; batch?.isControl && passed < ELECTIONS_MAX; passed++) {
