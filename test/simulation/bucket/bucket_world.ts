@@ -2,7 +2,13 @@
  * A whole cluster with all its faults, whose disks keep little beside a bucket. The store is slow, refuses, loses answers
  * and does requests late. At the end all disks are lost, and a new cluster is restored while the faults go on.
  */
-import { REFUSED, type RequestFate, SERVED, SimulatedBucket, SimulatedStore } from "../../../adapters/simulation/bucket.ts";
+import {
+  REFUSED,
+  type RequestFate,
+  SERVED,
+  SimulatedBucket,
+  SimulatedStore,
+} from "../../../adapters/simulation/bucket.ts";
 import { Volume } from "../../../adapters/simulation/volume.ts";
 import { asSentinelError } from "../../../src/base/errors.ts";
 import type { Settings } from "../../../src/base/settings.ts";
@@ -46,7 +52,10 @@ export class BucketWorld extends ClusterWorld {
   readonly #tiers = new WeakMap<Broker, BucketTier>();
   #goneUntilMs = 0;
   #lookMs = 0;
-  override readonly topicConfig = { "storage.engine": "log", "local.retention.bytes": this.#random.pick(["0", "2000"]) };
+  override readonly topicConfig = {
+    "storage.engine": "log",
+    "local.retention.bytes": this.#random.pick(["0", "2000"]),
+  };
 
   override async play(): Promise<void> {
     this.#store.fateOf = () => this.#drawFate();
@@ -64,7 +73,10 @@ export class BucketWorld extends ClusterWorld {
     // A partition may be moved to a single node.
     const majority = this.probes.fired.has("move") ? 1 : 2;
     for (const partition of this.topics.flatMap(({ partitions }) => partitions)) {
-      this.probes.sometimes("a record was only in the bucket", majorityOrBucket(partition, volumes, majority, this.#store));
+      this.probes.sometimes(
+        "a record was only in the bucket",
+        majorityOrBucket(partition, volumes, majority, this.#store),
+      );
     }
   }
 

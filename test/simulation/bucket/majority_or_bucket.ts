@@ -1,7 +1,13 @@
 /** Looks into the disks and the store themselves: no broker is asked. */
 import type { SimulatedStore } from "../../../adapters/simulation/bucket.ts";
 import type { Volume } from "../../../adapters/simulation/volume.ts";
-import { decodeDocument, folderOf, MANIFEST, MANIFEST_NAME, type UploadedSegment } from "../../../src/bucket/documents.ts";
+import {
+  decodeDocument,
+  folderOf,
+  MANIFEST,
+  MANIFEST_NAME,
+  type UploadedSegment,
+} from "../../../src/bucket/documents.ts";
 import { readRecords } from "../../../src/records/read_records.ts";
 import { isBatchFault, parseRecordBatch } from "../../../src/records/record_batch.ts";
 import type { PartitionHistory } from "../cluster/history.ts";
@@ -15,14 +21,25 @@ const recordsOfObjects = new WeakMap<Uint8Array, readonly string[]>();
  * Each record that a client knows to be committed is synced on `majority` disks, or is in an object that the manifest
  * names. Returns whether one is on no disk.
  */
-export function majorityOrBucket(partition: PartitionHistory, volumes: readonly Volume[], majority: number, store: SimulatedStore): boolean {
+export function majorityOrBucket(
+  partition: PartitionHistory,
+  volumes: readonly Volume[],
+  majority: number,
+  store: SimulatedStore,
+): boolean {
   const disks = volumes.map((volume) => new Set(recordsOnDisk(volume, partition)));
-  const uploaded = new Set(segmentsIn(store, partition).flatMap(({ name }) => {
-    const { bytes } = store.objects.get(`${folderOf(partition.topicId, partition.partition)}${name}.log`) ?? {};
-    if (bytes === undefined) throw new Violation("I18", `${partition.name}: the manifest names ${name}, which is missing`);
-    if (!recordsOfObjects.has(bytes)) recordsOfObjects.set(bytes, recordsIn(bytes));
-    return recordsOfObjects.get(bytes)!;
-  }));
+  const uploaded = new Set(
+    segmentsIn(store, partition).flatMap(({ name }) => {
+      const { bytes } = store.objects.get(`${folderOf(partition.topicId, partition.partition)}${name}.log`) ?? {};
+      if (bytes === undefined) {
+        throw new Violation("I18", `${partition.name}: the manifest names ${name}, which is missing`);
+      }
+      if (!recordsOfObjects.has(bytes)) {
+        recordsOfObjects.set(bytes, recordsIn(bytes));
+      }
+      return recordsOfObjects.get(bytes)!;
+    }),
+  );
   let isOffDisks = false;
   for (const [offset, value] of partition.records) {
     const record = `${offset} ${value}`;
@@ -57,7 +74,9 @@ function recordsIn(bytes: Uint8Array): string[] {
     const batch = parseRecordBatch(bytes, position, { verifyCrc: true, batchBytesMax: bytes.length });
     if (isBatchFault(batch)) return found;
     const records = batch.isControl ? [] : readRecords(batch);
-    if (Array.isArray(records)) found.push(...records.map(({ offset, value }) => `${offset} ${decoder.decode(value!)}`));
+    if (Array.isArray(records)) {
+      found.push(...records.map(({ offset, value }) => `${offset} ${decoder.decode(value!)}`));
+    }
     position += batch.sizeBytes;
   }
 }
