@@ -1,5 +1,7 @@
 /** As `limits.ts`, for a broker with `--bucket`. */
 export const BUCKET_LIMITS = {
+  /** Failures at which a start gives up a bucket that has never worked. Good stores answer 500 now and then. */
+  firstTriesMax: 4,
   /** Segments that a node uploads at once. Each has one part in memory. */
   uploadsMax: 4,
   /** One request of an upload. S3 takes no part below 5 MiB. */

@@ -114,16 +114,19 @@ export class BucketTier implements BucketHooks {
     });
     const hasUsedIt = this.#catalog.entries.some(isInBucket);
     let claiming: Promise<void> | null = null;
-    while (!this.#isClaimed) {
+    for (let failures = 0; !this.#isClaimed;) {
       try {
-        claiming = this.#claim();
+        claiming = this.#claim({ atOnce: failures === 0 && !hasUsedIt && !this.settings.restore });
         await (hasUsedIt ? this.inTime(claiming) : claiming);
       } catch (thrown) {
         const error = asSentinelError(thrown);
         const { isRestoring } = this.#catalog;
-        if (!this.#isClosed && !(error.row.retryable && (hasUsedIt || (isRestoring && this.#isProbed)))) throw error;
-        this.report(isRestoring ? "The restore waits" : "The broker starts without its bucket", error);
-        if (!isRestoring) break;
+        failures += 1;
+        const goesOn = hasUsedIt || (isRestoring && this.#isProbed) || failures < BUCKET_LIMITS.firstTriesMax;
+        if (!this.#isClosed && !(error.row.retryable && goesOn)) throw error;
+        const waits = isRestoring || !hasUsedIt;
+        this.report(waits ? "The start waits" : "The broker starts without its bucket", error);
+        if (!waits) break;
         await claiming?.catch(() => {});
       }
       if (this.#isClosed) break;
@@ -183,9 +186,8 @@ export class BucketTier implements BucketHooks {
     this.log("warn", `${what}: ${message}`);
   }
 
-  async #claim(): Promise<void> {
-    const isFirstUse = !this.settings.restore && !this.#catalog.entries.some(isInBucket);
-    if (!this.#isProbed) await probeBucket(this.bucket, this.random, { atOnce: isFirstUse });
+  async #claim(probe = { atOnce: false }): Promise<void> {
+    if (!this.#isProbed) await probeBucket(this.bucket, this.random, probe);
     this.#isProbed = true;
     this.#isClaimed = await this.#catalog.claim();
   }

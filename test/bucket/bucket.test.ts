@@ -236,3 +236,13 @@ deepTest("at the limit of segments uploads stop, and the disk keeps the rest", a
     Object.assign(BUCKET_LIMITS, { segmentsMax });
   }
 });
+
+deepTest("a first start outlasts a few errors of the store, and no more", async () => {
+  const start = (errors: number): Promise<void> => {
+    const world = new LoneWorld();
+    world.store.fateOf = (operation) => operation === "remove" && errors-- > 0 ? REFUSED : SERVED;
+    return world.restart();
+  };
+  await start(BUCKET_LIMITS.firstTriesMax - 1);
+  await assert.rejects(start(BUCKET_LIMITS.firstTriesMax), /Cannot remove probes/);
+});

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 import { BucketDocument, emptyManifest, MANIFEST } from "../../src/bucket/documents.ts";
+import { inParallel } from "../../src/storage/in_parallel.ts";
 import { ROOT } from "../../tools/paths.mjs";
 import { currentPlatform } from "../adapters/current.ts";
 import { checkBucket } from "../conformance/bucket.ts";
@@ -45,7 +46,9 @@ async function ask({ http }: BrokerProcess, path: string, method = "GET", body?:
     const response = await fetch(http + path, { method, headers, body: text });
     const answer = await response.json();
     if (response.ok) return answer;
-    assert.ok(response.status >= 503 && Date.now() < endMs, JSON.stringify(answer));
+    // So says a node about a new topic that it does not have yet.
+    const isBehind = answer.detail.endsWith("removed meanwhile");
+    assert.ok((response.status >= 503 || isBehind) && Date.now() < endMs, JSON.stringify(answer));
   }
 }
 
@@ -209,17 +212,19 @@ const CHECKS: Readonly<Record<string, (site: Site) => Promise<void>>> = {
     checkBucket(store.bucket(prefix), IS_NAMED ? 1_001 : 3),
 
   async "two leaders race for a manifest, and one wins"({ store, prefix }) {
-    await Promise.all(Array.from({ length: 100 }, async (_, key) => {
+    await inParallel(100, async (key) => {
       const leaders = [1, 2].map(() =>
         new BucketDocument({ bucket: store.bucket(prefix), random }, `${key}`, MANIFEST)
       );
       for (const round of ["made", "replaced"]) {
         for (const leader of leaders) await leader.load();
-        const won = await Promise.all(leaders.map((leader, epoch) => leader.swap(emptyManifest("", epoch))));
+        // A busy SeaweedFS answers 500 now and then.
+        const swap = (epoch: number) => leaders[epoch]!.swap(emptyManifest("", epoch));
+        const won = await Promise.all([0, 1].map((epoch) => swap(epoch).catch(() => swap(epoch))));
         assert.deepEqual(won.toSorted(), [false, true], round);
         assert.equal((await leaders[0]!.load())!.epoch, won.indexOf(true));
       }
-    }));
+    });
   },
 
   async "a store that ignores conditions is refused, and wrong keys are named"(site) {
