@@ -353,12 +353,12 @@ class GroupMember implements CommitRule {
       ...{ me: this.#me, voters, wanted },
       hasCaughtUp: (replica) => stateOf(replica)?.hasCaughtUp ?? false,
       isGone: (replica) =>
-        !isSameReplica(group.presentOn(replica.node) ?? replica, replica) ||
+        !isSameReplica(group.presentOn(replica.node) ?? replica, replica) || stateOf(replica)?.hasAnswered === false ||
         nowMs - (stateOf(replica)?.heardMs ?? nowMs) >= LIMITS.raftElectionMs,
     });
     if (next === null) return;
     // A leader that goes lets the next one do it: then nobody who waits for his records is left without an answer.
-    if (voters.length > 1 && !isIn(next, this.#me)) group.handOver(nowMs);
+    if (!isIn(next, this.#me)) group.handOver(nowMs);
     else group.changeVoters(next);
   }
 

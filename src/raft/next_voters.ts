@@ -29,8 +29,9 @@ function nextStep({ me, voters, wanted, hasCaughtUp, isGone }: MembersChange): V
   const added = wanted.filter((replica) => !isIn(voters, replica));
   const removed = voters.filter((voter) => !isIn(wanted, voter));
   if (added.length + removed.length === 0) return null;
-  // Two would both be needed: a single voter goes on alone until all others are there.
-  if (voters.length === 1) return added.every(hasCaughtUp) ? wanted : null;
+  // Two would both be needed: a single voter goes on alone until all others are there. It stays for this step: after a
+  // crash it may be the only one that knows the new set, and only a voter asks for votes.
+  if (voters.length === 1) return added.every(hasCaughtUp) ? [...wanted, ...removed] : null;
 
   const others = removed.filter((voter) => !isSameReplica(voter, me));
   const gone = others.find(isGone);

@@ -61,7 +61,7 @@ export class Progress {
   }
 
   beginHeartbeat(committedOffset: Offset): void {
-    this.hasCaughtUp = this.matchOffset >= this.#committedAtHeartbeat;
+    this.hasCaughtUp = this.hasAnswered && this.matchOffset >= this.#committedAtHeartbeat;
     if (this.hasCaughtUp) this.caughtUpMs = this.heardMs;
     this.#committedAtHeartbeat = committedOffset;
   }

@@ -41,7 +41,8 @@ async function replicaAmong(voters: readonly number[]) {
   const elect = async (): Promise<void> => {
     for (const isPreVote of [true, false]) await hear({ kind: "VoteReply", epoch: 1, isPreVote, isGranted: true });
   };
-  return { scheduler, disk, stored, log, replica, hear, elect };
+  const pass = (untilMs: number) => scheduler.run(immediateMacrotask, () => clock.monotonicMs() >= untilMs);
+  return { scheduler, disk, stored, log, replica, hear, elect, pass };
 }
 
 /** Node 2 leads epoch 2, and has committed one record. */
@@ -91,4 +92,23 @@ test("a replica closes also with a full disk: nobody waits for it then, and no t
   await refused;
   assert.throws(() => replica.append([batchOf(1)]), STOPS);
   assert.equal(await scheduler.run(immediateMacrotask, () => scheduler.nowUs > 60_000_000), false);
+});
+
+test("a replica that has never answered does not become a voter, also when there is nothing to catch up with", async () => {
+  const { replica, pass } = await replicaAmong([1]);
+  replica.setMembers([1, 2]);
+  await pass(900);
+  assert.equal(replica.members!.voters.length, 1);
+});
+
+test("a new leader removes no voter while the rest would need one that it has never heard", async () => {
+  const { replica, hear, elect, pass } = await replicaAmong([1, 2, 3]);
+  await elect();
+  const { acknowledged } = replica.append([batchOf(1, { records: 1 })]);
+  const offsets = { matchOffset: 1, endOffset: 1, startOffset: 0 };
+  await hear({ kind: "AppendReply", epoch: 1, round: 1, isFull: false, diverging: null, ...offsets });
+  await acknowledged;
+  replica.setMembers([1, 3]);
+  await pass(900);
+  assert.equal(replica.members!.voters.length, 3);
 });

@@ -43,7 +43,7 @@ test("a voter that is gone goes before its successor comes, when that is ready",
 test("a single voter is joined by all others at once", () => {
   assert.deepEqual(way("1", "1 2 3"), ["1 2 3"]);
   assert.deepEqual(way("1", "1 2 3", "3"), []);
-  assert.deepEqual(way("1", "2"), ["2"]);
+  assert.deepEqual(way("1", "2"), ["2 1", "2"], "alone with the set 2, node 1 could not be elected");
 });
 
 test("from any voters to any others, one step after another, a majority lives that lived before", () => {
