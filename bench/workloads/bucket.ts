@@ -15,7 +15,7 @@ import { processorMs, residentBytes } from "../server_process.ts";
 import { besideFigure, loneFigure, type Workload } from "../workload.ts";
 
 const RECORDS = 1_000;
-/** Of 250 MB. */
+/** Of 250 MB. The variable takes whole numbers from 2 on. */
 const SEGMENTS = 4 * Number(process.env["SENTINEL_BENCH_BUCKET_GB"] ?? 20);
 const LOCAL_SEGMENTS = 4;
 
@@ -23,7 +23,7 @@ export const bucket: Workload = {
   name: "bucket",
   summary: "20 GB through 1 GB of local retention into SeaweedFS, and back; beside the store's own speed. Minutes",
   async run({ platform: { network, clock }, directory, isSmoke, progress }) {
-    // The interop suite `bucket` shows that it works.
+    // It needs SeaweedFS, and gigabytes.
     if (isSmoke) return [];
     await using store = await Seaweed.start(installSeaweed(`${ROOT}/.interop`), `${directory}/store`);
     const dataPath = `${directory}/data`;

@@ -25,7 +25,7 @@ const IS_NAMED = process.env["SENTINEL_INTEROP_NAMED"] === "1";
 const KIND = (process.env["SENTINEL_INTEROP_RUNTIME"] ?? "bun") as ProgramKind;
 const GONE_MS = 1_000 * Number(process.env["SENTINEL_BUCKET_GONE_SECONDS"] ?? 0);
 /** The checks that run when the suite is not asked for by name. */
-const ALWAYS_REGEXP = /simulated|ignores|in parts|is gone|backup\.md/;
+const ALWAYS_REGEXP = /ignores|in parts|is gone|backup\.md/;
 const MOMENTS = IS_NAMED ? ["before", "after"] as const : ["after"] as const;
 const ORDERS = "/v1/topics/orders";
 const CONFIG = { "local.retention.bytes": "0", "max.message.bytes": "10000000" };
@@ -219,8 +219,15 @@ const CHECKS: Readonly<Record<string, (site: Site) => Promise<void>>> = {
       for (const round of ["made", "replaced"]) {
         for (const leader of leaders) await leader.load();
         // A busy SeaweedFS answers 500 now and then.
-        const swap = (epoch: number) => leaders[epoch]!.swap(emptyManifest("", epoch));
-        const won = await Promise.all([0, 1].map((epoch) => swap(epoch).catch(() => swap(epoch))));
+        const won: boolean[] = [];
+        await Promise.all(
+          leaders.map((leader, epoch) =>
+            until(
+              "the store fails",
+              () => leader.swap(emptyManifest("", epoch)).then((isWon) => (won[epoch] = isWon, true), () => false),
+            )
+          ),
+        );
         assert.deepEqual(won.toSorted(), [false, true], round);
         assert.equal((await leaders[0]!.load())!.epoch, won.indexOf(true));
       }
@@ -371,6 +378,7 @@ try {
   if (IS_NAMED) kcatProgram();
   const results = await runChecks(root);
   const failed = results.filter((isGood) => !isGood).length;
+  if (failed > 0) console.log(readFileSync(join(root, "store/log"), "utf8").slice(-5_000));
   console.log(`${results.length - failed} passed, ${failed} failed`);
   process.exitCode = Number(failed > 0);
 } catch (thrown) {
