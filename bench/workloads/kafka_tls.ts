@@ -38,6 +38,7 @@ async function runBeside({ directory }: BenchContext): Promise<Figure[]> {
   await writeFile(keystore, certificateText("server.key") + certificateText("server.pem"));
   await using kafka = await startKafka(CACHE, {
     "listeners": `SSL://127.0.0.1:${tlsPort}`,
+    "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL",
     "ssl.keystore.type": "PEM",
     "ssl.keystore.location": keystore,
     "log.segment.delete.delay.ms": "500",

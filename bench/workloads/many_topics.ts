@@ -1,4 +1,5 @@
 /** `many-topics`: what 10,000 partitions in 5,000 topics cost one broker, in each engine. Each partition has a record. */
+import { execSync } from "node:child_process";
 import { setTimeout as pause } from "node:timers/promises";
 import { inParallel } from "../../src/storage/in_parallel.ts";
 import type { Figure } from "../figure.ts";
@@ -11,6 +12,7 @@ import { type BenchContext, loneFigure, type Workload } from "../workload.ts";
 const NAME = "many-topics";
 const PARTITIONS = [0, 1];
 const CONNECTIONS = 8;
+const SPARE_FILES = 200;
 
 export const manyTopics: Workload = {
   name: NAME,
@@ -18,9 +20,15 @@ export const manyTopics: Workload = {
   run: async (context) => [...await measure(context, "log"), ...(context.isSmoke ? [] : await measure(context, "lsm"))],
 };
 
+/** Fewer where the host allows too few open files: a partition in segments has two. */
+function topicsFor(engine: string): number {
+  const filesMax = engine === "log" ? Number(execSync("ulimit -Hn", { encoding: "utf8" })) || Infinity : Infinity;
+  return Math.min(5_000, Math.floor((filesMax - SPARE_FILES) / 2 / PARTITIONS.length));
+}
+
 async function measure(context: BenchContext, engine: string): Promise<Figure[]> {
   const { clock } = context.platform;
-  const [topics, idleMs] = context.isSmoke ? [5, 20] : [5_000, 10_000];
+  const [topics, idleMs] = context.isSmoke ? [5, 20] : [topicsFor(engine), 10_000];
   const figures: Figure[] = [];
   const note = (figure: string, unit: string, value: number) =>
     figures.push(loneFigure({ workload: NAME, figure: `${engine}_${figure}`, unit }, value));
@@ -31,6 +39,7 @@ async function measure(context: BenchContext, engine: string): Promise<Figure[]>
     note(`${step}_ms`, "ms", clock.monotonicMs() - startedMs);
     return result;
   };
+  note("partitions", "", topics * PARTITIONS.length);
   const start = () => startServerProcess("broker", { dataPath: `${context.directory}/${engine}` });
   let broker = await start();
   try {

@@ -10,7 +10,7 @@ const MIB = 1024 * KIB;
 export const LIMITS = {
   /** Kafka's rule for topic names (Topic.java): the directory name `<topic>-<partition>` must stay below 255 bytes. */
   topicNameCharsMax: 249,
-  /** Partitions of one topic. Each costs a directory, a descriptor and about 20 KiB. */
+  /** Partitions of one topic. Each costs a directory, two descriptors and about 20 KiB. */
   topicPartitionsMax: 10_000,
   /** Partitions that one request may ask for, together: Kafka's bound (ReplicationControlManager). */
   createdPartitionsMax: 10_000,
@@ -18,7 +18,7 @@ export const LIMITS = {
   describedSettingsMax: 300_000,
   /** Topics of one broker: their settings are held in memory and walked by metadata answers. */
   topicsMax: 100_000,
-  /** Partitions of one broker: a descriptor each, and most hosts allow a process 1,048,576 at the very most. */
+  /** Partitions of one broker: two descriptors each, and most hosts allow a process 1,048,576 at the very most. */
   brokerPartitionsMax: 200_000,
 
   /** A native or Kafka frame: Kafka's socket.request.max.bytes. */

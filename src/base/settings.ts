@@ -178,7 +178,7 @@ export const SETTINGS = z.object({
     kafka: { name: "offsets.retention.minutes", default: "10080" },
   }),
   // Kafka's 50 spread the load over many brokers. Here one sync serves all that waits in one partition, so that fewer are
-  // faster; each is a descriptor and a file to read at a start.
+  // faster; each is two descriptors and a file to read at a start.
   offsetsTopicPartitions: flag(integer(1, 1_000).default(8), {
     valueName: "N",
     help: "partitions of __consumer_offsets, when it is made; fixed from then on",
