@@ -7,7 +7,7 @@ import { z } from "zod";
 import { type Address, formatAddress, parseAddress, PEER_PORT_DISTANCE } from "./address.ts";
 import { BUCKET_LIMITS } from "./bucket_limits.ts";
 import { LIMITS } from "./limits.ts";
-import { choice, flag, integer, notBuilt, text, trueOrFalse } from "./option.ts";
+import { choice, flag, integer, text, trueOrFalse } from "./option.ts";
 import { corsOriginFault, httpNameFault, pushUrlFault } from "./web_origin.ts";
 
 const port = integer(0, 65_535);

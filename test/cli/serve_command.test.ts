@@ -118,7 +118,6 @@ test("serve refuses configuration files that are none", async () => {
     ['{"prot":1}', /^Unknown setting in the configuration file: prot\n/],
     ['{"port":"x"}', /^-port: x is not an integer\n/],
     ['{"cluster":["x"]}', /^-cluster: \["x"\] is not text\n/],
-    ['{"grpc-port":"x"}', /^Setting grpc-port is not built yet\n/],
   ];
   for (const [content, expected] of cases) {
     await writeFile(path, content);
@@ -129,7 +128,7 @@ test("serve refuses configuration files that are none", async () => {
   match((await cli(["serve", "-config", `${path}.missing`])).errors, /^-config: not_found: /);
 });
 
-test("serve refuses what is not built, unknown or out of range, with 2 and the flags", async () => {
+test("serve refuses what is unknown or out of range, with 2 and the flags", async () => {
   const cases: [string[], string][] = [
     [["--grpc-port", "50051"], "Unknown flag: -grpc-port"],
     [["--cluster", "h1,h2:0"], "-cluster: h2:0 is not host:port with a port from 1 to 65533"],
