@@ -74,6 +74,8 @@ async function consume(groupId, topic, take, protocol = CLASSIC) {
       for (const message of last.values()) await message.commit();
     },
     async leave() {
+      // So does a close while the member joins again.
+      consumer.on("error", () => {});
       await stream.close();
       await consumer.close(true);
     },
