@@ -73,7 +73,12 @@ export async function openStage(
   }));
   const cluster = ending.use(await ClusterProcesses.start({ kinds, dataPath: path, canCut, args, nodes }));
   const first = ["-broker", cluster.addresses[0]!, ...args];
-  await command(`topics create ${TOPIC} -partitions ${PARTITIONS} -replicas ${count}`, first);
+  const made = await sentinel([
+    ...`topics create ${TOPIC} -partitions ${PARTITIONS} -replicas ${count}`.split(" "),
+    ...first,
+  ]);
+  // A busy machine needs longer than the command waits. The clients wait for leaders.
+  assert.ok(made.code === 0 || made.errors.includes("timed_out"), made.errors);
   const secrets = network !== "machines" ? {} : {
     password: (await readSecretFile(currentPlatform().files, secretFile, adminPasswords))[0]!,
     token: (await command(`tokens create -write ${TOPIC} -days 1`, first)).trim(),

@@ -4,7 +4,9 @@ import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 
 const [addresses, topic, partitions, name] = process.argv.slice(2);
-const kafka = new kafkajs.Kafka({ brokers: addresses.split(","), logLevel: kafkajs.logLevel.NOTHING });
+// For two minutes, as Java does. Its own five tries are over before a node of a busy machine is back.
+const retry = { retries: 120, maxRetryTime: 1_000 };
+const kafka = new kafkajs.Kafka({ brokers: addresses.split(","), retry, logLevel: kafkajs.logLevel.NOTHING });
 const producer = kafka.producer({ idempotent: true, createPartitioner: kafkajs.Partitioners.DefaultPartitioner });
 let isStopping = false;
 process.stdin.on("end", () => isStopping = true).resume();
@@ -16,7 +18,7 @@ async function produceTo(partition) {
       const [{ baseOffset }] = await producer.send({ topic, messages });
       console.log(`${partition} ${baseOffset} ${number}`);
     } catch (error) {
-      console.log(`error ${error.message}`);
+      console.log(`error ${error.name}: ${error.message}`);
     }
     await pause(30);
   }
