@@ -25,6 +25,7 @@ import { manyPartitions } from "./workloads/many_partitions.ts";
 import { manyTopics } from "./workloads/many_topics.ts";
 import { nativeFetch } from "./workloads/native_fetch.ts";
 import { nativeProduce } from "./workloads/native_produce.ts";
+import { overloadBurst, overloadReaders } from "./workloads/overload.ts";
 import { raftCore } from "./workloads/raft_core.ts";
 import { skiplistGet, skiplistPut, skiplistRandom } from "./workloads/skiplist.ts";
 import { smallHttp, smallProduce } from "./workloads/small_requests.ts";
@@ -65,6 +66,8 @@ export const WORKLOADS: readonly Workload[] = [
   smallProduce,
   smallHttp,
   tls,
+  overloadReaders,
+  overloadBurst,
   startUp,
   bucket,
   kafkaPeer,

@@ -4,12 +4,15 @@ import { startServer } from "../../src/server/server.ts";
 import { settingsWith } from "../../src/base/settings.ts";
 import { certificatePath } from "../../test/certificates/certificates.ts";
 import { currentPlatform } from "../runtime.ts";
+import { slowDown } from "../slow_disk.ts";
 import { entryOptions, serveUntilInputEnds } from "./serve.ts";
 
 interface BrokerEntryOptions {
   readonly dataPath: string;
   /** Speak TLS, with the certificate of the tests. */
   readonly isEncrypted?: boolean;
+  /** A topic whose files take only so much. */
+  readonly slow?: { readonly topic: string; readonly bytesPerSecond: number };
   /** Delete this often what lies more than `KEPT_RECORDS` before the end of every partition. */
   readonly trimEveryMs?: number;
 }
@@ -17,8 +20,9 @@ interface BrokerEntryOptions {
 /** More than a soak's consumer may be behind. */
 const KEPT_RECORDS = 400_000;
 
-const { dataPath, isEncrypted, trimEveryMs } = entryOptions<BrokerEntryOptions>();
+const { dataPath, isEncrypted, slow, trimEveryMs } = entryOptions<BrokerEntryOptions>();
 const platform = await currentPlatform();
+if (slow !== undefined) slowDown(platform.disk, slow.topic, slow.bytesPerSecond);
 const tls = isEncrypted === true
   ? {
     tlsCert: certificatePath("server.pem"),

@@ -73,7 +73,7 @@ export const FACES: Readonly<Record<string, { readonly port: "binary" | "http"; 
 
 /** Connects and asks. The socket is the caller's to end; faults of the connection are not told. */
 export async function openReader(
-  broker: BrokerProcess,
+  broker: Pick<BrokerProcess, "binary" | "http">,
   face: string,
   topic: string,
   offset: number,
