@@ -29,6 +29,8 @@ import { WORKLOADS } from "./workloads.ts";
 /** They run for minutes, or need a JVM: by name only. */
 const NOT_IN_ALL = [
   "soak",
+  "many-topics",
+  "kafka-tls",
   "bucket",
   "kafka-peer",
   "kafka-cluster",
