@@ -41,7 +41,7 @@ const NOT_IN_ALL = [
 ];
 
 function list(): void {
-  console.log("Workloads (all: every one but soak, bucket, lsm-fill-large and kafka-*; --smoke: all, tiny):\n");
+  console.log("Workloads (all: every one but those that take minutes or need Java; --smoke: all, tiny):\n");
   for (const { name, summary } of WORKLOADS) console.log(`  ${name.padEnd(18)} ${summary}`);
 }
 
