@@ -47,15 +47,17 @@ export async function swapCompacted(
   const { segment } = written;
   const swapPath = `${directory}/${compactedFileName(segment.baseOffset, "swap")}`;
   const at = segments.indexOf(sources[0]!);
+  let mayBeNamed = false;
   try {
     await disk.rename(written.path, swapPath);
     await disk.syncDirectory(directory);
     const after = [...segments.slice(0, at), segment, ...segments.slice(at + sources.length)];
+    mayBeNamed = true;
     await storeOrFail(storage, { compactedOffset, segments: compactedOf(after) }, hooks);
   } catch (thrown) {
     await segment.closeFile();
-    // Where the log has failed, the checkpoint may name it.
-    if (storage.failure === null) await disk.remove(swapPath).catch(ignore);
+    // What the checkpoint may name stays for the next start.
+    if (!mayBeNamed || isFull(thrown)) await disk.remove(swapPath).catch(ignore);
     throw thrown;
   }
   segments.splice(at, sources.length, segment);

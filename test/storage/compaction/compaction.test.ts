@@ -198,3 +198,17 @@ test("a close ends a pass that is under way, and leaves no file open", async () 
   assert.deepEqual(newest.get("k0"), "49");
   await again.close();
 });
+
+test("a write that fails when the checkpoint names the new segment leaves a log that the next start opens", async () => {
+  const disk = new FaultyDisk();
+  const log = await logOf(disk);
+  for (const text of ["a=1", "a=2", "b=1", "c=1"]) await append(log, text);
+  await settled(log);
+  disk.failNext("write", "io", { suffix: "cleaner-checkpoint.twin.tmp" });
+  await compact(log).catch(() => {});
+  assert.match(String(log.failure), /twin/);
+  await log.close();
+  const again = await reopened(disk);
+  assert.deepEqual(await lines(again), ["1 a=2", "2 b=1", "3 c=1"]);
+  await again.close();
+});
