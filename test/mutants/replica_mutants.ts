@@ -9,14 +9,17 @@ const GROUP = "src/raft/raft_group.ts";
 /** Scripts find these in the core alone. Here they show that the checkers see them over real logs. */
 const OF_THE_CORE = [
   "records are answered from memory",
-  "a minority commits",
   "a new leader is ready at once",
   "a leader confirms itself",
   "the record before an append is not compared",
 ];
 
 export const REPLICA_MUTANTS: readonly Mutant[] = [
-  ...OF_THE_CORE.map((name) => ({ ...RAFT_MUTANTS.find((each) => each.name === name)!, scenarios: ["replicas"] })),
+  ...OF_THE_CORE.map((name) => ({
+    ...RAFT_MUTANTS.find((each) => each.name === name)!,
+    scenarios: ["replicas-leaders"],
+  })),
+  { ...RAFT_MUTANTS.find(({ name }) => name === "a minority commits")!, scenarios: ["replicas"] },
   mutant("records are answered when they are written", "replicas", [
     "src/cluster/replicated_log.ts",
     "return this.#log.durableOffset;",

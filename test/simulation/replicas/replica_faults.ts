@@ -1,11 +1,22 @@
 /** What happens to a partition's replicas, beside `HOST_FAULTS`. */
-import type { Faults, Strike } from "../hosts/host_faults.ts";
+import { type Faults, linksOf, type Strike } from "../hosts/host_faults.ts";
 import type { ReplicasWorld } from "./replicas_world.ts";
 
 export const REPLICA_FAULTS: Faults<ReplicasWorld> = {
   "hand-over": ({ world, host }) => void world.leaders[0]?.replica.handOverTo(host.node),
   // A firewall that refuses connections looks like a process that has ended.
   "false alarm": ({ world, host }) => world.network.tellStopped(host),
+  // It goes on taking records while one or two others lead: the logs part.
+  "leader taken for dead": async ({ world, host: next, random }) => {
+    const host = world.hosts.find(({ isLeading }) => isLeading) ?? next;
+    const links = linksOf({ world, host }).flat();
+    world.network.tellStopped(host);
+    for (const link of links) world.networks.block(...link);
+    await world.sleep(random.between(50, 400));
+    for (const { replica } of world.leaders) replica.handOverTo(random.pick(world.members));
+    await world.sleep(random.between(50, 800));
+    for (const link of links) world.networks.unblock(...link);
+  },
   "lost replica": ({ world, host }) => {
     // The others must have all that it had, and be a majority.
     if (world.members.length < 3 || !world.isWhole) return;

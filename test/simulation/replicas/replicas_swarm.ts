@@ -30,7 +30,7 @@ export const REPLICAS_SCENARIOS: Readonly<Record<string, Partial<ReplicasConfigu
   "replicas-three": { replicas: 3, hostsMax: 3 },
   "replicas-leaders": {
     ...{ replicas: 3, hostsMax: 3, faultEveryMs: 300, thinkMs: 40 },
-    faults: ["hand-over", "cut off", "cut one way", "slow disk", "false alarm", "crash at an effect"],
+    faults: ["hand-over", "leader taken for dead", "leader taken for dead", "cut one way", "crash at an effect"],
   },
 };
 
