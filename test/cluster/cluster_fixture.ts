@@ -10,6 +10,7 @@ import { currentPlatform } from "../adapters/current.ts";
 import type { SeededRandom } from "../seeded_random.ts";
 import { type CrashMode, FaultyDisk } from "../storage/faulty_disk.ts";
 import { MemoryPeers } from "./memory_peers.ts";
+import { SteadyClock } from "./steady_clock.ts";
 
 const CLUSTER_ID = "AAAAAAAAAAAAAAAAAAAAFQ";
 
@@ -20,8 +21,7 @@ export class TestCluster implements AsyncDisposable {
   readonly #nodes: readonly NodeId[];
   readonly #disks = new Map<NodeId, FaultyDisk>();
   readonly #brokers = new Map<NodeId, Broker>();
-  /** A broker's own timers keep no process alive. Deno ends a test that waits only for them. */
-  readonly #alive = setInterval(() => {}, 1_000);
+  readonly #clock = new SteadyClock();
 
   private constructor(count: number, settings: Partial<Settings>) {
     this.#nodes = Array.from({ length: count }, (_, at) => at + 1);
@@ -82,7 +82,7 @@ export class TestCluster implements AsyncDisposable {
   async startNode(node: NodeId): Promise<Broker> {
     const disk = this.#disks.get(node) ?? new FaultyDisk();
     this.#disks.set(node, disk);
-    const platform: Platform = { ...currentPlatform({ memory: true }), disk };
+    const platform: Platform = { ...currentPlatform({ memory: true }), disk, clock: this.#clock };
     const found = await openDataDirectory(disk, platform.random, this.#settings.data, node);
     const cluster: ClusterNode = {
       directory: { ...found, clusterId: CLUSTER_ID, ...(node > this.#nodes.length ? { hasJoined: true } : {}) },
@@ -134,6 +134,6 @@ export class TestCluster implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     for (const node of [...this.#brokers.keys()]) await this.stopNode(node);
-    clearInterval(this.#alive);
+    this.#clock[Symbol.dispose]();
   }
 }

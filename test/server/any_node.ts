@@ -12,6 +12,7 @@ import { type Server, type ServerHooks, startServer } from "../../src/server/ser
 import { startTestBroker as startWith } from "../../src/server/test_broker.ts";
 import type { TestBroker, TestBrokerOptions } from "../../src/server/test_broker_interface.ts";
 import { freeClusterPorts } from "../cluster/free_ports.ts";
+import { SteadyClock } from "../cluster/steady_clock.ts";
 
 export const IS_CLUSTER = process.env["SENTINEL_TEST_NODES"] === "3";
 
@@ -42,6 +43,7 @@ async function startLastOfThree(platform: Platform, settings: Settings, hooks: S
   const ports = portsByDirectory.get(directory) ?? await freeClusterPorts(platform.network, LAST);
   portsByDirectory.set(directory, ports);
   const cluster = ports.map((port) => ({ host: "127.0.0.1", port }));
+  const clock = new SteadyClock();
   let giveUp = (): void => {};
   const failed = new Promise<void>((resolve) => giveUp = resolve);
   const stopAsked = Promise.race([failed, ...(hooks.stopAsked === undefined ? [] : [hooks.stopAsked])]);
@@ -51,7 +53,12 @@ async function startLastOfThree(platform: Platform, settings: Settings, hooks: S
     const own = isLast ? {} : { data: `${data}-node-${at + 1}`, httpPort: 0 };
     const nodeHooks = isLast ? { ...hooks, stopAsked } : quiet;
     try {
-      return await startServer(platform, { ...settings, port, cluster, ...own }, nodeHooks, joinWithoutLast);
+      return await startServer(
+        { ...platform, clock },
+        { ...settings, port, cluster, ...own },
+        nodeHooks,
+        joinWithoutLast,
+      );
     } catch (thrown) {
       giveUp();
       throw thrown;
@@ -62,6 +69,7 @@ async function startLastOfThree(platform: Platform, settings: Settings, hooks: S
     // The client's node first: its requests in work need the others.
     await started.pop()?.stop(deadlineMs);
     await Promise.all(started.map((server) => server.stop(deadlineMs)));
+    clock[Symbol.dispose]();
   };
   try {
     const servers = await Promise.all(starts);
