@@ -75,11 +75,13 @@ export async function putTopic(app: HttpAppContext, exchange: Exchange, path: Pa
     return answer(exchange, 201, topicForm(made), { location: `/v1/topics/${topic}` });
   } catch (thrown) {
     if (!(thrown instanceof SentinelError) || thrown.code !== "topic_exists") throw thrown;
+    await app.broker.learnTopics([topic]);
     const existing = app.broker.describeTopic(topic);
-    const difference = existing === null ? "it was removed meanwhile" : differenceBetween(app, existing, options);
-    if (existing !== null && difference === null) {
-      return answer(exchange, 200, topicForm(await wholeTopic(app.broker, existing)));
+    if (existing === null) {
+      throw new SentinelError("not_leader", `Topic ${topic} was just made or deleted by another request; ask again`);
     }
+    const difference = differenceBetween(app, existing, options);
+    if (difference === null) return answer(exchange, 200, topicForm(await wholeTopic(app.broker, existing)));
     throw new SentinelError("topic_exists", `Topic ${topic} exists and is another: ${difference}`);
   }
 }

@@ -164,3 +164,21 @@ test("no two nodes give out the same producer id", async () => {
   );
   equal(new Set(ids).size, 6);
 });
+
+test("an equal topic is no conflict at a node that has not heard of it yet", async () => {
+  await using cluster = await TestCluster.start(3, { offsetsTopicPartitions: 1 });
+  const { controller } = cluster;
+  const late = cluster.brokers.find((broker) => broker !== controller)!;
+  const [from, to] = [controller, late].map((broker) => broker.describeCluster().nodes[0]!.id);
+  // Another client is just ahead, and the record of its topic is lost on the way to this node.
+  const createTopic = late.createTopic.bind(late);
+  late.createTopic = async (name, options) => {
+    cluster.peers.cut(from!, to!);
+    const making = controller.createTopic(name, options);
+    await cluster.until(() => controller.describeTopic(name) !== null);
+    cluster.peers.heal();
+    making.catch(() => {});
+    return await createTopic(name, options);
+  };
+  equal((await httpFace(late).call("PUT", "/v1/topics/orders", { partitions: 1 })).status, 200);
+});

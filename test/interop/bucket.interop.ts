@@ -46,9 +46,7 @@ async function ask({ http }: BrokerProcess, path: string, method = "GET", body?:
     const response = await fetch(http + path, { method, headers, body: text });
     const answer = await response.json();
     if (response.ok) return answer;
-    // So says a node about a new topic that it does not have yet.
-    const isBehind = answer.detail.endsWith("removed meanwhile");
-    assert.ok((response.status >= 503 || isBehind) && Date.now() < endMs, JSON.stringify(answer));
+    assert.ok(response.status >= 503 && Date.now() < endMs, JSON.stringify(answer));
   }
 }
 
