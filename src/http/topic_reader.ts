@@ -44,6 +44,8 @@ export class TopicReader {
   #firstIndex: number;
   #pending: PendingFetch | null = null;
   #cancelled = false;
+  /** The size of a record that found no room, or 0. It is not read from the log again before there is room. */
+  #nextRecordBytes = 0;
 
   constructor(
     app: HttpAppContext,
@@ -99,6 +101,7 @@ export class TopicReader {
 
   /** Fails with what is wrong with the only partition, or with all of them. */
   async readPage(options: PageOptions): Promise<Page> {
+    this.#app.memory.assertRoomFor(this.#nextRecordBytes);
     const clock = this.#app.clock;
     const deadlineMs = clock.monotonicMs() + options.waitMs;
     let leftMs = options.waitMs;
@@ -205,7 +208,9 @@ export class TopicReader {
         await source.take(countMax, room, records);
       }
     }
-    if (records.length > 0) this.#app.memory.assertRoomFor(contentBytes(records[0]!.record));
+    this.#nextRecordBytes = records.length > 0 ? contentBytes(records[0]!.record) : 0;
+    this.#app.memory.assertRoomFor(this.#nextRecordBytes);
+    this.#nextRecordBytes = 0;
     // Not before: if a batch cannot be read, nothing of this page is sent, and nothing of it may be passed over.
     for (const source of full) this.#positions.set(source.partition, source.position);
     const last = records.at(-1);

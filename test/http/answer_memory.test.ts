@@ -126,8 +126,15 @@ test("a stream waits for the room that its next record needs, and loses nothing"
   broker.append("orders", 0, largeRecord());
   const next = events.read();
   await settle();
+  const fetch = broker.fetch.bind(broker);
+  let reads = 0;
+  broker.fetch = (request) => {
+    reads += 1;
+    return fetch(request);
+  };
   clock.advance(1_000);
   await settle();
+  assert.equal(reads, 0, "the record is not read again while there is no room for it");
   await slow.cancel();
   assert.equal(await heldBytes(), 0);
   clock.advance(1_000);
