@@ -1,4 +1,5 @@
 /** What happens to a partition's replicas, beside `HOST_FAULTS`. */
+import { LIMITS } from "../../../src/base/limits.ts";
 import { type Faults, linksOf, type Strike } from "../hosts/host_faults.ts";
 import type { ReplicasWorld } from "./replicas_world.ts";
 
@@ -21,6 +22,7 @@ export const REPLICA_FAULTS: Faults<ReplicasWorld> = {
     // The others must have all that it had, and be a majority.
     if (world.members.length < 3 || !world.isWhole) return;
     world.probes.sometimes("a replica was made again");
+    world.lostMs = world.nowMs;
     host.loseDisk();
   },
   "move": (strike) => reassign(strike, Math.max(strike.world.members.length, 3)),
@@ -29,6 +31,8 @@ export const REPLICA_FAULTS: Faults<ReplicasWorld> = {
 
 /** At any time, also while the voters are on their way to other nodes. Replicas that are not wanted run on. */
 function reassign({ world, random }: Strike<ReplicasWorld>, count: number): void {
+  // Two voters do not survive the loss of a disk, and that holds for one that the leader has not missed yet.
+  if (count < 3 && world.nowMs - world.lostMs < LIMITS.raftElectionMs) return;
   const nodes = Array.from({ length: world.configuration.hostsMax }, (_, at) => at + 1);
   while (nodes.length > count) nodes.splice(random.below(nodes.length), 1);
   world.assign(nodes);

@@ -45,6 +45,8 @@ export class ReplicasWorld extends HostsRun {
   readonly ledger: Ledger;
   /** The nodes that should have replicas. */
   members: readonly NodeId[];
+  /** When a replica was last lost with its disk. */
+  lostMs = -Infinity;
   readonly #checkers: readonly ReplicaChecker[];
   readonly #afterEachEvent: readonly ReplicaChecker[];
   readonly #audits = this.random.stream("audits");
