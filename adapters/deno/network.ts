@@ -1,4 +1,4 @@
-/** Deno's sockets. They are pulled: what nobody reads stays with the operating system. */
+/** Deno's sockets. They are pulled: unread bytes stay with the operating system. */
 import { assert } from "../../src/base/assert.ts";
 import { PlatformError } from "../../src/base/errors.ts";
 import type { Connection, Listener, Network } from "../../src/platform/network.ts";

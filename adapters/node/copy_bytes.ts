@@ -3,7 +3,9 @@
  * take byte by byte, on Bun and on Deno.
  */
 
-/** `copyWords` writes up to so many bytes more than it is asked for: whoever makes a buffer for it adds them. */
+/**
+ * `copyWords` writes up to so many bytes more than it is asked for: the caller must make the buffer that much larger.
+ */
 export const COPY_MARGIN_BYTES = 3;
 /** Longer copies are quicker by the runtime's own functions. */
 export const SHORT_COPY_BYTES_MAX = 64;

@@ -1,7 +1,7 @@
 import { SentinelError } from "../../src/base/errors.ts";
 import type { OpenedCodec } from "../../src/platform/compression.ts";
 
-/** What a decoder answers to bytes that are not of its format. */
+/** The error for bytes that are not in the decoder's format. */
 export function damagedBlock(codec: OpenedCodec, detail: string, cause?: unknown): SentinelError {
   return new SentinelError(
     "corrupt_batch",

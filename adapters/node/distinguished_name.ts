@@ -1,7 +1,8 @@
 /**
  * Whom a certificate was made out to, in the words of Kafka, which are Java's (`X500Principal.getName`, RFC 2253):
  * `CN=app,OU=Orders,O=Shop\, Inc.,C=DE`. Access rules name users so, and two certificates must never get one name by a
- * trick. What the runtimes offer is no help there: they write commas, line ends and the order of parts in different ways.
+ * trick. The runtimes' own functions are no help there: they write commas, line ends and the order of parts in
+ * different ways.
  */
 
 /** Attributes that have a name in RFC 2253. Others are written by their number, with the value's bytes. */

@@ -22,7 +22,7 @@ import { errnoName, platformError } from "./errors.ts";
 import { FairSlots } from "./fair_slots.ts";
 import { gatherSlices } from "./gather.ts";
 
-/** Mode of every file that we make: what is in a log is nobody else's business. */
+/** Mode of every file that we make: other users must not read a log. */
 export const FILE_MODE = 0o600;
 /** writev's own limit on Linux and macOS (IOV_MAX). */
 export const SLICES_OF_ONE_WRITE_MAX = 1024;
@@ -112,7 +112,8 @@ class NodeDisk implements Disk {
     try {
       await attempt("make directory", path, () => mkdir(path, { recursive: true, mode: 0o700 }));
     } catch (thrown) {
-      // What exists and is no directory has two names, by runtime and by whether it is the path itself or a parent.
+      // The error for a path that is no directory has two codes. They depend on the runtime, and on whether it is the
+      // path itself or a parent.
       if (!(thrown instanceof PlatformError) || thrown.code !== "already_exists") throw thrown;
       throw new PlatformError("not_a_directory", "make directory", path, { cause: thrown.cause });
     }

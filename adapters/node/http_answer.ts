@@ -49,7 +49,7 @@ export async function writeAnswer(
     }
     return null;
   } catch (thrown) {
-    // Who makes the body must learn that nobody takes it any more. It may have failed itself: then there is nothing to end.
+    // Tell the body's source that it is no longer read. It may have failed itself: then there is nothing to end.
     await reader.cancel(thrown).catch(() => {});
     throw thrown;
   }

@@ -13,7 +13,7 @@ import { readBody, readHead, type RequestHead } from "./http_request.ts";
 
 export type Handler = (request: Request, context: RequestContext) => Response | Promise<Response>;
 
-/** What the peer still sends after a refusal is read for this long: a reset would take the answer from it. */
+/** After a refusal, the peer's bytes are read and dropped for this long: a reset would take the answer from it. */
 const LINGER_MS = 1_000;
 const LINGER_BYTES_MAX = 8 * 1024 * 1024;
 
@@ -102,7 +102,7 @@ export class HttpConnection {
       try {
         await this.#serveOne(next);
       } catch {
-        // The peer has left, was too slow, or the answer failed after its head was sent: nobody can be told.
+        // The peer has left, was too slow, or the answer failed after its head was sent: no error can be sent.
         this.#socket.destroy();
       } finally {
         this.#inWork = null;
@@ -127,7 +127,7 @@ export class HttpConnection {
       response = await this.#handle(incoming, head, handler);
     }
     if (this.#socket.destroyed) {
-      // Nobody will tell the body's maker later: the connection's end has been told already.
+      // Cancel the body now: the connection's end was already reported.
       await response.body?.cancel();
       throw gone();
     }
@@ -182,7 +182,7 @@ export class HttpConnection {
     try {
       request = new Request(head.url, { method: incoming.method!, headers: head.headers });
     } catch {
-      // What the parser let through and a Request does not take.
+      // The parser accepted something that `Request` refuses.
       return new Response(null, { status: 400 });
     }
     // A signal is made when somebody asks for it: most handlers do not, and it costs as much as the parsing.
@@ -218,7 +218,7 @@ export class HttpConnection {
     if (this.#isKeptOpen) this.#socket.setTimeout(0);
   }
 
-  /** Tells whoever works for this connection that nobody waits for it any more. */
+  /** Aborts the work for this connection. */
   #leave(): void {
     const reason = gone();
     this.#endHeadTime();

@@ -274,7 +274,7 @@ function writeMatch(output: Uint8Array, start: number, distance: number, match: 
   return writeMoreLength(output, start + 2, match);
 }
 
-/** What of a length does not fit into the token's four bits. */
+/** The part of a length that does not fit into the token's four bits. */
 function writeMoreLength(output: Uint8Array, start: number, length: number): number {
   if (length < 15) return start;
   let to = start;

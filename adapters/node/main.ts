@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 import process from "node:process";
 
-/** An older Node.js would stop at the first thing that it lacks, with a message that helps nobody. */
+/** An older Node.js would stop at the first thing that it lacks, with an unclear message. */
 const MAJOR_MIN = 22;
 const MINOR_MIN = 18;
 

@@ -156,7 +156,7 @@ export async function connectEncrypted(address: Address, client: ClientTls): Pro
   const options = { ...SOCKET_OPTIONS, ...clientContext(client), ...name, host: address.host, port: address.port };
   const socket = tls.connect(options);
   socket.setNoDelay(true);
-  // What speaks no TLS may wait for more of what it takes for a request.
+  // A peer that does not speak TLS may take the handshake for a request and wait for more.
   const timer = setTimeout(
     () => socket.destroy(new Error(`no answer within ${LIMITS.tlsHandshakeMsMax} ms`)),
     LIMITS.tlsHandshakeMsMax,
@@ -173,7 +173,7 @@ export async function connectEncrypted(address: Address, client: ClientTls): Pro
   return new NodeConnection(socket, { certificateName: null });
 }
 
-/** What the operating system says of an address stays what it is; everything else is TLS's. */
+/** Address errors of the operating system pass unchanged. All others are TLS errors. */
 function connectError(thrown: unknown, address: Address): PlatformError {
   const error = platformError(thrown, "connect to", formatAddress(address));
   if (error.code !== "io" && error.code !== "connection_reset") return error;

@@ -20,7 +20,7 @@ export const systemRandom: Random = {
       used = 0;
     }
     const value = block[used]!;
-    // What was given out may become a token: it must not stay readable in memory.
+    // These bytes may become a token, so they must not stay readable in memory.
     block[used++] = 0;
     return value;
   },

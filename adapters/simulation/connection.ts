@@ -1,6 +1,6 @@
 /**
  * A byte stream of the simulated network: it is cut into segments at any byte, each arrives after its own delay and in
- * order, and a reader may get several at once. What is sent and not yet read is bounded, which holds the writer back.
+ * order, and a reader may get several at once. Unread bytes are bounded, which holds the writer back.
  */
 import { assert } from "../../src/base/assert.ts";
 import { PlatformError } from "../../src/base/errors.ts";

@@ -30,7 +30,7 @@ export class Content {
   resize(sizeBytes: number): void {
     if (sizeBytes === this.#sizeBytes) return;
     this.#own(sizeBytes);
-    // What grows again over a cut must be zeros.
+    // A file that grows after a truncation must read as zeros there.
     if (sizeBytes < this.#sizeBytes) this.#bytes.fill(0, sizeBytes, this.#sizeBytes);
     this.#sizeBytes = sizeBytes;
   }

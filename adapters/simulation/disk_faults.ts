@@ -45,7 +45,7 @@ export class DiskFaults {
     this.#left.push({ fault, times: fault.times });
   }
 
-  /** Heals the disk: what has failed stays failed, what comes works. */
+  /** Heals the disk. Earlier failures stay, and new operations work. */
   clear(): void {
     this.#left.length = 0;
     this.openFilesMax = Infinity;

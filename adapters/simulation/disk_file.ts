@@ -71,7 +71,7 @@ export class SimulatedFile implements DiskFile {
   sync(): Promise<void> {
     return this.#run("sync", async () => {
       const { volume } = this.#disk;
-      // What is written while the sync runs is not covered by it.
+      // A sync does not cover bytes that are written while it runs.
       const { sequence } = volume;
       await this.#disk.perform("sync", this.#path, 0, (fault) => {
         if (fault?.effect === "lost") volume.loseSync(this.#node, sequence);

@@ -6,7 +6,7 @@ import type { Scheduler } from "./scheduler.ts";
 
 export class ProcessGate {
   readonly #scheduler: Scheduler;
-  /** What waits until the process goes on; null: it runs. */
+  /** Callbacks that wait until the process resumes; null while it runs. */
   #held: (() => void)[] | null = null;
 
   constructor(scheduler: Scheduler) {

@@ -60,7 +60,7 @@ export class Volume {
   pendingEntries: EntryChange[] = [];
   /** Most bytes of all files, in whole blocks. May be changed at any time. */
   capacityBytes: number = 2 ** 40;
-  /** Who holds the lock on a file: the process, as an object of its own. */
+  /** The process that holds each file's lock. */
   readonly locks = new Map<FileNode, object>();
   #usedBlocks = 0;
   #sequence = 0;

@@ -131,8 +131,8 @@ export class SentinelError extends Error {
 }
 
 /**
- * Any thrown value as a `SentinelError`. What the machine could not do is a `storage_error`: the callers of this have
- * disks behind them, and answer on networks. Anything else is our bug, and its text stays inside.
+ * Any thrown value as a `SentinelError`. A platform failure becomes a `storage_error`, since the callers use it for
+ * disk operations. Anything else is our bug, and its text stays inside.
  */
 export function asSentinelError(thrown: unknown): SentinelError {
   if (thrown instanceof SentinelError) return thrown;

@@ -29,7 +29,7 @@ export const LIMITS = {
   connectionRequestsInWorkMax: 64,
   /** Bytes of requests and unsent replies that one connection may hold; above it, its socket is not read. One frame is always taken. */
   connectionBytesMax: 16 * MIB,
-  /** One read of a socket. Frames that lie whole in it are not copied; what a connection holds before anyone counts it. */
+  /** One read of a socket. Frames that fit into it are not copied. This memory is not counted in any budget. */
   connectionReadBytesMax: 512 * KIB,
   /** Buffers for frames that nobody uses now and that are kept for the next ones: of all clients, and of all nodes. */
   receiveBuffersFreeBytesMax: 16 * MIB,
@@ -66,7 +66,7 @@ export const LIMITS = {
   crowdedSignInBytesMax: 8 * 1024,
   /** Time to sign in, from the connection's first moment. */
   signInMsMax: 10_000,
-  /** How long a refused sign-in waits for its answer, so that nobody guesses fast: Kafka's connection.failed.authentication.delay.ms. */
+  /** How long a refused sign-in waits for its answer, to slow down guessing: Kafka's connection.failed.authentication.delay.ms. */
   signInFailureDelayMs: 100,
   /** Binary ports beside the first. Each has connections of its own, and its address is in all news of a node. */
   namedListenersMax: 8,
@@ -89,11 +89,11 @@ export const LIMITS = {
   /** Entities with a quota, in memory and in each snapshot, too; and changes of them in one request. */
   quotasMax: 10_000,
   quotaChangesMax: 1_000,
-  /** What is used of quotas is counted for so many clients; those beyond are counted together. */
+  /** Quota use is counted for so many clients; those beyond are counted together. */
   quotaMetersMax: 10_000,
-  /** What a client has not used of its rate in this time it may use at once: Kafka's quota.window.num × .size.seconds. */
+  /** A client may save up its rate for this long and use it at once: Kafka's quota.window.num × .size.seconds. */
   quotaWindowMs: 10_000,
-  /** What is already under way when a client is told to pause is still taken, up to so much more; then it is refused. */
+  /** A throttled client's requests are accepted until it is this far ahead. Later ones are refused. */
   quotaExcessMs: 10_000,
   /** The longest pause that a client is told: below the 30 s after which Kafka's clients give an answer up. */
   quotaPauseMsMax: 20_000,
@@ -257,7 +257,7 @@ export const LIMITS = {
   segmentBytesMax: 2_147_483_647,
   /** The recovery point is written at least this often while there are appends. */
   recoveryPointMsMax: 1_000,
-  /** … and after so many synced bytes: what lies above it is read, written and synced again after a crash. */
+  /** … and after so many synced bytes: the log above it is read, written and synced again after a crash. */
   recoveryPointBytesMax: 128 * MIB,
   /** Batches that a log may have written and not synced: what it knows of their producers could still be taken back. */
   unsyncedBatchesMax: 100_000,
@@ -272,11 +272,14 @@ export const LIMITS = {
   partitionProducersMax: 65_536,
   /** The same for the whole broker. */
   brokerProducersMax: 500_000,
-  /** Far longer than a client retries (delivery.timeout.ms is two minutes): whoever was silent for it may be forgotten for another. */
+  /**
+   * Far longer than a client retries (delivery.timeout.ms is two minutes): a producer that was silent this long may be
+   * evicted for a new one.
+   */
   producerSilentMsMin: 3_600_000,
   /** Producers that one answer describes: 40 bytes each on the wire, and a request may name a partition many times. */
   describeProducersMax: 100_000,
-  /** A producer snapshot is written after so many bytes of log: what lies above it is read again at a start after a crash. */
+  /** A producer snapshot is written after so many bytes of log: the log above it is read again at a start after a crash. */
   producerSnapshotBytesMax: 128 * MIB,
   /** A snapshot file beyond this is not one of ours: it is not read into memory. */
   producerSnapshotFileBytesMax: 32 * MIB,
@@ -333,7 +336,7 @@ export const LIMITS = {
   deadLetterStepBytes: 1 * MIB,
   /** After records could not be moved to the dead-letter topic, until the next try. */
   deadLetterRetryMs: 10_000,
-  /** Lag rows in one /metrics answer; what is beyond is counted in a row of its own. */
+  /** Lag rows in one /metrics answer; the rest is counted in a row of its own. */
   metricsLagRowsMax: 10_000,
   /** The node's history: a step each two seconds, an hour of them, some hundred bytes each. */
   nodeHistoryStepMs: 2_000,
@@ -342,7 +345,7 @@ export const LIMITS = {
   eventLoopCheckMs: 100,
   /** Lags of which one question also learns the time: each may be a read of the log. */
   groupLagReadsMax: 1_000,
-  /** Keys of one pass of compaction, about 28 bytes each besides the keys themselves; what does not fit is the next pass's. */
+  /** Keys of one pass of compaction, about 28 bytes each besides the keys themselves; the rest is left for the next pass. */
   compactionKeysMax: 2_000_000,
   /** The keys themselves. At least the largest batch, so that any key fits into an empty map. */
   compactionKeyBytesMax: 64 * MIB,
@@ -363,7 +366,7 @@ export const LIMITS = {
   scrubPeriodMs: 604_800_000,
   /** How often the scrub looks whether a pass is due, and notes how far it is. */
   scrubCheckMs: 60_000,
-  /** Places of one file that a scrub tells of: what is as damaged as that has been told. */
+  /** Damaged places that a scrub reports for one file. */
   scrubFaultsOfFileMax: 16,
   /** Places that the scrub knows to have told; beyond, the oldest may be told again. */
   scrubToldMax: 10_000,
@@ -426,7 +429,7 @@ export const LIMITS = {
   lsmLevel0TablesMax: 12,
   /** Tables of level 0 at which writers slow down, so that they need not stop: half of those at which they would. */
   lsmLevel0SlowTables: 6,
-  /** What one write waits for the pace at most, and steps in which the work before level 0 is reckoned. */
+  /** The longest delay of one paced write, and the steps in which the work before level 0 is estimated. */
   lsmPaceMsMax: 250,
   lsmPaceStepsMax: 1_000,
   /** Bytes of the write-ahead log that are not written; beyond it writers wait. A record may be larger. */
@@ -457,7 +460,7 @@ export const LIMITS = {
 
   /** Raft: without a word of the leader for this long, up to twice as long by chance, a follower asks for votes. */
   raftElectionMs: 1_000,
-  /** Four heartbeats fit into an election timeout: one that is lost or late deposes nobody. */
+  /** Four heartbeats fit into an election timeout: one lost or late heartbeat starts no election. */
   raftHeartbeatMs: 250,
   /** Raft: how often each group looks at the time. */
   raftTickMs: 50,
@@ -497,9 +500,9 @@ export const LIMITS = {
 
   /** Nodes that found a cluster together: each votes on every change of the metadata. */
   foundersMax: 9,
-  /** What one connection to another node has not taken yet; above it nothing more is read for it. One frame may go beyond. */
+  /** Unsent bytes of one connection to another node; above it nothing more is read for it. One frame may go beyond. */
   peerUnsentBytesMax: 32 * MIB,
-  /** One write to another node: what waits behind it is counted as sent bit by bit. */
+  /** Bytes of one write to another node, so that room becomes free in small steps. */
   peerWriteBytesMax: MIB,
   /** Questions to one node that have no answer yet, and their bytes. One question is always taken. */
   peerCallsMax: 10_000,
@@ -524,7 +527,7 @@ export const LIMITS = {
   peerRetryMsMax: 1_000,
   /** Items of a question or an answer between nodes: the largest request of a client, with what says how to read it. */
   callItemsMax: 4_000_000,
-  /** What a client asks of one node and another must do is tried for so long. */
+  /** A request that is forwarded to another node is retried for this long. */
   passedOnMsMax: 30_000,
   /** A replica that has not caught up for so long is shown as out of sync: Kafka's replica.lag.time.max.ms. */
   replicaLagMsMax: 30_000,

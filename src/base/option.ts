@@ -11,7 +11,7 @@ export interface OptionDetails {
   readonly isList?: boolean;
   /** In place of `SENTINEL_` and the flag's name. */
   readonly environment?: string;
-  /** Refused by name, so that nobody believes in what is not there. */
+  /** Refused by name, so that the user does not think it took effect. */
   readonly isNotBuilt?: boolean;
   /** The broker setting of Kafka's that it answers for; its type where the value's own does not say it. */
   readonly kafka?: {

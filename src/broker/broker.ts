@@ -91,7 +91,7 @@ export class Broker implements BrokerApi {
   readonly startedMonotonicMs: number;
   readonly access: AccessApi;
   readonly placement: PlacementApi;
-  /** Who users and tokens are, as this node knows it. */
+  /** Users and tokens, as this node knows them. */
   readonly accounts: Access;
   /** The same broker for callers that know no other node. */
   readonly routed: BrokerApi;
@@ -229,8 +229,8 @@ export class Broker implements BrokerApi {
   }
 
   /**
-   * A node of a cluster is ready when it knows what the others have decided and its replicas have caught up: whoever
-   * restarts nodes in turn waits for it. Once true, it stays so until the stop.
+   * A node of a cluster is ready when it knows what the others have decided and its replicas have caught up: a rolling
+   * restart waits for it. Once true, it stays so until the stop.
    */
   get isReady(): boolean {
     this.#isCurrent ||= this.#metadata.controller !== null && this.#topics.isSettled &&

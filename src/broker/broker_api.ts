@@ -111,7 +111,7 @@ export interface RecordsApi {
     options: ProduceOptions,
   ): Promise<ProduceAck>;
 
-  /** A producer id that nobody had before, also not before a crash; its first epoch is 0, its first sequence 0. */
+  /** A producer id that was never given out, even before a crash; its first epoch is 0, its first sequence 0. */
   allocateProducerId(): Promise<ProducerId>;
 
   /** The producers that wrote to a partition within a day, by what is appended. `unknown_topic`, `unknown_partition`. */
@@ -168,7 +168,7 @@ export interface TopicsApi {
   getOrCreateTopic(name: string): Promise<TopicDescription>;
   /**
    * Another node may have made one of these topics just now: resolves when this one has looked. Null: they are known, or
-   * there is nobody else to ask.
+   * there is no other node to ask.
    */
   learnTopics(names: readonly string[]): Promise<void> | null;
   /** Null when there is no such topic. */

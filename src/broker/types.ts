@@ -1,4 +1,4 @@
-/** What the broker is asked and what it answers: the words that every protocol translates to and from. */
+/** The broker's requests and answers. Every protocol translates to and from these types. */
 import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../base/ids.ts";
 import type { SentinelError } from "../base/errors.ts";
 import type { ClusterNode } from "../cluster/cluster_node.ts";
@@ -23,13 +23,13 @@ export interface ProduceOptions {
   readonly acks: Acks;
   /** Append only if the partition's next offset is this (HTTP If-Match); else `offset_mismatch` with `tail`. */
   readonly expectedOffset?: Offset;
-  /** Of `produceOnce`: earlier keys of the topic whose requests nobody will send again. They make room for others. */
+  /** Of `produceOnce`: earlier keys of the topic whose requests will not be sent again. They make room for others. */
   readonly doneKeys?: readonly string[];
   /** Records of this producer: those that the partitions have already are not stored again. */
   readonly producer?: RecordsProducer;
 }
 
-/** Who sends records that are no batch yet. */
+/** The producer of records that are not in a batch yet. */
 export interface RecordsProducer {
   readonly producerId: ProducerId;
   readonly epoch: number;
@@ -181,7 +181,7 @@ export interface PartitionState {
   readonly bytes: number;
   /** Set when the replica is offline (damaged or failed storage): what is wrong, for people. */
   readonly offline?: string;
-  /** Set when the scrub has found damage in what nobody has read since: what is wrong, for people. The rest is served. */
+  /** A description of damage that the scrub found and no read has met since. The rest is served. */
   readonly damaged?: string;
   /** Set when it leads other replicas. */
   readonly followers?: readonly FollowerState[];
@@ -224,13 +224,13 @@ export interface TopicPlan {
   readonly config: Readonly<Record<string, string>>;
 }
 
-/** What a topic is to become. */
+/** A change to a topic. */
 export interface TopicChange {
   /** May only grow. */
   readonly partitions?: number;
   /** Where the partitions go that are added; as many as those, with as many nodes each as the others have. */
   readonly added?: Assignment;
-  /** What is not named stays as it is. */
+  /** Absent fields stay unchanged. */
   readonly config?: Readonly<Record<string, ConfigChange>>;
   /** Settings that `config` does not name return to their defaults instead. */
   readonly replacesConfig?: boolean;
@@ -285,13 +285,13 @@ export interface BrokerCounters {
   readonly bucketPendingBytes: number;
   /** Topics and offsets in the bucket are at least as new as this; 0: this node has saved none. */
   bucketSavedMs: TimestampMs;
-  /** What the scrub has read, and its passes that came to their end. */
+  /** Bytes that the scrub has read, and its finished passes. */
   scrubReadBytes: number;
   scrubPasses: number;
   /** Places with damage that it has told, and how many there are now. */
   scrubDamage: number;
   scrubDamagedPlaces: number;
-  /** What the pass that is under way has still to read. */
+  /** Bytes that the current pass has still to read. */
   scrubRemainingBytes: number;
   /** How long ago the next pass should have come to where the last one is. */
   scrubLagMs: number;
@@ -306,7 +306,7 @@ export interface BrokerCounters {
   idempotencyReplays: number;
 }
 
-/** What a broker tells while no request is there that could be answered with it. */
+/** Events of a broker that belong to no request. */
 export interface BrokerHooks {
   readonly onError?: (error: SentinelError) => void;
   /** Since this moment users may do only what ACLs allow. */

@@ -3,13 +3,13 @@ import { Lease } from "./lease.ts";
 
 /**
  * Sizes of buffers. Between them a frame wastes at most half; the largest has room for a batch of Kafka's default
- * maximum with its request around it. What is smaller than the first comes cheaply from the runtime's own allocator.
+ * maximum with its request around it. A buffer smaller than the first comes cheaply from the runtime's own allocator.
  */
 const SIZES = [64, 128, 256, 512, 1_088].map((kib) => kib * 1024);
 const POOLED_BYTES_MIN = 32 * 1024;
 const LARGEST = SIZES.at(-1)!;
 
-/** What memory is filled with where late readers are to be found: no length, offset or text that passes a check. */
+/** Fills released memory to expose late readers. It is no valid length, offset or text. */
 export const SPOILED = 0xdb;
 
 export interface PooledBuffer {
@@ -19,27 +19,27 @@ export interface PooledBuffer {
   readonly lease: Lease;
 }
 
-/** Buffers that are used again when their lease has ended. What lies here unused is bounded; what is out is its users'. */
+/** Buffers that are used again when their lease has ended. Free buffers are bounded. Buffers in use are not counted. */
 export class BufferPool {
   readonly #free: Uint8Array<ArrayBuffer>[][] = SIZES.map(() => []);
   readonly #freeBytesMax: number;
   readonly #spoils: boolean;
   #freeBytes = 0;
 
-  /** `spoils`: what comes back is overwritten, so that whoever still looks at it is found out. */
+  /** `spoils`: a returned buffer is overwritten, to expose use after release. */
   constructor(options: { readonly freeBytesMax?: number; readonly spoils?: boolean } = {}) {
     this.#freeBytesMax = options.freeBytesMax ?? LIMITS.receiveBuffersFreeBytesMax;
     this.#spoils = options.spoils ?? false;
   }
 
-  /** Bytes of the buffers that nobody uses. */
+  /** Bytes of the free buffers. */
   get freeBytes(): number {
     return this.#freeBytes;
   }
 
   /**
-   * A free buffer for `wantedBytes`, or a new one for the `neededBytes` that are sure: what is only announced costs
-   * memory that is there already, and none besides. Null: sizes for which there is no use in pooling.
+   * A free buffer for `wantedBytes`, or a new one for the `neededBytes` that are sure: a size that is only announced
+   * allocates nothing. Null: sizes for which there is no use in pooling.
    */
   take(neededBytes: number, wantedBytes: number): PooledBuffer | null {
     if (wantedBytes < POOLED_BYTES_MIN || wantedBytes > LARGEST) return null;

@@ -169,7 +169,7 @@ export class ByteReader {
 
   /**
    * `count` of things that take at least `itemBytesMin` bytes each, or 0 with a fault when there cannot be that many:
-   * so nobody allocates for a number that only claims to be a length.
+   * so a false length allocates nothing.
    */
   checkCount(count: number, itemBytesMin: number): number {
     if (this.fault !== null) return 0;

@@ -1,7 +1,7 @@
 /**
- * HalfSipHash-2-4 with a 32-bit result (Aumasson and Bernstein's reference): a hash whose collisions nobody can prepare
- * who does not know the seed. Tables whose keys come from clients need that: others let one client make every look-up
- * walk the whole table.
+ * HalfSipHash-2-4 with a 32-bit result (Aumasson and Bernstein's reference): a hash whose collisions cannot be prepared
+ * without the seed. Tables whose keys come from clients need that: others let one client make every look-up walk the
+ * whole table.
  */
 
 /** Two 32-bit words that are drawn by chance. */

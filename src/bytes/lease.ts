@@ -1,10 +1,10 @@
 /**
- * Who still needs a piece of memory that is used again afterwards. Fresh memory is what receiving costs most: a page that
- * nobody has touched is a fault, and on a virtual machine often one of the host's too (measured: 100 faults and 0.4 of
- * 1.0 ms for each megabyte that came).
+ * A reference count for memory that is reused afterwards. Fresh memory is what receiving costs most: the first touch of
+ * a page is a fault, and on a virtual machine often one of the host's too (measured: 100 faults and 0.4 of 1.0 ms for
+ * each megabyte that came).
  *
  * Forgetting to release is always right: the memory is then left to the garbage collector, as if there were no lease.
- * Releasing early is never: whoever looks later sees another request's bytes. So only those release who can tell when
+ * Never release early: a later reader would see another request's bytes. So only those release who can tell when
  * they are done.
  *
  * - A lease counts who still needs a chunk of a socket or the buffer of a frame: the decoder, the request, the log's

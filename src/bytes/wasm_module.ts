@@ -1,6 +1,6 @@
 /**
  * Just enough of WebAssembly's binary format (WebAssembly 2.0, chapter 5) to write a few loops over vectors of 16 bytes
- * down as instructions, in the source, instead of keeping a compiled file in the tree that nobody can read.
+ * down as instructions, in the source, instead of keeping an unreadable compiled file in the repository.
  *
  * A code is a list of bytes; an instruction is a function that gives its bytes; what belongs together is spread.
  */

@@ -149,7 +149,7 @@ async function consumeAsMember(
       records.heading(`Consuming from ${topic} (group ${group}, ${what})...`);
       await output.flush();
     },
-    // A line is written before its record is committed. When nobody reads the pipe any more, the record stays uncommitted.
+    // A line is written before its record is committed. When the pipe is closed, the record stays uncommitted.
     onRecords: (read, partition) => records.print(read, partition, true),
   });
   const cancelStop = stops.takeOver(() => consumer.stop());
@@ -198,7 +198,7 @@ class Consumption {
       await this.#readAll(readers);
     } catch (thrown) {
       if (!this.#isStopped) {
-        // What is still under way of this run must print nothing any more.
+        // Requests of this run that are still in flight must print nothing.
         this.#isStopped = true;
         this.#endPause();
         if (isDataLost(thrown)) throw thrown;
@@ -230,7 +230,7 @@ class Consumption {
 
   async #open(partition: PartitionId): Promise<PartitionReader> {
     const { topic, follow } = this.#values;
-    // The end as of now: what comes later is not waited for.
+    // The end as of now: later records are not waited for.
     const end = follow ? Infinity : (await this.#client.offsets(topic, partition, "latest")).offset;
     const next = await resolveStart(this.#client, topic, partition, this.#start);
     return new PartitionReader(this.#client, { topic, partition, next, end });

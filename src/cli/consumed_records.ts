@@ -22,7 +22,7 @@ export class ConsumedRecords {
     this.#progress = new ProgressLine(context.terminal, context.platform.clock, "records");
   }
 
-  /** How many records are still wanted; none when nobody reads them any more. */
+  /** How many records are still wanted; none when the output is closed. */
   get wanted(): number {
     return this.#context.output.isReaderGone ? 0 : this.#messagesMax - this.#consumed;
   }

@@ -7,7 +7,7 @@ import { readSecretFile } from "../server/read_secret_file.ts";
 import type { ClientFlags } from "./client_flags.ts";
 import { readSmallFile } from "./file_chunks.ts";
 
-/** Who the command is to the broker; undefined: nobody. What names somebody in particular goes before the secret. */
+/** The command's credentials; undefined when it has none. A user or a token takes precedence over the secret. */
 export async function readCredentials(
   platform: Platform,
   { secretFile, user, passwordFile, tokenFile }: ClientFlags,

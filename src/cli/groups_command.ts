@@ -171,7 +171,7 @@ function writeLeases(output: CommandContext["output"], { leases }: DescribeGroup
   writeTable(output, [["TOPIC", "PARTITION", "LEASE", "OFFSETS", "RECORDS", "ATTEMPT", "STATE", "UNTIL"], ...rows]);
 }
 
-/** Sets positions of a group that nobody reads with now. What lies outside the log is set to its nearest end. */
+/** Sets positions of a group without members. An offset outside the log is set to its nearest end. */
 async function reset({ output }: CommandContext, client: NativeClient, request: Request): Promise<void> {
   const { group, values, start } = request;
   const topic = values.topic ?? "";

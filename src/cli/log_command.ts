@@ -17,7 +17,7 @@ import { ProgressLine } from "./progress_line.ts";
 export interface LogTools {
   /** One line a batch of a segment file; false when it ends in bytes that are no batch. */
   dumpSegment(disk: Disk, path: string, onLine: (line: string) => void): Promise<boolean>;
-  /** One line for each thing found; what only says what the next start mends does not make the directory damaged. */
+  /** One line for each finding. Findings that the next start repairs do not count as damage. */
   verifyDataDirectory(
     disk: Disk,
     path: string,

@@ -5,7 +5,7 @@ const GATHERED_BYTES = 256 * 1024;
 const LF = 0x0a;
 
 /**
- * Standard output, gathered: lines and bytes pile up in a buffer that `flush` writes. Whoever produces much calls
+ * Standard output, gathered: lines and bytes pile up in a buffer that `flush` writes. A command that prints much calls
  * `isFull` and flushes, so that a slow reader of a pipe slows the whole command.
  */
 export class Output {

@@ -95,7 +95,7 @@ class Production {
     let client: NativeClient | null = null;
     let sender: RecordSender | null = null;
     try {
-      // Lines may come for days. A message is one thing: whoever sends it is told when the broker goes away.
+      // Lines may come for days. A single message is not retried: the command fails when the broker goes away.
       const isStream = message === undefined;
       const lasting = isStream ? { lasting: goOnAfterRestart(this.#context, endProgress) } : {};
       client = await connectTo(this.#context, this.#values, lasting);
@@ -113,7 +113,7 @@ class Production {
       await output.lineNow(`✓ Produced ${sender.acknowledged} record(s) to ${topic}${offset}`);
       return this.#stopSignal === null ? EXIT_DONE : exitCodeOf(this.#stopSignal);
     } catch (thrown) {
-      // What is under way may still be stored: the count below must not say less than what was acknowledged.
+      // Requests in flight may still be stored: the count below must not say less than what was acknowledged.
       await sender?.finish().catch(() => {});
       await endProgress();
       await output.error(`Failed to produce: ${this.#describe(thrown, sender)}`);
@@ -149,7 +149,7 @@ class Production {
     const cancelStop = stops.takeOver((signal) => {
       this.#stopSignal = signal;
       input.stop();
-      // What was read is still sent, unless there is no broker to send it to.
+      // Lines that were read are still sent, unless the broker is gone.
       if (!client.isConnected) client.close();
     });
     try {

@@ -97,7 +97,7 @@ async function run(
     await server?.stop(0);
     const what = server !== null
       ? "Server error: failed to announce"
-      // The seeds' texts: what fails after the recovery is the listening.
+      // A failure after the recovery is a failure to listen.
       : isRecovered
       ? "Server error: failed to listen"
       : settings.cluster !== undefined
@@ -237,7 +237,7 @@ function listenForStop({ stops }: CommandContext): Stop {
   return stop;
 }
 
-/** Whole or not there: whoever waits for the file may read it as soon as it exists. */
+/** Written atomically, so another program may read the file as soon as it exists. */
 async function writeFile({ disk }: Platform, path: string, content: string): Promise<void> {
   const temporary = `${path}.tmp`;
   await removeFile({ disk }, temporary);

@@ -91,7 +91,7 @@ export class GroupConsumer {
   /** Ends `run` after the records that the handler has now. Closes the connection where that could take minutes. */
   stop(): void {
     this.#isStopped = true;
-    // Before a join has ended there is nothing to commit; without a broker there is nobody to commit to.
+    // Before a join has ended there is nothing to commit; without a broker no commit is possible.
     if (this.#isJoining || !this.#client.isConnected) this.#client.close();
   }
 
@@ -123,14 +123,15 @@ export class GroupConsumer {
     );
     const committed = found?.offset ?? null;
     const known = this.#progress.get(partition);
-    // When nobody has committed since this member had the partition, it goes on behind the last record that it has done.
+    // When no other member has committed since this member had the partition, it goes on behind the last record that it
+    // has done.
     const isOwn = known !== undefined && known.committed === committed;
     const next = await this.#startOf(partition, isOwn ? known.next : committed);
     this.#progress.set(partition, { committed, next, isCommitted: !isOwn || known.isCommitted });
     return new PartitionReader(this.#client, { topic, partition, next, end, waitMs: FETCH_WAIT_MS });
   }
 
-  /** What the group has come to may have been deleted since: then it goes on where the log begins. */
+  /** The records at the group's offset may have been deleted since: then it goes on where the log begins. */
   async #startOf(partition: PartitionId, next: Offset | null): Promise<Offset> {
     const { topic, start } = this.#options;
     // Of a partition that was added meanwhile no record may be left out.

@@ -98,7 +98,7 @@ export class LastingPipe implements Pipe {
     if (this.#pipe !== pipe) return;
     this.#pipe = null;
     this.#next = Promise.withResolvers();
-    // Its failure is seen by whoever asks next, which may be nobody.
+    // The next call sees its failure, if there is a next call.
     this.#next.promise.catch(() => {});
     pipe.close();
     void this.#reconnect(reason);
@@ -138,7 +138,7 @@ export function retryAfterMs(thrown: unknown): number {
   return thrown instanceof SentinelError ? Number(thrown.facts["retryAfterMs"] ?? 0) : 0;
 }
 
-/** The broker is back without its data: offsets, groups and sequences of before mean nothing there. */
+/** The broker is back without its data: the old offsets, groups and sequences mean nothing there. */
 export function isDataLost(thrown: unknown): boolean {
   return thrown instanceof SentinelError && thrown.code === "topic_id_mismatch";
 }

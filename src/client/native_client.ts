@@ -45,7 +45,7 @@ export interface NativeClientOptions {
   readonly requestTimeoutMs?: number;
   /** With it a connection that is lost is made again, for ever; see `LastingPipe`. */
   readonly lasting?: ConnectionHooks;
-  /** Who the client is. A broker that asks nobody is not told. */
+  /** The client's credentials. They are not sent to a broker that needs none. */
   readonly credentials?: Credentials;
 }
 
@@ -57,7 +57,7 @@ export interface ProduceParameters {
   readonly acks?: "all" | "leader" | "none";
 }
 
-/** What makes the records of a request known when it is sent again. */
+/** Lets the broker recognise the records of a repeated request. */
 export interface RecordsProducer {
   readonly id: ProducerId;
   /** The sequence of the next record in each partition that the producer has written to; 0 in the others. */
@@ -96,7 +96,7 @@ export interface GetByKeyParameters {
 
 export interface FoundRecord {
   readonly partition: PartitionId;
-  /** What was found is true as of it. */
+  /** The result is true as of it. */
   readonly highWatermark: Offset;
   /** Null: no record below `highWatermark` has the key, or the newest one deletes it. */
   readonly record: StoredRecord | null;

@@ -42,7 +42,7 @@ export interface JoinParameters {
   readonly rebalanceTimeoutMs: number;
 }
 
-/** Who is a member, in which generation. */
+/** A member id with its generation. */
 export interface Membership {
   readonly group: string;
   readonly memberId: string;

@@ -172,7 +172,7 @@ export class ProduceQueue {
     }
   }
 
-  /** What becomes of the requests behind a failed one is known when all are answered. */
+  /** The outcome of the requests behind a failed one is known when all are answered. */
   #settle(): void {
     while (this.#inFlight[0]?.outcome === "done") this.#acknowledged += this.#inFlight.shift()!.request.records.length;
     const [first] = this.#inFlight;

@@ -62,7 +62,7 @@ export class RecordSender {
     this.#turn = bounds.emptiest;
   }
 
-  /** Fails when the broker does not answer; what is wrong with the topic is told when a record is sent. */
+  /** Fails when the broker does not answer; a topic's error is reported when a record is sent. */
   static async open(client: NativeClient, clock: Clock, options: RecordSenderOptions): Promise<RecordSender> {
     const { topic, acks = "all", isStream } = options;
     const bounds = await boundsOf(client, topic);

@@ -9,7 +9,7 @@ export interface PeerAddress {
   readonly address: Address;
 }
 
-/** What makes a broker one node of a cluster: who it is there, and how it reaches the others. */
+/** A broker's identity in its cluster, and its way to reach the other nodes. */
 export interface ClusterNode {
   /** Locked, and of this cluster: it says the cluster's id and this node's. */
   readonly directory: DataDirectory;

@@ -1,6 +1,6 @@
 /**
  * What the nodes that are up tell each other: how clients reach them, and which partitions they lead. It is never written
- * down, and only a hint: whoever follows a wrong one is refused.
+ * down, and only a hint: a request that follows a wrong one is refused.
  */
 import { clientAddressOf, type NamedAddress } from "../base/address.ts";
 import type { Epoch, NodeId, PartitionId } from "../base/ids.ts";
@@ -122,7 +122,10 @@ export class ClusterView {
     if (this.#untold.length === 1) void Promise.resolve().then(() => this.#tellNews());
   }
 
-  /** The partition has no leader in this epoch. If this node was it, it has lost its majority, and nobody else will tell. */
+  /**
+   * The partition has no leader in this epoch. If this node was it, it has lost its majority, and no other node will
+   * report that.
+   */
   resign(topicId: string, partition: PartitionId, epoch: Epoch): void {
     const lead = this.#led.get(partitionName(topicId, partition));
     if (lead?.[2] !== epoch) return;

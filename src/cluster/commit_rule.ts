@@ -13,7 +13,10 @@ export interface PartitionMembers {
   readonly isCommitted: boolean;
 }
 
-/** Says when what a partition has appended is committed, who may append, and what becomes of what cannot be stored. */
+/**
+ * Decides when a partition's records are committed, which node may append, and what happens to records that cannot be
+ * stored.
+ */
 export interface CommitRule {
   /** Of what is appended now. */
   readonly epoch: Epoch;
@@ -22,7 +25,7 @@ export interface CommitRule {
   readonly isLeader: boolean;
   /** Whether records may be appended now: a leader that hands over takes none. */
   readonly takesRecords: boolean;
-  /** Readers see nothing below it: it was trimmed elsewhere. Left out: what the log has can be read. */
+  /** Readers see nothing below it: it was trimmed elsewhere. Absent: the whole log can be read. */
   readonly readableFrom?: Offset;
   /** Trims all replicas, this one when a majority is sure to begin there. Left out: the log is trimmed alone. */
   trimBefore?(offset: Offset): Promise<void>;
@@ -40,7 +43,7 @@ export interface CommitRule {
   readonly followers?: readonly Pick<Progress, "replica" | "matchOffset" | "caughtUpMs">[];
   /** Set by the partition: `leader`, `isLeader` or `epoch` has changed. */
   onRole: (() => void) | null;
-  /** Set by the partition. It led, and does no longer: whoever waits does not know what becomes of his records. */
+  /** Set by the partition. The replica has lost the lead. The outcome of waiting appends is unknown. */
   onLeadershipLost: ((error: SentinelError) => void) | null;
   /** Something was appended, written or synced: the rule tells the log what is committed. */
   logAdvanced(): void;
@@ -51,7 +54,7 @@ export interface CommitRule {
   close(): void;
 }
 
-/** A partition with one replica: what has reached its durability level here is committed. */
+/** A partition with one replica: a record that has reached its durability level here is committed. */
 export class DurableHere implements CommitRule {
   /** The only epoch of a partition that never had another leader. */
   readonly epoch: Epoch = 0;
@@ -67,7 +70,7 @@ export class DurableHere implements CommitRule {
     this.leader = node;
     this.#log = log;
     this.#durability = durability;
-    // What a start has kept is synced, so it is committed whatever the level.
+    // A recovered log is synced, so it is committed whatever the level.
     log.commitTo(log.durableOffset);
   }
 
@@ -75,7 +78,7 @@ export class DurableHere implements CommitRule {
     this.#log.commitTo(this.#durability() === "fsync" ? this.#log.durableOffset : this.#log.writtenOffset);
   }
 
-  /** Nobody else has it: it is taken back, and its offsets are used again. */
+  /** No other replica has it: it is taken back, and its offsets are used again. */
   onWriteRefused(): void {
     this.#log.truncateFrom(this.#log.writtenOffset);
   }

@@ -121,8 +121,8 @@ export class GroupDriver {
   }
 
   /**
-   * Hands everything that this node leads to others, before it stops. Resolves when it knows the new leaders, when nobody is
-   * connected who could lead, or after `msMax`.
+   * Hands everything that this node leads to others, before it stops. Resolves when it knows the new leaders, when no
+   * possible leader is connected, or after `msMax`.
    */
   async handOver(msMax: number): Promise<void> {
     const { clock } = this.#options;
@@ -335,7 +335,7 @@ class GroupMember implements CommitRule {
 
   /** One step of the leader towards the replicas that the partition should have. One that was made again is another one. */
   #keepMembers(nowMs: number): void {
-    // Nobody has said yet who should have it.
+    // Its replicas are not assigned yet.
     if (this.#nodes.length === 0) return;
     const [group, { voters }] = [this.#group, this.#raftLog];
     const members = [...this.#nodes, ...this.#observers].map((node) =>
@@ -357,7 +357,7 @@ class GroupMember implements CommitRule {
         nowMs - (stateOf(replica)?.heardMs ?? nowMs) >= LIMITS.raftElectionMs,
     });
     if (next === null) return;
-    // A leader that goes lets the next one do it: then nobody who waits for his records is left without an answer.
+    // A leader that is to be removed hands over first, so that every waiting append gets an answer.
     if (!isIn(next, this.#me)) group.handOver(nowMs);
     else group.changeVoters(next);
   }
@@ -407,7 +407,7 @@ class GroupMember implements CommitRule {
     this.#input(() => this.#group.nodeStopped(node, this.#options.clock.monotonicMs()));
   }
 
-  /** False: another node leads, or nobody else could. */
+  /** False: another node leads, or no other node could. */
   handOver(): boolean {
     const { node } = this.#me;
     const isHeard = this.#raftLog.voters.some((voter) =>
@@ -463,7 +463,10 @@ class GroupMember implements CommitRule {
     if (this.#waiting === null) this.#feed();
   }
 
-  /** Notes who votes, for a start that finds the log damaged. What has no room is tried again with the next set. */
+  /**
+   * Notes who votes, for a start that finds the log damaged. A write that finds no room is tried again with the next
+   * set.
+   */
   #storeVoters(): void {
     const { votersOffset, committedOffset, voters } = this.#raftLog;
     if (votersOffset === this.#storedVotersOffset || votersOffset > committedOffset) return;

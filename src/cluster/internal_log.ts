@@ -1,7 +1,7 @@
 /**
  * One partition of an internal topic, as the broker uses it to keep state of its own: all committed records are read
- * once, then records are appended. It is for one epoch: in the next one every append is refused, so that a coordinator of
- * before can change nothing.
+ * once, then records are appended. It is for one epoch: in the next one every append is refused, so that an earlier
+ * coordinator can change nothing.
  */
 import { asSentinelError, SentinelError } from "../base/errors.ts";
 import { type Epoch, partitionName } from "../base/ids.ts";

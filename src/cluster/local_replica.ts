@@ -274,7 +274,7 @@ export class LocalReplica implements Replica, LogOwner {
     if (this.#rule.setMembers !== undefined) return this.#rule.setMembers(nodes, observers);
     const joined = this.#join(nodes);
     if (joined === null) return;
-    // It stood alone. What waits for its sync is now committed by the group.
+    // It stood alone. Records that wait for their sync are now committed by the group.
     this.#rule = joined;
     this.#hearRule();
     this.#tellRole();
@@ -286,7 +286,7 @@ export class LocalReplica implements Replica, LogOwner {
     this.#rule.close();
     this.#flushTimer?.();
     this.#flushTimer = null;
-    // What is appended is still stored and acknowledged: a stop loses nothing that the log can keep.
+    // Appended records are still stored and acknowledged: a stop loses nothing that the log can keep.
     try {
       await this.#log.close();
     } finally {

@@ -24,7 +24,7 @@ interface LsmPartition {
   readonly partition: PartitionId;
 }
 
-/** What the metadata say of a topic id and a partition that the tree has something of. */
+/** The metadata's view of a partition that has data in the tree. */
 export type Standing = "known" | "deleted" | "unknown";
 
 export class LsmPartitions {
@@ -69,7 +69,7 @@ export class LsmPartitions {
     if (store !== null) await removePartitions(store, bytesOf(topicId), from, to);
   }
 
-  /** What the tree has something of, as `<topic id>-<partition>`. */
+  /** The partitions that have data in the tree, as `<topic id>-<partition>`. */
   async groups(): Promise<string[]> {
     const groups: string[] = [];
     const store = this.#tree.existing;

@@ -4,7 +4,7 @@
  * have. One record a change, its value a JSON object with a `type`; unknown members are ignored.
  *
  * Every node applies the committed records in their order. The node that leads the partition is the controller: it alone
- * appends. A log that has become long is replaced by a snapshot of what there is: whoever was away begins with that.
+ * appends. A log that has become long is replaced by a snapshot of the state. A node that was away begins with it.
  */
 import { assert } from "../base/assert.ts";
 import { asSentinelError, SentinelError } from "../base/errors.ts";
@@ -21,7 +21,7 @@ import type { PartitionMembers } from "./commit_rule.ts";
 import { assertLeads } from "./offline_replica.ts";
 import type { Replica } from "./replica.ts";
 
-/** Kept for ever: what is superseded goes by snapshot, segment by segment, and not by age. */
+/** Kept for ever: superseded records go by snapshot, segment by segment, and not by age. */
 export const METADATA_LOG_SETTINGS: LogSettings = {
   segmentBytes: 4 * 1024 * 1024,
   segmentMs: Number.MAX_SAFE_INTEGER,
@@ -140,7 +140,7 @@ export class MetadataLog {
     return this.#partition.endOffset - this.#partition.highWatermark;
   }
 
-  /** Who votes now. Null: the broker is alone. */
+  /** The current voters. Null: the broker is alone. */
   get members(): PartitionMembers | null {
     return this.#partition.members ?? null;
   }
@@ -152,7 +152,7 @@ export class MetadataLog {
     return new Promise((resolve, reject) => this.#waiters.push({ offset, resolve, reject }));
   }
 
-  /** What is in memory is applied at once. */
+  /** Records in memory are applied at once. */
   #applyCommitted(): void {
     while (this.#reading === null && this.#failure === null && this.#readOffset < this.#partition.highWatermark) {
       this.#passOver(this.#partition.startOffset);
@@ -217,7 +217,7 @@ export class MetadataLog {
     const part = first["part"] ?? 0;
     this.#snapshot = part === 0 ? records : [...this.#snapshot, ...records.slice(1)];
     if (first["part"] !== undefined && first["isLast"] !== true) return;
-    // Whoever has applied every change knows all of it.
+    // A node that has applied every change knows all of it.
     if (this.#needsSnapshot) this.#apply(this.#snapshot);
     this.#needsSnapshot = false;
     this.#snapshot = [];
@@ -230,8 +230,9 @@ export class MetadataLog {
   }
 
   /**
-   * Resolves on the controller when it has applied all that is committed: a new one may be behind its log. Whoever decides
-   * a change by what is there waits for this first, and appends in the same turn. `not_leader` on any other node.
+   * Resolves on the controller when it has applied all that is committed: a new one may be behind its log. A caller
+   * that decides a change from the current state waits for this first, and appends in the same turn. `not_leader` on
+   * any other node.
    */
   async whenCurrent(): Promise<void> {
     while (this.appliedOffset < this.#partition.highWatermark) await this.whenApplied(this.#partition.highWatermark);

@@ -6,8 +6,8 @@
  * by that.
  *
  * - A node has one tree, in `<data>/tree/` (`cluster/node_tree.ts`), bound to the directory's id: opened at the start
- *   where it is, made when something first asks for it, closed behind all logs. It runs in mode `written`: whoever
- *   promises a sync asks for one. One that is damaged takes offline what is in it, and nothing else.
+ *   where it is, made when something first asks for it, closed behind all logs. It runs in mode `written`: a caller
+ *   that promises a sync asks for one. One that is damaged takes offline what is in it, and nothing else.
  * - A topic's engine is chosen when it is made and part of what it is, like its id: the metadata keep it beside the
  *   settings, so that another default changes nothing, and a change of it is refused. A partition in the tree has no
  *   directory; its state there says that it is there, and one that is missing is offline, not empty. The metadata
@@ -27,7 +27,7 @@ import type { TreeSettings } from "../storage/lsm/tree_settings.ts";
 
 export const TREE_DIRECTORY = "tree";
 
-/** Whoever must wait for the disk asks for a sync; the others do not wait. */
+/** A caller that must wait for the disk asks for a sync; the others do not wait. */
 function settings(memtableBytes: number): Partial<TreeSettings> {
   return {
     syncMode: "written",
@@ -62,7 +62,7 @@ export class NodeTree {
     this.#directory = `${options.path}/${TREE_DIRECTORY}`;
   }
 
-  /** Opens the tree if there is one. What is wrong with it is kept in `failure`: everything else on the node goes on. */
+  /** Opens the tree if there is one. Its error is kept in `failure`: everything else on the node goes on. */
   async openExisting(): Promise<void> {
     if (await this.#options.disk.status(this.#directory) === null) return;
     try {

@@ -115,7 +115,7 @@ export class PartitionStore {
   /** For a partition that only this node should have, and whose row is lost: who its replica was. Null: its log names others. */
   async onlyVoterOf(key: PartitionKey, settings: ReplicaSettings): Promise<StoredReplica | null> {
     const { node, member } = this.#options;
-    // What is wrong with it is told when it is opened.
+    // Its errors are reported when it is opened.
     const opened = member === null ? null : await this.#openLog(key, settings).catch(() => null);
     await opened?.log.close();
     return opened === null ? firstReplica([node]) : this.#onlyVoterIn(opened.log, [node]);
@@ -148,7 +148,7 @@ export class PartitionStore {
         }`,
         { cause: thrown },
       );
-      // What a device refuses now it may give at the next start.
+      // A read that fails now may work at the next start.
       const isRefused = [thrown, error.cause].some((each) =>
         each instanceof PlatformError && !isPlatformError(each, "not_found")
       );
@@ -227,9 +227,9 @@ export class PartitionStore {
   }
 
   /**
-   * Cleans up at the start: finishes removals, sets aside every partition directory that nobody knows. What is set aside
-   * is never read again and never removed by itself. Returns the names set aside; `isWhole`: nothing of a deleted topic is
-   * left, so that it can be forgotten.
+   * Cleans up at the start: finishes removals, sets aside every unknown partition directory. A directory that is set
+   * aside is never read again and never removed by itself. Returns the names set aside; `isWhole`: nothing of a deleted
+   * topic is left, so that it can be forgotten.
    */
   async sweep(known: KnownPartitions): Promise<{ readonly setAside: string[]; readonly isWhole: boolean }> {
     const { disk, path } = this.#options;
@@ -291,7 +291,7 @@ export class PartitionStore {
     if (state.get(METADATA_GROUP) === null) {
       state.adopt({ ...row, ...this.#onlyVoterIn(log, founders) ?? newReplica(random) });
     }
-    // Who has it now, the log itself says.
+    // The log itself names the current replicas.
     return this.#replicaOf({ ...key, nodes: member === null ? null : [] }, log, settings);
   }
 

@@ -7,8 +7,8 @@ import type { Founder } from "../storage/data_directory.ts";
 /** A question to another node. */
 export interface PendingCall {
   /**
-   * The answer. Fails with `CallFailed` when there is none. What the other node refuses is an answer too: whoever asks
-   * knows its form.
+   * The answer. Fails with `CallFailed` when there is none. A refusal by the other node is an answer too. The caller
+   * decodes it.
    */
   readonly result: Promise<Uint8Array>;
   /** The caller waits no longer: the other node should answer now, with what it has. */
@@ -49,7 +49,7 @@ export interface PeerEvents {
 /** No answer has come from the other node. */
 export class CallFailed extends Error {
   override readonly name = "CallFailed";
-  /** The question may have been read: what it asked for may be done, or be done later. */
+  /** The call may have arrived: it may be done already, or be done later. */
   readonly wasSent: boolean;
 
   constructor(detail: string, wasSent: boolean) {

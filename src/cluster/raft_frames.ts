@@ -100,7 +100,7 @@ export function batchesOf(message: RaftMessage): readonly RecordBatch[] {
 }
 
 /**
- * The messages of a frame. What is no message is left out, and so is everything behind a length that cannot be. Batches are
+ * The messages of a frame. Invalid messages are skipped, and so is everything behind an impossible length. Batches are
  * views of `frame`, and their checksums are right.
  */
 export function decodeRaftFrame(frame: Uint8Array): GroupMessage[] {

@@ -21,7 +21,7 @@ export class RaftOutbox {
     if (frame === undefined) this.#frames.set(to, frame = new RaftFrameWriter());
     frame.add(message);
     const batches = batchesOf(message.message);
-    // Whoever sends records asks after each message whether there is room for more.
+    // A sender of records asks after each message whether there is room for more.
     if (batches.length > 0) return this.#flush(to, frame, () => batches.forEach(({ lease }) => lease?.release()));
     if (this.#waiting.size === 0) void Promise.resolve().then(() => this.#flushAll());
     this.#waiting.add(to);

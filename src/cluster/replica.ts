@@ -67,7 +67,7 @@ export interface Replica {
 
   /**
    * Resolves when the queue has room for more; fails with `overloaded` when too many wait already. Null: there is room
-   * now. Whoever waits comes before whoever asks later: a producer's requests keep their order.
+   * now. Waiting callers go first, so a producer's requests keep their order.
    */
   waitForRoom(): Promise<void> | null;
   /**
@@ -110,10 +110,10 @@ export interface Replica {
   confirmLeadership?(): Promise<void> | null;
   /** Lets another node lead, within a moment. False: it could not now, or this replica does not lead. */
   handOverTo(node: NodeId): boolean;
-  /** Who votes on what is committed. Left out or null: there is no other replica, or none here that would know. */
+  /** The voters of the partition. Left out or null: there is no other replica, or none here that would know. */
   readonly members?: PartitionMembers | null;
   /**
-   * The nodes that should have the partition's replicas, the preferred leader first. Whoever leads goes there step by step:
+   * The nodes that should have the partition's replicas, the preferred leader first. The leader goes there step by step:
    * a new replica gets the log first, and votes when it has caught up; then an old one goes. So every replica is told.
    * `observers` get the log too, and no vote.
    */
@@ -125,7 +125,7 @@ export interface Replica {
   readonly onAdvance: Set<() => void>;
   /** Called when `leader`, `isLeader` or `epoch` has changed. Must not throw. */
   readonly onRole: Set<() => void>;
-  /** Closes the log; whoever waits then or comes later fails with `reason`. Idempotent. */
+  /** Closes the log; waiting and later calls fail with `reason`. Idempotent. */
   close(reason: SentinelError): Promise<void>;
 }
 

@@ -47,7 +47,7 @@ export function createHttpApp(options: HttpAppOptions): HttpApp {
     });
   }
   hono.get("/openapi.json", (c) => answerJson(c.env, 200, openApiText()));
-  // What goes wrong is answered in one place, below: Hono's own answers are no problems (RFC 9457).
+  // Errors are answered in one place, below: Hono's own answers are not problem documents (RFC 9457).
   hono.onError((error) => {
     throw error;
   });

@@ -77,7 +77,7 @@ export function showReadiness(app: HttpAppContext, exchange: Exchange): Response
   throw new SentinelError("shutting_down", "The broker is not ready: recovery is not done yet, or it is stopping");
 }
 
-/** What `collect` leaves out is not walked. */
+/** Metrics that `collect` leaves out are not computed. */
 export async function showMetrics(app: HttpAppContext, exchange: Exchange): Promise<Response> {
   const { collect } = readMetricsQuery(exchange.request.url);
   const collectors = new Set(collect === undefined ? COLLECTORS : collect.split(",") as Collector[]);

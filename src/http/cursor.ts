@@ -1,5 +1,5 @@
 /**
- * Cursors: where a reader goes on, kept by the caller and by nobody else, so that any node can serve the next read. To
+ * Cursors: where a reader goes on, kept only by the caller, so that any node can serve the next read. To
  * callers they are opaque; every character may stand in a URL as it is.
  *
  * One partition:   `p.<topic id>.<partition>.<offset>`

@@ -70,7 +70,7 @@ export function commonHeaders(exchange: { readonly id: string }): Record<string,
 
 /**
  * On a stream of records. A proxy that collects the answer (nginx by default), or compresses it, would hold records back
- * until its buffer is full. Some compress what must not be transformed (Caddy up to 2.6.2), but nobody does it twice: hence
+ * until its buffer is full. Some compress what must not be transformed (Caddy up to 2.6.2), but none does it twice: hence
  * a content encoding that changes nothing.
  */
 export function streamHeaders(exchange: { readonly id: string }, contentType: string): Record<string, string> {

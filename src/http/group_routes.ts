@@ -13,7 +13,7 @@ import { queryReader } from "./query.ts";
 import { readChecked } from "./request_body.ts";
 
 const readQuery = queryReader(groupOffsetsQuerySchema);
-/** Nobody's: an administrator's commit, which only a group without members takes. */
+/** No member: an administrator's commit, which only a group without members takes. */
 const NO_MEMBER = { memberId: "", instanceId: null, generation: -1 };
 
 export async function showGroupOffsets(

@@ -27,7 +27,7 @@ export const STREAM_CONTENT_TYPES: Readonly<Record<StreamFormat, string>> = {
 };
 
 /**
- * The form that `Accept` likes best, of equals the first. What it does not name or we cannot give is answered in JSON:
+ * The form that `Accept` likes best, of equals the first. If it names no type that we support, the answer is JSON:
  * an answer in an unwanted form says more than a refusal.
  */
 export function acceptedFormat(accept: string | null): AnswerFormat {

@@ -1,7 +1,7 @@
 /**
- * Who may call from a browser. Any web page can make the browser of a developer post to a broker on loopback: so a
- * request from a foreign `Origin` is refused, and on a loopback listener a `Host` that is no loopback name too (a name
- * of the attacker's own that points to 127.0.0.1).
+ * The origins that may call from a browser. Any web page can make the browser of a developer post to a broker on
+ * loopback: so a request from a foreign `Origin` is refused, and on a loopback listener a `Host` that is no loopback
+ * name too (a name of the attacker's own that points to 127.0.0.1).
  *
  * On other listeners every `Host` is taken, since the names of a network cannot be known. But an `Origin` that equals the
  * `Host` proves nothing there: the attacker's page has a name that points to the broker (DNS rebinding). It counts as the

@@ -153,8 +153,8 @@ function expectedOffsetOf(exchange: Exchange, partition: PartitionId | undefined
 }
 
 /**
- * `Idempotency-Key: "<key>"`, a string of structured fields (RFC 8941); without its quotes it is the same key. What a key
- * may be is the broker's to say.
+ * `Idempotency-Key: "<key>"`, a string of structured fields (RFC 8941); without its quotes it is the same key. The
+ * broker validates the key.
  */
 function idempotencyKeyOf(exchange: Exchange): string | null {
   const text = exchange.request.headers.get(IDEMPOTENCY_KEY)?.trim();

@@ -1,4 +1,4 @@
-/** Query parameters: parsed strictly, checked by a schema, and refused when nobody knows them (a typo must not be silent). */
+/** Query parameters: parsed strictly, checked by a schema, and refused when they are unknown (a typo must not be silent). */
 import type { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
 

@@ -21,7 +21,7 @@ export interface StreamOptions extends StreamFormOptions {
 /** A page that others leave no room for is tried again after it. */
 const OVERLOADED_PAUSE_MS = 1_000;
 
-/** The first page is read before the answer starts: what is wrong from the beginning has its own status. */
+/** The first page is read before the answer starts: an error at the start gets its own status. */
 export async function streamRecords(
   app: HttpAppContext,
   exchange: Exchange,

@@ -30,7 +30,7 @@ const ENCODINGS: ReadonlyMap<string, OpenedCodec> = new Map<string, OpenedCodec>
 /** Wrong places of one body that its sender is told of. */
 const ERRORS_TOLD_MAX = 100;
 
-/** What a body may have, in bytes, and how the limit is called in a refusal. */
+/** The limit of a body in bytes, and the limit's name for a refusal. */
 export interface BodyBound {
   readonly bytesMax: number;
   readonly name: string;

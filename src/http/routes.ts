@@ -335,7 +335,7 @@ export const ROUTES: readonly Route[] = [
     path: "/",
     operationId: "showHome",
     summary: "Show the addresses of the broker and its first topics, and to browsers the dashboard",
-    // The dashboard is a page without data. What it asks for then needs a token.
+    // The dashboard is a page without data. Its API calls then need a token.
     isOpen: true,
     answers: { 200: schemas.homeSchema },
     otherTypes: ["text/html"],

@@ -132,7 +132,7 @@ function withoutUndefined<Value extends object>(
   };
 }
 
-/** What differs from a topic that is there, or null. What the request leaves open does not differ. */
+/** The difference from an existing topic, or null. Fields that the request leaves out are not compared. */
 function differenceBetween(app: HttpAppContext, existing: TopicDescription, wanted: CreateTopicOptions): string | null {
   const count = existing.partitions.length;
   if (wanted.partitions !== undefined && wanted.partitions !== -1 && wanted.partitions !== count) {
@@ -143,7 +143,7 @@ function differenceBetween(app: HttpAppContext, existing: TopicDescription, want
     return `it has ${replicas} replicas, not ${wanted.replicas}`;
   }
   if (wanted.config === undefined) return null;
-  // A setting that says the default is the same as none. What may be too small is the broker's to say, not ours.
+  // A setting that says the default is the same as none. The broker checks the lower bounds.
   const durability = app.durability === "os" || app.durability === "interval" ? app.durability : "fsync";
   const defaults = app.broker.describeConfig({});
   const engine = defaults.find(({ name }) => name === "storage.engine")?.value === "lsm" ? "lsm" : "log";

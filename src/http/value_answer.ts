@@ -1,6 +1,6 @@
 /**
- * One record's value as its bytes (`Accept: application/octet-stream`), for programs that want no JSON around it. What else
- * there is to say is in headers. 204: there is no record yet, or it is a tombstone, which has a `Log-Offset`.
+ * One record's value as its bytes (`Accept: application/octet-stream`), for programs that want no JSON around it. All
+ * else is in headers. 204: there is no record yet, or it is a tombstone, which has a `Log-Offset`.
  */
 import { crc32c } from "../bytes/crc32c.ts";
 import { matches } from "./entity_tag.ts";

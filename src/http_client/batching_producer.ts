@@ -45,7 +45,7 @@ export class BatchingProducer implements Producer {
 
   send(record: RecordInput): Promise<RecordMetadata> {
     const stored = this.#add(record);
-    // Whoever does not wait for it hears of a failure from `flush`.
+    // A caller that does not wait for it hears of a failure from `flush`.
     stored.catch(() => {});
     return stored;
   }

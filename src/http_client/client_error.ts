@@ -17,7 +17,7 @@ export class ClientError extends Error implements ClientErrorMembers {
   readonly status: number;
   readonly retryable: boolean;
   readonly problem: Readonly<Record<string, unknown>>;
-  /** The same request may be sent again at once: nobody refused it. */
+  /** The same request may be sent again at once: it was not refused. */
   readonly isPassing: boolean;
   readonly retryAfterMs: number;
 

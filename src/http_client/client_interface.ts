@@ -34,8 +34,8 @@ export interface Client {
   /** The same, page by page: store a page's cursor after its records, and give it to the next `consumePages`. */
   consumePages(topic: string, options?: ConsumeOptions): AsyncIterableIterator<Page>;
   /**
-   * Work that the workers of a group share: records come as leases, each of one partition. What is not acknowledged in time
-   * is given to somebody again, and what is acknowledged never comes again. The broker keeps the place.
+   * Work that the workers of a group share: records come as leases, each of one partition. A record that is not
+   * acknowledged in time is delivered again. An acknowledged record never comes again. The broker keeps the place.
    */
   consumeLeases(
     group: string,

@@ -57,7 +57,7 @@ export async function* consumePages(
   }
 }
 
-/** A stream's records, up to each cursor that follows them. What came behind the last cursor is read again after a cut. */
+/** A stream's records, up to each cursor that follows them. Records behind the last cursor are read again after a cut. */
 class PageStream {
   readonly #requests: Requests;
   readonly #topic: string;

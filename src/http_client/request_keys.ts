@@ -7,8 +7,9 @@ const KEY_BYTES = 16;
 const DONE_KEYS_MAX = 50;
 
 /**
- * The keys of one client. The broker keeps each for a day, and a bounded number of them: what nobody will ask for again is
- * told with the next request. That is a request whose first attempt was answered: no other one can still be on its way.
+ * The keys of one client. The broker keeps each for a day, and a bounded number of them: the next request names the
+ * keys that are no longer needed. That is a request whose first attempt was answered: no other one can still be on its
+ * way.
  */
 export class RequestKeys {
   readonly #random: Random;
@@ -18,7 +19,7 @@ export class RequestKeys {
     this.#random = random;
   }
 
-  /** A key that nobody else has. */
+  /** A unique key. */
   next(): string {
     const bytes = new Uint8Array(KEY_BYTES);
     this.#random.fill(bytes);

@@ -6,7 +6,10 @@ import type { ClientOptions } from "./client_interface.ts";
 import type { RecordCodec } from "./record_codec.ts";
 import { RequestKeys } from "./request_keys.ts";
 
-/** What the client needs of the world. A timer here belongs to a call that somebody waits for: it may keep a process alive. */
+/**
+ * The functions that the client needs from its runtime. A timer here belongs to a call that somebody waits for: it may
+ * keep a process alive.
+ */
 export interface ClientWorld {
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
   readonly clock: Clock;

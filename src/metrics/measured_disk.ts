@@ -17,7 +17,7 @@ export interface DiskOutcomes {
   onFailure(thrown: unknown): void;
 }
 
-/** Segments and the tree's write-ahead logs; indexes and checkpoints hold nobody up. */
+/** Segments and the tree's write-ahead logs; indexes and checkpoints delay no request. */
 const LOG_ENDING = ".log";
 
 export function measuredDisk(disk: Disk, clock: Clock, times: DiskTimes, outcomes: DiskOutcomes): Disk {

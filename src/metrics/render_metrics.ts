@@ -2,7 +2,7 @@
  * What the broker counts, in Prometheus' text format. Parts count for themselves; this only reads. Names, help texts and
  * the number formats of the first families are the seed's: dashboards know them.
  *
- * What grows with the stored data is walked only when it is asked for (`collect`).
+ * Metrics whose cost grows with the stored data are computed only when they are asked for (`collect`).
  */
 import type { BrokerApi } from "../broker/broker_api.ts";
 import type { LatencyHistogram } from "../broker/counters.ts";

@@ -35,7 +35,7 @@ export interface Connection {
    */
   read(): Promise<Uint8Array | null>;
   /**
-   * Nobody looks at this chunk, which `read` gave, or at a view of it any more: its memory may be used again. Not to call
+   * Gives back a chunk from `read` for reuse. The caller must keep no view of it. Not to call
    * it is always right.
    */
   recycle(chunk: Uint8Array): void;

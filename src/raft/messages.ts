@@ -58,7 +58,7 @@ export interface RequestVote {
   readonly epoch: Epoch;
   readonly lastEpoch: Epoch;
   readonly endOffset: Offset;
-  /** Asks only whether the vote would be given; nobody changes anything. */
+  /** Asks only whether the vote would be given; it changes no state. */
   readonly isPreVote: boolean;
   /** The leader has asked the sender to take over, so a living leader is no reason to refuse. */
   readonly isTransfer: boolean;

@@ -16,8 +16,8 @@ export interface MembersChange {
 /**
  * The next set on the way from one set of voters to another; null: there is none, or a replica has to catch up or to come
  * back first.
- * One voter comes or goes at a time, so that each two sets have a majority in common. When a new one is ready, who is gone
- * goes out before it comes in, and who lives goes after it: no step makes the group weaker than it was.
+ * One voter comes or goes at a time, so that each two sets have a majority in common. When a new voter is ready, a dead
+ * voter is removed before it is added, and a live voter after. So no step makes the group weaker.
  */
 export function nextVoters(change: MembersChange): VoterSet | null {
   const next = nextStep(change);

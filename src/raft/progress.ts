@@ -22,7 +22,7 @@ export class Progress {
   readonly replica: ReplicaId;
   /** Durable there and equal to our log. Zero until it answers. */
   matchOffset: Offset = 0;
-  /** The next append begins here. What is between `matchOffset` and this is on its way, or lost. */
+  /** The next append begins here. Records between `matchOffset` and this offset are in flight or lost. */
   nextOffset: Offset;
   startOffset: Offset = 0;
   /** The newest round that it has answered. */

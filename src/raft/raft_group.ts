@@ -46,7 +46,7 @@ export class RaftGroup {
 
   /** Follower: when it begins an election, if it hears no leader before. */
   #electionMs = 0;
-  /** Follower: when the leader was heard last. For an election timeout after it, nobody gets our vote. */
+  /** Follower: when the leader was heard last. For an election timeout after it, we grant no vote. */
   #heardMs = -Infinity;
   /** Until then elections follow each other quickly, since the leader's process is known to have ended. */
   #hurryUntilMs = -Infinity;
@@ -68,7 +68,7 @@ export class RaftGroup {
   #electedAt: Offset = 0;
   #heartbeatMs = 0;
   #transfer: { readonly to: ReplicaId; readonly untilMs: number } | null = null;
-  /** Who has answered in the place of a replica that is gone for good. */
+  /** The replica that has answered in the place of a replica that is gone for good. */
   readonly #present = new Map<NodeId, ReplicaId>();
 
   constructor(me: ReplicaId, log: RaftLog, vote: StoredVote, random: { uint32(): number }, nowMs: number) {
@@ -180,7 +180,8 @@ export class RaftGroup {
     this.#nowMs = nowMs;
     this.#isStoring = false;
     this.#storeMs = nowMs - this.#votedMs;
-    // The others need as long to store theirs: whoever asks again before that ends an election that is being won.
+    // The others need as long to store theirs: a candidate that asks again before that ends an election that is being
+    // won.
     if (this.#isHurried && this.#votedFor !== null) this.#postponeElection();
     if (this.#role === "candidate") this.#countVote(this.#me);
     this.logProgressed();
@@ -297,7 +298,7 @@ export class RaftGroup {
 
   /** Another random wait each time, so that two candidates do not meet again and again. */
   #postponeElection(): void {
-    // A replica with damaged records leads only if nobody else does.
+    // A replica with damaged records leads only if no other replica does.
     const patientMs = LIMITS.raftElectionMs * (this.#log.health === "good" ? 1 : 5);
     const waitMs = this.#isHurried ? Math.max(LIMITS.raftRetryMs, 2 * this.#storeMs) : patientMs;
     this.#electionMs = this.#nowMs + waitMs + this.#random.uint32() % waitMs;
@@ -314,7 +315,7 @@ export class RaftGroup {
     this.#hasNewVote = true;
     this.#round = 0;
     this.#answered = 0;
-    // All leaders to come have what is committed. What is behind it must be compared with this one's log.
+    // All leaders to come have what is committed. Records behind it must be compared with this leader's log.
     this.#matched = this.#log.committedOffset;
   }
 
@@ -358,7 +359,7 @@ export class RaftGroup {
 
     const equalTo = this.#takeBatches(prevOffset, batches);
     this.#matched = Math.max(this.#matched, equalTo);
-    // Never by our own end: behind `matched` there may be records that nobody has committed.
+    // Never by our own end: behind `matched` there may be uncommitted records.
     const committed = Math.min(commitOffset, this.#matched);
     if (committed > this.#log.committedOffset) this.#log.commitTo(committed);
     if (startOffset > this.#log.trimmedTo) this.#log.trimTo(startOffset);
@@ -417,7 +418,7 @@ export class RaftGroup {
     const { startOffset } = snapshot;
     this.#round = Math.max(this.#round, round);
     if (onlyAtEnd !== null) {
-      // The order names our end, so that a late copy empties nobody who has gone on.
+      // The order names our end, so that a late copy cannot empty a follower that has gone on.
       if (onlyAtEnd === log.endOffset && !this.#isVoter(this.#me)) {
         log.resetTo(snapshot);
         this.#matched = startOffset;
@@ -593,7 +594,7 @@ export class RaftGroup {
     this.#follow(this.#epoch, null);
   }
 
-  /** What a majority of the voters has reached; `own` is our value, which counts only if we are a voter. */
+  /** The value that a majority of the voters has reached; `own` is our value, which counts only if we are a voter. */
   #reached(valueOf: (follower: Progress) => number, own: number): number {
     return reachedByMajority(this.#log.voters.map((voter) => {
       if (this.#isMe(voter)) return own;
@@ -603,8 +604,8 @@ export class RaftGroup {
   }
 
   /**
-   * Asks all whether we still lead. When `confirmedRound` has reached the number that this returns, nobody else led when it
-   * was called: `highWatermark` of that moment, or a later one, is the newest there was.
+   * Asks all whether we still lead. When `confirmedRound` has reached the number that this returns, no other replica
+   * led when it was called: `highWatermark` of that moment, or a later one, is the newest there was.
    */
   confirmLeadership(nowMs: number): number {
     this.#nowMs = nowMs;
@@ -684,14 +685,14 @@ export class RaftGroup {
 
   /**
    * The newest voter set is not durable here, and without it we would be the only voter. After a power loss we would elect
-   * ourselves alone and miss what the others have committed. So until it is durable nobody gets it, and nothing is committed.
+   * ourselves alone and miss what the others have committed. So until it is durable it is not sent, and nothing is committed.
    */
   get #mayForgetVoters(): boolean {
     const log = this.#log;
     return log.votersOffset > log.durableOffset && log.votersAt(log.durableOffset).length === 1;
   }
 
-  /** A power loss soon after a reset brings back the log of before, with an earlier start. */
+  /** A power loss soon after a reset brings back the old log, with an earlier start. */
   get #durableStart(): Offset {
     const { startOffset, trimmedTo, durableOffset } = this.#log;
     return durableOffset < startOffset ? 0 : trimmedTo;

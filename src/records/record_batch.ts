@@ -73,7 +73,7 @@ export class RecordBatch {
     return this.#lease;
   }
 
-  /** Its bytes lie in memory that is used again when nobody holds it. Before it is handed to anybody. */
+  /** Its bytes lie in memory that is used again after the last release. Before it is handed to anybody. */
   lieIn(lease: Lease | null): void {
     lease?.hold();
     this.#lease = lease;
@@ -143,7 +143,7 @@ export class RecordBatch {
     return readInt64(this.#view, 35);
   }
 
-  /** May be beyond 2^53 in bytes that nobody validated, hence a BigInt; −1n is none. */
+  /** May be beyond 2^53 in bytes that were not validated, hence a BigInt; −1n is none. */
   get producerId(): bigint {
     return this.#view.getBigInt64(43);
   }

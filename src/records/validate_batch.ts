@@ -68,7 +68,7 @@ function invalid(detail: string): BatchRefusal {
 
 /**
  * What can be refused without opening the batch; null: nothing. In the order in which Kafka looks, so that a batch with
- * two faults gets Kafka's answer. What the header says of its records' times is not looked at: only they can tell.
+ * two faults gets Kafka's answer. The header's timestamps are not checked here: that needs the records.
  */
 export function refuseHeader(batch: RecordBatch, options: ValidateBatchOptions): BatchRefusal | null {
   if (batch.baseOffset !== 0) return invalid(`The base offset is ${batch.baseOffset}, not 0`);

@@ -1,6 +1,6 @@
 /**
  * SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802, RFC 7677), both sides, as Kafka speaks them: no channel binding, passwords as
- * their UTF-8 bytes. The password never travels; who steals the stored keys cannot sign in with them.
+ * their UTF-8 bytes. The password never travels; a thief of the stored keys cannot sign in with them.
  */
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256, sha512 } from "@noble/hashes/sha2.js";
@@ -56,7 +56,7 @@ const SERVER_FIRST = /^r=([\x21-\x2b\x2d-\x7e]+),s=([A-Za-z0-9+/=]+),i=([1-9][0-
 /** The broker's answer to a message of the client. */
 export interface ScramAnswer {
   readonly reply: Uint8Array;
-  /** Who has proved to know the password; null: another message must follow. */
+  /** The user that has proved to know the password; null: another message must follow. */
   readonly user: string | null;
 }
 
@@ -86,7 +86,7 @@ export class ScramServer {
     const user = match === null ? null : readName(match[4]!);
     if (match === null || user === null) return null;
     const [, header = "", onBehalfOf = "", bare, , clientNonce] = match;
-    // To act for somebody else is a right that nobody has.
+    // No user may act for another.
     if (onBehalfOf !== "" && readName(onBehalfOf) !== user) return null;
     const credential = this.#credentialOf(user);
     const nonce = clientNonce + this.#nonce;

@@ -27,7 +27,7 @@ export function makeSecret(random: Random): string {
 
 /**
  * The administrator's password for each secret in the text of a file, the one to use first; or what is wrong, in words that
- * do not quote the text. Who learns the password does not know the secret.
+ * do not quote the text. The password does not reveal the secret.
  */
 export function adminPasswords(text: string): readonly string[] | SecretFault {
   const secrets = secretsOf(text);

@@ -21,7 +21,7 @@ const ZEROES: Readonly<Record<ScalarType, unknown>> = {
   records: EMPTY_BYTES,
 };
 
-/** What a field has where nothing was said. */
+/** The default value of a field. */
 export function defaultOf(field: Field): unknown {
   const { options, element, isArray } = field;
   if (options.default !== undefined) return options.default;
@@ -44,7 +44,7 @@ export function isDefault(field: Field, value: unknown): boolean {
   return Object.entries(field.element).every(([name, member]) => isDefault(member, members[name]));
 }
 
-/** Bytes that a value of this field takes at least in this version: what a count is held against. */
+/** Bytes that a value of this field takes at least in this version: counts are checked against it. */
 export function sizeBytesMin(field: Field, version: number, isFlexible: boolean): number {
   const compact = isFlexible && field.options.flexible !== "none";
   if (field.isArray) return compact ? 1 : 4;

@@ -16,8 +16,8 @@ import { hasVersion, parseVersions, type VersionRange } from "./versions.ts";
  * - A test holds each declaration against a digest of Kafka's own definition; `tools/kafka_schemas.ts FOLDER` makes
  *   the digests, and an interop suite compares with the definitions in Kafka's jars.
  * - Counts and lengths are held against the bytes that are left before anything is allocated, and a message has at
- *   most a million array items: an item of one byte is an object of dozens. What stands behind a message is left
- *   alone, and text that is not UTF-8 gets U+FFFD, as in Kafka.
+ *   most a million array items: an item of one byte is an object of dozens. Bytes after a message are ignored, and text
+ *   that is not UTF-8 gets U+FFFD, as in Kafka.
  * - An int64 is a `number`, exact within 2^53. Byte strings are views when read and slices when written: a fetched
  *   batch is not copied between the log and the socket.
  * - One request of a connection is in work at a time, as in Kafka: clients rely on the order. Produces are the
@@ -86,7 +86,7 @@ export class MessageSchema<const F extends Fields = Fields> implements AnySchema
     write(writer, value);
   }
 
-  /** Reads the whole of `bytes`. What stands behind the value is left alone, as Kafka does. */
+  /** Reads the whole of `bytes`. Bytes after the value are ignored, as in Kafka. */
   decode(bytes: Uint8Array, version: number): StructValue<F> | SchemaFault {
     const reader = new SchemaReader(bytes);
     const value = this.read(reader, version);

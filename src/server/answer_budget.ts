@@ -2,7 +2,7 @@ import { LIMITS } from "../base/limits.ts";
 import type { PendingRoom, ReadMemory } from "../broker/types.ts";
 import type { ByteBudget } from "./byte_budget.ts";
 
-/** Given out although little is left: whoever reads a log goes on, in small steps. */
+/** Granted even when little is left, so that a reader goes on in small steps. */
 const GRANT_BYTES_MIN = 64 * 1024;
 /** So much more may be held for readers that lack no more than that grant. */
 const RESERVE_SHARE = 0.25;
@@ -14,7 +14,7 @@ interface WaitingRead {
 
 /**
  * The part of all connections' memory that answers may take: from when their records are read until their clients have
- * taken them. The rest is always there for requests, so clients that do not read keep nobody from writing. While the part
+ * taken them. The rest is always there for requests, so clients that do not read cannot block producers. While the part
  * is full, the next reads wait in the order in which they came; meanwhile clients are cut that have taken nothing for
  * `LIMITS.answerStallMsMax`. Readers that keep up with their logs need little, and do not wait for that.
  */
@@ -50,7 +50,7 @@ export class AnswerBudget implements ReadMemory {
     return bytes;
   }
 
-  /** Lets nobody in: the answer that was read is about to count, and its connection tells of it with `change`. */
+  /** Wakes no waiter: the answer that was read is about to count, and its connection tells of it with `change`. */
   giveBack(bytes: number): void {
     this.#shared.change(-bytes);
     this.#heldBytes -= bytes;
@@ -74,7 +74,7 @@ export class AnswerBudget implements ReadMemory {
     return { result, cancel: () => void (this.#waiting.delete(read) && grant(0)) };
   }
 
-  /** What each is granted counts at once, and decides whether there is room for the next one. */
+  /** Each grant counts at once, and decides whether there is room for the next one. */
   admitWaiting(): void {
     for (const read of this.#waiting) {
       if (!this.#hasRoomFor(read.wantedBytes)) return;

@@ -17,16 +17,16 @@ export interface ProtocolSession {
   /**
    * Null: this request has no reply. A failure ends the connection: its dialect could not even answer with an error.
    * Called in the order of the frames; what it does before its first wait happens in that order too. `lease`: of the
-   * body's memory, held once for this call; released when nobody looks at it any more, or never.
+   * body's memory, held once for this call; released after its last use, or never.
    */
   handle(body: Uint8Array, lease: Lease | null): Promise<readonly Uint8Array[] | null>;
-  /** False until the client has shown who it is; absent: nobody is asked. */
+  /** False until the client has shown who it is; absent: no credentials are needed. */
   readonly isSignedIn?: boolean;
   /** Until then, by the monotonic clock, nothing more is read of the client, which has used up a quota. */
   readonly pausedUntilMs?: number;
   /** Whether replies must leave in the order of the requests (Kafka), or may overtake each other (native). */
   readonly repliesInOrder?: boolean;
-  /** A reply has been sent, to the last byte: nobody looks at its slices any more. One that is not sent is not told. */
+  /** A reply has been sent, to the last byte: its slices are no longer used. One that is not sent is not told. */
   noteSent?(reply: readonly Uint8Array[]): void;
   /** The connection ends or the broker stops: requests that wait for data answer now. */
   endWaits(): void;
@@ -150,7 +150,7 @@ export class BinaryConnection {
     try {
       await this.#readFrames();
     } catch (thrown) {
-      // The peer's reset, or our own cut: there is nobody left to answer.
+      // The peer has reset the connection, or we have closed it. No answer is possible.
       if (!this.#isClosed) this.#cut(describe(thrown), "info");
       return;
     }

@@ -7,7 +7,7 @@ import { AnswerBudget } from "./answer_budget.ts";
  */
 export class ByteBudget {
   readonly bytesMax: number;
-  /** What of it answers may take. */
+  /** The part of it that answers may take. */
   readonly answers: AnswerBudget;
   #heldBytes = 0;
   readonly #waiting = new Set<() => void>();
@@ -43,7 +43,7 @@ export class ByteBudget {
     if (bytes < 0) this.answers.admitWaiting();
   }
 
-  /** Whether `share` may read: there is room, or it is inside a frame and nobody else reads without room. */
+  /** Whether `share` may read: there is room, or it is inside a frame and no other share reads without room. */
   admits(share: BudgetShare, isInsideFrame: boolean): boolean {
     const isChosen = this.isFull && isInsideFrame && (this.#overdrawer === null || this.#overdrawer === share);
     if (isChosen) this.#overdrawer = share;

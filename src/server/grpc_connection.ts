@@ -87,7 +87,7 @@ export class GrpcConnection {
       }
       this.#close(false);
     } catch (thrown) {
-      // The peer's reset, or our own end: there is nobody left to answer.
+      // The peer has reset the connection, or we have closed it. No answer is possible.
       if (!this.#isClosed) this.cut(thrown instanceof Error ? thrown.message : String(thrown), "info");
     }
   }
@@ -120,7 +120,7 @@ export class GrpcConnection {
       if (this.#session.callCount === 0) this.finish();
       else this.cut(`it was silent for ${connectionIdleMsMax} ms`, "info");
     } else {
-      // Who only listens is silent; its answer says that it is there.
+      // A client that only reads sends nothing. Its answer shows that it is alive.
       if (quietMs > connectionIdleMsMax / 2 && !this.#isPinged && this.#session.callCount > 0) {
         this.#isPinged = true;
         this.#session.ping();
@@ -136,7 +136,7 @@ export class GrpcConnection {
   async #writeAll(): Promise<void> {
     this.#isWriting = true;
     this.#lastWrittenMs = this.#options.clock.monotonicMs();
-    // What becomes ready in the same turn of the event loop goes out together.
+    // Frames that become ready in one turn of the event loop are sent together.
     await undefined;
     try {
       while (true) {

@@ -8,8 +8,8 @@ export function isLoopbackHost(host: string): boolean {
 }
 
 /**
- * A broker with a secret asks everybody for credentials. Without one, whoever reaches a listener may do everything: that
- * must be somebody's decision where others can reach it.
+ * A broker with a secret asks everybody for credentials. Without one, every client may do everything. The operator must
+ * choose that explicitly for an address that others can reach.
  */
 export function assertMayListen(
   { host, secretFile, insecure }: {
@@ -76,7 +76,10 @@ export function plainTextWarning({ host, tlsCert }: Settings): string | null {
     "Give --tls-cert and --tls-key, unless a proxy in front speaks TLS";
 }
 
-/** Whether `host` stands for every address of this machine: one listens on it, and nobody can connect to it. */
+/**
+ * Whether `host` stands for every address of this machine: a server can listen on it, but a client cannot connect to
+ * it.
+ */
 export function isWildcardHost(host: string): boolean {
   return /^0+(?:\.0+){0,3}$/.test(host) || /^\[?[0:]*:[0:]*\]?$/.test(host);
 }

@@ -1,6 +1,6 @@
 /**
- * Tells a copy of the metadata elsewhere (`deploy/deno-deploy`) which node leads which partition. Whoever asks there finds
- * the right broker without asking one.
+ * Tells a copy of the metadata elsewhere (`deploy/deno-deploy`) which node leads which partition. A client finds the
+ * right broker there without asking a broker.
  *
  * The controller sends `PUT <url>/v1/metadata`: JSON with its epoch, a version that only grows, the time, and the metadata;
  * the header `Sentinel-Signature` is the Ed25519 signature of these bytes in base64, by a key that comes from the secret file.
@@ -137,7 +137,7 @@ export class MetadataPush {
     this.#version = Math.max(atMs, this.#version + 1);
     const text = `{"version":${this.#version},"atMs":${atMs},${metadata.cluster},${topicMembers}}`;
     const body = encodeUtf8(text.toWellFormed())!;
-    // After a failure nobody knows what the other side has.
+    // After a failure the other side's state is unknown.
     this.#sent = null;
     try {
       const signature = await outbound.sign(privateKey, body);

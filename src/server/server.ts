@@ -3,7 +3,7 @@
  *
  * Start: data directory → recovery → listeners → ready; a request never meets a broker that does not know its topics.
  * Stop: other nodes lead what this one led → no new connections → waits end → requests in work finish, or are cut at the
- * deadline → logs are synced and marked clean → the directory is free. What was acknowledged is on disk long before.
+ * deadline → logs are synced and marked clean → the directory is free. Acknowledged records are on disk long before.
  */
 import { clientAddressOf, type NamedAddress } from "../base/address.ts";
 import type { SentinelError } from "../base/errors.ts";
@@ -58,7 +58,7 @@ import { RefusedWrites } from "./refused_writes.ts";
 
 export type LogLevel = "info" | "warn" | "error";
 
-/** What a start tells while it is under way, in this order. */
+/** The events of a start, in this order. */
 export type StartStep =
   | { readonly step: "directory-ready" }
   | { readonly step: "recovered"; readonly report: OpenReport }
@@ -299,7 +299,7 @@ class ServerParts implements Server {
     await this.#node?.close();
   }
 
-  /** What cannot be taken back must be found in the log. */
+  /** Changes that cannot be undone are logged. */
   readonly #onTopicDeleted = (topic: string, by: string): void =>
     this.#hooks.log("info", `Topic ${topic} was deleted by ${by}`);
 
@@ -316,7 +316,7 @@ class ServerParts implements Server {
     };
   }
 
-  /** Null: nobody is asked for credentials. */
+  /** Null when no credentials are needed. */
   #signIn(gate: Gate, peer: string, tls: TlsPeer | null): SignIn | null {
     if (!gate.asks) return null;
     const { clock, random } = this.#platform;

@@ -4,7 +4,7 @@ import { startServer } from "./server.ts";
 import type { Server } from "./server.ts";
 import type { TestBroker, TestBrokerOptions } from "./test_broker_interface.ts";
 
-/** A stop in a test has nobody to wait for. */
+/** A stop in a test does not wait for clients. */
 const STOP_MS = 2_000;
 
 /** What the runtimes' `testing` entries offer as `startBroker`. */
@@ -22,7 +22,7 @@ export async function startTestBroker(
     partitions: options.partitions ?? 1,
     storageEngine: options.storageEngine ?? "log",
     corsOrigin: [...options.corsOrigins ?? []],
-    // Nobody else will join: a test's first consumer need not wait for them.
+    // A test's first consumer need not wait for other members.
     groupInitialRebalanceDelayMs: 0,
   });
   const server: Server = await start(platform, settings, { log: () => {} });

@@ -36,7 +36,7 @@ export interface DirectoryIdentity {
   readonly clusterId: string;
   readonly nodeId: NodeId;
   readonly directoryId: string;
-  /** Who founded the cluster, in the order of their ids. Left out: the broker stands alone. */
+  /** The nodes that founded the cluster, in the order of their ids. Left out: the broker stands alone. */
   readonly founders?: readonly Founder[];
   /** The cluster was there before this node; `founders` are those that were in it then. */
   readonly hasJoined?: true;

@@ -2,7 +2,7 @@
  * A store of keys and values in key order (bytes, unsigned), as the LSM tree on a disk and a store in memory offer it.
  * One conformance suite (`test/conformance/key_value_store.ts`) runs against each.
  *
- * What can be answered at once is answered without a promise: an `await` costs more than the lookup. Bytes that are
+ * A result that is known at once is returned without a promise: an `await` costs more than the lookup. Bytes that are
  * given are copied; bytes that are returned belong to the caller.
  */
 import type { SentinelError } from "../base/errors.ts";
@@ -98,8 +98,8 @@ export interface KeyValueStore {
   deleteRange(range: KeyRange): Answer<number>;
 
   /**
-   * For a range that nobody reads any more, before it is deleted: what can go without being read goes at once, whatever
-   * snapshots there are (a walk that has begun goes on). Older values may show in the range where newer ones went, until
+   * For a range that is no longer read and will be deleted. Drops whole tables in the range without reading them, even
+   * if there are snapshots. A running scan goes on. Older values may show in the range where newer ones went, until
    * `deleteRange` has removed the rest; also after a crash. Returns about how many bytes went.
    */
   discardRange(range: KeyRange): Answer<number>;

@@ -46,7 +46,7 @@ export interface CompactionNeed {
 }
 
 export interface CompactionResult {
-  /** `stopped`: the log was closed or cut meanwhile; what was done is right as it stands, and the next pass does the rest. */
+  /** `stopped`: the log was closed or cut meanwhile; the finished work is valid, and the next pass does the rest. */
   readonly outcome: "compacted" | "nothing" | "stopped";
   /** Everything below it was under a key map. */
   readonly compactedOffset: Offset;
@@ -61,9 +61,8 @@ export interface LogCompaction {
   /** Null when there is nothing that may be compacted. */
   need(bounds: CompactionBounds): Promise<CompactionNeed | null>;
   /**
-   * Compacts everything that may be compacted, as far as one key map goes, whether it is due or not. One pass at a time. Fails
-   * with `storage_error` at damage, which it leaves as it is, and where the disk does not take what it writes: what it
-   * has not compacted stays as it was then.
+   * Compacts everything that may be compacted, as far as one key map goes, whether it is due or not. One pass at a
+   * time. Fails with `storage_error` at damage or a failed write. The part that was not compacted stays unchanged.
    */
   compact(bounds: CompactionBounds, tools: CompactionTools): Promise<CompactionResult>;
   /** Ends a pass that is under way; nothing begins afterwards. Resolves when every file of its is closed. */

@@ -7,7 +7,7 @@
  * some *k* that has at least all that ended before the last finished `sync` began.
  *
  * A call that fails has changed nothing that counts, and the same may succeed later (a full disk), unless `failure` is
- * set then: nobody knows what is on the disk.
+ * set then: the disk's content is unknown.
  */
 import type { Offset, TimestampMs } from "../base/ids.ts";
 import type { SentinelError } from "../base/errors.ts";
@@ -89,7 +89,7 @@ export interface OpenLog {
   checkpointAt(offset: Offset): Promise<void>;
   /** Batches below `offset` were written anew. */
   forgetCached(offset: Offset): void;
-  /** Ends the log's writes: nobody knows what is on the disk. */
+  /** Ends the log's writes: the disk's content is unknown. */
   fail(thrown: unknown): SentinelError;
 }
 
@@ -101,7 +101,7 @@ export interface RecoveredLog {
   readonly epochs: LeaderEpochs;
   readonly producers: ProducerStates;
   readonly endOffset: Offset;
-  /** What is below it is known to be committed. */
+  /** Records below it are known to be committed. */
   readonly committedOffset: Offset;
 }
 

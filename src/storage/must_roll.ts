@@ -5,7 +5,7 @@ import type { LogSettings } from "./partition_log.ts";
 /** Largest distance of an offset from its segment's base: index entries are relative, and Kafka reads them signed. */
 export const RELATIVE_OFFSET_MAX = 0x7fff_ffff;
 
-/** What counts of the segment that is written to. */
+/** The facts about the active segment that decide a roll. */
 export interface RollingSegment {
   readonly baseOffset: Offset;
   readonly sizeBytes: number;

@@ -23,14 +23,14 @@ import { SlotFile, type SlotFilePlace } from "./slot_file.ts";
 export const NODE_STATE_FILE = "node-state";
 const [FREE, MADE, BEING_REMOVED] = [0, 1, 2];
 
-/** Who a replica is, and how it has voted. */
+/** A replica's identity and its vote. */
 export interface StoredReplica {
   readonly epoch: Epoch;
   readonly votedFor: ReplicaId | null;
   /** See `ReplicaId`. */
   readonly incarnation: number;
   /**
-   * Who votes where the log says nothing of it: those with which the partition began, or a later set that was committed.
+   * The voters when the log names none: those with which the partition began, or a later set that was committed.
    * Empty: the replica was made later, and its leader will tell.
    */
   readonly voters: readonly ReplicaId[];

@@ -5,7 +5,8 @@
  * Words. *Appended*: has an offset, and is in memory. *Written*: the operating system has it. *Durable*: it survives a
  * power loss here. *Committed*: it will never be taken back; whoever owns the log decides that (`commitTo`).
  *
- * - **Memory is the log, and the files follow.** Append and truncate take effect at once. Nobody waits for a truncation.
+ * - **Memory is the log, and the files follow.** Append and truncate take effect at once. No caller waits for a
+ *   truncation.
  * - **A truncation also lowers what is under way.** A running write, and a running sync, will prove the log up to some
  *   offset. A truncation lowers that offset, so that `writtenOffset` and `durableOffset` are true of the log as it is now.
  * - **Only what is committed and durable is recorded as known.** A truncation never goes below what is committed, so it
@@ -220,7 +221,7 @@ export class PartitionLog implements OpenLog {
 
   /** The loop that changes the files, one call at a time: the first line that applies. */
   async #write(): Promise<void> {
-    // What is appended in one turn of the event loop is written together.
+    // Batches that are appended in one turn of the event loop are written together.
     await null;
     while (this.#failure === null && !this.#isRefused) {
       const trim = this.#trims[0];
@@ -262,7 +263,7 @@ export class PartitionLog implements OpenLog {
     }
     this.#queue.splice(0, written);
     this.#unsyncedBatches += written;
-    // Where nobody asks for a sync: a start after a kill writes all of it again, and each batch may still be taken back.
+    // If no caller asks for a sync: a start after a kill writes all of it again, and each batch may still be taken back.
     const isMuch = this.#unsyncedBytes >= LIMITS.recoveryPointBytesMax ||
       this.#unsyncedBatches >= LIMITS.unsyncedBatchesMax;
     if (isMuch) this.#wantSync(this.#writtenOffset);
@@ -390,7 +391,7 @@ export class PartitionLog implements OpenLog {
   }
 
   async #checkpoint(isWanted = false): Promise<void> {
-    // What is known of producers and epochs is no longer that of the old files.
+    // The producer and epoch state no longer matches the old files.
     if (this.#reset === null) await this.#storage.checkpoint(this.#checkpointOffset, isWanted);
   }
 
@@ -527,7 +528,7 @@ export class PartitionLog implements OpenLog {
 
   /**
    * Whole batches from the one that contains `from`. Empty at `upTo`. Fails with `offset_out_of_range` outside
-   * [startOffset, endOffset], with `storage_error` when the bytes are damaged. What is in memory is answered at once,
+   * [startOffset, endOffset], with `storage_error` when the bytes are damaged. Batches in memory are returned at once,
    * without a promise. Where compaction has left a gap, the batch behind it comes, and its base offset is above `from`; a
    * batch may have no records.
    */

@@ -97,7 +97,7 @@ export class ProducerStates {
     return this.#known.size;
   }
 
-  /** What becomes of a batch that has a producer id, before it gets an offset. */
+  /** The verdict on a batch that has a producer id, before it gets an offset. */
   check(batch: RecordBatch, nowMs: number): ProducerVerdict {
     const { producerId, producerEpoch: epoch, baseSequence: firstSequence } = batch;
     const known = this.get(producerId, nowMs);
@@ -249,7 +249,7 @@ export class ProducerStates {
     this.#put(state.producerId, { state, seenMs: nowMs });
   }
 
-  /** Whether a new producer can be taken: who has been silent for longer than any client retries makes room. */
+  /** Whether a new producer can be taken: one that was silent for longer than any client retries is evicted. */
   #hasRoom(nowMs: number): boolean {
     this.expire(nowMs);
     const isFull = (): boolean => this.#known.size >= this.#producersMax || this.#budget.isFull;

@@ -51,7 +51,7 @@ export interface Run {
   readonly previousId: number | null;
 }
 
-/** Where nobody counts the runs: each mark holds until it is taken back. */
+/** Without run ids: each mark holds until it is taken back. */
 export const ONE_RUN: Run = { id: 0, previousId: 0 };
 
 /** Whether this run has stopped the log at the point. */

@@ -1,6 +1,6 @@
 /**
  * Reading cold data again before anybody asks for it: rot that is found while there is a copy, a backup or a replica can
- * still be mended. A storage engine says which of its files are cold and how one is checked; who paces it is the broker's.
+ * still be mended. A storage engine says which of its files are cold and how one is checked; the broker sets the pace.
  */
 import { LIMITS } from "../base/limits.ts";
 import type { DiskFile } from "../platform/disk.ts";
@@ -35,7 +35,7 @@ export interface ScrubUnit {
 export interface Scrubbing {
   /** Bytes of cold files. */
   readonly coldBytes: number;
-  /** What the last scrub of each file that is still there has found, but for what was mended. */
+  /** The findings of the last scrub of each existing file, without the repaired ones. */
   readonly damage: readonly Damage[];
   /** The cold files of now, in the order of their paths. */
   units(): ScrubUnit[];

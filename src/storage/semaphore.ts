@@ -1,4 +1,4 @@
-/** Runs a few pieces of work at a time, in the order of asking. Who asks bounds how many wait. */
+/** Runs a few pieces of work at a time, in the order of asking. The caller must bound the queue. */
 export class Semaphore {
   /** The longest waiting first. */
   readonly #waiting = new Set<() => void>();

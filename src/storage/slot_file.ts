@@ -9,8 +9,8 @@
  *   4  sequence i64   of the two copies the larger one counts
  *  12  row            zeros behind it
  *
- * The file grows by being written anew under another name. So it is after a failed write or sync, too: nobody knows what
- * the old one holds then.
+ * The file grows by being written anew under another name. So it is after a failed write or sync, too: the old one's
+ * content is then unknown.
  */
 import { assert } from "../base/assert.ts";
 import { isPlatformError, PlatformError } from "../base/errors.ts";

@@ -1,4 +1,4 @@
-/** What the checks of files that nobody has open tell. */
+/** The findings of the offline checks. */
 
 /** Something that is not as it should be. `damage` fails the check; `note` mends itself at the next start. */
 export interface Finding {

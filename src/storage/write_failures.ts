@@ -16,7 +16,10 @@ export async function unlessFull(work: () => Promise<void>): Promise<void> {
   }
 }
 
-/** What those hear whose records are taken back. A broken rule of our own is thrown on: it must not pass for a full disk. */
+/**
+ * The error for appends whose records are taken back. A broken rule of our own is thrown on: it must not pass for a
+ * full disk.
+ */
 export function notStored(directory: string, thrown: unknown): SentinelError {
   if (thrown instanceof AssertionError) throw thrown;
   return new SentinelError("storage_error", `The log ${directory} could not store the records: ${textOf(thrown)}`, {

@@ -146,7 +146,7 @@ export const MUTANTS: readonly Mutant[] = [
   ]),
   mutant("trim finished by a start before its recovery point is durable", "trim retention", [
     RECOVERY,
-    `    // What the slot says may be in the page cache alone. Nothing is appended, and nothing below the log start goes, before`,
+    `    // The slot may not be synced yet. Nothing is appended, and nothing below the log start goes, before`,
     `    for (const segment of this.#trimmed) await segment.remove();
     //`,
   ]),

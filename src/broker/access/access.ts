@@ -52,7 +52,7 @@ function ruleFor(
 }
 
 /**
- * What each user may do until there is an ACL: everything but what gives rights, its own too. So a broker with users works
+ * The rights of each user until there is an ACL: everything except changing rights. So a broker with users works
  * without a rule, and nothing changes for them before the operator writes the first one.
  */
 const RULES_WITHOUT_ACLS: readonly AclRule[] = [
@@ -76,7 +76,7 @@ export class Access implements AccessApi {
   readonly #options: AccessOptions;
   readonly #table = new AccessTable();
   readonly #quotas: Quotas;
-  /** Nobody calls the broker itself. */
+  /** Protocols never call the broker directly. */
   readonly allowance: Allowance = UNLIMITED;
   /** Changes run one at a time: each looks at what the ones before have made. */
   readonly #mutex = new Mutex();

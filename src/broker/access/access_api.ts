@@ -8,7 +8,7 @@ import type { Quota, QuotaChange } from "../../base/quota.ts";
 import type { ScramMechanism } from "../../sasl/scram.ts";
 import type { Allowance } from "./quotas.ts";
 
-/** A bearer token for HTTP and native frames; the token itself is known to nobody but its owner. */
+/** A bearer token for HTTP and native frames; only its owner knows the token itself. */
 export interface TokenDescription {
   readonly id: string;
   /** For people; several tokens may have one name. */

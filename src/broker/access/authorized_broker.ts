@@ -91,7 +91,7 @@ export class AuthorizedBroker implements BrokerApi {
     };
   }
 
-  /** For the same caller, who has said how it calls itself. */
+  /** The same caller with a client id. */
   withClientId(clientId: string): AuthorizedBroker {
     if (this.#quotas === NO_QUOTAS) return this;
     return new AuthorizedBroker(this.#broker, this.rights, this.#quotas, clientId);
@@ -135,7 +135,7 @@ export class AuthorizedBroker implements BrokerApi {
   }
 
   async allocateProducerId(): Promise<ProducerId> {
-    // Whoever may write somewhere may do it once.
+    // A caller with Write on any topic may produce idempotently.
     if (!this.rights.allows("write", "topic", null)) this.#needCluster("idempotent_write");
     return await this.#broker.allocateProducerId();
   }
@@ -379,7 +379,7 @@ export class AuthorizedBroker implements BrokerApi {
     };
   }
 
-  /** Who can make users or tokens can give itself every right. */
+  /** A caller that can make users or tokens can give itself every right. */
   #accessOf(access: AccessApi): AccessApi {
     const noted = notedChanges(access, (what) => this.rights.noteDone?.(what));
     return {

@@ -1,8 +1,8 @@
 /**
  * Where callers say who they are, and get the broker as they may use it.
  *
- * One rule for all listeners: a broker with a secret asks everybody, also on loopback, whether there are users or not. One
- * without asks nobody.
+ * One rule for all listeners: a broker with a secret asks everybody, also on loopback, whether there are users or not.
+ * A broker without one asks for no credentials.
  */
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 } from "@noble/hashes/sha2.js";
@@ -31,7 +31,7 @@ const SALT_BYTES = 16;
 export interface RequestGate {
   /** As callers without credentials may use it. */
   readonly broker: BrokerApi;
-  /** The broker for one request. Fails with `unauthenticated`. Absent: nobody is asked for credentials. */
+  /** The broker for one request. Fails with `unauthenticated`. Absent when no credentials are needed. */
   readonly brokerFor?: (caller: RequestCaller) => BrokerApi;
 }
 
@@ -48,7 +48,7 @@ export interface GateOptions {
   readonly broker: BrokerApi;
   readonly access: Access;
   readonly platform: Pick<Platform, "clock" | "random" | "pbkdf2">;
-  /** The administrator's passwords, the one to use first; none: nobody is asked. */
+  /** The administrator's passwords, the one to use first; empty when no credentials are needed. */
   readonly adminPasswords: readonly string[];
   /** Gets a line for the log when somebody has changed a right or deleted a topic. */
   readonly onDone?: (line: string) => void;
@@ -82,7 +82,7 @@ export class Gate {
     const reason = new SentinelError("unauthenticated", "This broker asks for credentials, and none were given");
     const rights = this.asks ? noRights(reason) : allRights({ kind: "anonymous" });
     this.anonymous = this.#viewOf(rights, access);
-    // Without quotas: nobody can lock it out.
+    // It has no quota, so it cannot be locked out.
     this.#admin = this.#viewOf(allRights({ kind: "user", name: ADMIN }));
   }
 

@@ -37,8 +37,8 @@ const DONE: Readonly<Record<QuotaKey, string>> = {
 };
 
 /**
- * Null: the caller may go on. One that was told to pause has something under way, which is still taken; who goes on all the
- * same, or comes over many connections, is refused.
+ * Null: the caller may go on. A throttled client's requests in flight are still accepted. A client that ignores the
+ * throttle, or uses many connections, is refused.
  */
 export function quotaRefusal(allowance: Allowance, key: QuotaKey): SentinelError | null {
   const retryAfterMs = allowance.pauseMs(key) - LIMITS.quotaExcessMs;
@@ -204,7 +204,7 @@ export class Quotas {
     for (const entity of entities) {
       const perSecond = this.of(entity)?.limits[key];
       if (perSecond === undefined) continue;
-      // Who has the quota of everybody does not share it with everybody.
+      // A default quota applies to each client separately.
       const sharing = { ...("user" in entity ? { user } : {}), ...("clientId" in entity ? { clientId } : {}) };
       return { key, perSecond, meter: `${key} ${keyOf(sharing)}` };
     }
@@ -217,7 +217,7 @@ export class Quotas {
     const name = this.#meters.has(own) || this.#hasRoom(nowMs) ? own : key;
     const meter = this.#meters.get(name) ?? { paidMs: nowMs, version: this.#version };
     this.#meters.set(name, meter);
-    // Nobody pauses for what was used under other quotas.
+    // Use under the old quotas causes no pause.
     if (meter.version !== this.#version) meter.paidMs = Math.min(meter.paidMs, nowMs + LIMITS.quotaWindowMs);
     meter.version = this.#version;
     meter.paidMs = Math.max(meter.paidMs, nowMs);

@@ -1,9 +1,9 @@
-/** Who calls, and what they may do. */
+/** Principals and their rights. */
 import { SentinelError } from "../../base/errors.ts";
 import type { Acl, AclRule, Operation, Resource } from "../../base/acl_rule.ts";
 import { isAllowed } from "./acl.ts";
 
-/** Who is on the other side of a connection or behind an HTTP request. */
+/** The identity behind a connection or an HTTP request. */
 export type Principal =
   | { readonly kind: "anonymous" }
   | { readonly kind: "user"; readonly name: string }
@@ -25,7 +25,7 @@ export interface Rights {
   readonly noteDone?: (what: string) => void;
 }
 
-/** Everything is allowed: to anonymous callers of a broker that asks nobody, and to the administrator. */
+/** Everything is allowed: to anonymous callers of a broker without a secret, and to the administrator. */
 export function allRights(principal: Principal): Rights {
   return { principal, end: () => null, allows: () => true };
 }

@@ -20,7 +20,7 @@ export interface Machine<R> {
   prepare?(): Promise<void>;
   /** From now on it is asked, and may append. */
   begin(): void;
-  /** This node coordinates no longer, or only with a new machine: whoever waits is answered with `not_coordinator`. */
+  /** This node coordinates no longer, or only with a new machine: waiting calls are answered with `not_coordinator`. */
   end(): void;
 }
 
@@ -100,7 +100,7 @@ export class CoordinatorPartition<R, M extends Machine<R>> {
     } catch (thrown) {
       if (this.#term !== term) return;
       term.fault = "coordinator_unavailable";
-      // What was read until then is not to be kept.
+      // Discard the state that was loaded so far.
       term.machine.end();
       this.#options.onError(asSentinelError(thrown));
       return;

@@ -25,7 +25,7 @@ export class Coordinators<R, M extends Machine<R>> {
     this.#coordinated = options;
   }
 
-  /** At the start, when the topics are open: what there is is read in the background. */
+  /** At the start, when the topics are open: the existing partitions are loaded in the background. */
   open(): void {
     const { topics, topic } = this.#coordinated;
     topics.onChange.add((name) => {
@@ -78,7 +78,7 @@ export class Coordinators<R, M extends Machine<R>> {
     for (const { machine } of this.#partitions) if (typeof machine !== "string") yield machine;
   }
 
-  /** At the beginning of a stop: what is not read yet is left. */
+  /** At the beginning of a stop: loading ends. */
   endLoads(): void {
     for (const partition of this.#partitions) if (typeof partition.machine === "string") partition.close();
   }

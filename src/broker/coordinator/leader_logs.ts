@@ -47,7 +47,7 @@ export function watchLeaderLogs(
     while (!isOver && partitions.length > 0) {
       pending = leaders.fetch({ partitions, minBytes: 1, maxBytes: 1, waitMs, isPeek: true });
       const fetched = await pending.result;
-      // One that cannot be read now keeps nobody from the others.
+      // One unreadable partition must not block the others.
       partitions = partitions.flatMap((each, at) => {
         const { error, highWatermark } = fetched[at]!;
         return error === undefined ? [{ ...each, offset: highWatermark }] : [];

@@ -1,7 +1,7 @@
 /**
  * Reading with patience: a fetch takes what there is. When that is less than it asked for, it waits until enough has come
- * or its time is over. A waiting fetch is one timer and one entry in each of its replicas. What comes meanwhile is read
- * once to be counted (`AwaitedBytes`), and all of it once more for the answer.
+ * or its time is over. A waiting fetch is one timer and one entry in each of its replicas. Records that arrive
+ * meanwhile are read once to be counted (`AwaitedBytes`), and all of it once more for the answer.
  */
 import type { Offset } from "../../base/ids.ts";
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
@@ -224,7 +224,7 @@ class WaitingFetch {
     return grantedBytes;
   }
 
-  /** What a partition cannot give is in its own answer. `isFirst`: the first batch comes whatever its size. */
+  /** Each partition reports its own error. `isFirst`: the first batch comes whatever its size. */
   async #readTargets(maxBytes: number, isFirst: boolean): Promise<FetchedPartition[]> {
     const answer: FetchedPartition[] = [];
     let bytesLeft = maxBytes;

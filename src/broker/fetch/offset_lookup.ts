@@ -43,8 +43,8 @@ export function lookUpEpochEnd(replica: Replica, epoch: Epoch): EpochEnd | null 
 }
 
 /**
- * Holds the leader epoch that a client knows against the partition's (KIP-320): an older one means that it looks at a
- * leader of before, a newer one that we do not know yet who leads. Negative or absent: the client knows none.
+ * Holds the leader epoch that a client knows against the partition's (KIP-320): an older one means that it looks at an
+ * earlier leader, a newer one that we do not know yet who leads. Negative or absent: the client knows none.
  */
 export function checkEpoch(replica: Replica, currentEpoch: Epoch | undefined): void {
   if (currentEpoch === undefined || currentEpoch < 0 || currentEpoch === replica.epoch) return;

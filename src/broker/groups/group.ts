@@ -1,7 +1,7 @@
 /**
  * A classic consumer group as a pure machine: requests, time and the outcome of appends come in, answers and records to
  * append go out (`take`). Semantics are Kafka's (GroupMetadataManager.java, classicGroup…); what is durable is decided
- * here: an assignment or a position is told to nobody before its record has come back from the log.
+ * here: an assignment or a position is answered only after its record has come back from the log.
  */
 import type { ErrorCode } from "../../base/errors.ts";
 import { GroupLeases } from "../leases/group_leases.ts";

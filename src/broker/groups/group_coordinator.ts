@@ -72,7 +72,7 @@ export class GroupCoordinator extends Coordinators<GroupRecord, GroupMachine> {
     for (const machine of this.machines()) machine.forget(topic);
   }
 
-  /** Answers members that wait for others, and lets nobody wait any more. Positions are taken until the log closes. */
+  /** Answers members that wait for others, and refuses further waits. Positions are taken until the log closes. */
   stop(): void {
     this.#isStopping = true;
     this.endLoads();

@@ -100,13 +100,13 @@ export class GroupMachine implements Machine<GroupRecord> {
     const { memberId, instanceId, clientId } = request;
     const fail = (error: ErrorCode): JoinAnswer => joinFailure(error, memberId);
     if (this.#isStopping) return Promise.resolve(fail("not_coordinator"));
-    // Only a newcomer makes a group: whoever brings an id was in one that is gone.
+    // Only a new member creates a group. A member with an id belongs to a group that is gone.
     const entry = memberId === "" ? this.#getOrMake(groupId) : this.#entries.get(groupId) ?? "unknown_member";
     if (typeof entry === "string") return Promise.resolve(fail(entry));
     const newMemberId = memberId === ""
       ? makeMemberId(instanceId ?? clientId, (into) => this.#options.random.fill(into))
       : memberId;
-    // Copies: what they were read from is the whole frame.
+    // Copy them, or they would keep the whole frame alive.
     const protocols = request.protocols.map(({ name, metadata }) => ({ name, metadata: metadata.slice() }));
     return this.#ask(entry, fail, (ticket, now) => {
       entry.group.join({ ...request, protocols, newMemberId }, ticket, now);
@@ -201,7 +201,7 @@ export class GroupMachine implements Machine<GroupRecord> {
     }
   }
 
-  /** Answers members that wait for others, and lets nobody wait any more. Positions are taken until the log closes. */
+  /** Answers members that wait for others, and refuses further waits. Positions are taken until the log closes. */
   stop(): void {
     this.#isStopping = true;
     for (const entry of [...this.#entries.values()]) {
@@ -213,7 +213,7 @@ export class GroupMachine implements Machine<GroupRecord> {
     }
   }
 
-  /** What is being appended may be stored or not: the next machine reads it from the log. */
+  /** An append in flight may be stored or not: the next machine reads it from the log. */
   end(): void {
     this.#isEnded = true;
     for (const { timer } of this.#entries.values()) timer?.();
@@ -278,7 +278,7 @@ export class GroupMachine implements Machine<GroupRecord> {
 
   #append(entry: Entry, write: number, records: readonly GroupRecord[]): void {
     const settle = (failure: ErrorCode | null): void => {
-      // Whoever waited has been answered.
+      // All waiting calls were answered.
       if (this.#isEnded) return;
       entry.group.appended(write, failure, this.now);
       this.#settle(entry);
@@ -308,7 +308,7 @@ function assignmentsFault({ assignments }: SyncRequest): ErrorCode | null {
   return bytes > LIMITS.groupAssignmentsBytesMax ? "invalid_request" : null;
 }
 
-/** What a client is told of an append that failed (CoordinatorRuntime.java): ask again, here or where else. */
+/** The client's error for a failed append (CoordinatorRuntime.java): retry here, or find the coordinator again. */
 function writeFailure(error: SentinelError): ErrorCode {
   switch (error.code) {
     case "overloaded":

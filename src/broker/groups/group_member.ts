@@ -56,7 +56,7 @@ export function storedMember(member: GroupMember, protocol: string | null, assig
   };
 }
 
-/** A member as the log knew it: its session begins again, since nobody counted while the coordinator was away. */
+/** A member as the log knew it: its session begins again, since no timer ran while the coordinator was away. */
 export function restoredMember(stored: StoredMember, protocol: string | null, nowMs: number): GroupMember {
   const { memberId, instanceId, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs, assignment } = stored;
   return {

@@ -5,7 +5,7 @@ import type { GroupAnswer, GroupEffect, GroupRecord, Moment, Ticket, WriteId } f
 /** What becomes of an append: null when it is durable, or why it is not. */
 export type WriteOutcome = (failure: ErrorCode | null, now: Moment) => void;
 
-/** What a group wants done and has not handed over yet, and what it does when an append has come back. */
+/** A group's pending effects, and its callbacks for finished appends. */
 export class GroupOutbox {
   #effects: GroupEffect[] = [];
   readonly #writes = new Map<WriteId, WriteOutcome>();

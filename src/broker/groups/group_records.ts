@@ -127,7 +127,7 @@ function decodeGroup(value: Uint8Array): StoredGroup | GroupRecordFault {
   return fault ?? { protocolType, generation, protocol, leader, stateTimestampMs: currentStateTimestamp, members };
 }
 
-/** What the schema cannot say, and the machine relies on. */
+/** Checks that the schema cannot express and the machine relies on. */
 function memberFault(members: StoredGroup["members"], generation: number): GroupRecordFault | null {
   const ids = new Set(members.map(({ memberId }) => memberId));
   const instances = members.flatMap(({ instanceId }) => instanceId ?? []);

@@ -1,5 +1,5 @@
 /**
- * Who is in a group: members, ids that were given out and not used yet, static instances, the leader. It knows what
+ * The roster of a group: members, ids that were given out and not used yet, static instances, the leader. It knows what
  * holds among them and nothing of states and time (ClassicGroup.java, the half that holds data).
  *
  * Invariants (`assertInvariants`):
@@ -96,7 +96,7 @@ export class GroupRoster {
     return this.#awaitingJoin;
   }
 
-  /** Whether all have rejoined, and nobody who was told an id is still to come. */
+  /** Whether all have rejoined, and no member id is pending. */
   get haveAllJoined(): boolean {
     return this.pending.size === 0 && this.#awaitingJoin === this.members.size;
   }

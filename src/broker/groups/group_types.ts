@@ -4,7 +4,7 @@ import type { Settings } from "../../base/settings.ts";
 import type { LeaseDescription, LeaseRecord } from "../leases/lease_types.ts";
 import { NO_BYTES } from "./group_member.ts";
 
-/** What a classic consumer group is asked, what it answers and what it wants done: the words of its pure machine. */
+/** Requests, answers and effects of the pure state machine of a classic consumer group. */
 
 /** Kafka's states (ClassicGroupState.java), with its words: clients and tools print them. */
 export type GroupState = "Empty" | "PreparingRebalance" | "CompletingRebalance" | "Stable" | "Dead";
@@ -20,7 +20,7 @@ export type Ticket = number;
 /** Names one append that the machine asked for. */
 export type WriteId = number;
 
-/** What of the broker's settings a group goes by. */
+/** The broker's settings that apply to groups. */
 export type GroupSettings = Pick<
   Settings,
   | "groupInitialRebalanceDelayMs"
@@ -75,7 +75,7 @@ export interface JoinAnswer {
   readonly skipAssignment: boolean;
 }
 
-/** Who says that it is a member, and in which generation. */
+/** The member id and generation that a caller claims. */
 export interface MemberClaim {
   readonly memberId: string;
   readonly instanceId: string | null;

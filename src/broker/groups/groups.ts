@@ -80,7 +80,7 @@ export class Groups implements GroupsApi {
   open(): void {
     const { topics } = this.#options;
     this.#coordinator.open();
-    // What was committed for a topic must not count for the next one of its name.
+    // Offsets of a deleted topic must not apply to a new topic with the same name.
     topics.onChange.add((name) => {
       if (topics.get(name) === undefined) this.#coordinator.forget(name);
     });

@@ -109,7 +109,7 @@ export interface GroupsApi {
   lags(groupId: string): Promise<readonly GroupLag[]>;
   /** The same of all groups that this node coordinates, in the order in which they came. */
   ownLags(): IterableIterator<GroupLag>;
-  /** How many positions these groups have, whoever asks. */
+  /** How many positions these groups have, without a check of rights. */
   readonly ownPositions: number;
   /**
    * For how long, in milliseconds, the first record of each has been there that the group has not committed: 0 where there

@@ -124,7 +124,7 @@ export class GroupRebalance {
   /** A newcomer, whose join is parked. */
   add(member: GroupMember, now: Moment): void {
     this.roster.add(member);
-    // Nobody waits longer than this for a rebalance that does not end: the client is gone by then.
+    // The longest wait for a rebalance: the client is gone by then.
     this.#expireAfter(member, LIMITS.groupNewMemberJoinMsMax, now);
     if (this.#initial !== null) this.#initial.hasNewcomer = true;
     this.startOrGoOn(now);
@@ -203,7 +203,7 @@ export class GroupRebalance {
     if (this.#state === "Stable" && this.#unsynced.size === 0) this.#syncDeadlineMs = Infinity;
   }
 
-  /** What a member that is up to date is told. The leader gets the members, for it assigns. */
+  /** The answer to a member that is up to date. The leader gets the members, for it assigns. */
   joinAnswer(member: GroupMember): JoinAnswer {
     const isLeader = this.roster.leaderId === member.memberId;
     const members = isLeader
@@ -334,7 +334,7 @@ export class GroupRebalance {
     this.#completeJoin(now);
   }
 
-  /** Who was told of the generation and never asked for its part of it is gone. */
+  /** Remove members that joined this generation and never asked for their assignment. */
   #onSyncDeadline(now: Moment): void {
     this.#syncDeadlineMs = Infinity;
     const missing = [...this.roster.members.values()].filter(({ memberId }) => this.#unsynced.has(memberId));

@@ -10,8 +10,8 @@ export interface WaitKeeper {
 }
 
 /**
- * The answer that `work` comes to, or `ended` when the connection ends or the broker stops before. What was asked goes
- * on all the same: a group waits for its members as long as it has promised, whatever becomes of their connections.
+ * The answer that `work` comes to, or `ended` when the connection ends or the broker stops before. The request itself
+ * goes on: a group waits for its members as long as it has promised, whatever becomes of their connections.
  */
 export function untilEnd<Answer>(work: Promise<Answer>, ended: Answer, waits: WaitKeeper): Promise<Answer> {
   return new Promise((resolve, reject) => {

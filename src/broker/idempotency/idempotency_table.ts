@@ -94,7 +94,7 @@ export class IdempotencyTable {
     this.#put(scopedKey, is, bytesOf(scopedKey, stepsOf(is)), nowMs);
   }
 
-  /** As `end` for an attempt of which nobody knows what it has stored, unless it has ended already. */
+  /** As `end` for an attempt whose outcome is unknown, unless it has ended already. */
   interrupt(scopedKey: string, intent: Intent, nowMs: TimestampMs): void {
     if (this.#entries.get(scopedKey)?.is.state !== "in flight") return;
     this.end(scopedKey, { state: "interrupted", intent, landed: null }, nowMs);

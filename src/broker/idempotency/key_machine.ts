@@ -93,7 +93,7 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
   begin(): void {
     const { topics, clock } = this.#options;
     this.#table.expire(clock.nowMs());
-    // On one node now: nobody has written with these ids since the crash, and no partition has had to forget them.
+    // On one node now: these ids were not used since the crash, and no partition has had to forget them.
     for (const { scopedKey, is } of [...this.#table.interrupted()]) {
       const topicId = topicIdOf(scopedKey);
       const name = topics.nameOf(topicId) ?? "";
@@ -280,7 +280,7 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
     return { replayed, outcomes: outcomesOfAnswer(topic, answer) };
   }
 
-  /** Some records are not stored, or nobody knows whether they are. */
+  /** Some records are not stored, or their outcome is unknown. */
   async #fail(attempt: Attempt, intent: Intent, outcomes: readonly ProduceOutcome[]): Promise<KeyedOutcome> {
     const { topic, scopedKey, before } = attempt;
     let landed: readonly Piece[] | null = null;

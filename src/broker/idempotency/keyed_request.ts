@@ -28,7 +28,7 @@ export function routeOf(runs: readonly Run[]): RouteStep[] {
   return route;
 }
 
-/** What of a request is not stored yet, by partition. */
+/** The records of a request that are not stored yet, by partition. */
 export function restOf(
   topic: string,
   records: readonly RoutedRecord[],

@@ -72,7 +72,7 @@ export class KeyIndexStore {
     await this.#store.write(batch);
   }
 
-  /** The state goes first: what a crash leaves of the entries has no state, and is cleared before it could be used. */
+  /** The state is removed first. Entries that a crash leaves then have no state, and are cleared before use. */
   async clear(): Promise<void> {
     await this.#store.deleteRange(this.#keys.keyIndex);
   }

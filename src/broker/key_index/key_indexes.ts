@@ -6,7 +6,7 @@
  *   is built anew: a defect of the index costs time, not a wrong answer. Nor is anything stored twice.
  * - A background reader follows the committed log, woken by the high watermark; keys and applied offset are one atomic
  *   write. It waits for no sync: a crash takes the index back to an older state of itself, from which it reads on.
- *   What a crash can also do is take the log back behind the index (`os`, `interval`). So at a start, before anything
+ *   A crash can also take the log back behind the index (`os`, `interval`). So at a start, before anything
  *   is appended, the applied offset is held against the log's end; and since a tree may be unreadable at that start
  *   and readable at the next, the batch below the applied offset must be the one that was applied, by its checksum.
  * - A lookup waits until the index has reached the high watermark of its start: whoever was told that a record is
@@ -65,7 +65,7 @@ export class KeyIndexes implements KeysApi {
   readonly #reads = new Semaphore(LIMITS.keyLookupReadsMax);
   /** By topic id and partition. */
   readonly #rows = new Map<string, Row>();
-  /** Indexes that are being removed; who wants one again waits for that. */
+  /** Indexes that are being removed; a new index of the same partition waits for the removal. */
   readonly #removals = new Map<string, Promise<void>>();
   readonly #lookups = new Set<KeyLookupRun>();
   #stopped: SentinelError | null = null;
@@ -77,7 +77,7 @@ export class KeyIndexes implements KeysApi {
 
   /**
    * Takes up the indexes that there are; those of topics that are no longer compacted are removed. Called at a start,
-   * before anything is appended. What is wrong with one of them is told to whoever looks for a key.
+   * before anything is appended. A lookup reports the failure of its index.
    */
   async resume(): Promise<void> {
     if (this.#options.tree.existing === null) return;
@@ -204,7 +204,7 @@ export class KeyIndexes implements KeysApi {
         : await index.check();
       if (!exists) return;
     } catch (thrown) {
-      // Damage, of the log or of the store: whoever looks for a key tries again.
+      // Damage, of the log or of the store: the next lookup tries again.
       this.#options.onError(asSentinelError(thrown));
       return;
     }

@@ -3,7 +3,7 @@
  * wait how far it has come.
  *
  * It never says more than the log: an index that lies beyond the log's end, or whose last batch is not the log's, is
- * built anew. It is never silently behind: whoever asks waits until it has reached the high watermark of that moment.
+ * built anew. It is never silently behind: a lookup waits until it has reached the high watermark of that moment.
  */
 import { assert } from "../../base/assert.ts";
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
@@ -82,7 +82,7 @@ export class PartitionIndex {
     return this.#state?.appliedOffset ?? -1;
   }
 
-  /** Another number: what was found before may be from an index that is gone. */
+  /** When this number changes, earlier results may come from a removed index. */
   get generation(): number {
     return this.#generation;
   }
@@ -135,7 +135,9 @@ export class PartitionIndex {
     this.#begin();
   }
 
-  /** Works no more; whoever waits fails with `reason`. Resolves when the step that was under way is over. Idempotent. */
+  /**
+   * Stops the index. Waiting calls fail with `reason`. Resolves when the step that was under way is over. Idempotent.
+   */
   async close(reason: SentinelError): Promise<void> {
     this.#closed ??= reason;
     this.#options.replica.onAdvance.delete(this.#wake);
@@ -155,7 +157,7 @@ export class PartitionIndex {
   }
 
   async #run(): Promise<void> {
-    // Whoever raises the high watermark is in the middle of its own work.
+    // The code that raises the high watermark is in the middle of its own work.
     await null;
     try {
       while (this.#closed === null && this.#hasWork()) {

@@ -2,8 +2,8 @@
  * All leases of one group, as a part of its machine: what workers take and acknowledge, and the records that tell the log.
  *
  * A worker hears of a lease, and of an acknowledgement, when the log has it. One append is under way at a time, and all
- * that changes meanwhile goes into the next: many workers share one sync. What an append could not store is in the next
- * one again. The position that Kafka's tools see rises in the same batch.
+ * that changes meanwhile goes into the next: many workers share one sync. The next append repeats the changes of a
+ * failed one. The position that Kafka's tools see rises in the same batch.
  */
 import type { ErrorCode } from "../../base/errors.ts";
 import type { PartitionId } from "../../base/ids.ts";
@@ -73,7 +73,7 @@ export class GroupLeases {
     return this.#resets > 0;
   }
 
-  /** Whether workers have leases, of one topic or of any: then the group is used by nobody else. */
+  /** Whether workers have leases, of one topic or of any: then no other protocol may use the group. */
   isHeld(now: Moment, topic?: string): boolean {
     return this.#round !== null || this.heldPartitions(now).some((each) => topic === undefined || each.topic === topic);
   }

@@ -3,7 +3,7 @@
  *
  * Records from `next` on were never given out. A record below it is in exactly one lease, or is acknowledged: so no offset
  * is kept of what is done. A lease that ends without an acknowledgement stays, and its records are given out again as a
- * new lease with a new generation. Whoever still has the old one is refused.
+ * new lease with a new generation. A worker that still has the old one is refused.
  */
 import { assert } from "../../base/assert.ts";
 import type { Offset, PartitionId } from "../../base/ids.ts";
@@ -230,7 +230,7 @@ export class LeasedPartition {
     return this.#changed.size > 0;
   }
 
-  /** What the log must be told, in one batch: without a lease's record, `next` would say that its records are done. */
+  /** The records to append, in one batch: without a lease's record, `next` would say that its records are done. */
   takeChanges(group: string, now: Moment): { readonly changed: ReadonlySet<number>; readonly records: LeaseRecord[] } {
     const changed = this.#changed;
     this.#changed = new Set();

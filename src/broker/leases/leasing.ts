@@ -236,7 +236,7 @@ export class Leasing implements LeasesApi {
     } finally {
       request.memory?.giveBack(bytesMax);
     }
-    // A damaged partition keeps nobody from the others.
+    // One damaged partition must not block the others.
     if (found.length === 0 && failures.length > 0 && failures.length === targets.length) throw failures[0]!;
     return found;
   }
@@ -255,7 +255,7 @@ export class Leasing implements LeasesApi {
     const from = offer.kind === "new" ? offer.from : offer.offsets[0]!;
     const to = offer.kind === "new" ? highWatermark : offer.offsets.at(-1)! + 1;
     if (isBehind(target, Math.max(from, to))) return null;
-    // A log that lost its end: what comes next gets these offsets again.
+    // A log that lost its end: new records get these offsets again.
     if (offer.kind === "new" && from > to) return { ...place, read: { offsets: [], end: to }, records: [] };
     if (from >= to) return null;
     const { records, end } = await readRun(log, this.#options.compression, {
@@ -272,7 +272,7 @@ export class Leasing implements LeasesApi {
     return { ...place, read: { offsets: records.map(({ offset }) => offset), end }, records };
   }
 
-  /** Moves what was tried too often to the dead-letter topic. What cannot be moved now is tried again later. */
+  /** Moves what was tried too often to the dead-letter topic. A failed move is tried again later. */
   async #buryDead(machine: GroupMachine, groupId: string, target: Target, { mode }: TakeRequest): Promise<void> {
     const { compression, onError } = this.#options;
     const { topic, partition, log } = target;
@@ -310,7 +310,7 @@ export class Leasing implements LeasesApi {
 
   // -- Inside -------------------------------------------------------------------------------------------------------
 
-  /** What coordinates the group, when its records are read. A call keeps it to its end: what the next one has is another state. */
+  /** What coordinates the group, when its records are read. A call keeps it to its end: the next one has a different state. */
   async #ready(groupId: string): Promise<GroupMachine> {
     await this.#options.whenLoaded(groupId);
     const machine = this.#options.coordinator.of(groupId);

@@ -11,7 +11,7 @@ import { Retention } from "./retention.ts";
 import { Scrubber, type ScrubSource } from "./scrubber.ts";
 
 /**
- * What a broker does beside its callers, over all partitions, again and again. Everything begins when the broker is ready
+ * The broker's periodic background work on all partitions. Everything begins when the broker is ready
  * and begins nothing more when it stops; what is under way then ends with the logs that it works on, and is waited for
  * behind them.
  */

@@ -10,7 +10,7 @@ import type { MaintenanceTask } from "./maintenance.ts";
 
 /**
  * The scrub: reads everything cold again, in passes, at a budget of bytes a second, and tells of damage before anybody asks
- * for the data. A partition goes on serving what is sound; who reads what is not is told so.
+ * for the data. A partition goes on serving its sound records. A read of damaged ones fails.
  *
  * A pass begins a week after the last one did, and goes through partitions and trees by name and their files by path. How
  * far it is lies in a file, so that the next start goes on there. Between two passes nothing is read or written.
@@ -27,8 +27,8 @@ import type { MaintenanceTask } from "./maintenance.ts";
  *   beginning.
  * - What is found is told once a place in the log, in the topic's description (`damaged`) and in the metrics, and is
  *   no longer trusted: a reader of it gets an error, also where the same bytes were verified before. The partition
- *   goes on: a fault that nobody has met yet is no reason to refuse what is sound. An index is made anew at once.
- * - A file is opened while nobody changes the list of segments, and read through a descriptor of its own; what was
+ *   stays online: its sound records can still be served. An index is made anew at once.
+ * - A file is opened while the list of segments is locked, and read through a descriptor of its own; what was
  *   deleted, compacted or cut meanwhile is asked again before anything is called damage. A table's version is pinned.
  * - It reads through the page cache. A page that is still there hides the device below it; cold ones mostly are not.
  */
@@ -150,7 +150,7 @@ export class Scrubber implements MaintenanceTask {
   #tell({ path, position, detail, isMended }: Damage): void {
     const place = `${path}@${position}`;
     if (this.#told.has(place)) return;
-    // What is mended is sound again: rot that comes back there is news.
+    // New damage at a repaired place is reported again.
     if (!isMended) this.#told.add(place);
     for (const oldest of this.#told) {
       if (this.#told.size <= LIMITS.scrubToldMax) break;

@@ -26,7 +26,7 @@ export interface Admission {
 export class ClusterNodes {
   readonly #options: ClusterNodesOptions;
   readonly #nodes: Map<NodeId, Founder>;
-  /** Ids of nodes that were removed: nobody gets them again. */
+  /** Ids of nodes that were removed: they are never reused. */
   readonly #gone = new Set<NodeId>();
   /** Those that are removed as soon as nothing needs them. */
   readonly #leaving = new Set<NodeId>();
@@ -78,7 +78,7 @@ export class ClusterNodes {
     return true;
   }
 
-  /** What a snapshot must say of them. */
+  /** Their records for a snapshot. */
   snapshot(): MetadataRecord[] {
     return [
       ...[...this.#nodes.values()].map(nodeRecord),
@@ -100,7 +100,7 @@ export class ClusterNodes {
   /** A controller that knows all that was decided brings the votes on the metadata in line with it. */
   async keepVoters(): Promise<void> {
     const { metadata, member } = this.#options;
-    // What this node believed before it led may be old.
+    // The view from before this node became leader may be stale.
     metadata.setMembers([]);
     await metadata.whenCurrent();
     const { nodes: staying, node: me, view } = member;

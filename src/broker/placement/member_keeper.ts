@@ -62,7 +62,7 @@ export class MemberKeeper {
         const nodes = assignment![partition]!;
         return before !== null && isWhole(replicas[partition]!, nodes) ? [[partition, nodes]] : [];
       });
-      // What is not heard is told again.
+      // A lost message is sent again.
       if (finished.length > 0) this.#options.finish(name, finished).catch(() => {});
     }
   }

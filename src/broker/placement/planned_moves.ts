@@ -19,7 +19,10 @@ export function isMovable({ settings }: Topic): boolean {
   return settings.replica.durability === "fsync";
 }
 
-/** What the controller does unasked: topics grow, and nodes that leave are emptied. A partition without a leader waits. */
+/**
+ * Moves that the controller starts by itself: topics grow, and nodes that leave are emptied. A partition without a
+ * leader waits.
+ */
 export function dueMoves({ topics, staying, isUp }: Layout): PartitionOnItsWay[] {
   const due = topics.filter(isMovable).flatMap(({ entry: { name: topic, assignment, growsTo = 0 }, replicas: own }) => {
     const isInternal = isInternalTopic(topic);
@@ -37,7 +40,7 @@ export function dueMoves({ topics, staying, isUp }: Layout): PartitionOnItsWay[]
   return due.map(({ topic, partition, nodes: before }, at) => ({ topic, partition, nodes: placed[at]!, before }));
 }
 
-/** What spreads the users' partitions evenly over the nodes that are up. */
+/** The moves that spread the users' partitions evenly over the nodes that are up. */
 export function balancingMoves({ topics: all, staying, isUp }: Layout): PartitionOnItsWay[] {
   const topics = all.filter(({ entry }) => !isInternalTopic(entry.name));
   const movable = topics.filter(isMovable).flatMap(({ entry: { name: topic, assignment }, replicas }) =>

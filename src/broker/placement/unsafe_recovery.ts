@@ -1,5 +1,5 @@
 /**
- * What is left to do when a majority is gone for good: a stopped node makes itself the only voter. Records that the others
+ * The last resort when a majority is gone for good: a stopped node makes itself the only voter. Records that the others
  * had acknowledged without it are lost, and their offsets are given again. It can be done again after a crash.
  */
 import { SentinelError } from "../../base/errors.ts";
@@ -80,7 +80,7 @@ export async function recoverUnsafely(
   }
 }
 
-/** As a start of the node at which nobody else answers. */
+/** Like a start of the node during which no other node answers. */
 async function withStorage<Result>(
   platform: Platform,
   settings: Settings,

@@ -63,7 +63,7 @@ export function buildRun(
   });
 }
 
-/** What is built goes back to the allocator when nobody holds it; one hold is that of whoever has it appended. */
+/** A built batch goes back to the allocator when its last hold is released. The caller that appends it has one hold. */
 function lieInMemoryOfItsOwn(batch: RecordBatch): void {
   const { buffer } = batch.bytes;
   if (buffer instanceof ArrayBuffer) batch.lieIn(new Lease(() => void buffer.transfer(0)));

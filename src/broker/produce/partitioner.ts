@@ -3,9 +3,9 @@ import { fnv1a } from "../../bytes/fnv1a.ts";
 import { murmur2, toPositive } from "../../bytes/murmur2.ts";
 
 /**
- * Who gets a record that names no partition. `murmur2`: by key as the Java client does it; `fnv1a`: by key as Sentinel's
- * hash partitioner does it; `round-robin`: each record the next one, keys or not. With the first two, records without a
- * key go round robin request by request.
+ * Chooses the partition for a record that names none. `murmur2`: by key as the Java client does it; `fnv1a`: by key as
+ * Sentinel's hash partitioner does it; `round-robin`: each record the next one, keys or not. With the first two,
+ * records without a key go round robin request by request.
  */
 export type PartitionerName = "murmur2" | "fnv1a" | "round-robin";
 

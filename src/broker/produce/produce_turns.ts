@@ -18,7 +18,10 @@ export class TopicTurns {
     this.#topics = topics;
   }
 
-  /** Runs `begin` at once where nobody waits. The turn ends when `begin` has returned, not when what it has begun has. */
+  /**
+   * Runs `begin` at once if the queue is empty. The turn ends when `begin` has returned, not when what it has begun
+   * has.
+   */
   run<Result>(name: string, begin: (topic: Topic) => Promise<Result>): Promise<Result> {
     const topic = this.#waiting.has(name) ? undefined : this.#topics.get(name);
     return topic === undefined ? this.#behindOthers(name, begin) : begin(topic);
@@ -54,7 +57,7 @@ export class ProduceLanes {
   readonly #places = new Semaphore(LIMITS.produceConversionsMax);
   #count = 0;
 
-  /** Whether batches of this partition are being prepared: what comes now must come behind them. */
+  /** Whether batches of this partition are being prepared: new batches must queue behind them. */
   isBusy(partition: string): boolean {
     return this.#lanes.has(partition);
   }

@@ -28,7 +28,10 @@ export class ProducerIds {
     this.#openedMs = openedMs;
   }
 
-  /** Takes over a record of the metadata log; false: it is not one of these. What was reserved before counts as given. */
+  /**
+   * Takes over a record of the metadata log; false: it is not one of these. Ids that were reserved earlier count as
+   * used.
+   */
   apply(record: MetadataRecord): boolean {
     if (record.type !== "producer_ids") return false;
     const { reserved } = record;
@@ -39,12 +42,12 @@ export class ProducerIds {
     return true;
   }
 
-  /** What a snapshot must say of them. */
+  /** Their records for a snapshot. */
   snapshot(): MetadataRecord[] {
     return this.#reserved === 0 ? [] : [{ type: "producer_ids", reserved: this.#reserved }];
   }
 
-  /** An id that nobody had before. Fails as the metadata log does. */
+  /** An id that was never given out. Fails as the metadata log does. */
   async next(): Promise<ProducerId> {
     while (this.#block.next === this.#block.end) await (this.#reserving ??= this.#reserve());
     return BigInt(this.#block.next++);

@@ -31,7 +31,7 @@ export interface ProducerOptions {
   readonly clock: Clock;
   readonly compression: Compression;
   readonly autoCreate: boolean;
-  /** Where there is no disk, nothing is synced: what an acknowledgement may say then. */
+  /** The durability to report when there is no disk, and so no sync. */
   readonly inMemory: boolean;
   readonly counters: BrokerCounters;
   readonly stepTimes: StepTimes;
@@ -156,7 +156,7 @@ export class Producing {
     return await this.#turns.run(name, (topic) => {
       if (isChecked && !converts && !this.#lanes.isBusy(inPartition)) return append(batch, topic);
       return this.#lanes.run(inPartition, async () => {
-        // What was opened to be checked is not kept while it waits: it would be memory that nobody counts.
+        // Decompressed records are not kept while the batch waits: no budget counts that memory.
         const mustOpen = batch.codec !== "none" && (converts || !isChecked);
         const opened = mustOpen ? await openProduced(batch, compression) : null;
         if (opened !== null && !isChecked) await check.checkManyRecords(opened, clock);
@@ -165,7 +165,7 @@ export class Producing {
     });
   }
 
-  /** What a topic that is not there would be like, or `unknown_topic`. */
+  /** The settings that a missing topic would be created with, or `unknown_topic`. */
   #settingsOfNew(name: string): TopicSettings {
     assertTopicName(name);
     if (!this.#options.autoCreate) throw new SentinelError("unknown_topic", `The topic ${name} does not exist`);
@@ -249,7 +249,7 @@ export class Producing {
       stepTimes.queue.record(appendedMs - queuedMs);
       assertExpectedOffset(replica, options);
       const { first, acknowledged, original } = appendBatches(replica, batches);
-      // What is queued takes room until it is stored, also where nobody waits for it.
+      // A queued batch takes room until it is stored, even if no caller waits for it.
       acknowledged.then(() => {
         release();
         if (original === undefined && isReplicated(topic)) stepTimes.replicate.record(clock.monotonicMs() - appendedMs);
@@ -309,8 +309,8 @@ function assertPartition(name: string, partition: PartitionId, partitionCount: n
 }
 
 /**
- * Several batches of one producer are checked one after another, and appended in one go. What fails in the middle leaves
- * the ones before it: whoever appends so asks the producer's state.
+ * Several batches of one producer are checked one after another, and appended in one go. A failure in the middle leaves
+ * the earlier batches stored. The caller finds out from the producer's state.
  */
 function appendBatches(replica: Replica, batches: readonly RecordBatch[]): ReplicaAppend {
   if (batches.length === 1 || !batches[0]!.hasProducerId) return replica.append(batches);

@@ -29,7 +29,7 @@ export function openSmallProduced(batch: RecordBatch, compression: Compression):
   }
 }
 
-/** What cannot be opened is an invalid record: the checksum agrees, so that to send it again is of no use. */
+/** A batch that cannot be decompressed is an invalid record. Its checksum is right, so a retry cannot help. */
 function notOpened(thrown: unknown): unknown {
   if (!(thrown instanceof SentinelError) || thrown.code !== "corrupt_batch") return thrown;
   return new SentinelError("invalid_record", `The batch cannot be opened: ${thrown.message}`, { cause: thrown });

@@ -1,6 +1,6 @@
 /**
- * Has things done on the node that can do them: this one or another. What another node asks for is done here or refused,
- * never passed on.
+ * Has things done on the node that can do them: this one or another. A call from another node is served here or
+ * refused, never forwarded.
  */
 import { formatAddress } from "../../base/address.ts";
 import { asSentinelError, type ErrorCode, SentinelError } from "../../base/errors.ts";
@@ -25,16 +25,16 @@ export interface Pending<Result> {
   cancel(): void;
 }
 
-/** Who can do something now. */
+/** The node that can serve a call now. */
 export interface Owner {
   /** What has this owner, for the caller to read. */
   readonly of: string;
-  /** Null: nobody is known now. */
+  /** Null when no such node is known. */
   node(): NodeId | null;
 }
 
 export interface AskOptions {
-  /** Whether it may be asked again when nobody knows whether it was done: to do it twice is as good as once. */
+  /** Whether the call may be repeated after an unknown outcome, because it is idempotent. */
   readonly isRepeatable: boolean;
   /** This node changes and keeps the arguments when it does it, as a log does with a batch: they cannot be sent again. */
   readonly keepsArguments?: boolean;
@@ -70,8 +70,8 @@ export class NodeCalls {
   }
 
   /**
-   * Asks the owner, and whoever owns it next, until it is done or refused. Fails with `not_leader` when nobody could be
-   * asked for `passedOnMsMax`, and with `timed_out` and the fact `outcome: "unknown"` when the answer was lost.
+   * Asks the owner, and whoever owns it next, until it is done or refused. Fails with `not_leader` when no node could
+   * be asked for `passedOnMsMax`, and with `timed_out` and the fact `outcome: "unknown"` when the answer was lost.
    */
   ask<Method extends MethodName>(
     owner: Owner,
@@ -161,7 +161,7 @@ export class NodeCalls {
     const answer = async (): Promise<Answer<Method>> => {
       const outcome = decodeOutcome(await pending.result);
       if ("error" in outcome) throw outcome.error;
-      // What was changed is known here too before the caller hears of it.
+      // This node applies the change before it answers the caller.
       if (CHANGES.has(method) && !(await this.#knows(outcome.metadataOffset, timeoutMs))) {
         const detail = `Node ${this.node} does not know yet what node ${node} has changed`;
         throw new SentinelError("timed_out", detail, { facts: { outcome: "unknown" } });

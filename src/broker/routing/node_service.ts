@@ -1,4 +1,4 @@
-/** What a node does for the others, and by itself: what needs the leader of a partition, or the controller. */
+/** The calls that need a partition's leader or the controller. A node serves them for itself and for other nodes. */
 import type { Acl, AclFilter } from "../../base/acl_rule.ts";
 import { SentinelError } from "../../base/errors.ts";
 import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../../base/ids.ts";
@@ -205,7 +205,7 @@ export class NodeService {
 
   // -- The controller -------------------------------------------------------------------------------------------------
 
-  /** Does nothing: whoever has asked knows afterwards what was changed before. */
+  /** Does nothing. Afterwards the calling node knows all earlier changes. */
   async learnMetadata(): Promise<void> {
     await this.#options.metadata.whenCurrent();
   }

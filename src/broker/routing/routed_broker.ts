@@ -153,7 +153,7 @@ export class RoutedBroker implements BrokerApi, Leaders {
   fetch(request: FetchRequest): PendingFetch {
     const { calls, clock } = this.#options;
     const leaderOf = ({ topic, partition }: { readonly topic: string; readonly partition: PartitionId }) =>
-      // What is wrong with a partition that does not exist is said here.
+      // This node itself reports a partition that does not exist.
       this.#replica(topic, partition) === undefined ? calls.node : this.#leaderOf(topic, partition);
     if (request.partitions.every((each) => leaderOf(each) === calls.node)) return this.#broker.fetch(request);
     const fetch = new RoutedFetch(request, { calls, clock, leaderOf });
@@ -372,7 +372,7 @@ export class RoutedBroker implements BrokerApi, Leaders {
     const { topic, key, onWait, ...rest } = request;
     await this.learnTopics([topic]);
     const partition = this.#options.keyIndexes.partitionOf(request);
-    // Elsewhere a lookup waits no longer than `waitMs`, and nobody can end it.
+    // Elsewhere a lookup waits no longer than `waitMs`, and it cannot be cancelled.
     const isHere = this.#leaderOf(topic, partition) === this.#options.calls.node;
     const asked = { ...rest, topic, key, partition, ...(isHere && onWait !== undefined ? { onWait } : {}) };
     return await this.#atLeader(topic, partition, "lookUpKey", [asked], REPEATABLE);

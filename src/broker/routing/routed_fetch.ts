@@ -58,7 +58,7 @@ export class RoutedFetch {
       const leader = this.#options.leaderOf(partition);
       places.set(leader, [...places.get(leader) ?? [], at]);
     }
-    // What has no leader now is asked for again soon.
+    // A partition without a leader is tried again soon.
     const patienceMs = places.has(null) ? Math.min(waitMs, LIMITS.ownerRetryMs) : waitMs;
     const answer: FetchedPartition[] = [];
     const parts = [...places].map(([leader, its]) => ({ its, wait: this.#ask(leader, its, patienceMs) }));

@@ -3,8 +3,8 @@
  * `node-state`, and a record only tells it at which topic to look. So the work is the same after a record, after a crash and
  * after a month away.
  *
- * What has a row is opened at once. Replicas are made and removed only when the metadata are current: after a crash a node
- * of a cluster may know less than it has acted on.
+ * A partition with a row is opened at once. Replicas are made and removed only when the metadata are current: after a
+ * crash a node of a cluster may know less than it has acted on.
  */
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { type PartitionId, partitionName } from "../../base/ids.ts";
@@ -123,7 +123,7 @@ export class LocalPartitions {
     } catch (thrown) {
       this.#prepared.delete(entry.name);
       await closeAll(added, new SentinelError("storage_error", notMade(entry)));
-      // After a failed sync nobody knows whether the record is there: the next start decides what the files are.
+      // After a failed sync it is unknown whether the record is there: the next start decides what the files are.
       if (this.#options.metadata.failure === null) await this.#files.remove(entry, from);
       throw storageError(thrown, notMade(entry));
     }
@@ -318,7 +318,10 @@ export class LocalPartitions {
     return replicas;
   }
 
-  /** An empty log must not take the place of records that nobody else has. A leader that speaks has them, and a majority. */
+  /**
+   * An empty log must not take the place of records that no other node has. A leader that speaks has them, and a
+   * majority.
+   */
   #awaitLeader({ name, topicId }: TopicEntry, partition: PartitionId): void {
     this.#options.member?.onLeaderOf({ topicId, partition }, () => {
       this.#remade.add(partitionName(topicId, partition));

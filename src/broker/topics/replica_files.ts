@@ -1,7 +1,8 @@
 /**
  * A replica on the disk: its files, and its row in `node-state`. Their order is what a start goes by:
  *
- * - The files come before the row. In a cluster, files without a row have answered nobody. A row without files is a loss.
+ * - The files come before the row. In a cluster, files without a row have never answered a leader or a candidate. A row
+ *   without files is a loss.
  * - The row goes after the files. Files that have a row and no topic are those of a deleted topic.
  * - A replica that is made again gets its new id first: the old one must never stand beside an empty log.
  *
@@ -78,7 +79,7 @@ export class ReplicaFiles {
     }));
   }
 
-  /** Makes an empty learner in place of a replica that is lost here. What there is of its files is set aside. */
+  /** Makes an empty learner in place of a replica that is lost here. Its remaining files are set aside. */
   async createAgain(entry: TopicEntry, partition: PartitionId): Promise<void> {
     const { state, store, random } = this.#options;
     await state.putRows([this.#newRow(entry, partition, newReplica(random))]);
@@ -99,7 +100,7 @@ export class ReplicaFiles {
       // A node of a cluster may start with older metadata, and would take the missing files for a loss.
       if (member !== null) await state.putRows(rows.map((row) => ({ ...row, since, isRemoved: true })));
       await store.removeFromTree(entry.topicId, from, to);
-      // What one is refused must not keep the others.
+      // One failed removal must not stop the rest.
       const failures: unknown[] = [];
       await this.#each(partitions, async (partition) => {
         await store.removeDirectory(keyOf(entry, partition)).catch((thrown: unknown) => failures.push(thrown));
@@ -112,7 +113,7 @@ export class ReplicaFiles {
   /**
    * At the start: gives rows to the replicas that have none and may have answered somebody. A broker that is alone writes a
    * row after the record, and had none in format 1. A node of a cluster that has lost its rows has forgotten its votes: each
-   * replica keeps its log and becomes another one, unless nobody else could be elected.
+   * replica keeps its log and becomes another one, unless no other replica could be elected.
    */
   async adopt(entries: readonly TopicEntry[], settingsOf: (entry: TopicEntry) => TopicSettings): Promise<void> {
     const { state, store, member, node, random } = this.#options;
@@ -136,7 +137,7 @@ export class ReplicaFiles {
   }
 
   /**
-   * Removes what is left of deleted topics, and sets aside what nobody knows; returns the names of that. Only when the
+   * Removes the remains of deleted topics. Sets unknown partitions aside and returns their names. Only when the
    * metadata are current. `isInWork`: the topic of this id is being removed by somebody else.
    */
   async sweep(isInWork: (topicId: string) => boolean): Promise<string[]> {
@@ -160,7 +161,7 @@ export class ReplicaFiles {
     });
     if (isWhole && left.length > 0) {
       await isDone(async () => {
-        // What the last process has removed may be gone from the page cache alone.
+        // The last process may not have synced its removals.
         for (const engine of ["log", "lsm"] as const) await store.syncEntries(engine);
         await state.remove(left);
       });

@@ -27,7 +27,7 @@ export interface TopicChangesOptions {
 }
 
 export class TopicChanges {
-  /** What is being made and is not in the table yet. It counts against the limits. */
+  /** Topics that are being created and are not in the table yet. It counts against the limits. */
   readonly pending = { topics: 0, partitions: 0 };
   readonly #options: TopicChangesOptions;
   readonly #table: TopicTable;

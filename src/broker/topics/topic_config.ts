@@ -224,7 +224,7 @@ export interface TopicSettings {
   readonly isCompacted: boolean;
   /** How batches are stored; null: as they came. */
   readonly codec: Codec | "none" | null;
-  /** What the codec is told, where it has levels. */
+  /** The compression level, for codecs that have levels. */
   readonly codecLevel: number | undefined;
   readonly timestampType: "CreateTime" | "LogAppendTime";
   readonly timestampAfterMsMax: number;
@@ -270,7 +270,7 @@ function logSettings(
   const lagMsMax = number("max.compaction.lag.ms");
   const settings: LogSettings = {
     segmentBytes: number("segment.bytes"),
-    // What is not sealed is not compacted.
+    // Only sealed segments are compacted.
     segmentMs: isCompacted ? Math.min(number("segment.ms"), lagMsMax) : number("segment.ms"),
     indexIntervalBytes: number("index.interval.bytes"),
     retentionMs: isDeleted ? number("retention.ms") : -1,

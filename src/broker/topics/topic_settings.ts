@@ -2,8 +2,8 @@
  * Every topic setting of Kafka 4.3, and two of our own: its type, its default, where Kafka's tools say that the default
  * comes from, and what it does here. All faces take, keep and describe what stands here, and nothing else.
  *
- * A setting that has no effect is accepted when this broker already does more than it asks for, or when nobody can tell
- * the difference. Its row says so with `isKept`.
+ * A setting that has no effect is accepted when this broker already does more than it asks for, or when no client can
+ * tell the difference. Its row says so with `isKept`.
  *
  * - `broker/topics/topic_settings.ts` is the table of every topic setting that Kafka has. MirrorMaker, Terraform and
  *   Kafka Streams copy settings from topic to topic, so that a setting without effect here is accepted, kept and

@@ -181,7 +181,7 @@ export class TopicTable {
     const isNext = previous === undefined ||
       (previous.topicId === entry.topicId && previous.partitions <= entry.partitions);
     if (!isNext || (this.#nameById.get(entry.topicId) ?? entry.name) !== entry.name) {
-      // The log is a file: what it holds is never our own bug for certain, and a start must be able to name it.
+      // The log is a file and may be damaged, so a start reports a bad record as an error, not as a bug.
       throw new SentinelError("storage_error", `The metadata log makes topic ${entry.name} twice, or shrinks it`);
     }
     this.#partitions += entry.partitions - (previous?.partitions ?? 0);

@@ -82,7 +82,7 @@ export class Topics {
     return this.#options.table.nameOf(topicId) ?? null;
   }
 
-  /** Whether nobody else decides about topics: one that is not known here is gone. */
+  /** Whether this node alone decides about topics. Then a topic that it does not know is gone. */
   get isAlone(): boolean {
     return this.#options.member === null;
   }

@@ -11,7 +11,7 @@ import { type FramedMessage, isPrefixFault, MessageAssembler } from "./message_a
 
 /** What a call takes besides its messages. */
 const CALL_BYTES = 2_048;
-/** A message that the peer has not taken for so long: what was read for the next ones is forgotten. */
+/** A message that the peer has not taken for so long: the read-ahead is dropped. */
 const STALLED_MS = 1_000;
 const NOTHING_HELD = (): void => {};
 const RESPONSE: readonly HeaderField[] = [
@@ -80,7 +80,7 @@ export class GrpcCall implements StreamReceiver, CallContext {
     this.#count();
     const timeoutMs = readTimeoutMs(metadata.get("grpc-timeout") ?? "");
     this.#cancelDeadline = timeoutMs === null ? () => {} : this.clock.after(
-      // Nobody waits for longer than a timer can.
+      // A deadline is capped at the longest delay of a timer.
       Math.min(timeoutMs, 0x7fff_ffff),
       () => this.fail(new SentinelError("timed_out", "deadline exceeded")),
     );

@@ -9,7 +9,7 @@ import { statusFields, statusOf } from "./grpc_status.ts";
 import { Http2Connection } from "./http2/http2_connection.ts";
 import type { Http2Stream } from "./http2/http2_stream.ts";
 
-/** Given out although nothing is left: whoever reads a log goes on, in small steps. */
+/** Granted even when the budget is used up, so that a reader goes on in small steps. */
 const GRANT_BYTES_MIN = 64 * 1024;
 
 /** Where reads of the log find room, or wait for it. */

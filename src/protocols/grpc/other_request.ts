@@ -12,7 +12,7 @@ export class OtherRequest implements StreamReceiver {
   }
 
   onData(): void {
-    // Nobody lets it send more: a long one is answered before it has to stop.
+    // Its window is never enlarged: a long one is answered before it has to stop.
     if (this.#stream.receiveWindow < LIMITS.http2WindowBytes / 2) void this.#answer();
   }
 

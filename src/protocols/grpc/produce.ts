@@ -34,8 +34,8 @@ export const produce = grpcMethod(SENTINEL_FILE.service.methods.Produce, async (
 });
 
 /**
- * The acknowledgement of the first record. One failed partition fails the whole call: what was stored is stored, and
- * sending again may store it twice.
+ * The acknowledgement of the first record. One failed partition fails the whole call: the other records stay stored,
+ * and a retry may store them twice.
  */
 async function appended(
   broker: BrokerApi,

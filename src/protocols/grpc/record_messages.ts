@@ -32,8 +32,8 @@ export interface PartitionReaderOptions {
 }
 
 /**
- * The records of a partition as gRPC's messages. What it has read ahead is held in the call's name, and
- * forgotten when the peer takes nothing: then it is read again.
+ * The records of a partition as gRPC's messages. The read-ahead counts in the call's budget. It is dropped when the
+ * peer stops reading, and read again later.
  */
 export class RecordMessages {
   readonly #call: CallContext;
@@ -77,14 +77,14 @@ export class RecordMessages {
       if (cursor.offset < from) continue;
       if (cursor.offset >= this.#end) break;
       this.#position = cursor.offset + 1;
-      // As large as it will be: what it outgrows is garbage, of which large records would make twice their size.
+      // Allocate the final size at once: growing would make garbage of twice a large record's size.
       writer ??= new ByteWriter(
         Math.max(cursor.end - cursor.start, Math.min(cursor.bytes.length, CHUNK_BYTES)) + ROOM_BYTES,
       );
       writeRecord(writer, cursor);
       if (writer.at >= CHUNK_BYTES) return writer.written;
     }
-    // What came before the damage goes out; the next call finds it again.
+    // Records before the damage are sent. The next call reports the damage.
     if (cursor.fault !== null && writer === null) throw this.#damaged(cursor.fault);
     if (cursor.fault === null) {
       this.#cursor = null;
@@ -116,7 +116,7 @@ export class RecordMessages {
     let fetched = await this.#fetch(maxBytes, 0);
     const isAtEnd = fetched.error === undefined && fetched.batches.length === 0;
     if (isAtEnd && this.#options.isFollowing && this.#isBegun && !this.#call.isOver) {
-      // Who only waits holds nothing, and is woken with a little.
+      // A waiting call holds no memory, and its first read is small.
       this.#call.hold(0, () => {});
       fetched = await this.#fetch(Math.min(maxBytes, CHUNK_BYTES), LIMITS.fetchWaitMsMax);
     }
@@ -218,7 +218,7 @@ function writeRecord(writer: ByteWriter, cursor: RecordCursor): void {
   });
 }
 
-/** An offset that nobody has written yet is the end of what there is, not a fault. */
+/** An offset beyond the log's end ends the stream without an error. */
 function isBeyondEnd(error: SentinelError, position: StartOffset): boolean {
   const tail = error.facts["tail"];
   return error.code === "offset_out_of_range" && typeof tail === "number" && typeof position === "number" &&

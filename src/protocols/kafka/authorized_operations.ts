@@ -3,7 +3,7 @@ import { CLUSTER, type Operation, type Resource } from "../../base/acl_rule.ts";
 import type { BrokerApi } from "../../broker/broker_api.ts";
 import { operationBits } from "./acl_numbers.ts";
 
-/** Nobody asked. */
+/** The client did not ask. */
 export const OPERATIONS_OMITTED = -2_147_483_648;
 
 /** All that there is for each kind of resource (Kafka's `AclEntry.supportedOperations`). */

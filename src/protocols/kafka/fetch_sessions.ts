@@ -30,7 +30,9 @@ export interface FetchSession {
   readonly id: number;
   /** Whether topics have ids in it, as in its first request. */
   readonly usesIds: boolean;
-  /** In the order in which they are read; what brought records goes to the end, so that none is starved. */
+  /**
+   * In the order in which they are read; a partition that returned records goes to the end, so that none is starved.
+   */
   readonly partitions: Map<string, SessionPartition>;
   /** What the next request of the session must say. */
   epoch: number;
@@ -39,7 +41,7 @@ export interface FetchSession {
 
 /** How a request is to be answered. */
 export interface FetchPlan {
-  /** Null: nobody remembers this request. */
+  /** Null: the request has no session. */
   readonly session: FetchSession | null;
   /** Whether only what has changed is told. */
   readonly isIncremental: boolean;
@@ -162,7 +164,7 @@ export class FetchSessions {
     if (this.#sessions.delete(session.id)) this.#partitionCount -= session.partitions.size;
   }
 
-  /** A client of before a restart must not find somebody else's session under its id. */
+  /** A client from before a restart must not find another client's session under its id. */
   #newId(): number {
     while (true) {
       const id = this.#options.random.uint32() & ID_MAX;

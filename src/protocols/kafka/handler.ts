@@ -18,7 +18,7 @@ import type { KafkaApi } from "./wire/api.ts";
 export interface KafkaServices {
   /** As this connection may use it. */
   readonly broker: BrokerApi;
-  /** How this connection signs in; it then gets its broker from there. Absent: nobody is asked for credentials. */
+  /** How this connection signs in; it then gets its broker from there. Absent when no credentials are needed. */
   readonly signIn?: SignIn | null;
   readonly clock: Clock;
   /** This node's id. */
@@ -104,8 +104,8 @@ export interface HandlerOptions<Q, A> {
   /** The quota that its records count for: a client that has used it up is told to pause. */
   readonly quota?: QuotaKey;
   /**
-   * Whether nobody has a view of the request's bytes when it is answered, except those who hold its lease. Default: no,
-   * and its memory is not used again.
+   * Whether all views of the request's bytes are gone when it is answered, except those that hold its lease. Default:
+   * no, and its memory is not used again.
    */
   readonly leavesBody?: boolean;
 }

@@ -62,7 +62,7 @@ export class KafkaSession {
   readonly #state: ConnectionState = { clientSoftwareName: "", clientSoftwareVersion: "" };
   readonly #waits = new Set<Cancelable>();
   readonly #queue: QueuedRequest[] = [];
-  /** What answers hold that are not sent yet. */
+  /** Bytes of answers that are not sent yet. */
   readonly #sending = new WeakMap<readonly Uint8Array[], readonly Lease[]>();
   #inWork = 0;
   /** Whether the requests in work let the next one of their kind begin. */
@@ -110,7 +110,7 @@ export class KafkaSession {
     for (const wait of [...this.#waits]) wait.cancel();
   }
 
-  /** Looks at what a request is before its turn comes: one that nobody serves ends the connection. */
+  /** Looks at what a request is before its turn comes: an unsupported one ends the connection. */
   #admit(body: Uint8Array, lease: Lease | null): AdmittedRequest | SentinelError {
     if (this.#refusal !== null) return this.#refusal;
     const key = readRequestKey(body);
@@ -229,12 +229,12 @@ export class KafkaSession {
     return pauseMs;
   }
 
-  /** The connection ends behind what came before this request, which nobody can answer. */
+  /** This request cannot be answered. Close the connection after the earlier answers. */
   #refuse(reason: string): SentinelError {
     return this.#refusal ??= new SentinelError("invalid_request", reason);
   }
 
-  /** The connection ends at a request whose turn it is: what waits behind it is not begun. */
+  /** The connection ends at a request whose turn it is: later requests are not begun. */
   #stop(reason: string): SentinelError {
     this.#refuse(reason);
     return this.#fault ??= new SentinelError("invalid_request", reason);

@@ -3,7 +3,8 @@ import type { Clock } from "../../platform/clock.ts";
 
 /**
  * Kafka's administrative requests say how long they wait for what they begin. When the time is over the answer is
- * `timed_out`, and the work goes on: who asks again finds out how it ended. What has no time at all is not begun.
+ * `timed_out`, and the work goes on: a client that asks again finds out how it ended. With no time at all, the work is
+ * not started.
  */
 export function withinTimeout<Result>(
   clock: Clock,

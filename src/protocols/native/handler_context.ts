@@ -13,7 +13,7 @@ import type { ReplyBudget } from "./reply_budget.ts";
 export interface NativeSessionOptions {
   /** As this connection may use it. */
   readonly broker: BrokerApi;
-  /** How this connection signs in; it then gets its broker from there. Absent: nobody is asked for credentials. */
+  /** How this connection signs in; it then gets its broker from there. Absent when no credentials are needed. */
   readonly signIn?: SignIn | null;
   readonly clock: Clock;
   readonly compression: Compression;

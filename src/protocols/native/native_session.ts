@@ -108,7 +108,7 @@ export class NativeSession {
     return this.#context.signIn?.isDone !== false;
   }
 
-  /** The reply to one request. Never fails: what cannot be done is an error reply, and the connection goes on. */
+  /** The reply to one request. Never fails: a failure becomes an error reply, and the connection goes on. */
   async handle(body: Uint8Array, lease: Lease | null = null): Promise<readonly Uint8Array[]> {
     const { type, correlationId, payload } = readFrame(body);
     try {

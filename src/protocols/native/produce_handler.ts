@@ -83,7 +83,7 @@ function releaseAfter(work: Promise<unknown>, lease: Lease | null): void {
   work.then(release, release);
 }
 
-/** Acks none: nobody waits for the outcome, and the broker has counted a failure. */
+/** Acks none: the client does not wait for the outcome, and the broker has counted a failure. */
 function answerNothing(outcome: Promise<unknown>): Payload {
   outcome.then(undefined, () => {});
   return {};

@@ -1,4 +1,4 @@
-/** What a fetch may ask for when the others of its connection have taken everything: it goes on, in small steps. */
+/** Bytes that a fetch gets when its connection's budget is used up, so that it goes on in small steps. */
 const SHARE_BYTES_MIN = 64 * 1024;
 
 /**

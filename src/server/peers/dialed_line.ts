@@ -17,7 +17,7 @@ import { dialPeer, type PeerDialing } from "./peer_network.ts";
 export interface DialedLineOptions extends PeerDialing {
   readonly address: Address;
   readonly kind: LineKind;
-  /** Who we are. */
+  /** This node's identity. */
   readonly me: Greeting;
   /** Why we do not want to speak with this process, or null. */
   readonly refusalOf: (other: Greeting) => string | null;

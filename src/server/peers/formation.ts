@@ -183,7 +183,7 @@ class Formation {
         continue;
       }
       if (step.kind === "grow") {
-        // The broker writes it down, when its partitions have become replicas. Nobody is let in before.
+        // The broker writes it down, when its partitions have become replicas. No peer is accepted before that.
         const alone = this.#directory.alone!;
         return { ...alone, founders: [{ id: alone.nodeId, address: step.address, directoryId }] };
       }

@@ -59,8 +59,8 @@ export function nextStep(
 }
 
 /**
- * Why a node that has a cluster must not start with this list, or null. One stranger among three is the stranger's mistake,
- * and stops nobody else.
+ * Why a node that has a cluster must not start with this list, or null. One node of another cluster among three does
+ * not stop the other two.
  */
 export function strangerFault(
   me: NodeIdentity,
@@ -82,7 +82,7 @@ function otherMembers(me: NodeIdentity, addresses: readonly Address[], answers: 
   );
 }
 
-/** A broker with data waits for nobody: its clients go on while the others come. */
+/** A broker with data does not wait: its clients go on while the others come. */
 function growStep(clusterId: string, [other]: readonly Member[], address: Address | null): FoundingStep {
   if (other === undefined) {
     return address === null ? { kind: "wait", reasons: [NOT_LISTED] } : { kind: "grow", address };

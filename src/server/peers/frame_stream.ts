@@ -114,7 +114,7 @@ export class FrameStream {
     this.close("it was answered");
   }
 
-  /** Ends the connection. `isLost`: nobody is there who would end the other direction. Idempotent. */
+  /** Ends the connection. `isLost`: the peer is gone and will not end the other direction. Idempotent. */
   close(reason: string, { isLost = false } = {}): void {
     if (this.#end !== null) return;
     this.#end = reason;
@@ -145,7 +145,7 @@ export class FrameStream {
     this.#isWriting = false;
   }
 
-  /** About `peerWriteBytesMax`: what waits behind them is told to `hasRoom` in steps. */
+  /** About `peerWriteBytesMax`: so `hasRoom` sees the queue shrink in steps. */
   #nextSlices(): Uint8Array[] {
     const startBytes = this.#writtenBytes;
     let count = 0;

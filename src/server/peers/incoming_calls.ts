@@ -5,8 +5,8 @@ import type { FrameStream } from "./frame_stream.ts";
 import { PEER_FRAMES } from "./peer_frames.ts";
 
 /**
- * Another node's questions over one connection, and their answers. A question waits while nobody is there to answer it,
- * and while the other side has much to read of earlier answers. How many there are is bounded where they come from.
+ * Another node's questions over one connection, and their answers. A call waits while there is no handler, and while
+ * many earlier answers are unread. How many there are is bounded where they come from.
  */
 export class IncomingCalls {
   readonly #stream: FrameStream;
@@ -35,7 +35,7 @@ export class IncomingCalls {
     }
   }
 
-  /** The connection has ended: nobody waits for an answer any more. */
+  /** The connection has ended: its calls need no answers. */
   end(): void {
     this.#waiting.clear();
     for (const call of [...this.#inWork.values()]) call.cancel();

@@ -31,7 +31,7 @@ export class OutgoingCalls {
     if (refusal !== null) return failedCall(refusal);
     const id = this.#lastId = (this.#lastId + 1) >>> 0;
     const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
-    // Whoever has cancelled may not look at the result any more.
+    // A caller that has cancelled may not look at the result any more.
     promise.catch(() => {});
     const cancel = (): void => {
       if (this.#questions.has(id)) this.#stream.send(PEER_FRAMES.cancel, id);

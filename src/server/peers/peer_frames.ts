@@ -27,7 +27,7 @@ export const PEER_FRAMES = {
   answer: 10,
   /** There will be no answer to this question: a text says why. */
   noAnswer: 11,
-  /** Whoever asked waits no longer. */
+  /** The caller no longer waits. */
   cancel: 12,
   /** The node takes Raft's frames from now on. */
   begun: 13,
@@ -65,7 +65,7 @@ export const welcomeMessage = greeting;
 
 export const refusalMessage = z.object({
   reason: text,
-  /** Whoever has greeted is no node of the cluster any more. */
+  /** The greeting node is not in the cluster any more. */
   isRemoved: z.boolean().optional(),
 });
 
@@ -106,7 +106,7 @@ export interface Founding {
   readonly founders: readonly Founder[];
 }
 
-/** Who a node is to those that want to found a cluster with it. */
+/** A node's identity, as shown to the nodes that found a cluster with it. */
 export interface NodeIdentity {
   readonly directoryId: string;
   /** Drawn at each start. */

@@ -53,7 +53,7 @@ export async function dialPeer(
     reject(timedOut);
   });
   const connecting = network.connect(address).then((connection) => {
-    // The operating system may try for minutes: nobody waits for this connection then.
+    // The operating system may try for minutes: by then this connection is no longer wanted.
     if (isLate) connection.close({ abort: true });
     return connection;
   });

@@ -8,8 +8,8 @@
  * begins. Damage ends the pass: a record that is not seen may be one that counts.
  *
  * - The key map holds the keys themselves, not a hash of them as Kafka's does: two keys with one hash would lose a
- *   record, and whoever chooses keys can make MD5 collide. It is bounded (2,000,000 keys, 64 MiB); what does not fit
- *   is the next pass's. The hash that finds the place in the table is seeded, so that nobody can prepare keys for it.
+ *   record, and whoever chooses keys can make MD5 collide. It is bounded (2,000,000 keys, 64 MiB); the rest is left for
+ *   the next pass. The hash that finds the place in the table is seeded, so that nobody can prepare keys for it.
  * - A batch's checksum covers no offset, so where gaps are allowed nothing tells a gap from a flipped bit. Therefore
  *   `cleaner-checkpoint`: size, count of batches and a checksum over the uncovered header bytes of each segment that
  *   compaction wrote. A compacted segment is checked as a whole before its first read; a gap of anybody else's making
@@ -118,7 +118,7 @@ export class CompactionPass<Kind extends CompactableSegment> {
   async #putKeys(batch: RecordBatch): Promise<Offset | null> {
     const { plan, tools, pace } = this.#options;
     const opened = await openRecords(batch, tools.compression);
-    // A key of a batch that nobody can read must not take an older record away.
+    // A key of an unreadable batch must not take an older record away.
     if (opened === null || !(await this.#isReadable(batch, opened))) return null;
     const cursor = new RecordCursor(batch, opened.plain);
     while (cursor.next()) {
@@ -133,7 +133,7 @@ export class CompactionPass<Kind extends CompactableSegment> {
     return null;
   }
 
-  /** Whether an opened block holds the records that its batch says. What lies in the batch as it is was checked before. */
+  /** Whether an opened block holds the records that its batch says. Uncompressed records were checked before. */
   async #isReadable(batch: RecordBatch, { plain }: OpenedRecords): Promise<boolean> {
     if (plain === null) return true;
     const cursor = new RecordCursor(batch, plain);

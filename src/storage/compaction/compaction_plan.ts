@@ -1,4 +1,7 @@
-/** What of a log may be compacted, whether it should be, and which segments become one (Kafka's LogCleanerManager and Cleaner). */
+/**
+ * Which part of a log may be compacted, whether it should be, and which segments become one (Kafka's LogCleanerManager
+ * and Cleaner).
+ */
 import type { Offset } from "../../base/ids.ts";
 import type { CompactionBounds, CompactionNeed, CompactionSettings } from "../log_compaction.ts";
 import type { LogSettings } from "../partition_log.ts";

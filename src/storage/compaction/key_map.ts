@@ -3,13 +3,14 @@
  *
  * Kafka keeps a 128-bit hash of each key and takes two keys with the same hash for one: a record is lost then, and with
  * MD5 whoever chooses the keys can make that happen. Here the keys themselves are kept and compared, so that no record is
- * ever dropped for another key's sake. That costs a key's bytes in place of 16; what does not fit is the next pass's. The
- * hash, which only finds the place in the table, has a seed of its own, so that nobody can prepare keys that collide.
+ * ever dropped for another key's sake. That costs a key's bytes in place of 16; keys that do not fit are left for the
+ * next pass. The hash, which only finds the place in the table, has a seed of its own, so that nobody can prepare keys
+ * that collide.
  */
 import { halfSipHash, type HashSeed } from "../../bytes/half_sip_hash.ts";
 import type { Offset } from "../../base/ids.ts";
 
-/** What a map may hold. */
+/** The limits of a map. */
 export interface KeyMapBounds {
   readonly keysMax: number;
   /** Of the keys themselves; at least the largest key. */

@@ -122,7 +122,7 @@ export class CompactionPace {
     return this.#yield();
   }
 
-  /** Fails when nobody wants the work any more. */
+  /** Fails when the pass was stopped. */
   check(): void {
     if (this.#isWanted()) return;
     this.isStopped = true;

@@ -1,6 +1,6 @@
 /**
- * What an open tree does beside its callers: frozen memtables become tables, oldest first, and levels that
- * are too large are merged into the next (S15). One flush and one compaction at a time, beside each other.
+ * The background work of an open tree. Frozen memtables become tables, oldest first. Levels that are too large are
+ * merged into the next. One flush and one compaction at a time, beside each other.
  *
  * What fails is kept, told and tried again (T10): the memtable stays readable and its log stays on the disk. A failed sync
  * ends the tree's writes.
@@ -35,7 +35,7 @@ export class BackgroundWork {
   readonly progress = new Condition();
   #flushing: Promise<void> | null = null;
   #compacting: Promise<void> | null = null;
-  /** Tables that the running compaction takes: nobody else may. */
+  /** Tables that the running compaction has reserved. */
   #merging: readonly TableReader[] = [];
   /** While tables are dropped no compaction is chosen: it might take them. */
   #dropping: Promise<void> | null = null;
@@ -54,14 +54,14 @@ export class BackgroundWork {
     this.#compactionMeter = new WorkMeter(state.location.clock);
   }
 
-  /** Until the oldest memtable that waits is a table; null: nobody knows. */
+  /** Until the oldest memtable that waits is a table; null: unknown. */
   flushLeftMs(): number | null {
     const { immutables } = this.#state;
     const moreBytes = this.#flushMeter.isRunning ? 0 : immutables[0]?.list.accountedBytes ?? 0;
     return this.#flushMeter.leftMs(moreBytes);
   }
 
-  /** Until compaction has emptied level 0; null: nobody knows. */
+  /** Until compaction has emptied level 0; null: unknown. */
   level0LeftMs(): number | null {
     const { versions, settings } = this.#state;
     return this.#compactionMeter.leftMs(this.#isLevel0Compacting ? 0 : bytesBeforeLevel0(versions.current, settings));
@@ -77,7 +77,7 @@ export class BackgroundWork {
 
   /**
    * Resolves when a flush or a compaction has ended, and starts them when they do not run; there must be work for one.
-   * Nothing is noted that brought nothing: whoever waits in a loop would leave no turn for the disk.
+   * Notify only after progress. Otherwise a waiting loop would leave no turn for the disk.
    */
   next(): Promise<void> {
     const ended = this.progress.wait();
@@ -128,7 +128,7 @@ export class BackgroundWork {
 
   async #flushAll(): Promise<void> {
     const { immutables, gate } = this.#state;
-    // A turn later: whoever kicks goes on first.
+    // Start a turn later, so that the caller goes on first.
     await Promise.resolve();
     try {
       while (immutables.length > 0 && gate.failure === null && !this.#state.isClosing) {
@@ -198,7 +198,7 @@ export class BackgroundWork {
     this.#isLevel0Compacting = level === 0;
     try {
       await this.#state.beginWrites();
-      // What overlaps nothing is moved as it is.
+      // A table that overlaps nothing is moved as it is.
       const isMove = level > 0 && overlapping.length === 0;
       const added = isMove ? inputs.map(({ meta }) => ({ level: level + 1, meta })) : await compactTables(compaction, {
         place: location,
@@ -244,7 +244,7 @@ export class BackgroundWork {
     } catch (thrown) {
       throw this.#errorOf(thrown);
     }
-    // Who waits for room in level 0 may have it now, without any merge.
+    // A writer that waits for room in level 0 may have it now, without any merge.
     this.progress.note();
     return removed.reduce((sum, { meta }) => sum + meta.sizeBytes, 0);
   }

@@ -112,7 +112,10 @@ export class CommitQueue {
     await this.#pace.pay(batch.sizeBytes);
   }
 
-  /** Makes durable what is done; what is under way only where it cannot be told apart. One sync serves all who wait. */
+  /**
+   * Makes finished writes durable. Writes in flight are included only where they cannot be separated. One sync serves
+   * all who wait.
+   */
   async sync(): Promise<void> {
     const { settings, gate } = this.#state;
     const isAllWritten = settings.syncMode === "written" && this.#bufferedEnd <= this.#state.log.writtenBytes;
@@ -160,12 +163,12 @@ export class CommitQueue {
         group = this.#takeGroup();
         await this.#commitGroup(group);
         for (const { done } of group) done();
-        // What comes next waits for it. Without a wait no turn is given away: the writer's next put would find the loop
+        // Later writes wait for it. Without a wait no turn is given away: the writer's next put would find the loop
         // still running, and so would each one after it.
         const paid = this.#pace.pay(group.reduce((sum, { batch }) => sum + batch.sizeBytes, 0));
         if (paid !== null) await paid;
       } catch (thrown) {
-        // Who waits behind would meet the same: they are told now, so that nobody waits on a full disk.
+        // The queued writes would fail too. Fail them now, so that they do not wait on a full disk.
         for (const { failed } of [...group, ...this.#takeAll()]) failed(thrown);
       }
     }

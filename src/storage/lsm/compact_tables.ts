@@ -104,7 +104,7 @@ class CompactionRun {
     this.#writer.add(key, value, timestamp, sequence);
   }
 
-  /** Whether a key's newest entry, a deletion, hides nothing: no deeper level has the key, and nobody reads before it. */
+  /** Whether a key's newest entry, a deletion, hides nothing: no deeper level has the key, and no snapshot is older. */
   #canDrop(key: Uint8Array, sequence: number): boolean {
     if (this.#parts.snapshots.oldest(Infinity) < sequence) return false;
     return this.#compaction.older.every((tables) => !mayHold(tables, key));

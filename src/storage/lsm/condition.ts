@@ -2,7 +2,7 @@
 export class Condition {
   #waiting: (() => void)[] = [];
 
-  /** Resolves at the next `note`; whoever waits looks again then. */
+  /** Resolves at the next `note`; the caller then checks again. */
   wait(): Promise<void> {
     return new Promise((resolve) => void this.#waiting.push(resolve));
   }

@@ -12,7 +12,7 @@ export class LiveSnapshots {
     return this.#sequences.length;
   }
 
-  /** The oldest moment that is read at, or `latest` when nobody reads at an older one. */
+  /** The oldest moment that is read at, or `latest` when no snapshot is older. */
   oldest(latest: number): number {
     return this.#sequences[0] ?? latest;
   }

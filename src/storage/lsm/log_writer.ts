@@ -136,7 +136,7 @@ export class LogWriter {
     await this.#syncUpTo(end);
   }
 
-  /** Done when all that is written now is durable; what is only appended is left alone. */
+  /** Done when all that is written now is durable; buffered bytes are not included. */
   syncWritten(): Promise<void> {
     return this.#syncUpTo(this.#position);
   }
@@ -195,7 +195,7 @@ export class LogWriter {
     this.#writing = 0;
   }
 
-  /** The file ends with its last good byte, also after a power loss: what is refused now must not come back. */
+  /** The file ends with its last good byte, also after a power loss: a refused write must not come back. */
   async #cutBack(): Promise<void> {
     try {
       await this.#file.truncate(this.#position);

@@ -26,9 +26,9 @@
  * - A range delete is a scan and deletions in bounded atomic steps from the first key on, not a range tombstone: those
  *   cost every read, and what needs it here, trims and deleted topics, is content with a prefix that is gone. Before
  *   it the tables that lie in the range as a whole go in one edit, unread (`discardRange`): a trim of 259 MiB takes
- *   0.2 s in place of 1.5 s, and the room is there at once. What shares a table with others is scanned and deleted, 4
- *   MiB a step, so that no writer waits longer. A compaction filter would save the rest of the deletions, and would
- *   have to know every log's start, also of logs that are not open.
+ *   0.2 s in place of 1.5 s, and the room is there at once. Keys that share a table with others are scanned and
+ *   deleted, 4 MiB a step, so that no writer waits longer. A compaction filter would save the rest of the deletions,
+ *   and would have to know every log's start, also of logs that are not open.
  * - Writers are slowed down before they would have to stop (`write_pace.ts`): from six tables of level 0 on, or with
  *   two memtables that wait, each write waits for its share of the room that is left, so that the work which makes
  *   room has ended when it is used up. How long that takes is reckoned from the levels' sizes and from the speed that
@@ -261,7 +261,7 @@ export class LsmStore implements KeyValueStore {
     );
   }
 
-  /** Deletes the first keys of a range in one batch, while nobody else writes. `next`: where to go on. */
+  /** Deletes the first keys of a range in one batch, while other writes wait. `next`: where to go on. */
   async #deleteStep(range: KeyRange): Promise<{ readonly count: number; readonly next: Uint8Array | null }> {
     const batch = new WriteBatch();
     const scan = this.scan(range);
@@ -361,7 +361,7 @@ export class LsmStore implements KeyValueStore {
     await state.manifest.close();
     await state.pointFile.close();
     await state.lock.release();
-    // What was written and is not on the disk must not be lost without a word.
+    // Writes that did not reach the disk must be reported.
     if (failureBefore === null && gate.failure !== null) throw gate.failure;
   }
 

@@ -197,7 +197,7 @@ export class Manifest {
     }
     const found = decodeManifestHeader(bytes.subarray(0, count), fileSeed(identity, "manifest", 0));
     if (typeof found === "string") throw corruption(this.#path, 0, found);
-    // The next one has the name already, though nobody was told yet.
+    // The next one has the name already, though the caller does not know yet.
     if (found > generation) return;
     if (found < generation) throw corruption(this.#path, 0, `it is generation ${found}, not ${generation}`);
     if (count < sizeBytes) throw corruption(this.#path, count, "the manifest ends too early");

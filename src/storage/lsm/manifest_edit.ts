@@ -187,7 +187,7 @@ function decodeRow(
   return { table: { level, meta }, end: rowEnd };
 }
 
-/** Whether a whole edit begins anywhere behind `from`: what is wrong before it is then no torn end. */
+/** Whether a whole edit begins anywhere behind `from`: damage before it is then no torn end. */
 export function hasEditBehind(bytes: Uint8Array, seed: number, from: number): boolean {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   for (let at = from + 1; at + EDIT_HEADER_BYTES <= bytes.length; at++) {

@@ -15,7 +15,7 @@ export class MemoryStore implements KeyValueStore {
   readonly #snapshots = new LiveSnapshots();
   #list = new SkipList(FIRST_ARENA_BYTES, 0, this.#snapshots);
   #sequence = 0;
-  /** The list is copied without what nobody sees when it takes so much. */
+  /** At this size the list is copied without its hidden entries. */
   #copyAtBytes = 4 * FIRST_ARENA_BYTES;
   #isClosed = false;
   readonly #timestamp: () => number;

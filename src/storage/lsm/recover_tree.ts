@@ -49,7 +49,7 @@ export interface TreeReport {
   readonly cutBytes: number;
   /** Bytes above the recovery point that were kept, and written and synced again. */
   readonly rewrittenBytes: number;
-  /** Files that nobody needed any more. */
+  /** Files that were no longer needed. */
   readonly orphans: number;
 }
 

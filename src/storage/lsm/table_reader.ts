@@ -135,7 +135,7 @@ export class TableReader {
     return await this.#loadBlocks(index, row, count, keep);
   }
 
-  /** Reads every block, as nobody has cached them: what was written must be what is read. Fails where it is not. */
+  /** Reads every block from the disk, to check that it equals what was written. Fails where it is not. */
   async verify(): Promise<void> {
     this.#footer = null;
     const index = await this.#loadIndex();

@@ -148,7 +148,10 @@ export class TableWriter {
     return { ...meta, number: this.#number, writtenLevel: this.#level, sizeBytes: this.#writtenBytes, footerCrc };
   }
 
-  /** Takes back what was written; the file may have either name. Never fails: what is left is removed by the next start. */
+  /**
+   * Takes back what was written; the file may have either name. Never fails: a leftover file is removed by the next
+   * start.
+   */
   async abandon(): Promise<void> {
     const { disk, directory } = this.#place;
     await this.#close().catch(() => {});

@@ -13,7 +13,7 @@ import { noTableCounts, TableReader } from "./table_reader.ts";
 import type { TreeState } from "./tree_state.ts";
 import type { Version } from "./version.ts";
 
-/** Holds no block: what is scrubbed comes from the disk. */
+/** Caches no block: a scrub must read from the disk. */
 const NO_CACHE_BYTES = 0;
 
 export class TreeScrubber implements Scrubbing {

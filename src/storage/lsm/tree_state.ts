@@ -78,7 +78,7 @@ export class FailureGate {
     }
   };
 
-  /** What those hear whose write was not stored and may be tried again. */
+  /** The error for a write that was not stored and may be retried. */
   notStored(thrown: unknown): SentinelError {
     if (thrown instanceof AssertionError || thrown instanceof SentinelError) throw thrown;
     return new SentinelError("storage_error", `The tree ${this.#directory} could not store it: ${messageOf(thrown)}`, {
@@ -87,7 +87,7 @@ export class FailureGate {
   }
 }
 
-/** An open tree. Who changes what stands beside each. */
+/** An open tree. Each field says which code changes it. */
 export class TreeState {
   readonly location: TreeLocation;
   readonly lock: DiskLock;
@@ -163,7 +163,7 @@ export class TreeState {
     return `${this.location.directory}/${logFileName(number)}`;
   }
 
-  /** Removes a file that nobody needs; what cannot be removed now the next start removes. */
+  /** Removes an obsolete file. If that fails, the next start removes it. */
   async removeQuietly(path: string): Promise<void> {
     try {
       await this.location.disk.remove(path);

@@ -11,7 +11,7 @@ import type { TableReader } from "./table_reader.ts";
 export class Version {
   /** Level 0 newest first, whose tables may overlap; the others by key, without overlap. */
   readonly levels: readonly (readonly TableReader[])[];
-  /** Who reads it. */
+  /** The number of its readers. */
   pins = 0;
 
   constructor(levels: readonly (readonly TableReader[])[]) {

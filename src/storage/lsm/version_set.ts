@@ -1,6 +1,6 @@
 /**
  * The current version and those that somebody still reads; changes it edit by edit, each durable in the manifest before
- * it is seen, and removes the files of tables that nobody needs any more.
+ * it is seen, and removes the files of obsolete tables.
  */
 import type { Disk } from "../../platform/disk.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -140,7 +140,7 @@ export class VersionSet {
     }
   }
 
-  /** What cannot be removed now is an orphan that the next start removes. */
+  /** A file that cannot be removed now is an orphan that the next start removes. */
   async #remove(table: TableReader): Promise<void> {
     try {
       await table.release();

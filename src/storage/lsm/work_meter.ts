@@ -39,7 +39,7 @@ export class WorkMeter {
     this.isRunning = false;
   }
 
-  /** Until what is under way has ended, and `moreBytes` behind it; null: nobody knows. */
+  /** Until the running work and `moreBytes` more are done; null when unknown. */
   leftMs(moreBytes: number): number | null {
     const bytesPerMs = this.#bytesPerMs ?? this.#speedNow();
     if (bytesPerMs === null) return null;

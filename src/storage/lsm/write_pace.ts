@@ -64,7 +64,7 @@ export class WritePace {
     );
   }
 
-  /** When some work has ended, everything is reckoned anew: whoever waits goes on then, too. */
+  /** When some work has ended, the pace is computed again and waiting writers go on. */
   #wait(waitMs: number): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.#state.location.clock.after(waitMs, resolve);

@@ -36,7 +36,7 @@ export class CompactedSegmentWriter {
 
   async open(): Promise<void> {
     this.#file = await this.#storage.disk.open(this.path, "write");
-    // What a pass that was stopped has left under this name.
+    // Remove the file that a stopped pass left under this name.
     await this.#file.truncate(0);
   }
 

@@ -12,8 +12,8 @@
  *   <checksum>                                    CRC-32C over the log's identity and all lines before, in decimal
  *
  * Two files hold the same, so that rot in one does not take the log away. The newer sequence counts. The first of them,
- * once durable, is the moment at which a compacted segment takes the place of its sources: what is renamed and removed after
- * that is finished by the next start.
+ * once durable, is the moment at which a compacted segment takes the place of its sources: the next start finishes the
+ * renames and removals that follow.
  */
 import type { Offset } from "../../base/ids.ts";
 import { crc32c } from "../../bytes/crc32c.ts";
@@ -142,14 +142,14 @@ export class CompactionCheckpointFiles {
     return files;
   }
 
-  /** Makes both files say the same again: what the older one says must not come back when the newer rots. */
+  /** Makes both files say the same again: the older content must not come back when the newer rots. */
   async mend(): Promise<void> {
     if (this.#isTwinStale) await this.store(this.current);
     this.#isTwinStale = false;
   }
 
   /**
-   * Durable in both files when it resolves. A failure means that nobody knows which of the two checkpoints counts, but
+   * Durable in both files when it resolves. A failure means that it is unknown which of the two checkpoints counts, but
    * for a disk that had no room for the first file: then nothing has changed, and the error is the disk's.
    */
   async store(checkpoint: CompactionCheckpoint): Promise<void> {

@@ -91,7 +91,7 @@ export class LogScrubber implements Scrubbing {
       return found;
     } catch (thrown) {
       if (!(thrown instanceof PlatformError)) throw thrown;
-      // What the device cannot read is damage; anything else may go better the next time.
+      // A read error of the device is damage. Other errors may pass.
       if (isPlatformError(thrown, "io")) return [damageAt(logPath, 0, `it cannot be read: ${thrown.message}`)];
       if (isPlatformError(thrown, "not_found")) return [damageAt(logPath, 0, "the file is missing")];
       return null;
@@ -111,7 +111,7 @@ export class LogScrubber implements Scrubbing {
     const { baseOffset, endOffset, sizeBytes, compacted } = segment;
     const epochOf = (batch: RecordBatch) => {
       const { startOffset } = this.#storage;
-      // A trim has taken the history below the log start, and nobody reads there.
+      // A trim has taken the history below the log start, and those records are never read.
       return batch.endOffset <= startOffset ? null : epochs.epochAt(Math.max(batch.baseOffset, startOffset));
     };
     return { baseOffset, endOffset, sizeBytes, compacted, epochOf };

@@ -146,7 +146,7 @@ async function restoreProducers(
         segment.file,
         { from: start, to: segment.sizeBytes, expectedOffset: null, epochMin: -1, contiguous: false },
         (batch) => {
-          // What is above the recovery point may still be taken back.
+          // Records above the recovery point may still be taken back.
           if (batch.baseOffset >= recoveryPoint.endOffset) producers.append(batch, nowMs);
           else if (batch.baseOffset >= from) producers.replay(batch, nowMs);
           if (batch.recordCount === 0) committedOffset = Math.max(committedOffset, batch.endOffset);
@@ -172,7 +172,7 @@ class SegmentRecovery {
   readonly #location: LogLocation;
   readonly #settings: LogSettings;
   readonly #segments: Segment[];
-  /** Where recovery may begin; what is below is known to have been synced. */
+  /** Where recovery may begin; the log below is known to have been synced. */
   #trusted: RecoveryPoint;
   readonly #pointWasLost: boolean;
   /** Segments that a trim has freed and that are still there. */
@@ -214,7 +214,7 @@ class SegmentRecovery {
     this.startOffset = Math.min(this.#trusted.logStartOffset, this.endOffset);
     this.#takeSegmentsBefore(this.startOffset);
     this.epochs.trimBefore(this.#segments[0]!.baseOffset);
-    // What the slot says may be in the page cache alone. Nothing is appended, and nothing below the log start goes, before
+    // The slot may not be synced yet. Nothing is appended, and nothing below the log start goes, before
     // it is on the disk.
     if (this.#pointWasLost) await file.writeBoth(this.#trusted);
     else if (this.#trimmed.length > 0 || !this.#trusted.clean) await file.write(this.#trusted);
@@ -223,7 +223,7 @@ class SegmentRecovery {
   }
 
   /**
-   * Segments wholly below the log start are nobody's: a trim that a crash cut short was removing them. Names come back in
+   * Segments wholly below the log start are obsolete: a trim that a crash cut short was removing them. Names come back in
    * any order after a power loss, so there may be holes between them. The recovery point's own segment stays.
    */
   #setTrimmedApart(): void {
@@ -315,7 +315,7 @@ class SegmentRecovery {
     const { segmentBaseOffset, position: trustedPosition, endOffset: trustedEnd } = this.#trusted;
     let at = this.#segments.findIndex((segment) => segment.baseOffset === segmentBaseOffset);
     let trusted: TrustedEnd = { bytes: trustedPosition, endOffset: trustedEnd };
-    // What the file says of batches above may be of others, which were cut.
+    // The file's entries above this point may describe batches that were truncated.
     this.epochs.truncateFrom(trustedEnd);
     while (true) {
       const segment = this.#segments[at]!;
@@ -397,7 +397,7 @@ class SegmentRecovery {
   #epochFaultOf(batch: RecordBatch, isTrusted: boolean): string | null {
     const epoch = batch.leaderEpoch;
     const { logStartOffset } = this.#trusted;
-    // A trim has taken the history below the log start, and nobody reads there.
+    // A trim has taken the history below the log start, and those records are never read.
     if (batch.endOffset <= logStartOffset) return null;
     const known = this.epochs.epochAt(Math.max(batch.baseOffset, logStartOffset));
     if (epoch === known) return null;

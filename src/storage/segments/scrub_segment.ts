@@ -18,7 +18,7 @@ export interface SealedSegment {
   readonly endOffset: Offset;
   readonly sizeBytes: number;
   readonly compacted: CompactedSegment | null;
-  /** The epoch that a batch must have; null: nobody knows any more. */
+  /** The epoch that a batch must have; null: no longer known. */
   readonly epochOf: (batch: RecordBatch) => Epoch | null;
 }
 
@@ -150,7 +150,7 @@ class SegmentScrub {
       const entry = offsets.at(this.#offsetEntry);
       if (entry.position > position) return;
       this.#offsetEntry += 1;
-      // What lies inside of damage nobody can answer.
+      // Entries that point into damage cannot be checked.
       const isAnswered = entry.position === position && entry.lastOffset === lastOffset;
       if (isAnswered || this.#faults.length > 0) continue;
       this.#offsetFault = `the entry ${entry.lastOffset}@${entry.position} names no batch`;

@@ -92,7 +92,10 @@ export class Segment {
     return this.#readers > 0;
   }
 
-  /** Makes the file of a new, empty segment. Durable after the directory is synced. What an earlier try left is emptied. */
+  /**
+   * Makes the file of a new, empty segment. Durable after the directory is synced. A file from an earlier try is
+   * emptied.
+   */
   async create(): Promise<void> {
     await this.openForWriting();
     await this.file.truncate(0);
@@ -141,7 +144,7 @@ export class Segment {
     this.endOffset = batch.endOffset;
   }
 
-  /** The last time entry, then both index files, synced: nobody looks behind them again. */
+  /** The last time entry, then both index files, synced: later starts trust them. */
   async finishIndexes(): Promise<void> {
     this.indexes.noteEnd(this.#largest);
     await this.indexes.store({ durable: true });
@@ -231,7 +234,7 @@ export class Segment {
     this.compacted = compacted;
   }
 
-  /** Nothing from `position` on passes for checked any more: who reads there checks it again, and hears of the damage. */
+  /** Marks everything from `position` on as unverified. A read there checks it again and reports the damage. */
   distrustFrom(position: number): void {
     this.reader.truncateFrom(position);
     if (this.compacted === null) return;
@@ -295,7 +298,7 @@ export class Segment {
   async rebuildIndexes(indexIntervalBytes = INDEX_INTERVAL_BYTES_DEFAULT): Promise<void> {
     const rebuilt = new Segment(this.#disk, this.directory, this.baseOffset);
     do {
-      // The active segment may grow meanwhile: what is adopted must reach its end.
+      // The active segment may grow meanwhile: the new index must reach its end.
       const end = await scanSegment(
         this.file,
         { from: rebuilt.sizeBytes, to: this.sizeBytes, expectedOffset: null, epochMin: -1, contiguous: false },

@@ -101,7 +101,7 @@ export class SegmentReader {
         parsed.lieIn(lease);
         found.push(parsed);
         foundBytes += parsed.sizeBytes;
-        // Nobody knows what stands behind: it may be cut at this moment.
+        // The bytes behind it are unknown: they may be truncated at this moment.
         if (parsed.endOffset === upTo) break;
       }
       if (found.length > 0) {

@@ -47,7 +47,7 @@ export interface RecoveredSegments extends LogLocation {
   readonly compactionCheckpoint: CompactionCheckpointFiles;
   readonly recoveryPointFile: RecoveryPointFile;
   readonly recoveryPoint: RecoveryPoint;
-  /** What is below it is known to be committed. */
+  /** Records below it are known to be committed. */
   readonly committedOffset: Offset;
 }
 
@@ -82,7 +82,7 @@ export class SegmentStorage implements LogStorage {
   settings: LogSettings;
   startOffset: Offset;
   failure: SentinelError | null = null;
-  /** Raised when a cut begins and when it ends: what a reader has met in between may be neither old nor new. */
+  /** Raised when a cut begins and when it ends: bytes that were read in between may be neither old nor new. */
   cuts = 0;
 
   readonly #location: LogLocation;
@@ -353,7 +353,7 @@ export class SegmentStorage implements LogStorage {
     const producers = this.#hasRolled || this.#snapshots.isDue ? this.#producers.statesAt(endOffset) : null;
     await this.#exclusively(() =>
       this.#orFail(() =>
-        // What the disk has no room for is tried again with the next one.
+        // If the disk is full, the next one tries again.
         unlessFull(async () => {
           if (this.active.indexes.shouldStore) await this.active.indexes.store({ durable: false });
           await this.#storeCheckpoint(endOffset, producers, {}, isWanted ? "both" : "next");
@@ -404,7 +404,7 @@ export class SegmentStorage implements LogStorage {
     if (this.#point.clean) await this.#orFail(() => this.#storePoint({ ...this.#point, clean: false }, "both"));
   }
 
-  /** `both`: what the older slot says must not come back when the newer one rots, see `RecoveryPointFile.writeBoth`. */
+  /** `both`: the older slot's content must not come back when the newer one rots, see `RecoveryPointFile.writeBoth`. */
   async #storePoint(point: RecoveryPoint, slots: "next" | "both"): Promise<void> {
     await (slots === "both" ? this.#pointFile.writeBoth(point) : this.#pointFile.write(point));
     this.#point = point;
@@ -475,7 +475,7 @@ export class SegmentStorage implements LogStorage {
     return found;
   }
 
-  /** Who asks again should not do so before the change is over. */
+  /** The caller should retry only after the change is over. */
   async #changed(): Promise<LogChanged> {
     await this.segmentsMutex.run(async () => {});
     return new LogChanged();

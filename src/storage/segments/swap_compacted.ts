@@ -26,15 +26,15 @@ import { isFull } from "../write_failures.ts";
 
 /** What a swap tells whoever owns the log. */
 export interface SwapHooks {
-  /** Runs what leaves nobody knows what if it fails: it ends the log's writes then. */
+  /** Runs a step whose failure leaves the files in an unknown state. The log then stops writing. */
   readonly orFail: (work: () => Promise<void>) => Promise<void>;
   /** The sources are no longer the log's; the written segment is, and must stay open until the swap has ended. */
   readonly onReplaced: (sources: readonly Segment[]) => void;
 }
 
 /**
- * Puts `written` in the place of `sources`, neighbours in the log. The caller sees to it that nobody else changes the list
- * of segments. A failure before the checkpoint leaves everything as it was.
+ * Puts `written` in the place of `sources`, neighbours in the log. The caller must lock the list of segments. A failure
+ * before the checkpoint leaves everything as it was.
  */
 export async function swapCompacted(
   storage: SegmentStorage,
@@ -62,7 +62,7 @@ export async function swapCompacted(
   }
   segments.splice(at, sources.length, segment);
   hooks.onReplaced(sources);
-  // While a reader is inside, nobody closes the file: its name is not the segment's yet.
+  // While a reader is inside, the file stays open: its name is not the segment's yet.
   await segment.withReader(() =>
     hooks.orFail(async () => {
       await removeSources(disk, directory, sources.map(({ baseOffset }) => baseOffset));
@@ -83,7 +83,7 @@ export function compactedOf(segments: readonly Segment[]): CompactedSegment[] {
   return segments.flatMap(({ compacted }) => (compacted === null ? [] : [compacted]));
 }
 
-/** A disk without room has changed nothing; after any other failure nobody knows which checkpoint counts. */
+/** A disk without room has changed nothing; after any other failure it is unknown which checkpoint counts. */
 export async function storeOrFail(
   storage: SegmentStorage,
   checkpoint: CompactionCheckpointFiles["current"],

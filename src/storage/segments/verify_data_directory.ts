@@ -239,7 +239,7 @@ class PartitionVerifier {
     this.#summary.bytes += batch.sizeBytes;
     this.#options.onProgress?.(this.#summary.bytes);
     const logStartOffset = this.#point?.logStartOffset ?? 0;
-    // A trim has taken the history below the log start, and nobody reads there.
+    // A trim has taken the history below the log start, and those records are never read.
     if (batch.endOffset <= logStartOffset) return null;
     const known = this.#epochs?.epochAt(Math.max(batch.baseOffset, logStartOffset));
     if (known === undefined || known === batch.leaderEpoch || !isTrusted) return null;

@@ -21,7 +21,7 @@ export class StoredBatches {
 
   /**
    * Calls `visit` for each batch from the one that holds `from` on that begins before `to`, until it says false. Where
-   * compaction has left a gap, the batch behind it comes. What is visited is of the moment of the call. Fails with
+   * compaction has left a gap, the batch behind it comes. The visit sees the state at the time of the call. Fails with
    * `storage_error` where a value is no batch, or not the one that follows.
    */
   async forEach(

@@ -115,7 +115,7 @@ export class TreeCompaction implements CompactableLog<TreeSegment> {
     }
   }
 
-  /** What is told as compacted stays so. A sync that failed leaves nobody knows what. */
+  /** A range that is reported as compacted stays compacted. After a failed sync the disk's content is unknown. */
   async #sync(): Promise<void> {
     try {
       await this.#storage.sync();

@@ -38,7 +38,7 @@ export function grown(segment: TreeSegment, batch: RecordBatch): TreeSegment {
   };
 }
 
-/** Times come from clients: what is no exact number counts as the largest that is. */
+/** Times come from clients: an inexact number counts as the largest exact one. */
 function timeOf(timestamp: TimestampMs): TimestampMs {
   return Math.max(-1, Math.min(Number.MAX_SAFE_INTEGER, timestamp));
 }

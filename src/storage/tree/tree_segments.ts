@@ -19,7 +19,7 @@ export interface TimedPoint {
 
 /**
  * Invariant: each one's base offset is the end offset of the one before it, and the active one ends at `writtenOffset`.
- * Lists are replaced, never changed: who goes over one meanwhile sees a moment.
+ * Lists are replaced, never changed: a reader sees a consistent state.
  */
 export class TreeSegments {
   sealed: readonly TreeSegment[];

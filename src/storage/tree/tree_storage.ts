@@ -140,7 +140,7 @@ export class TreeStorage implements LogStorage {
     return this.#failure ?? this.place.store.failure;
   }
 
-  /** What the store is told of the log, with what is about to change. */
+  /** The log's state to store, including the pending change. */
   encode(changes: Partial<PartitionState> = {}): Uint8Array {
     const { startOffset, compactedOffset, rewrittenEnd, parts: { active } } = this;
     const known = { startOffset, compactedOffset, rewrittenEnd, active };
@@ -195,7 +195,7 @@ export class TreeStorage implements LogStorage {
       await this.#orFail(async () => {
         await store.deleteRange(keys.batches(endOffset));
         await store.deleteRange(keys.segments(active.baseOffset));
-        // Above the new end other batches will stand: what is said of the old ones must not be believed of them.
+        // Other batches will stand above the new end, so the facts about the old ones must go.
         const last = await this.times.truncateFrom(active.baseOffset, endOffset);
         this.parts.cutTo(active, last?.timestamp ?? -1);
       });
@@ -263,7 +263,7 @@ export class TreeStorage implements LogStorage {
     return { ...segment, sizeBytes: segment.sizeBytes - goneBytes };
   }
 
-  /** What there is no room to remove stays below the start, where nobody looks, until the next trim or start. */
+  /** If the disk is full, trimmed data is removed at the next trim or start. */
   async #removeTrimmed(): Promise<void> {
     const { place: { store }, keys, parts, startOffset } = this;
     try {
@@ -462,7 +462,7 @@ export class TreeStorage implements LogStorage {
     return found;
   }
 
-  /** A tree of before there were segments: they are made of its batches, by the settings of now. */
+  /** A tree from a version without segments: they are built from its batches, with the current settings. */
   async #rebuildSegments(): Promise<void> {
     const { place: { store }, keys, parts, startOffset } = this;
     const endOffset = this.#endOffset;
@@ -496,7 +496,7 @@ export class TreeStorage implements LogStorage {
     if (from >= this.#endOffset) return from;
     let committedOffset = from;
     await this.stored.forEach(from, this.#endOffset, (batch) => {
-      // What is above the snapshot may still be taken back.
+      // Records above the snapshot may still be taken back.
       if (batch.baseOffset >= from) this.#producers.append(batch, nowMs);
       if (batch.baseOffset < from || batch.recordCount === 0) committedOffset = batch.endOffset;
       this.#bytesAboveSnapshot += batch.sizeBytes;

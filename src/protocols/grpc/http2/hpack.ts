@@ -20,7 +20,7 @@ const STATIC_TABLE: readonly HeaderField[] = (":authority|:method=GET|:method=PO
   });
 /** Of the table that a peer fills: the protocol's default, which we do not change. */
 const TABLE_BYTES_MAX = 4_096;
-/** What a field counts besides its name and value, in the table as in a list. */
+/** The overhead of a field besides its name and value, in the table and in a list. */
 const FIELD_OVERHEAD_BYTES = 32;
 const INTEGER_BYTES_MAX = 5;
 

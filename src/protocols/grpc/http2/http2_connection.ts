@@ -34,7 +34,7 @@ export type Http2Limits = {
 export interface Http2ConnectionOptions {
   readonly limits: Http2Limits;
   readonly monotonicMs: () => number;
-  /** A request begins; whoever takes it sets the stream's `receiver`. False: refused, so that its caller may try again. */
+  /** A request begins; the handler sets the stream's `receiver`. False: refused, so that its caller may try again. */
   readonly onRequest: (stream: Http2Stream) => boolean;
   /** There is something to take from `output`. */
   readonly onOutput: () => void;

@@ -4,7 +4,7 @@ import { FLAGS } from "./http2_frame.ts";
 import type { Http2ErrorName } from "./http2_error.ts";
 import type { DataSource, Http2Output } from "./http2_output.ts";
 
-/** Who works on a request. */
+/** The handler of a request. */
 export interface StreamReceiver {
   /** The next bytes of the request; a view that is valid during the call. */
   onData(bytes: Uint8Array): void;
@@ -14,7 +14,7 @@ export interface StreamReceiver {
   onGone(): void;
 }
 
-/** Nobody works on it any more. */
+/** Its handler has ended. */
 export const NOBODY: StreamReceiver = { onData: () => {}, onEnd: () => {}, onGone: () => {} };
 
 /** One request and its answer. The answer is headers, any number of messages one at a time, and trailers. */
@@ -27,7 +27,7 @@ export class Http2Stream implements DataSource {
   /** Whether the peer may still send. */
   isRemoteOpen = true;
   isOpen = true;
-  /** What the peer may send now. */
+  /** Bytes that the peer may send now. */
   receiveWindow: number;
   readonly #output: Http2Output;
   readonly #onClosed: (stream: Http2Stream) => void;

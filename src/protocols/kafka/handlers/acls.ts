@@ -1,6 +1,6 @@
 /**
  * DescribeAcls, CreateAcls, DeleteAcls (API 29 to 31). Faults in Kafka's order and words (AclApis, AclControlManager). A
- * broker that asks nobody for credentials answers as a Kafka without an authorizer.
+ * broker without a secret answers as a Kafka without an authorizer.
  */
 import { type Acl, type AclFilter, aclSchema, CLUSTER } from "../../../base/acl_rule.ts";
 import { SentinelError } from "../../../base/errors.ts";
@@ -87,7 +87,7 @@ function assertFewEnough(changes: readonly unknown[]): void {
   throw new SentinelError("invalid_request", detail);
 }
 
-/** Null: it has a word that nobody knows, and so finds nothing. */
+/** Null: it has an unknown code, and so finds nothing. */
 function filterOf(filter: Filter): AclFilter | null {
   const resource = wordOf(RESOURCE_WORDS, filter.resourceTypeFilter);
   const pattern = wordOf(PATTERN_WORDS, filter.patternTypeFilter);

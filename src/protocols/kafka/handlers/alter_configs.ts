@@ -1,4 +1,4 @@
-/** AlterConfigs (API 33): what it says is all that is set afterwards. */
+/** AlterConfigs (API 33): it replaces all settings. */
 import { alterResources, resourceAnswer } from "../alter_resources.ts";
 import { defineHandler } from "../handler.ts";
 import { alterConfigsApi } from "../wire/messages/alter_configs.ts";

@@ -52,7 +52,7 @@ async function reassign(context: RequestContext, topic: string, partitions: read
   }
 }
 
-/** What can be said before anybody is asked; null: nothing is wrong. `replicas` null: end the move that is under way. */
+/** Checks that need no other node; null when they pass. `replicas` null: end the move that is under way. */
 function faultOf(
   broker: BrokerApi,
   topic: string,

@@ -57,7 +57,7 @@ function describe(resource: Resource, request: DescribeConfigsRequest, context: 
   return answer(resource, NO_FAULT, entries.map((entry) => configOf(entry, request)));
 }
 
-/** What the caller may not know is a fault of this resource alone. */
+/** A missing right fails only this resource. */
 function entriesOrFault(resource: Resource, context: RequestContext): ConfigEntry[] | Fault {
   try {
     return entriesOf(resource, context);

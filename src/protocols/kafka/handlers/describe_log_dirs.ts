@@ -23,7 +23,7 @@ export const describeLogDirsHandler = defineHandler(describeLogDirsApi, {
   fail: (_request, { errorCode }) => ({ throttleTimeMs: 0, errorCode, results: [] }),
 });
 
-/** Null: every partition. What is not there is left out, as in Kafka. */
+/** Null: every partition. Unknown partitions are left out, as in Kafka. */
 function topicsOf(asked: DescribeLogDirsRequest["topics"], broker: BrokerApi, nodeId: NodeId): TopicAnswer[] {
   const wanted = new Map<string, Set<number> | null>();
   if (asked === null) { for (const name of broker.topicNames()) wanted.set(name, null); }

@@ -15,7 +15,7 @@ export const describeProducersHandler = defineHandler(describeProducersApi, {
     const topics: DescribeProducersResponse["topics"][number][] = [];
     for (const { name, partitionIndexes } of request.topics) {
       const partitions: Partition[] = [];
-      // One after another: what there is room for is known before the next is read.
+      // One after another: the remaining room is known before the next is read.
       for (const partitionIndex of partitionIndexes) {
         try {
           const activeProducers = await producersOf(broker, name, partitionIndex, room);

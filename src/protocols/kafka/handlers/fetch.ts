@@ -18,7 +18,7 @@ type PartitionResponse = TopicResponse["partitions"][number];
 
 const TOPIC_ID_VERSION = 13;
 const TOP_LEVEL_ERROR_VERSION = 7;
-/** What a client says that has no session and wants none, or a new one (KIP-227). */
+/** The values sent by a client that has no session and wants none, or a new one (KIP-227). */
 const EPOCHS_WITHOUT_SESSION: ReadonlySet<number> = new Set([-1, 0]);
 const READ_COMMITTED = 1;
 const NO_RECORDS = new Uint8Array(0);
@@ -147,7 +147,7 @@ function toResponse(fetched: FetchedPartition, committedOnly: boolean, context: 
     lastStableOffset: fetched.lastStable,
     logStartOffset: fetched.logStart,
     divergingEpoch: fetched.diverging,
-    // Null says that nobody asked: librdkafka complains of a list that a reader of everything gets.
+    // Null says that the client did not ask: librdkafka complains of a list that a reader of everything gets.
     abortedTransactions: committedOnly ? [] : null,
     preferredReadReplica: -1,
     // Never null, which librdkafka cannot read.

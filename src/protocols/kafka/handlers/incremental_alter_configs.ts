@@ -1,4 +1,4 @@
-/** IncrementalAlterConfigs (API 44): what it does not name stays as it is. */
+/** IncrementalAlterConfigs (API 44): other settings stay unchanged. */
 import { isListSetting } from "../../../broker/topics/topic_config.ts";
 import type { ConfigChange } from "../../../broker/topics/config_change.ts";
 import type { Fault } from "../admin_fault.ts";

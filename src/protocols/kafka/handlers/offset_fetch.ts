@@ -59,7 +59,7 @@ async function groupResponse(
   if (topics === null) {
     const fetched = await broker.groups.fetchOffsets(groupId, null);
     const answered = fetched.error === null ? byTopic(fetched.offsets) : [];
-    // A topic that is gone has no id: nobody who goes by ids can mean it.
+    // A topic that is gone has no id: a request by id cannot mean it.
     const named = answered.map((topic) => ({ ...topic, topicId: topicIdOf(topic.name, fetched, broker) }));
     return {
       groupId,

@@ -80,7 +80,7 @@ function failAll(request: ProduceRequest, error: ErrorAnswer): HandlerAnswer<Pro
   return request.acks === 0 ? answerNothing(responses) : { responses };
 }
 
-/** Nobody reads an answer: a failure can only be told by the end of the connection. */
+/** The client reads no answer: a failure can only be told by the end of the connection. */
 function answerNothing(responses: ProduceResponse["responses"]): HandlerAnswer<ProduceResponse> {
   for (const { partitionResponses } of responses) {
     for (const { errorCode } of partitionResponses) {
@@ -151,7 +151,7 @@ function clampTimeout(timeoutMs: number): number {
   return Math.min(Math.max(timeoutMs, LIMITS.kafkaProduceTimeoutMsMin), LIMITS.produceTimeoutMsMax);
 }
 
-/** Fails with `timed_out` when `work` takes longer; what it does is done all the same. */
+/** Fails with `timed_out` when `work` takes longer; the work still goes on. */
 function withinTime<Result>(work: Promise<Result>, timeoutMs: number, clock: Clock): Promise<Result> {
   return new Promise((resolve, reject) => {
     const cancel = clock.after(timeoutMs, () => {

@@ -1,5 +1,5 @@
 /**
- * SaslHandshake and SaslAuthenticate (APIs 17 and 36): how a client signs in. Where nobody is asked for credentials, Kafka
+ * SaslHandshake and SaslAuthenticate (APIs 17 and 36): how a client signs in. Where no credentials are needed, Kafka
  * answers ILLEGAL_SASL_STATE, as it does to a client that has signed in already.
  */
 import { SentinelError } from "../../../base/errors.ts";

@@ -23,7 +23,7 @@ export function readRequestKey(body: Uint8Array): RequestKey | SchemaFault {
   return reader.fault === null ? key : { fault: `Request header: ${reader.fault}` };
 }
 
-/** Reads a request in a version that its API has. What stands behind the body is left alone, as Kafka does. */
+/** Reads a request in a version that its API has. Bytes after the body are ignored, as in Kafka. */
 export function readRequest(body: Uint8Array, api: KafkaApi, apiVersion: number): ReadRequest | SchemaFault {
   const reader = new SchemaReader(body);
   const { clientId } = requestHeader.read(reader, api.request.isFlexible(apiVersion) ? 2 : 1);

@@ -14,7 +14,7 @@ export function wrong(what: string): (issue: Issue) => string {
 
 export const text = z.string({ error: wrong("text") });
 
-/** A topic's name. What makes one valid is the broker's to say. */
+/** A topic's name. The broker validates it. */
 export const topicName = text.min(1, { error: "is required" });
 
 /** An integer between two bounds, both allowed. Out of range is refused by name, never clamped. */

@@ -83,7 +83,7 @@ export const errorReply = z.object({
 });
 
 export type HelloReply = z.output<typeof helloReply>;
-/** As it is sent: what says no more than its default may be left out. */
+/** As it is sent: a field with its default value may be left out. */
 export type HelloReplyForm = z.input<typeof helloReply>;
 export type ProduceReply = z.output<typeof produceReply>;
 export type FetchReply = z.output<typeof fetchReply>;

@@ -23,7 +23,10 @@ export const helloRequest = z.object({
   token: text.optional(),
 });
 
-/** Who sends `records`: `sequences` are pairs of a partition and the sequence of its next record; 0 where there is none. */
+/**
+ * The producer of `records`: `sequences` are pairs of a partition and the sequence of its next record; 0 where there is
+ * none.
+ */
 const recordsProducer = z.object({
   id: integer(0, Number.MAX_SAFE_INTEGER),
   sequences: z.array(z.tuple([partitionIndex, integer(0, 2_147_483_647)]), { error: wrong("a list of pairs") })
