@@ -97,3 +97,13 @@ deepTest("positions that have outlived their topic do not count for the next of 
   await cluster.startNode(1);
   assert.deepEqual(await (await loaded()).fetchOffsets(GROUP, null), { error: null, offsets: [] });
 });
+
+test("a node that has lost its power does not say that a group has no positions", async () => {
+  await using cluster = await TestCluster.start(3, SETTINGS);
+  await cluster.until(() => cluster.brokers.every((broker) => broker.partitionCount(OFFSETS_TOPIC) === 1));
+  for (const node of [1, 2, 3]) await cluster.crashNode(node, "lost", new SeededRandom(1));
+  // Alone it cannot learn that the record of the groups' topic is committed.
+  const { groups } = await cluster.startNode(1);
+  assert.equal((await groups.fetchOffsets(GROUP, null)).error, "not_coordinator");
+  assert.equal(await groups.describe(GROUP), "not_coordinator");
+});

@@ -298,7 +298,9 @@ export class Groups implements GroupsApi {
   /** What has the group, if there is one, or why it cannot be asked here. Null: there were never any groups. */
   #knownMachine(groupId: string): GroupMachine | ErrorCode | null {
     if (this.#coordinator.isOpen) return this.#coordinator.of(groupId);
-    return groupId === "" ? "invalid_group_id" : null;
+    if (groupId === "") return "invalid_group_id";
+    // After a crash, a node of a cluster may not know the groups' topic yet.
+    return this.#options.topics.isAlone ? null : "not_coordinator";
   }
 
   #scheduleExpiry(): void {
