@@ -358,7 +358,9 @@ export class LocalReplica implements Replica, LogOwner {
   /** Without transactions everything that is committed is stable. */
   #compactionBounds(nowMs: TimestampMs): CompactionBounds {
     const tombstonesBelow = this.#rule.beginCompaction?.() ?? Infinity;
-    return { nowMs, upTo: this.#log.committedOffset, abortedTransactions: [], tombstonesBelow };
+    // Above the written offset the files may still hold records that a truncation or a reset is about to remove.
+    const upTo = Math.min(this.#log.committedOffset, this.#log.writtenOffset);
+    return { nowMs, upTo, abortedTransactions: [], tombstonesBelow };
   }
 
   /** The batch in the log that this one is a retry of, or null: append it. */

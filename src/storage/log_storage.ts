@@ -56,9 +56,9 @@ export interface LogStorage {
   resetTo(snapshot: LogSnapshot, epochs: LeaderEpochs): Promise<void>;
   /**
    * Lets the next start trust everything below `endOffset`, which is durable and will never be cut. Does so when it is
-   * time for it, or `isWanted`.
+   * time for it, or with `neededOffset`: then a start needs no batch below that offset to know the producers.
    */
-  checkpoint(endOffset: Offset, isWanted?: boolean): Promise<void>;
+  checkpoint(endOffset: Offset, neededOffset?: Offset): Promise<void>;
 
   /**
    * Whole batches from the one that holds `from`, below `upTo`, up to about `maxBytes`. A read fails with `LogChanged` when

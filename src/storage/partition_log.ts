@@ -384,15 +384,15 @@ export class PartitionLog implements OpenLog {
   async checkpointAt(offset: Offset): Promise<void> {
     await this.#wait("durable", offset);
     try {
-      await this.#checkpoint(true);
+      await this.#checkpoint(offset);
     } catch (thrown) {
       throw this.fail(thrown);
     }
   }
 
-  async #checkpoint(isWanted = false): Promise<void> {
+  async #checkpoint(neededOffset?: Offset): Promise<void> {
     // The producer and epoch state no longer matches the old files.
-    if (this.#reset === null) await this.#storage.checkpoint(this.#checkpointOffset, isWanted);
+    if (this.#reset === null) await this.#storage.checkpoint(this.#checkpointOffset, neededOffset);
   }
 
   /** Removes everything from `offset` on, at once: a batch begins there, at or above `committedOffset`. */
@@ -514,7 +514,7 @@ export class PartitionLog implements OpenLog {
       settings: storage.settings,
       segments: storage.segments,
       startOffset: this.startOffset,
-      upTo: this.#committedOffset,
+      upTo: Math.min(this.#committedOffset, this.#writtenOffset),
       newestOf: async (segment) => await storage.newestOf(segment),
       batchAt: async (offset) => (await this.read(offset, { maxBytes: 1, upTo: this.#committedOffset }))[0],
       met: this.#met,

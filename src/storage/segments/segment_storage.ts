@@ -345,12 +345,14 @@ export class SegmentStorage implements LogStorage {
 
   // -- Checkpoint -----------------------------------------------------------------------------------------------------
 
-  async checkpoint(endOffset: Offset, isWanted = false): Promise<void> {
+  async checkpoint(endOffset: Offset, neededOffset = -1): Promise<void> {
+    const isWanted = neededOffset >= 0;
     const isDue = this.#hasRolled || this.#bytesAbovePoint >= LIMITS.recoveryPointBytesMax ||
       this.#clock.monotonicMs() - this.#pointMs >= LIMITS.recoveryPointMsMax;
     if (!isDue && !isWanted) return;
+    const needsSnapshot = this.#hasRolled || this.#snapshots.isDue || (this.#snapshots.newest ?? -1) < neededOffset;
     // Taken now: later the log may not know any more how they were at this offset.
-    const producers = this.#hasRolled || this.#snapshots.isDue ? this.#producers.statesAt(endOffset) : null;
+    const producers = needsSnapshot ? this.#producers.statesAt(endOffset) : null;
     await this.#exclusively(() =>
       this.#orFail(() =>
         // If the disk is full, the next one tries again.

@@ -50,7 +50,10 @@ export class TreeCompaction implements CompactableLog<TreeSegment> {
     return { first: firstTimestamp, newest: maxTimestamp };
   }
 
-  async prepare(): Promise<void> {}
+  /** A start could not learn the producers from batches that are about to go. */
+  prepare(endOffset: Offset): Promise<void> {
+    return this.log.checkpointAt(endOffset);
+  }
 
   /** In pieces: a walk over the store keeps what it sees from being removed. */
   async scan(

@@ -109,6 +109,8 @@ export class TreeStorage implements LogStorage {
   readonly #snapshots: StoredProducers;
   /** Bytes above the producers' snapshot: a start reads them. */
   #bytesAboveSnapshot = 0;
+  /** A reset has not yet removed all keys of the log before it. */
+  #hasOldLog = false;
   #failure: SentinelError | null = null;
   /** One change of the state at a time: appends, cuts, trims and compaction. */
   readonly #mutex = new Mutex();
@@ -289,6 +291,7 @@ export class TreeStorage implements LogStorage {
 
   async resetTo(snapshot: LogSnapshot): Promise<void> {
     await this.#mutex.run(async () => {
+      if (this.#hasOldLog) await this.#removeOldLog();
       const { place: { store }, keys, parts } = this;
       const { startOffset, producers } = snapshot;
       const active = emptySegment(startOffset);
@@ -307,12 +310,18 @@ export class TreeStorage implements LogStorage {
       this.#snapshots.restart(write, startOffset, producers);
       await store.write(write);
       this.#adopt(state);
-      await this.#orFail(async () => {
-        await store.discardRange(keys.batches(0));
-        for (const range of [keys.batches(0), keys.segments(0), keys.times(0)]) await store.deleteRange(range);
-        await store.sync();
-      });
+      await this.#removeOldLog();
     });
+  }
+
+  /** A full disk may refuse it. The log then takes no records, and tries the reset again. */
+  async #removeOldLog(): Promise<void> {
+    const { place: { store }, keys } = this;
+    this.#hasOldLog = true;
+    await store.discardRange(keys.batches(0));
+    for (const range of [keys.batches(0), keys.segments(0), keys.times(0)]) await store.deleteRange(range);
+    await this.#orFail(async () => await store.sync());
+    this.#hasOldLog = false;
   }
 
   #adopt({ startOffset, compactedOffset, rewrittenEnd, removedTo, active, epochs }: PartitionState): void {
@@ -329,9 +338,10 @@ export class TreeStorage implements LogStorage {
 
   // -- Producers ------------------------------------------------------------------------------------------------------
 
-  async checkpoint(endOffset: Offset): Promise<void> {
+  async checkpoint(endOffset: Offset, neededOffset = -1): Promise<void> {
     const { settings: { segmentBytes }, place: { store } } = this;
-    if (this.#bytesAboveSnapshot < Math.min(segmentBytes, LIMITS.producerSnapshotBytesMax)) return;
+    const isDue = this.#bytesAboveSnapshot >= Math.min(segmentBytes, LIMITS.producerSnapshotBytesMax);
+    if (!isDue && this.#snapshots.newest >= neededOffset) return;
     const producers = this.#producers.statesAt(endOffset);
     try {
       await this.#mutex.run(() => this.#storeProducers(endOffset, producers));
