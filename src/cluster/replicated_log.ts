@@ -43,7 +43,7 @@ export class ReplicatedLog implements RaftLog {
   }
 
   get trimsTo(): Offset {
-    return Math.max(this.trimmedTo, this.wantedStart);
+    return Math.max(this.trimmedTo, this.readableFrom, this.wantedStart);
   }
 
   get endOffset(): Offset {

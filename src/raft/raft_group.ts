@@ -288,7 +288,7 @@ export class RaftGroup {
     if (!this.#votes.some((vote) => isSameReplica(vote, voter))) this.#votes.push(voter);
     if (!isMajority(this.#votes.length, this.#log.voters.length)) return;
     if (this.#role === "prospective") this.#standForElection(false);
-    else this.#lead();
+    else if (this.#log.health !== "failed") this.#lead();
   }
 
   #onTimeoutNow(from: ReplicaId, { epoch }: TimeoutNow): void {
@@ -666,6 +666,7 @@ export class RaftGroup {
     const log = this.#log;
     const { voters, committedOffset } = log;
     if (this.#role !== "leader" || this.#transfer !== null || log.votersOffset > committedOffset) return null;
+    if (log.health === "failed") return null;
     if (log.epochBefore(committedOffset) !== this.#epoch) {
       // The leader of an empty log has appended nothing that could be committed.
       if (log.endOffset === 0) log.appendLeaderChange(this.#epoch, this.#me);

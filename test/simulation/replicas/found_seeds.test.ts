@@ -1,0 +1,21 @@
+/** Seeds that once found a fault. A change of the simulation may lead them elsewhere; they must still pass. */
+import assert from "node:assert/strict";
+import { immediateMacrotask } from "../../../adapters/simulation/macrotask.ts";
+import { deepTest } from "../../test_size.ts";
+import { runScript, StrayFailures } from "../run_script.ts";
+import { scriptOf } from "../script.ts";
+
+const SEEDS = {
+  "compaction does not read records that a truncation is about to remove": 835,
+  "a new leader tells its followers of a trim that its own files have not followed yet": 1_220,
+  "a reset of a log in a tree goes on when the disk has room again": 2_228,
+  "a log knows a retry of a batch that compaction removed before a crash": 2_843,
+  "a leader whose log has failed changes no voters": 2_845,
+};
+
+for (const [title, seed] of Object.entries(SEEDS)) {
+  deepTest(title, async () => {
+    const { violation } = await runScript(scriptOf(seed, "replicas"), immediateMacrotask, new StrayFailures());
+    assert.equal(violation, null);
+  });
+}
