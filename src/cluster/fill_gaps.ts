@@ -3,26 +3,29 @@ import { LIMITS } from "../base/limits.ts";
 import { batchOfNothing } from "../records/rebuild_batch.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
+import type { KnownBatch } from "../storage/producer_states.ts";
 import { buildVotersBatch } from "../storage/voters_batch.ts";
 
 /**
  * What was read of a log from `from` on, as a follower can append it: each batch begins where the one before it ends. Offsets
  * that a trim or compaction has emptied become batches without records. Each has one epoch, so that logs can be compared
- * there too, and what was trimmed of voters, and of producers that are still known, stays known.
+ * there too, and the follower learns the voters and the producers' last batches that lay in the gap.
  */
 export function fillGaps(log: PartitionLog, from: Offset, batches: readonly RecordBatch[]): readonly RecordBatch[] {
   const first = batches[0];
   if (first?.baseOffset === from && isContiguous(batches)) return batches;
   const filled: RecordBatch[] = [];
+  const known = log.producers.batchesWithin(from, batches.at(-1)?.endOffset ?? log.startOffset);
   let due = from;
+  const fillTo = (to: Offset, maxTimestamp: number): void => fill(log, { from: due, to, maxTimestamp }, known, filled);
   for (const batch of batches) {
-    if (batch.baseOffset > due) fill(log, due, batch.baseOffset, batch.maxTimestamp, filled);
+    if (batch.baseOffset > due) fillTo(batch.baseOffset, batch.maxTimestamp);
     // Another replica's batches may have ended inside of what is one empty batch here.
-    if (batch.baseOffset < due && batch.recordCount === 0) fill(log, due, batch.endOffset, batch.maxTimestamp, filled);
+    if (batch.baseOffset < due && batch.recordCount === 0) fillTo(batch.endOffset, batch.maxTimestamp);
     else filled.push(batch);
     due = batch.endOffset;
   }
-  if (first === undefined && due < log.startOffset) fill(log, due, log.startOffset, -1, filled);
+  if (first === undefined && due < log.startOffset) fillTo(log.startOffset, -1);
   return filled.slice(0, LIMITS.raftAppendBatchesMax);
 }
 
@@ -30,9 +33,20 @@ function isContiguous(batches: readonly RecordBatch[]): boolean {
   return batches.every((batch, at) => at === 0 || batch.baseOffset === batches[at - 1]!.endOffset);
 }
 
+interface Gap {
+  readonly from: Offset;
+  readonly to: Offset;
+  readonly maxTimestamp: number;
+}
+
 /** Puts batches without records over `[from, to)`. Their time is that of what follows, so that segments roll when they should. */
-function fill(log: PartitionLog, from: Offset, to: Offset, maxTimestamp: number, into: RecordBatch[]): void {
-  const known = from < log.startOffset ? log.producers.batchesWithin(from, to) : [];
+function fill(
+  log: PartitionLog,
+  { from, to, maxTimestamp }: Gap,
+  producers: readonly KnownBatch[],
+  into: RecordBatch[],
+): void {
+  const known = producers.filter(({ baseOffset, lastOffset }) => baseOffset >= from && lastOffset < to);
   const voterSets = log.epochs.voterSets.filter(({ endOffset }) => endOffset > from && endOffset <= to);
   const ends = [
     ...log.epochs.starts.map(({ startOffset }) => startOffset),

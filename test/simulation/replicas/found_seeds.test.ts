@@ -11,6 +11,7 @@ const SEEDS = {
   "a reset of a log in a tree goes on when the disk has room again": 2_228,
   "a log knows a retry of a batch that compaction removed before a crash": 2_843,
   "a leader whose log has failed changes no voters": 2_845,
+  "a follower learns a producer's last batch that its leader has compacted away": 5_825,
 };
 
 for (const [title, seed] of Object.entries(SEEDS)) {
