@@ -56,7 +56,8 @@ export interface LogStorage {
   resetTo(snapshot: LogSnapshot, epochs: LeaderEpochs): Promise<void>;
   /**
    * Lets the next start trust everything below `endOffset`, which is durable and will never be cut. Does so when it is
-   * time for it, or with `neededOffset`: then a start needs no batch below that offset to know the producers.
+   * time for it, or with `neededOffset`: then a start needs no batch below that offset to know the producers, and
+   * it fails on a full disk.
    */
   checkpoint(endOffset: Offset, neededOffset?: Offset): Promise<void>;
 

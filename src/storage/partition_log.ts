@@ -386,7 +386,7 @@ export class PartitionLog implements OpenLog {
     try {
       await this.#checkpoint(offset);
     } catch (thrown) {
-      throw this.fail(thrown);
+      throw this.#storage.failure === null ? thrown : this.fail(this.#storage.failure);
     }
   }
 
@@ -472,7 +472,7 @@ export class PartitionLog implements OpenLog {
 
   /**
    * Moves `startOffset` up, at most to `committedOffset`; never down. Durable when it resolves. Fails with
-   * `offset_out_of_range`, and with `storage_error` where the disk has no room to note it: then the old start stays.
+   * `offset_out_of_range`, and with `storage_error` where the disk has no room to note it: then a part may be done.
    */
   async trimBefore(offset: Offset): Promise<void> {
     this.#assertOpen();

@@ -140,7 +140,7 @@ export const MUTANTS: readonly Mutant[] = [
   ]),
   mutant("trim removes files before the recovery point", "trim", [
     FILES,
-    `          // In both slots: the older one would ask for segments that are removed now.`,
+    `    // In both slots: the older one would ask for segments that are removed now.`,
     `          this.startOffset = startOffset;
           await this.#removeTrimmed();`,
   ]),

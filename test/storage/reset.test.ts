@@ -5,7 +5,7 @@ import { decodeLogSnapshot, encodeLogSnapshot, type LogSnapshot } from "../../sr
 import { buildVotersBatch } from "../../src/storage/voters_batch.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import type { FaultyDisk } from "./faulty_disk.ts";
-import type { LogEngine } from "./log_engines.ts";
+import { type LogEngine, treeEngine } from "./log_engines.ts";
 import { batchOf, sequencedBatch, textOf } from "./log_fixture.ts";
 import { ENGINES, LogLife } from "./log_life.ts";
 
@@ -129,4 +129,20 @@ test("decodeLogSnapshot() takes what encodeLogSnapshot() wrote, and no other byt
     const mutated = random.mutate(bytes);
     assert.ok(decodeLogSnapshot(mutated) === null || mutated.every((byte, at) => byte === bytes[at]));
   }
+});
+
+test("a tree removes the old log's tables only when the new bounds are durable", async () => {
+  const life = await LogLife.begin(treeEngine("written"), { segmentBytes: 1_000_000 });
+  for (let seed = 0; seed < 60; seed += 1) {
+    life.append(batchOf(seed, { valueBytes: 1_500 }), 1);
+    await life.sync();
+  }
+  const before = await describe(life);
+  const images: FaultyDisk[] = [];
+  life.disk.after = () => void images.push(life.crash("lost"));
+  await life.resetTo({ startOffset: 100, epoch: 3, voters: [], producers: [] });
+  life.disk.after = () => {};
+  const after = await describe(life);
+  for (const image of images) assert.ok([before, after].includes(await descriptionOf(life, image)));
+  await life.close();
 });

@@ -280,22 +280,33 @@ export class SegmentStorage implements LogStorage {
   async trimTo(startOffset: Offset, checkpointOffset: Offset): Promise<void> {
     const isEmptied = startOffset === this.active.endOffset && this.active.sizeBytes > 0;
     // What goes could not be read for the producers' sake any more.
-    const isSnapshotOld = (this.#snapshots.newest ?? -1) < this.#segmentOf(startOffset).baseOffset;
-    const producers = isEmptied || isSnapshotOld ? this.#producers.statesAt(checkpointOffset) : null;
+    const goneOffset = isEmptied ? startOffset : this.#segmentOf(startOffset).baseOffset;
+    const producers = (this.#snapshots.newest ?? -1) < goneOffset ? this.#producers.statesAt(checkpointOffset) : null;
     await this.segmentsMutex.run(() =>
       this.#exclusively(async () => {
-        // Nothing of the active segment is left: it goes, too, when there is another one.
-        if (isEmptied) await unlessFull(() => this.#roll());
         await this.#orFailUnlessFull(async () => {
           await this.#orFail(() => this.active.file.sync());
-          // In both slots: the older one would ask for segments that are removed now.
-          await this.#storeCheckpoint(checkpointOffset, producers, { logStartOffset: startOffset }, "both");
-          this.startOffset = startOffset;
-          await this.#removeTrimmed();
+          await unlessFull(() => this.#storeProducers(checkpointOffset, producers));
+          const knownOffset = this.#snapshots.newest ?? 0;
+          if (knownOffset < goneOffset && producers !== null && producers.length > 0) {
+            // The disk is full. What may go without the snapshot makes room for it.
+            if (knownOffset > this.startOffset) await this.#beginAt(knownOffset, checkpointOffset);
+            await this.#storeProducers(checkpointOffset, producers);
+          }
+          // Nothing of the active segment is left: it goes, too, when there is another one.
+          if (isEmptied) await unlessFull(() => this.#roll());
+          await this.#beginAt(startOffset, checkpointOffset);
         });
         this.assertContiguous();
       })
     );
+  }
+
+  async #beginAt(startOffset: Offset, checkpointOffset: Offset): Promise<void> {
+    // In both slots: the older one would ask for segments that are removed now.
+    await this.#storeCheckpoint(checkpointOffset, { logStartOffset: startOffset }, "both");
+    this.startOffset = startOffset;
+    await this.#removeTrimmed();
   }
 
   /** Removes the segments that end at or before the log start. A power loss brings any of them back; recovery removes those. */
@@ -353,31 +364,23 @@ export class SegmentStorage implements LogStorage {
     const needsSnapshot = this.#hasRolled || this.#snapshots.isDue || (this.#snapshots.newest ?? -1) < neededOffset;
     // Taken now: later the log may not know any more how they were at this offset.
     const producers = needsSnapshot ? this.#producers.statesAt(endOffset) : null;
-    await this.#exclusively(() =>
-      this.#orFail(() =>
-        // If the disk is full, the next one tries again.
-        unlessFull(async () => {
-          if (this.active.indexes.shouldStore) await this.active.indexes.store({ durable: false });
-          await this.#storeCheckpoint(endOffset, producers, {}, isWanted ? "both" : "next");
-        })
-      )
-    );
+    const store = async (): Promise<void> => {
+      if (this.active.indexes.shouldStore) await this.active.indexes.store({ durable: false });
+      await this.#storeProducers(endOffset, producers);
+      await this.#storeCheckpoint(endOffset, {}, isWanted ? "both" : "next");
+    };
+    // If the disk is full, the next one tries again.
+    await this.#exclusively(() => this.#orFailUnlessFull(isWanted ? store : () => unlessFull(store)));
+  }
+
+  async #storeProducers(endOffset: Offset, producers: readonly ProducerState[] | null): Promise<void> {
+    if (producers === null || endOffset === (this.#snapshots.newest ?? this.segments[0]!.baseOffset)) return;
+    await this.#snapshots.store(endOffset, producers);
+    await this.#snapshots.removeOld();
   }
 
   /** Everything that the recovery point speaks of is durable before it is. It never goes back. */
-  async #storeCheckpoint(
-    endOffset: Offset,
-    producers: readonly ProducerState[] | null,
-    changes: Partial<RecoveryPoint>,
-    slots: "next" | "both",
-  ): Promise<void> {
-    if (producers !== null && endOffset !== (this.#snapshots.newest ?? this.segments[0]!.baseOffset)) {
-      // It can be done without, as long as the batches are there: a trim must not need room.
-      await unlessFull(async () => {
-        await this.#snapshots.store(endOffset, producers);
-        await this.#snapshots.removeOld();
-      });
-    }
+  async #storeCheckpoint(endOffset: Offset, changes: Partial<RecoveryPoint>, slots: "next" | "both"): Promise<void> {
     const checkpointOffset = Math.max(endOffset, this.#point.endOffset);
     const { epochs, text } = this.#epochsBelow(checkpointOffset);
     if (text !== this.#storedEpochs) {
@@ -531,7 +534,8 @@ export class SegmentStorage implements LogStorage {
   async #finish(checkpointOffset: Offset): Promise<void> {
     await this.active.finishIndexes();
     const mark = { clean: checkpointOffset === this.active.endOffset, runId: this.#runId };
-    await this.#storeCheckpoint(checkpointOffset, this.#producers.statesAt(checkpointOffset), mark, "next");
+    await unlessFull(() => this.#storeProducers(checkpointOffset, this.#producers.statesAt(checkpointOffset)));
+    await this.#storeCheckpoint(checkpointOffset, mark, "next");
   }
 
   /** While a segment is sealed or cut, and while small files are written, nothing is synced. */

@@ -318,9 +318,10 @@ export class TreeStorage implements LogStorage {
   async #removeOldLog(): Promise<void> {
     const { place: { store }, keys } = this;
     this.#hasOldLog = true;
+    // Tables go at once and for good. A power loss must not bring back the old bounds without them.
+    await this.#orFail(async () => await store.sync());
     await store.discardRange(keys.batches(0));
     for (const range of [keys.batches(0), keys.segments(0), keys.times(0)]) await store.deleteRange(range);
-    await this.#orFail(async () => await store.sync());
     this.#hasOldLog = false;
   }
 
@@ -347,7 +348,7 @@ export class TreeStorage implements LogStorage {
       await this.#mutex.run(() => this.#storeProducers(endOffset, producers));
     } catch (thrown) {
       // Where there was no room for it, the next one tries again.
-      if (store.failure !== null || !(thrown instanceof SentinelError)) throw thrown;
+      if (neededOffset >= 0 || store.failure !== null || !(thrown instanceof SentinelError)) throw thrown;
     }
   }
 

@@ -13,13 +13,35 @@ import { makeTemporaryDirectory } from "../../adapters/temporary_directory.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { deepTest } from "../../test_size.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { batchOf, IDENTITY, newLog, NOW_MS, openLog, SETTINGS, store } from "../log_fixture.ts";
+import { batchOf, IDENTITY, newLog, NOW_MS, openLog, sequencedBatch, SETTINGS, store } from "../log_fixture.ts";
 
 test("records of an idle topic go when retention.ms is over", async () => {
   const log = await newLog(new FaultyDisk(), { retentionMs: 3_600_000, segmentMs: 3_600_000 });
   for (let seed = 0; seed < 5; seed += 1) await store(log, batchOf(seed));
   await log.applyRetention(NOW_MS + 2 * 3_600_000);
   assert.equal(log.startOffset, 5);
+});
+
+test("without room for the producers, a trim removes only what their last snapshot knows", async () => {
+  const disk = new FaultyDisk();
+  const log = await newLog(disk, { segmentBytes: 200 });
+  const produce = async (...sequences: number[]) => {
+    for (const sequence of sequences) await store(log, sequencedBatch(sequence, { id: 7, sequence }));
+  };
+  await produce(0, 1, 2, 3);
+  await log.checkpointAt(4);
+  disk.before = ({ operation, path }) => {
+    if (operation === "write" && path.includes(".snapshot")) throw new PlatformError("no_space", operation, path);
+  };
+  await produce(4, 5, 6, 7);
+  await assert.rejects(log.checkpointAt(8), { code: "no_space" }, "compaction must not begin");
+  await assert.rejects(log.trimBefore(8), { code: "storage_error" });
+  assert.deepEqual([log.failure, log.startOffset], [null, 4]);
+  const { log: recovered } = await openLog(disk.crash("lost"));
+  assert.equal(recovered.producers.get(7n, 0)!.batches.at(-1)!.lastSequence, 7);
+  disk.before = () => {};
+  await log.trimBefore(8);
+  assert.equal(log.sizeBytes, 0);
 });
 
 test("a trim on a disk without room for the recovery point does not end the log", async () => {
