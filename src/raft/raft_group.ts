@@ -66,6 +66,8 @@ export class RaftGroup {
   #learners: readonly ReplicaId[] = [];
   /** Leader: the end of the log when it was elected. */
   #electedAt: Offset = 0;
+  /** Leader: a log start that it has taken over, until a majority has it. */
+  #awaitedStart: Offset | null = null;
   #heartbeatMs = 0;
   #transfer: { readonly to: ReplicaId; readonly untilMs: number } | null = null;
   /** The replica that has answered in the place of a replica that is gone for good. */
@@ -104,9 +106,13 @@ export class RaftGroup {
   /**
    * Whether we lead and know everything that is committed. An earlier leader may have committed records that we have and
    * do not know to be committed; the first commit of our own epoch covers them. Until then clients are told nothing. An
-   * empty log has nothing to wait for.
+   * empty log has nothing to wait for. A trim that an earlier leader has begun is finished first.
    */
   get isReady(): boolean {
+    return this.#knowsCommits && this.#awaitedStart === null;
+  }
+
+  get #knowsCommits(): boolean {
     return this.#role === "leader" && (this.#electedAt === 0 || this.#log.committedOffset > this.#electedAt);
   }
 
@@ -451,6 +457,7 @@ export class RaftGroup {
     this.#role = "leader";
     this.#leader = this.#me;
     this.#electedAt = log.endOffset;
+    this.#awaitedStart = null;
     this.#updateFollowers();
     // Records of earlier epochs are committed only through one of our own. An empty log has none, and stays empty.
     if (this.#electedAt > 0) log.appendLeaderChange(this.#epoch, this.#me);
@@ -579,19 +586,27 @@ export class RaftGroup {
   /** Commits what a majority has durably, if its last record is of our own epoch. */
   #commit(): void {
     const log = this.#log;
+    if (this.#awaitedStart !== null) this.#awaitStart(this.#awaitedStart);
     if (log.committedOffset === log.endOffset || this.#mayForgetVoters) return;
     const offset = this.#reached((follower) => follower.matchOffset, log.durableOffset);
     if (offset <= log.committedOffset || log.epochBefore(offset) !== this.#epoch) return;
-    const wasReady = this.isReady;
+    const isFirst = !this.#knowsCommits;
     log.commitTo(offset);
-    if (!wasReady && this.isReady) {
+    if (isFirst && this.#knowsCommits) {
       // An earlier leader may have answered a trim that we have not seen. A majority has it, and we have heard of one.
       const start = Math.max(...this.followers.map(({ startOffset }) => startOffset));
       if (start > log.trimmedTo) log.trimTo(start);
+      this.#awaitStart(log.trimsTo);
     }
     if (this.#isVoter(this.#me) || log.votersOffset > offset) return;
     this.handOver(this.#nowMs);
     this.#follow(this.#epoch, null);
+  }
+
+  /** Clients may see a log start only when a majority has it: else the next leader could show the records again. */
+  #awaitStart(start: Offset): void {
+    this.#awaitedStart = this.majorityStartOffset < start ? start : null;
+    if (this.#awaitedStart !== null) this.#heartbeatMs = this.#nowMs;
   }
 
   /** The value that a majority of the voters has reached; `own` is our value, which counts only if we are a voter. */

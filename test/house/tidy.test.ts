@@ -14,7 +14,7 @@ import {
 
 /** Files that are one concept, and longer. */
 const LONG_FILES: Readonly<Record<string, number>> = {
-  "src/raft/raft_group.ts": 728, // an algorithm that is read in one piece
+  "src/raft/raft_group.ts": 743, // an algorithm that is read in one piece
   "src/storage/partition_log.ts": 684, // the same
 };
 /** Functions (`path:name of the first line`) above the limit. This list may only shrink. */

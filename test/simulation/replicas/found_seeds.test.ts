@@ -12,6 +12,9 @@ const SEEDS = {
   "a log knows a retry of a batch that compaction removed before a crash": 2_843,
   "a leader whose log has failed changes no voters": 2_845,
   "a follower learns a producer's last batch that its leader has compacted away": 5_825,
+  "producers outlast a trim on a full disk and a crash": 5_045,
+  "a reset in a tree removes no table before the new bounds are durable": 8_249,
+  "a new leader shows a log start only when a majority has it": 9_460,
 };
 
 for (const [title, seed] of Object.entries(SEEDS)) {
