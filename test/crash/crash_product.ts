@@ -22,6 +22,8 @@ export interface CrashRunOptions {
   readonly imagesMax: number;
   /** One of so many images is crashed again after each effect of its recovery; the plain ones always when `imagesMax` is Infinity. */
   readonly secondCrashOneIn: number;
+  /** Every kill is crashed again, too: only a start after a kill finds what was written and not synced. */
+  readonly crashesKillsAgain?: boolean;
   readonly stopAtFirst?: boolean;
 }
 
@@ -125,7 +127,8 @@ class CrashProduct<Recovery extends Outcome, Expectation> {
   #isCrashedAgain(image: CrashImage): boolean {
     const { imagesMax, secondCrashOneIn } = this.#options;
     const isPlain = image.isKill || image.name.startsWith("all");
-    return (imagesMax === Infinity && isPlain) || this.#random.chance(1, secondCrashOneIn);
+    const isAlways = imagesMax === Infinity ? isPlain : image.isKill && this.#options.crashesKillsAgain === true;
+    return isAlways || this.#random.chance(1, secondCrashOneIn);
   }
 
   async #check(where: string, image: Volume, expectation: Expectation): Promise<Recovery> {

@@ -1,7 +1,7 @@
 /**
  * `npm run crash -- [--scenario NAME] [--seed S] [--images N] [--stop-at-first]`: every scenario crashed after each of
  * its effects in every way, and files damaged after a clean stop; with `--images`, N ways at each point and few second
- * crashes.
+ * crashes, unless `--kills-again` asks for one inside each start after a kill.
  */
 import process from "node:process";
 import { parseArgs } from "node:util";
@@ -27,6 +27,7 @@ async function main(): Promise<number> {
       scenario: { type: "string" },
       seed: { type: "string", default: "1" },
       images: { type: "string" },
+      "kills-again": { type: "boolean", default: false },
       "stop-at-first": { type: "boolean", default: false },
     },
   });
@@ -39,6 +40,7 @@ async function main(): Promise<number> {
     seed: Number(values.seed),
     imagesMax: values.images === undefined ? Infinity : Number(values.images),
     secondCrashOneIn: SECOND_CRASH_ONE_IN,
+    crashesKillsAgain: values["kills-again"],
     stopAtFirst: values["stop-at-first"],
   };
   const sums = { points: 0, images: 0, distinct: 0, starts: 0, damaged: 0, violations: 0 };

@@ -85,6 +85,7 @@ interface Exit {
 
 function runHarness(directory: string, scenario: string, seed: number): Promise<Exit> {
   const options = ["--scenario", scenario, "--seed", String(seed), "--images", String(IMAGES_AT_POINT)];
+  if (seed > 1) options.push("--kills-again");
   return runProgram(directory, "test/crash/main.ts", [...options, "--stop-at-first"]);
 }
 
