@@ -79,6 +79,8 @@ export class NodeState {
       state.#setRun();
       return state;
     }
+    // The last process may have been killed right after it replaced the file: a power loss would bring back the old one.
+    await disk.syncDirectory(directory.path);
     const previousId = runIdOf(file);
     const state = new NodeState(file, { id: previousId + 1, previousId }, false);
     state.#load();

@@ -291,6 +291,7 @@ export class PartitionLog implements OpenLog {
     try {
       await this.#storage.cutTo(endOffset);
       this.#storedOffset = endOffset;
+      this.isFull &&= this.#queue.length > 0;
       this.#tellProgress();
     } catch (thrown) {
       if (this.#storage.failure === null) this.#refuse(thrown);

@@ -35,13 +35,13 @@ export const TREE_LOG_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("log in a tree: what a truncation left above the end stays at a start", "tree_log_cuts", [
     STORAGE,
-    `    await store.deleteRange(keys.batches(this.#endOffset));\n`,
-    ``,
+    `    await store.deleteRange(keys.batches(this.#endOffset));\n    if (isOld)`,
+    `    if (isOld)`,
   ]),
   mutant("log in a tree: times of what was cut are believed of what stands there now", "tree_log_cuts", [
     STORAGE,
-    `const last = await this.times.truncateFrom(active.baseOffset, endOffset);`,
-    `const last = await this.times.lastBelow(active.baseOffset, endOffset);`,
+    `await this.times.truncateFrom(active.baseOffset, this.#endOffset);`,
+    ``,
   ]),
   mutant("log in a tree: times of what was cut stay at a start", "tree_log_cuts", [
     STORAGE,

@@ -130,3 +130,16 @@ test("a row that is gone still says how far the metadata were known", async () =
   const again = await open(disk.crash("lost"));
   assert.deepEqual([again.rows(), again.metadataOffset], [[], 99]);
 });
+
+test("a vote outlasts a power loss also when the process before was killed while it replaced the file", async () => {
+  const { disk, state } = await withRows(1);
+  await new Promise<void>((resolve) => {
+    disk.after = ({ operation }) => {
+      if (operation === "rename") disk.before = () => new Promise(() => resolve());
+    };
+    void state.putRows(Array.from({ length: 20 }, (_, at) => row(at)));
+  });
+  disk.before = () => {};
+  await (await open(disk)).putRows([row(0, 5)]);
+  assert.equal((await open(disk.crash("lost"))).get(row(0).group)!.epoch, 5);
+});

@@ -146,3 +146,35 @@ test("a tree removes the old log's tables only when the new bounds are durable",
   for (const image of images) assert.ok([before, after].includes(await descriptionOf(life, image)));
   await life.close();
 });
+
+test("a full disk at any write of a cut in a tree puts it off, and the log goes on", async () => {
+  for (let skip = 0; skip < 4; skip += 1) {
+    const life = await oldLog(treeEngine("written"));
+    const { log } = life;
+    const kept = (await life.content()).slice(0, -3);
+    const refused = Promise.withResolvers<void>();
+    log.owner = { onProgress: () => {}, onWriteRefused: () => refused.resolve(), onFailure: refused.reject };
+    life.disk.failNext("write", "no_space", { skip });
+    log.truncateFrom(10);
+    const batch = batchOf(30, { records: 5 });
+    life.append(batch, 2);
+    await refused.promise;
+    await life.content();
+    log.retryWrite();
+    await life.sync();
+    assert.deepEqual(await (await life.openAgain(life.crash("lost"))).content(), [...kept, ...textOf([batch])]);
+  }
+});
+
+test("a log is not full any more when a cut that was refused has passed", async () => {
+  const { log, disk } = await oldLog(treeEngine("written"));
+  disk.failNext("write", "no_space");
+  await new Promise<void>((resolve) => {
+    log.owner = { onProgress: () => {}, onWriteRefused: () => resolve(), onFailure: () => {} };
+    log.truncateFrom(10);
+  });
+  await log.read(4, { maxBytes: 1, upTo: 10 });
+  log.retryWrite();
+  await log.flushToSystem();
+  assert.equal(log.isFull, false);
+});

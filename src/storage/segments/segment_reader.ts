@@ -64,7 +64,6 @@ export class SegmentReader {
   async read(from: Offset, maxBytes: number, upTo: Offset): Promise<RecordBatch[]> {
     const segment = this.#segment;
     const found: RecordBatch[] = [];
-    const sizeBytes = segment.sizeBytes;
     const entry = segment.indexes.offsets.lookup(from);
     const hint = this.#hints.get(from);
     let position = hint ?? entry?.position ?? 0;
@@ -72,8 +71,8 @@ export class SegmentReader {
     let readBytes = Math.min(maxBytes, LIMITS.segmentReadBytes) + BEFORE_OFFSET_BYTES;
     let foundBytes = 0;
     let expectedOffset: Offset | null = null;
-    while (position < sizeBytes) {
-      const wanted = new Uint8Array(Math.min(readBytes, sizeBytes - position));
+    while (position < segment.sizeBytes) {
+      const wanted = new Uint8Array(Math.min(readBytes, segment.sizeBytes - position));
       const lease = new Lease(() => void wanted.buffer.transfer(0));
       const count = await segment.file.readAt(position, wanted);
       const piece = wanted.subarray(0, count);

@@ -111,6 +111,7 @@ export class TreeStorage implements LogStorage {
   #bytesAboveSnapshot = 0;
   /** A reset has not yet removed all keys of the log before it. */
   #hasOldLog = false;
+  #hasCutRest = false;
   #failure: SentinelError | null = null;
   /** One change of the state at a time: appends, cuts, trims and compaction. */
   readonly #mutex = new Mutex();
@@ -185,23 +186,30 @@ export class TreeStorage implements LogStorage {
   // -- Cutting and trimming -------------------------------------------------------------------------------------------
 
   async cutTo(endOffset: Offset): Promise<void> {
-    // A write that failed has left nothing.
-    if (endOffset === this.#endOffset) return;
     await this.#mutex.run(async () => {
+      if (this.#hasCutRest) await this.#removeCutRest();
+      // A write that failed has left nothing.
+      if (endOffset === this.#endOffset) return;
       const { place: { store }, keys } = this;
       const active = await this.#cutSegment(endOffset);
+      const last = await this.times.lastBelow(active.baseOffset, endOffset);
       const epochs = this.#epochs.below(endOffset);
       await store.write(new WriteBatch().put(keys.state, this.encode({ endOffset, active, epochs })));
       this.#endOffset = endOffset;
       this.#epochs = epochs;
-      await this.#orFail(async () => {
-        await store.deleteRange(keys.batches(endOffset));
-        await store.deleteRange(keys.segments(active.baseOffset));
-        // Other batches will stand above the new end, so the facts about the old ones must go.
-        const last = await this.times.truncateFrom(active.baseOffset, endOffset);
-        this.parts.cutTo(active, last?.timestamp ?? -1);
-      });
+      this.parts.cutTo(active, last?.timestamp ?? -1);
+      await this.#removeCutRest();
     });
+  }
+
+  /** Removes what lies behind the end. A full disk may refuse it: the log then takes no records, and cuts again. */
+  async #removeCutRest(): Promise<void> {
+    const { place: { store }, keys, parts: { active } } = this;
+    this.#hasCutRest = true;
+    await store.deleteRange(keys.batches(this.#endOffset));
+    await store.deleteRange(keys.segments(active.baseOffset));
+    await this.times.truncateFrom(active.baseOffset, this.#endOffset);
+    this.#hasCutRest = false;
   }
 
   /** What a cut at `boundary` leaves of the segment that holds it. */

@@ -15,6 +15,8 @@ const SEEDS = {
   "producers outlast a trim on a full disk and a crash": 5_045,
   "a reset in a tree removes no table before the new bounds are durable": 8_249,
   "a new leader shows a log start only when a majority has it": 9_460,
+  "a cut in a tree goes on when the disk has room again": 12_818,
+  "votes go into a file whose name is durable": 13_559,
 };
 
 for (const [title, seed] of Object.entries(SEEDS)) {

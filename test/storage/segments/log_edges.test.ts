@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { PlatformError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { RecordBatch } from "../../../src/records/record_batch.ts";
+import { RecoveryPointFile } from "../../../src/storage/recovery_point.ts";
 import { createLog } from "../../../src/storage/segments/recover_segments.ts";
 import { openSegmentLog } from "../../../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
@@ -13,7 +14,17 @@ import { makeTemporaryDirectory } from "../../adapters/temporary_directory.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { deepTest } from "../../test_size.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { batchOf, IDENTITY, newLog, NOW_MS, openLog, sequencedBatch, SETTINGS, store } from "../log_fixture.ts";
+import {
+  batchOf,
+  DIRECTORY,
+  IDENTITY,
+  newLog,
+  NOW_MS,
+  openLog,
+  sequencedBatch,
+  SETTINGS,
+  store,
+} from "../log_fixture.ts";
 
 test("records of an idle topic go when retention.ms is over", async () => {
   const log = await newLog(new FaultyDisk(), { retentionMs: 3_600_000, segmentMs: 3_600_000 });
@@ -151,4 +162,39 @@ test("what is appended while a write waits goes with it, and counts with it", as
   gate.resolve();
   await log.flush();
   assert.deepEqual([log.writtenOffset, log.pendingBytes, disk.count("write", ".log")], [3, 0, 1]);
+});
+
+test("a start syncs a clean recovery point before it finishes a trim, which version 0.1.0 may have left", async () => {
+  const disk = new FaultyDisk();
+  const log = await newLog(disk, { segmentBytes: 300 });
+  for (let seed = 0; seed < 9; seed += 1) await store(log, batchOf(seed));
+  await log.close();
+  const { file, point } = await RecoveryPointFile.open(disk, DIRECTORY, IDENTITY);
+  await file.write({ ...point!, logStartOffset: 6 });
+  const effects: string[] = [];
+  disk.before = ({ operation, path }) => void effects.push(`${operation} ${path}`);
+  await openLog(disk);
+  assert.match(effects.filter((each) => /^sync .*point$|^remove .*log$/.test(each)).join(), /^sync .*,remove /);
+});
+
+test("a read ends when its batch is cut and a longer one takes its place meanwhile", async () => {
+  const disk = new FaultyDisk();
+  let beforeRead = async (): Promise<void> => {};
+  const open = disk.open.bind(disk);
+  disk.open = async (path, mode) => {
+    const file = await open(path, mode);
+    return { ...file, readAt: (position, into) => beforeRead().then(() => file.readAt(position, into)) };
+  };
+  const log = await newLog(disk, {}, undefined, false);
+  await store(log, batchOf(1));
+  const longer = batchOf(2, { valueBytes: 100 });
+  let reads = 0;
+  beforeRead = async () => {
+    if (++reads === 100) throw new PlatformError("io", "read", "a file that is read for ever");
+    if (reads > 1) return;
+    log.truncateFrom(0);
+    await store(log, longer, 1);
+  };
+  assert.deepEqual((await log.read(0, { maxBytes: 1_000, upTo: 1 }))[0]!.bytes, longer.bytes);
+  assert.ok(reads < 100);
 });
