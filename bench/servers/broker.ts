@@ -11,6 +11,8 @@ interface BrokerEntryOptions {
   readonly dataPath: string;
   /** Speak TLS, with the certificate of the tests. */
   readonly isEncrypted?: boolean;
+  /** Warnings are expected. */
+  readonly isQuiet?: boolean;
   /** A topic whose files take only so much. */
   readonly slow?: { readonly topic: string; readonly bytesPerSecond: number };
   /** Delete this often what lies more than `KEPT_RECORDS` before the end of every partition. */
@@ -20,7 +22,7 @@ interface BrokerEntryOptions {
 /** More than a soak's consumer may be behind. */
 const KEPT_RECORDS = 400_000;
 
-const { dataPath, isEncrypted, slow, trimEveryMs } = entryOptions<BrokerEntryOptions>();
+const { dataPath, isEncrypted, isQuiet, slow, trimEveryMs } = entryOptions<BrokerEntryOptions>();
 const platform = await currentPlatform();
 if (slow !== undefined) slowDown(platform.disk, slow.topic, slow.bytesPerSecond);
 const tls = isEncrypted === true
@@ -33,7 +35,7 @@ const tls = isEncrypted === true
   : {};
 const server = await startServer(platform, settingsWith({ data: dataPath, port: 0, httpPort: 0, ...tls }), {
   log: (level, message) => {
-    if (level !== "info") process.stderr.write(`${level}: ${message}\n`);
+    if (level === "error" || (level === "warn" && !isQuiet)) process.stderr.write(`${level}: ${message}\n`);
   },
 });
 

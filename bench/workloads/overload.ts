@@ -2,10 +2,13 @@
  * `overload-readers`, `overload-burst`: the broker's memory, and what another client waits for, while one face is overrun.
  * That client writes a small record to a topic of its own and reads it back, over native frames and over HTTP in turn. Its
  * files are not slowed down: what it waits for is the broker, and the load, which is made in the same process.
+ * SENTINEL_BENCH_FACES names some faces, with commas.
  */
 import { equal } from "node:assert/strict";
 import { connect as connectSocket, type Socket } from "node:net";
+import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
+import { LIMITS } from "../../src/base/limits.ts";
 import { connectNative, type NativeClient } from "../../src/client/native_client.ts";
 import { produceApi } from "../../src/protocols/kafka/wire/messages/produce.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
@@ -18,8 +21,9 @@ import { comparisonOf } from "../rounds.ts";
 import { processorMs, residentBytes, startServerProcess } from "../server_process.ts";
 import { type BenchContext, besideFigure, loneFigure, type Workload } from "../workload.ts";
 
-const FULL = { readers: 500, idleMs: 2_000, loadMs: 10_000 };
+const FULL = { readers: 500, idleMs: 4_000, loadMs: 12_000 };
 const SMOKE = { readers: 2, idleMs: 50, loadMs: 100 };
+const BUDGET = { of: "value", atMost: Math.floor(LIMITS.binaryBytesMax / 1e6) } as const;
 const TOPIC = "large";
 const RECORD_BYTES = 1_000_000;
 const DISK_BYTES_PER_SECOND = 10_000_000;
@@ -74,6 +78,7 @@ const WRITERS: Readonly<Record<string, (broker: Running, value: Uint8Array<Array
 async function start({ platform: { network, clock }, directory }: BenchContext, face: string, options: object = {}) {
   const { addresses, processId, kill } = await startServerProcess("broker", {
     dataPath: `${directory}/${face}`,
+    isQuiet: true,
     ...options,
   });
   const connect = () =>
@@ -102,18 +107,14 @@ async function writeAndRead(broker: Running, isHttp: boolean): Promise<void> {
 /** A wait counts for each turn that it makes the client miss. */
 async function watch(broker: Running, durationMs: number) {
   const timesMs: number[] = [];
-  let [refused, mostBytes] = [0, 0];
-  const sample = async () => mostBytes = Math.max(await residentBytes(broker.processId), mostBytes);
-  const sampler = setInterval(sample, 100);
+  let refused = 0;
   for (let turn = 0, endMs = performance.now() + durationMs; turn === 0 || performance.now() < endMs; turn++) {
     const startMs = performance.now();
     await writeAndRead(broker, turn % 2 === 1).catch(() => refused += 1);
     for (let ms = performance.now() - startMs; ms > 0; ms -= OTHER_EVERY_MS) timesMs.push(ms);
     await pause(OTHER_EVERY_MS);
   }
-  clearInterval(sampler);
-  await sample();
-  return { p99Ms: timesMs.sort((left, right) => left - right)[Math.floor(0.99 * timesMs.length)]!, refused, mostBytes };
+  return { p99Ms: timesMs.sort((left, right) => left - right)[Math.floor(0.99 * timesMs.length)]!, refused };
 }
 
 /** `begin` starts the load, and gives what it does every `everyMs`. */
@@ -124,13 +125,17 @@ async function measure(
 ): Promise<Figure[]> {
   const { idleMs, loadMs } = isSmoke ? SMOKE : FULL;
   // What is made or compiled at first must not count.
-  await watch(broker, idleMs / 2);
+  await watch(broker, idleMs / 4);
   const idle = await watch(broker, idleMs);
+  const idleBytes = await residentBytes(broker.processId);
+  let mostBytes = idleBytes;
+  const sampler = setInterval(async () => mostBytes = Math.max(await residentBytes(broker.processId), mostBytes), 100);
   const timer = setInterval(await begin(), everyMs);
   const loaded = await watch(broker, loadMs);
   clearInterval(timer);
+  clearInterval(sampler);
   return [
-    loneFigure({ workload, figure: `${face}_added_mb`, unit: "MB" }, (loaded.mostBytes - idle.mostBytes) / 1e6),
+    loneFigure({ workload, figure: `${face}_added_mb`, unit: "MB", target: BUDGET }, (mostBytes - idleBytes) / 1e6),
     loneFigure({ workload, figure: `${face}_other_refused`, unit: "" }, loaded.refused),
     besideFigure(
       { workload, figure: `${face}_other_p99_ms`, unit: "ms", beside: "idle", target: { of: "ratio", atMost: 5 } },
@@ -200,7 +205,8 @@ function onFaces(name: string, summary: string, faces: object, runOne: typeof bu
     summary,
     async run(context) {
       const figures: Figure[] = [];
-      for (const face of Object.keys(faces).slice(0, context.isSmoke ? 1 : undefined)) {
+      const named = process.env["SENTINEL_BENCH_FACES"]?.split(",") ?? Object.keys(faces);
+      for (const face of named.slice(0, context.isSmoke ? 1 : undefined)) {
         context.progress(face);
         figures.push(...await runOne(context, name, face));
       }

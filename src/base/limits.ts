@@ -38,8 +38,15 @@ export const LIMITS = {
    * socket is read.
    */
   binaryBytesMax: 512 * MIB,
-  /** The part of it that answers may take, over HTTP too, until their clients have taken them: requests have the rest. */
-  answerBytesMax: 256 * MIB,
+  /**
+   * The part of it that answers may take, over HTTP too, until their clients have taken them: requests have the rest. Until
+   * the runtime has collected them, answers take two to three times their size.
+   */
+  answerBytesMax: 144 * MIB,
+  /** A read or a write up to this size has a reserve of memory, and does not wait behind large ones. */
+  smallRequestBytesMax: 64 * KIB,
+  /** Reads that have waited for memory go one after another. A slow one holds up the next for so long. */
+  waitingReadMsMax: 4,
   /** Connections on the binary port. The operating system's queue holds the next ones. */
   connectionsMax: 10_000,
   /** Of them from one address. The rest is for others, whom one client alone cannot lock out. */
@@ -177,7 +184,7 @@ export const LIMITS = {
   /** HTTP: bytes of bodies in work at once. */
   httpBodiesBytesMax: 256 * MIB,
   /** HTTP: bytes of large answers that callers have not taken yet. They count in `answerBytesMax`, too. */
-  httpAnswersBytesMax: 256 * MIB,
+  httpAnswersBytesMax: 144 * MIB,
   /** HTTP: while there is no room for a record, answers are cut of which nothing was taken for so long. */
   httpAnswerStallMsMax: 10_000,
   /** HTTP: long polls and streams that wait at once. */
@@ -240,7 +247,7 @@ export const LIMITS = {
   produceWaitsMax: 10_000,
   /** Large batches that are opened or compressed at once before they are appended: each may take `decompressedBytesMax` twice. */
   produceConversionsMax: 4,
-  /** Bytes of appended and not yet written data in the whole broker. */
+  /** Memory of records that wait to be stored, in the whole broker. The last quarter is for small requests. */
   brokerPendingBytesMax: 256 * MIB,
   /** The newest part of each partition that is kept in memory, so that readers at the tail touch no file. */
   tailCacheBytesMax: 2 * MIB,
@@ -462,6 +469,9 @@ export const LIMITS = {
   raftElectionMs: 1_000,
   /** Four heartbeats fit into an election timeout: one lost or late heartbeat starts no election. */
   raftHeartbeatMs: 250,
+  /** A group whose log has not grown for so long is quiet, and has fewer heartbeats. */
+  raftQuietAfterMs: 4_000,
+  raftQuietHeartbeatMs: 750,
   /** Raft: how often each group looks at the time. */
   raftTickMs: 50,
   /** Raft: messages of one group that wait while a vote is stored; more are dropped, as a network may do. */

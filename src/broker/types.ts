@@ -20,6 +20,8 @@ export type Acks = "none" | "leader" | "all";
 export type DurabilityReached = "memory" | "os" | "interval" | "fsync" | "quorum-fsync";
 
 export interface ProduceOptions {
+  /** The producer is new, and this is not its first batch: `out_of_order_sequence` unless the partition knows it. */
+  readonly followsFirst?: boolean;
   readonly acks: Acks;
   /** Append only if the partition's next offset is this (HTTP If-Match); else `offset_mismatch` with `tail`. */
   readonly expectedOffset?: Offset;
@@ -88,6 +90,11 @@ export interface FetchRequest {
   readonly maxBytes: number;
   /** Somebody looks at the log and consumes nothing: the read counts in no metric. */
   readonly isPeek?: boolean;
+  /**
+   * For a caller who must find memory before it gets much. If there is more than `LIMITS.smallRequestBytesMax`, or it is not
+   * in memory, the answer comes at once and without batches; see `isWithheld`.
+   */
+  readonly isSmallOnly?: boolean;
   /** Asked before each look into the log: what the answers of all callers may take. Absent: it counts elsewhere. */
   readonly memory?: ReadMemory;
 }

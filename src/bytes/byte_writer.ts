@@ -23,6 +23,11 @@ export class ByteWriter {
     return this.#bytes.subarray(0, this.at);
   }
 
+  /** What was written, in memory of its own. */
+  copy(): Uint8Array {
+    return this.#bytes.slice(0, this.at);
+  }
+
   uint8(value: number): void {
     const at = this.#reserve(1);
     this.#bytes[at] = value;

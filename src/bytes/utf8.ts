@@ -53,7 +53,7 @@ export function utf8Bytes(text: string): number {
 
 /** Writes the text at `at` and returns the position after it. The room (`utf8Bytes`) must be there. */
 export function writeUtf8(into: Uint8Array, at: number, text: string): number {
-  if (text.length <= SHORT_BYTES) {
+  if (text.length <= 2 * SHORT_BYTES) {
     let unit = 0;
     let index = 0;
     for (; index < text.length && (unit = text.charCodeAt(index)) < 0x80; index++) into[at + index] = unit;

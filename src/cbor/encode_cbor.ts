@@ -8,6 +8,9 @@ import { ByteWriter } from "../bytes/byte_writer.ts";
 import { utf8Bytes } from "../bytes/utf8.ts";
 
 const TWO_POW_32 = 4_294_967_296;
+/** Small items are written here and copied out: a new writer costs more than the rest of a short answer. */
+const SCRATCH_BYTES = 1_000;
+let scratch = new ByteWriter(SCRATCH_BYTES);
 
 /**
  * What can be written. Members that are undefined are left out. A bigint must fit into 64 bits (unsigned, or as CBOR's
@@ -23,10 +26,13 @@ export type CborInput =
   | readonly CborInput[]
   | { readonly [key: string]: CborInput | undefined };
 
-/** The item's bytes. Members keep their order. Lone surrogates of a text turn into U+FFFD. */
-export function encodeCbor(value: CborInput): Uint8Array {
-  const writer = new ByteWriter(512);
+/** The item's bytes. Members keep their order. Lone surrogates of a text turn into U+FFFD. A good guess saves copies. */
+export function encodeCbor(value: CborInput, expectedBytes = 0): Uint8Array {
+  const writer = expectedBytes > SCRATCH_BYTES ? new ByteWriter(512 + expectedBytes) : scratch;
+  writer.at = 0;
   writeItem(writer, value);
+  if (writer.at <= SCRATCH_BYTES) return writer.copy();
+  if (writer === scratch) scratch = new ByteWriter(SCRATCH_BYTES);
   return writer.written;
 }
 

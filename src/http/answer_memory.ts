@@ -5,7 +5,8 @@
  */
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
-import type { ReadMemory } from "../broker/types.ts";
+import { ReadQueue } from "../broker/fetch/read_queue.ts";
+import type { PendingRoom, ReadMemory } from "../broker/types.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { HttpAppOptions, HttpLimits, SharedMemory } from "./http_options.ts";
 
@@ -28,14 +29,20 @@ const ORDINARY_BYTES = LIMITS.fetchBytesDefault;
 /** Given out although nothing is left. The buffers of a socket hold it, whether its caller reads or not. */
 const GRANT_BYTES_MIN = 32 * 1024;
 
+/** Of reads that are in work at once. Each makes several times its size in texts, which only the collector takes back. */
+const READING_BYTES_MAX = 16 * ORDINARY_BYTES;
+
 export class AnswerMemory implements ReadMemory {
   readonly #options: AnswerMemoryOptions;
   /** When something was last taken of each; the one that is stalled for longest comes first. */
   readonly #unsent = new Map<UnsentAnswer, number>();
+  readonly #waiting: ReadQueue;
   #heldBytes = 0;
+  #readingBytes = 0;
 
   constructor(options: AnswerMemoryOptions) {
     this.#options = options;
+    this.#waiting = new ReadQueue(options.clock, (bytes) => this.take(bytes));
   }
 
   get heldBytes(): number {
@@ -47,11 +54,20 @@ export class AnswerMemory implements ReadMemory {
     const largeBytes = Math.floor(this.#leftForLargeBytes / 2);
     const bytes = Math.min(wantedBytes, Math.max(largeBytes, ordinaryBytes, GRANT_BYTES_MIN));
     this.hold(bytes);
+    this.#readingBytes += bytes;
     return bytes;
+  }
+
+  /** A batch is read whole, however little is granted. So while much is held or being read, large reads take turns. */
+  awaitRoom(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): PendingRoom | null {
+    const isCalm = this.#leftForLargeBytes > 0 && this.#readingBytes < READING_BYTES_MAX && this.#waiting.isEmpty;
+    return isCalm || hasAtMost?.(LIMITS.smallRequestBytesMax) ? null : this.#waiting.join(wantedBytes);
   }
 
   giveBack(bytes: number): void {
     this.hold(-bytes);
+    this.#readingBytes -= bytes;
+    this.#waiting.noteRead();
   }
 
   /** Counts bytes that are there already; negative when they are gone. */

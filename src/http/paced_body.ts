@@ -13,16 +13,18 @@ export interface BodySource {
 
 /** The buffers of a socket hold as much, whether its caller reads or not. */
 const SENT_AT_ONCE_BYTES_MAX = 64 * 1024;
-const PIECE_BYTES_MAX = 256 * 1024;
+const PIECE_BYTES_MAX = 128 * 1024;
 const NOTHING = new Uint8Array(0);
 
 /** The answer itself, or the same with a paced body when it is whole and large. */
 export function paceAnswer(exchange: Exchange, response: Response, memory: AnswerMemory): Response {
   const { body } = exchange;
-  if (body === null || body.length <= SENT_AT_ONCE_BYTES_MAX || exchange.isHead || response.body === null) {
+  // Not by `response.body`: to ask for it makes a copy.
+  if (body === null || body.length <= SENT_AT_ONCE_BYTES_MAX || exchange.isHead || response.status === 304) {
     return response;
   }
   let unsent = typeof body === "string" ? encodeUtf8(body) : body;
+  exchange.body = null;
   exchange.context.keepOpen();
   const { status, headers } = response;
   headers.set("content-length", String(unsent!.length));

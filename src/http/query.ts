@@ -6,8 +6,9 @@ import { SentinelError } from "../base/errors.ts";
 export type QueryReader<Query> = (url: string) => Query;
 
 export function queryReader<Schema extends z.ZodType>(schema: Schema): QueryReader<z.output<Schema>> {
-  const none = schema.safeParse({});
+  let none: z.ZodSafeParseResult<z.output<Schema>> | undefined;
   return (url) => {
+    none ??= schema.safeParse({});
     const start = url.indexOf("?");
     if (none.success && (start === -1 || start === url.length - 1)) return none.data;
     const parameters = parseQuery(start === -1 ? "" : url.slice(start + 1));

@@ -83,7 +83,7 @@ class RecordStream implements BodySource {
       let page = first;
       while (true) {
         if (page !== null) {
-          this.#last = { ...page, records: [] };
+          this.#last = { records: [], tails: page.tails, problems: page.problems };
           if (page.records.length > 0) return this.#records(page);
           if (this.#idleMs() >= this.#options.idleMsMax) return this.#end("idle");
           // A first piece at once: servers send the answer's head with it, and many clients wait for that.
@@ -151,7 +151,9 @@ class RecordStream implements BodySource {
     this.#recordsLeft -= page.records.length;
     this.#quietSinceMs = this.#app.clock.monotonicMs();
     this.#idleSinceMs = this.#quietSinceMs;
-    return this.form.records(page);
+    const bytes = this.form.records(page);
+    page.release?.();
+    return bytes;
   }
 
   #end(reason: EndReason): Uint8Array | null {

@@ -14,6 +14,8 @@ export interface Page {
   readonly tails: ReadonlyMap<PartitionId, Offset>;
   /** Partitions that could not be read while others gave records. */
   readonly problems: readonly SentinelError[];
+  /** Gives back the memory that the records lie in, once they are copied. It need not be called. */
+  readonly release?: () => void;
 }
 
 export interface PageOptions {
@@ -179,8 +181,12 @@ export class TopicReader {
   async #cut(parts: readonly FetchedPartition[], options: PageOptions): Promise<Page> {
     // Compressed batches are larger when they are opened.
     const maxBytes = this.#app.memory.take(options.maxBytes);
+    const release = (): void => parts.forEach(({ batches }) => batches.forEach(({ lease }) => lease?.release()));
     try {
-      return await this.#cutPage(parts, { ...options, maxBytes });
+      return { ...await this.#cutPage(parts, { ...options, maxBytes }), release };
+    } catch (thrown) {
+      release();
+      throw thrown;
     } finally {
       this.#app.memory.giveBack(maxBytes);
     }

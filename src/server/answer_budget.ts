@@ -1,16 +1,13 @@
 import { LIMITS } from "../base/limits.ts";
+import { ReadQueue } from "../broker/fetch/read_queue.ts";
 import type { PendingRoom, ReadMemory } from "../broker/types.ts";
+import type { Clock } from "../platform/clock.ts";
 import type { ByteBudget } from "./byte_budget.ts";
 
 /** Granted even when little is left, so that a reader goes on in small steps. */
-const GRANT_BYTES_MIN = 64 * 1024;
+const GRANT_BYTES_MIN = LIMITS.smallRequestBytesMax;
 /** So much more may be held for readers that lack no more than that grant. */
 const RESERVE_SHARE = 0.25;
-
-interface WaitingRead {
-  readonly wantedBytes: number;
-  readonly grant: (bytes: number) => void;
-}
 
 /**
  * The part of all connections' memory that answers may take: from when their records are read until their clients have
@@ -22,11 +19,12 @@ export class AnswerBudget implements ReadMemory {
   readonly bytesMax: number;
   readonly #shared: ByteBudget;
   #heldBytes = 0;
-  readonly #waiting = new Set<WaitingRead>();
+  readonly #waiting: ReadQueue;
 
-  constructor(shared: ByteBudget, bytesMax: number) {
+  constructor(clock: Clock, shared: ByteBudget, bytesMax: number) {
     this.#shared = shared;
     this.bytesMax = bytesMax;
+    this.#waiting = new ReadQueue(clock, (bytes) => this.#hasRoomFor(bytes) ? this.take(bytes) : null);
   }
 
   get heldBytes(): number {
@@ -39,7 +37,7 @@ export class AnswerBudget implements ReadMemory {
 
   /** Whether a read waits for room. */
   get isWanted(): boolean {
-    return this.#waiting.size > 0;
+    return !this.#waiting.isEmpty;
   }
 
   /** At most half of what is left, so that one client never takes it all, but never less than a small grant. */
@@ -50,10 +48,11 @@ export class AnswerBudget implements ReadMemory {
     return bytes;
   }
 
-  /** Wakes no waiter: the answer that was read is about to count, and its connection tells of it with `change`. */
+  /** Wakes no waiter at once: the answer that was read is about to count, and its connection tells of it with `change`. */
   giveBack(bytes: number): void {
     this.#shared.change(-bytes);
     this.#heldBytes -= bytes;
+    this.#waiting.noteRead();
   }
 
   /** So many bytes of answers more are held; fewer when it is negative. */
@@ -67,20 +66,11 @@ export class AnswerBudget implements ReadMemory {
     if (this.#hasRoomFor(wantedBytes) && !this.isWanted) return null;
     const hasReserve = this.#heldBytes < this.bytesMax * (1 + RESERVE_SHARE) && !this.#shared.isFull;
     if (hasReserve && hasAtMost?.(GRANT_BYTES_MIN)) return null;
-    let grant: (bytes: number) => void = () => {};
-    const result = new Promise<number>((resolve) => grant = resolve);
-    const read = { wantedBytes, grant };
-    this.#waiting.add(read);
-    return { result, cancel: () => void (this.#waiting.delete(read) && grant(0)) };
+    return this.#waiting.join(wantedBytes);
   }
 
-  /** Each grant counts at once, and decides whether there is room for the next one. */
   admitWaiting(): void {
-    for (const read of this.#waiting) {
-      if (!this.#hasRoomFor(read.wantedBytes)) return;
-      this.#waiting.delete(read);
-      read.grant(this.take(read.wantedBytes));
-    }
+    this.#waiting.admit();
   }
 
   /** A batch comes whole, however little is granted: there must be room for an ordinary one. */

@@ -127,7 +127,7 @@ export class BinaryConnection {
       bodyBytesMax: this.#limits.frameBytesMax,
       ...(options.buffers === undefined ? {} : { buffers: options.buffers }),
     });
-    this.#share = (options.budget ?? new ByteBudget(Infinity)).open();
+    this.#share = (options.budget ?? new ByteBudget(options.clock, Infinity)).open();
     this.#lastActiveMs = this.#openedMs = options.clock.monotonicMs();
   }
 
@@ -292,8 +292,8 @@ export class BinaryConnection {
   }
 
   #pauseLeftMs(): number {
-    const pausedUntilMs = this.#kafka?.pausedUntilMs ?? -Infinity;
-    return pausedUntilMs - this.#options.clock.monotonicMs();
+    const pausedUntilMs = this.#kafka?.pausedUntilMs;
+    return pausedUntilMs === undefined ? 0 : pausedUntilMs - this.#options.clock.monotonicMs();
   }
 
   async #untilPauseIsOver(): Promise<void> {

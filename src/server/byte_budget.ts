@@ -1,3 +1,4 @@
+import type { Clock } from "../platform/clock.ts";
 import { AnswerBudget } from "./answer_budget.ts";
 
 /**
@@ -14,9 +15,9 @@ export class ByteBudget {
   /** The one that reads on although the budget is full. */
   #overdrawer: BudgetShare | null = null;
 
-  constructor(bytesMax: number, answerBytesMax: number = bytesMax / 2) {
+  constructor(clock: Clock, bytesMax: number, answerBytesMax: number = bytesMax / 2) {
     this.bytesMax = bytesMax;
-    this.answers = new AnswerBudget(this, answerBytesMax);
+    this.answers = new AnswerBudget(clock, this, answerBytesMax);
   }
 
   get heldBytes(): number {

@@ -195,7 +195,7 @@ class ServerParts implements Server {
   readonly #platform: Platform;
   readonly #settings: Settings;
   readonly #hooks: ServerHooks;
-  readonly #budget = new ByteBudget(LIMITS.binaryBytesMax, LIMITS.answerBytesMax);
+  readonly #budget: ByteBudget;
   readonly #gate: Gate;
   readonly #kafkaGate: Gate;
   readonly #diskTimes: DiskTimes;
@@ -218,6 +218,7 @@ class ServerParts implements Server {
     { broker, gate, kafkaGate, diskTimes, node, bucket }: OpenedParts,
   ) {
     this.#platform = platform;
+    this.#budget = new ByteBudget(platform.clock, LIMITS.binaryBytesMax, LIMITS.answerBytesMax);
     this.#settings = settings;
     this.#hooks = hooks;
     this.broker = broker;
@@ -289,6 +290,14 @@ class ServerParts implements Server {
     this.#certificate?.stop();
     // First, and while clients can still ask who leads now.
     await this.broker.handOver(Math.min(deadlineMs, LIMITS.raftElectionMs));
+    // Producers that come once more are told who leads. Those that find the door closed must look for it, which is slower.
+    if (
+      this.broker.describeCluster().nodes.length > 1 && this.#binaryListeners.some((each) => each.activeConnections > 0)
+    ) {
+      await new Promise<void>((resolve) =>
+        this.#platform.clock.after(Math.min(deadlineMs / 10, LIMITS.raftHeartbeatMs), resolve)
+      );
+    }
     this.broker.endWaits();
     this.#app?.stop();
     // Storage needs its share of the time: requests get most of it, and are cut then.

@@ -60,6 +60,15 @@ test("a record above the ordinary size has half of the room, and never the last 
   assert.throws(() => answers.assertRoomFor(32 * KIB + 1), { code: "overloaded" });
 });
 
+test("while 16 MiB are being read, the next large read waits its turn and gets an ordinary size", async () => {
+  const answers = memory(128 * MIB);
+  answers.take(16 * MIB - 1);
+  assert.equal(answers.awaitRoom(50 * MIB), null);
+  answers.take(1);
+  assert.equal(answers.awaitRoom(50 * MIB, () => true), null);
+  assert.equal(await answers.awaitRoom(50 * MIB)!.result, MIB);
+});
+
 const RECORD_BYTES = 2 * MIB;
 const largeRecord = () =>
   buildRecordBatch([{ key: null, value: new Uint8Array(RECORD_BYTES).fill(0x61), headers: [] }], { nowMs: 1 });
@@ -164,9 +173,11 @@ test(
       const accept = ["application/json", "application/x-ndjson", "application/cbor"][at % 3];
       caller.pause();
       caller.send(`GET ${FIRST}?maxBytes=52428800&limit=1000 HTTP/1.1\r\nHost: localhost\r\nAccept: ${accept}\r\n\r\n`);
+      // 9 MB each: more than the sockets' buffers take. One after another, since reads at the same time get less.
+      while (Math.floor(await heldBytes() / 1e6) !== 9 * (at + 1)) {
+        await new Promise((resolve) => setTimeout(resolve, 20));
+      }
     }
-    // 9 MB each: more than the sockets' buffers take.
-    while (await heldBytes() < 3 * 9_000_000) await new Promise((resolve) => setTimeout(resolve, 20));
     const page = await (await fetch(broker.http + FIRST)).json();
     assert.equal(page.records[0].value.length, 900_000);
     for (const caller of callers) caller.end();

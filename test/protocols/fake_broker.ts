@@ -1,4 +1,5 @@
 /** A small broker in memory for tests of the protocols alone: topics, arrays of batches, fetches that wait. */
+import { LIMITS } from "../../src/base/limits.ts";
 import type { Epoch, Offset, PartitionId, TimestampMs } from "../../src/base/ids.ts";
 import { SentinelError } from "../../src/base/errors.ts";
 import { NO_ACCESS } from "../broker/no_access.ts";
@@ -206,6 +207,17 @@ export class FakeBroker implements BrokerApi {
   }
 
   fetch(request: FetchRequest): PendingFetch {
+    const { result, cancel } = this.#fetch(request);
+    if (!request.isSmallOnly) return { result, cancel };
+    const isSmall = ({ batches, highWatermark }: FetchedPartition): boolean =>
+      batches.at(-1)?.endOffset === highWatermark && batches[0]!.sizeBytes <= LIMITS.smallRequestBytesMax;
+    return {
+      result: result.then((parts) => parts.map((part) => isSmall(part) ? part : { ...part, batches: [] })),
+      cancel,
+    };
+  }
+
+  #fetch(request: FetchRequest): PendingFetch {
     const read = (): FetchedPartition[] => request.partitions.map((part) => this.#read(part));
     // "latest" and "earliest" mean the ends at the time of the call.
     const resolved = read();

@@ -1,10 +1,12 @@
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
+import { LIMITS } from "../../src/base/limits.ts";
 import { ByteBudget } from "../../src/server/byte_budget.ts";
 import { turns } from "./fake_connection.ts";
+import { ManualClock } from "../manual_clock.ts";
 
 test("a read is granted half of what answers may still take, and never less than a small part", () => {
-  const budget = new ByteBudget(3_000_000, 1_000_000);
+  const budget = new ByteBudget(new ManualClock(), 3_000_000, 1_000_000);
   const { answers } = budget;
   equal(answers.take(900_000), 500_000);
   equal(answers.take(100_000), 100_000);
@@ -17,7 +19,7 @@ test("a read is granted half of what answers may still take, and never less than
 });
 
 test("answers get no room while requests have taken all of it", () => {
-  const budget = new ByteBudget(1_000, 500);
+  const budget = new ByteBudget(new ManualClock(), 1_000, 500);
   budget.change(1_000);
   const room = budget.answers.awaitRoom(100);
   ok(room !== null);
@@ -29,7 +31,8 @@ test("answers get no room while requests have taken all of it", () => {
 });
 
 test("reads wait for room in their order, and what one is granted counts before the next is let in", async () => {
-  const { answers } = new ByteBudget(2_000, 1_000);
+  const clock = new ManualClock();
+  const { answers } = new ByteBudget(clock, 2_000, 1_000);
   equal(answers.awaitRoom(300), null);
   answers.change(1_000);
   const admitted: string[] = [];
@@ -47,6 +50,7 @@ test("reads wait for room in their order, and what one is granted counts before 
   await turns();
   deepEqual(admitted, ["second 0", "first 300"]);
   equal(answers.heldBytes, 1_000);
+  clock.advance(LIMITS.waitingReadMsMax);
   // The answer that was read is about to count: nobody comes in between.
   answers.giveBack(300);
   answers.change(200);
@@ -56,4 +60,18 @@ test("reads wait for room in their order, and what one is granted counts before 
   await turns();
   deepEqual(admitted, ["second 0", "first 300", "third 300"]);
   equal(answers.isWanted, false);
+});
+
+test("when much room comes at once, waiting reads go on one by one, with answers of ordinary size", () => {
+  const clock = new ManualClock();
+  const { answers } = new ByteBudget(clock, LIMITS.binaryBytesMax, LIMITS.answerBytesMax);
+  answers.change(answers.bytesMax);
+  for (let read = 0; read < 3; read++) answers.awaitRoom(LIMITS.fetchBytesMax);
+  answers.change(-answers.bytesMax);
+  for (const admitted of [1, 2, 3]) {
+    clock.advance(LIMITS.waitingReadMsMax - 1);
+    equal(answers.heldBytes, admitted * LIMITS.fetchBytesDefault);
+    clock.advance(1);
+  }
+  equal(answers.awaitRoom(LIMITS.fetchBytesMax), null);
 });

@@ -140,7 +140,7 @@ test("BinaryConnection takes only so many bytes, for only so long, from a client
 });
 
 test("many who have not signed in cannot fill the memory of all, and may still send what a sign-in needs", async () => {
-  const budget = new ByteBudget(4_000);
+  const budget = new ByteBudget(new ManualClock(), 4_000);
   const send = async (bytes: number, sentBytes = bytes): Promise<string> => {
     const stranger = serve({ signInBytesMax: 1_000, crowdedSignInBytesMax: 100 }, { asksCredentials: true, budget });
     stranger.connection.send(request(1, 0x5308, bytes - 10).slice(0, sentBytes));
@@ -408,7 +408,7 @@ async function listen(connectionsMax = 10, connectionsOfAddressMax = connections
 }
 
 test("connections read no further while all together hold what they may, and go on when there is room", async () => {
-  const budget = new ByteBudget(100);
+  const budget = new ByteBudget(new ManualClock(), 100);
   const [first, second] = [serve({}, { budget }), serve({}, { budget })];
   first.connection.send(request(1, 0x5308, 200));
   await turns();
@@ -430,7 +430,7 @@ test("connections read no further while all together hold what they may, and go 
 });
 
 test("of the connections inside a frame one reads on although nothing is left, then the next", async () => {
-  const budget = new ByteBudget(100);
+  const budget = new ByteBudget(new ManualClock(), 100);
   const [first, second] = [serve({}, { budget }), serve({}, { budget })];
   const frames = [request(1, 0x5308, 1_000), request(2, 0x5308, 1_000)];
   first.connection.send(frames[0]!.subarray(0, 500));
@@ -451,7 +451,7 @@ test("of the connections inside a frame one reads on although nothing is left, t
 });
 
 test("a connection that ends gives back what it held, and one that waits for room can end", async () => {
-  const budget = new ByteBudget(100);
+  const budget = new ByteBudget(new ManualClock(), 100);
   const [first, second] = [serve({}, { budget }), serve({}, { budget })];
   first.connection.send(request(1, 0x5308, 1_000));
   await turns();
@@ -468,7 +468,7 @@ test("a connection that ends gives back what it held, and one that waits for roo
 });
 
 test("while others wait for the memory of answers, who takes nothing of its replies is cut earlier", async () => {
-  const budget = new ByteBudget(2_000_000, 1_000);
+  const budget = new ByteBudget(new ManualClock(), 2_000_000, 1_000);
   const { connection, clock, served, session, lines, done } = serve({}, { budget });
   connection.isStalled = true;
   session.replyBytes = 5_000;

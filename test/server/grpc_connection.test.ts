@@ -20,7 +20,7 @@ const noSession = (): ProtocolSession => {
   throw new Error("No other protocol was spoken");
 };
 
-function serve(budget = new ByteBudget(LIMITS.binaryBytesMax)) {
+function serve(budget = new ByteBudget(new ManualClock(), LIMITS.binaryBytesMax)) {
   const connection = new FakeConnection();
   const clock = new ManualClock();
   const broker = new FakeBroker({ nowMs: () => clock.nowMs() });
@@ -112,7 +112,7 @@ test("A connection that never reads is bounded by the budget and cut; its answer
 });
 
 test("Connections that never read stay within the budget together, each with what it may always hold", async () => {
-  const budget = new ByteBudget(4 * 1024 * 1024);
+  const budget = new ByteBudget(new ManualClock(), 4 * 1024 * 1024);
   const value = new Uint8Array(100_000);
   const peers = Array.from({ length: 40 }, () => serve(budget));
   for (const { broker, begin, connection } of peers) {
@@ -154,4 +154,16 @@ test("A silent connection is asked whether it is there, and closed when nobody n
   deepEqual(await pass(2 * half + 1), ["goAway 0 NO_ERROR"]);
   await done;
   equal(connection.closed, "closed");
+});
+
+test("A call that needs little is answered while others wait for memory", async () => {
+  const budget = new ByteBudget(new ManualClock(), LIMITS.binaryBytesMax);
+  budget.answers.change(budget.answers.bytesMax);
+  for (const bytes of [LIMITS.smallRequestBytesMax, 100]) {
+    const { broker, begin, answers, served } = serve(budget);
+    broker.append("t", 0, buildRecordBatch([{ key: null, value: new Uint8Array(bytes), headers: [] }], { nowMs: 1 }));
+    begin(1, "Consume", CONSUME);
+    equal((await answers()).some((line) => line.startsWith("data")), bytes === 100);
+    served.cut("the test is over");
+  }
 });

@@ -61,6 +61,12 @@ export class Fetching {
   }
 }
 
+/** Whether there are records that a fetch with `isSmallOnly` did not bring. */
+export function isWithheld(answer: readonly FetchedPartition[]): boolean {
+  return answer.every(({ batches }) => batches.length === 0) &&
+    answer.some(({ error, offset, highWatermark }) => error === undefined && offset < highWatermark);
+}
+
 /** One partition of a fetch, its start resolved once: `latest` must not run ahead while the fetch waits. */
 interface Target {
   readonly request: FetchPartition;
@@ -194,7 +200,11 @@ class WaitingFetch {
   }
 
   async #readAll(): Promise<FetchedPartition[]> {
-    const { maxBytes, memory } = this.#request;
+    const { maxBytes, memory, isSmallOnly } = this.#request;
+    if (isSmallOnly && !this.#hasAtMost(LIMITS.smallRequestBytesMax)) {
+      this.#isFinished = true;
+      return await this.#readTargets(0, false);
+    }
     const room = memory?.awaitRoom?.(maxBytes, (bytes) => this.#hasAtMost(bytes)) ?? null;
     const grantedBytes = room === null ? memory?.take(maxBytes) ?? maxBytes : await this.#grantOf(room);
     if (room !== null && grantedBytes === 0) return await this.#readTargets(0, false);
@@ -327,6 +337,8 @@ async function readOn(replica: Replica, from: Offset, maxBytes: number): Promise
     for (; counted < batches.length; counted += 1) bytes += batches[counted]!.sizeBytes;
     const next = batches.at(-1)!.endOffset;
     if (bytes >= maxBytes || next >= replica.highWatermark) break;
+    // A batch comes whole: one more of this size would be read in vain.
+    if (batches.at(-1)!.sizeBytes > Math.max(maxBytes - bytes, LIMITS.smallRequestBytesMax)) break;
     // The bucket may be slow or fail: what is there should not wait for it.
     if (replica.past && next < replica.past.localStartOffset) break;
     const read = replica.read(next, maxBytes - bytes);

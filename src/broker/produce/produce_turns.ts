@@ -59,7 +59,7 @@ export class ProduceLanes {
 
   /** Whether batches of this partition are being prepared: new batches must queue behind them. */
   isBusy(partition: string): boolean {
-    return this.#lanes.has(partition);
+    return this.#count > 0 && this.#lanes.has(partition);
   }
 
   /** Runs `begin` in the partition's turn. The turn ends when `begin` has, not when what it has begun has. */

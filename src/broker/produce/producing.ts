@@ -13,6 +13,7 @@ import type { StepTimes } from "../counters.ts";
 import { Partitioner } from "./partitioner.ts";
 import type { PartitionerName } from "./partitioner.ts";
 import { buildRun, cutRun } from "./cut_run.ts";
+import { FirstBatches } from "./first_batches.ts";
 import type { Run } from "./cut_run.ts";
 import { ProduceLanes } from "./produce_turns.ts";
 import { ProducedCheck } from "./produced_check.ts";
@@ -48,6 +49,7 @@ interface CheckedBatch {
 export class Producing {
   readonly #options: ProducerOptions;
   readonly #partitioner: Partitioner;
+  readonly #firstBatches: FirstBatches;
   readonly #turns: TopicTurns;
   readonly #lanes = new ProduceLanes();
   /** Bytes of calls that are appended and not yet acknowledged. */
@@ -55,6 +57,7 @@ export class Producing {
 
   constructor(options: ProducerOptions) {
     this.#options = options;
+    this.#firstBatches = new FirstBatches(options.clock);
     this.#turns = new TopicTurns(options.topics);
     this.#partitioner = new Partitioner(options.partitioner);
   }
@@ -208,7 +211,7 @@ export class Producing {
     const partition = partitionName(topic.entry.name, run.partition);
     const { compression } = this.#options;
     const append = (stored: readonly RecordBatch[]): Promise<ProduceAck> =>
-      this.#append(topic, replicaOf(topic, run.partition), stored, options);
+      this.#append(topic, replicaOf(topic, run.partition), stored, options, 2);
     try {
       const isReady = !batches.some((batch) => mustBeConverted(batch, topic.settings)) &&
         !this.#lanes.isBusy(partition);
@@ -225,21 +228,33 @@ export class Producing {
     }
   }
 
-  async #append(
+  /** `copies`: how often the records are in memory. Those of which we have built batches are in their request, too. */
+  #append(
     topic: Topic,
     replica: Replica,
     batches: readonly RecordBatch[],
     options: ProduceOptions,
+    copies = 1,
+  ): Promise<ProduceAck> {
+    const store = (guarded: ProduceOptions) => this.#store(topic, replica, batches, guarded, copies);
+    return batches[0]!.hasProducerId ? this.#firstBatches.guard(replica, batches[0]!, options, store) : store(options);
+  }
+
+  async #store(
+    topic: Topic,
+    replica: Replica,
+    batches: readonly RecordBatch[],
+    options: ProduceOptions,
+    copies: number,
   ): Promise<ProduceAck> {
     const bytes = batches.reduce((sum, batch) => sum + batch.sizeBytes, 0);
-    if (this.#pendingBytes > 0 && this.#pendingBytes + bytes > LIMITS.brokerPendingBytesMax) {
-      throw new SentinelError(
-        "overloaded",
-        `${this.#pendingBytes} bytes wait to be stored; the limit is ${LIMITS.brokerPendingBytesMax}`,
-      );
+    const heldBytes = copies * bytes;
+    const bytesMax = LIMITS.brokerPendingBytesMax * (bytes <= LIMITS.smallRequestBytesMax ? 1 : 0.75);
+    if (this.#pendingBytes > 0 && this.#pendingBytes + heldBytes > bytesMax) {
+      throw new SentinelError("overloaded", `${this.#pendingBytes} bytes wait to be stored; the limit is ${bytesMax}`);
     }
-    this.#pendingBytes += bytes;
-    const release = (): void => void (this.#pendingBytes -= bytes);
+    this.#pendingBytes += heldBytes;
+    const release = (): void => void (this.#pendingBytes -= heldBytes);
     let isQueued = false;
     try {
       const { clock, stepTimes } = this.#options;
@@ -248,6 +263,7 @@ export class Producing {
       const appendedMs = clock.monotonicMs();
       stepTimes.queue.record(appendedMs - queuedMs);
       assertExpectedOffset(replica, options);
+      if (options.followsFirst) assertKnown(replica, batches[0]!);
       const { first, acknowledged, original } = appendBatches(replica, batches);
       // A queued batch takes room until it is stored, even if no caller waits for it.
       acknowledged.then(() => {
@@ -286,6 +302,15 @@ export class Producing {
     if (this.#options.inMemory || options.acks === "none") return "memory";
     return isReplicated(topic) ? "quorum-fsync" : topic.settings.replica.durability;
   }
+}
+
+function assertKnown(replica: Replica, { producerId, baseSequence }: RecordBatch): void {
+  // A replica that takes no records says why.
+  if (!replica.isLeader || replica.failure !== null || replica.producer(producerId) !== null) return;
+  throw new SentinelError(
+    "out_of_order_sequence",
+    `Producer ${producerId} sent sequence ${baseSequence} where 0 is due`,
+  );
 }
 
 function isReplicated({ entry }: Topic): boolean {

@@ -19,6 +19,7 @@ import type { GroupsApi } from "../groups/groups_api.ts";
 import type { KeyIndexes } from "../key_index/key_indexes.ts";
 import type { KeyLookup, KeyLookupRequest, KeysApi } from "../key_index/keys_api.ts";
 import type { PlacementApi } from "../placement/placement_api.ts";
+import { FirstBatches } from "../produce/first_batches.ts";
 import { TopicTurns } from "../produce/produce_turns.ts";
 import { isOffsetMismatch, type Producing } from "../produce/producing.ts";
 import type { ConfigEntry } from "../topics/config_entry.ts";
@@ -73,11 +74,13 @@ export class RoutedBroker implements BrokerApi, Leaders {
   readonly keys: KeysApi;
   readonly #options: RoutedBrokerOptions;
   readonly #broker: Broker;
+  readonly #firstBatches: FirstBatches;
   readonly #turns: TopicTurns;
 
   constructor(options: RoutedBrokerOptions) {
     const { broker } = options;
     this.#options = options;
+    this.#firstBatches = new FirstBatches(options.clock);
     this.#broker = broker;
     this.#turns = new TopicTurns(options.topics);
     this.counters = broker.counters;
@@ -135,7 +138,9 @@ export class RoutedBroker implements BrokerApi, Leaders {
     }
     const chosen = partition ?? this.#options.producing.nextPartition(this.#broker.partitionCount(topic) ?? 1);
     const asking = { isRepeatable: batch.hasProducerId, keepsArguments: true };
-    return await this.#atLeader(topic, chosen, "appendBatch", [topic, chosen, batch, options], asking);
+    const append = (guarded: ProduceOptions) =>
+      this.#atLeader(topic, chosen, "appendBatch", [topic, chosen, batch, guarded], asking);
+    return await this.#firstBatches.guard({ topic, partition: chosen }, batch, options, append);
   }
 
   allocateProducerId(): Promise<ProducerId> {
@@ -333,10 +338,12 @@ export class RoutedBroker implements BrokerApi, Leaders {
     const outcomes = await Promise.all(
       runs.map(async ({ partition, records: run, indexes }): Promise<ProduceOutcome> => {
         try {
-          const isRepeatable = options.producer !== undefined;
-          const ack = await this.#atLeader(topic, partition, "append", [topic, partition, run, options], {
-            isRepeatable,
-          });
+          const { producer } = options;
+          const append = (guarded: ProduceOptions) =>
+            this.#atLeader(topic, partition, "append", [topic, partition, run, guarded], { isRepeatable: !!producer });
+          const batch = producer && { ...producer, baseSequence: producer.sequences.get(partition) ?? 0 };
+          const ack =
+            await (batch ? this.#firstBatches.guard({ topic, partition }, batch, options, append) : append(options));
           return { ok: true, ack, indexes };
         } catch (error) {
           return { ok: false, partition, error, indexes };

@@ -3,6 +3,7 @@ import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { CallFailed } from "../../cluster/peers.ts";
 import type { Clock } from "../../platform/clock.ts";
+import { isWithheld } from "../fetch/fetching.ts";
 import type { FetchedPartition, FetchPartition, FetchRequest } from "../types.ts";
 import { isElsewhere, type NodeCalls, type Pending } from "./node_calls.ts";
 
@@ -88,14 +89,8 @@ export class RoutedFetch {
       const error = new SentinelError("not_leader", "The partition has no leader now");
       return { result: calls.pause().then(() => refused(error)), cancel: () => {} };
     }
-    const { memory, ...request } = this.#request;
-    const own = leader === calls.node && memory !== undefined ? { memory } : {};
-    const pending = calls.call(
-      leader,
-      "fetch",
-      [{ ...request, ...own, partitions, waitMs }],
-      waitMs + LIMITS.passedOnMsMax,
-    );
+    const request = { ...this.#request, partitions, waitMs };
+    const pending = leader === calls.node ? this.#call(leader, request) : this.#callWithinMemory(leader, request);
     const answer = async (): Promise<readonly FetchedPartition[]> => {
       try {
         return await pending.result;
@@ -106,6 +101,44 @@ export class RoutedFetch {
       }
     };
     return { result: answer(), cancel: () => pending.cancel() };
+  }
+
+  #call(leader: NodeId, request: FetchRequest): Pending<readonly FetchedPartition[]> {
+    return this.#options.calls.call(leader, "fetch", [request], request.waitMs + LIMITS.passedOnMsMax);
+  }
+
+  /** A fetch that waits for records holds no memory. When the leader has much, room is found here, and it is asked again. */
+  #callWithinMemory(leader: NodeId, { memory, ...request }: FetchRequest): Pending<readonly FetchedPartition[]> {
+    if (memory === undefined || request.isSmallOnly) return this.#call(leader, request);
+    const { clock } = this.#options;
+    const untilMs = clock.monotonicMs() + request.waitMs;
+    let [current, isCancelled]: [Pending<unknown> | null, boolean] = [null, false];
+    const step = <Result>(pending: Pending<Result>): Promise<Result> => {
+      current = pending;
+      if (isCancelled) pending.cancel();
+      return pending.result;
+    };
+    const fetch = async (): Promise<readonly FetchedPartition[]> => {
+      const small = await step(this.#call(leader, { ...request, isSmallOnly: true }));
+      if (!isWithheld(small)) return small;
+      const room = memory.awaitRoom?.(request.maxBytes) ?? null;
+      const maxBytes = room === null ? memory.take(request.maxBytes) : await step(room);
+      if (room !== null && maxBytes === 0) return small;
+      const partitions = request.partitions.map((each, at) =>
+        each.offset === "latest" && small[at]!.error === undefined ? { ...each, offset: small[at]!.offset } : each
+      );
+      const waitMs = Math.max(0, untilMs - clock.monotonicMs());
+      try {
+        return await step(this.#call(leader, { ...request, partitions, maxBytes, waitMs }));
+      } finally {
+        memory.giveBack(maxBytes);
+      }
+    };
+    const cancel = (): void => {
+      isCancelled = true;
+      current?.cancel();
+    };
+    return { result: fetch(), cancel };
   }
 }
 

@@ -2,6 +2,7 @@ import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { workWithin } from "../../broker/access/quotas.ts";
 import type { Cancelable } from "../../broker/groups/until_end.ts";
+import type { ReadMemory } from "../../broker/types.ts";
 import type { Cancel } from "../../platform/clock.ts";
 import type { HeaderField } from "./http2/hpack.ts";
 import type { Http2Stream, StreamReceiver } from "./http2/http2_stream.ts";
@@ -22,6 +23,7 @@ const RESPONSE: readonly HeaderField[] = [
 
 /** The connection's other calls, and the memory that they share. */
 export interface CallHost {
+  readonly readMemory: ReadMemory;
   /** So many bytes more are held of requests and of answers, or less. */
   change(requestBytes: number, answerBytes: number): void;
   /** The call waits for more of a large message than it may get by itself. */
@@ -84,6 +86,10 @@ export class GrpcCall implements StreamReceiver, CallContext {
       Math.min(timeoutMs, 0x7fff_ffff),
       () => this.fail(new SentinelError("timed_out", "deadline exceeded")),
     );
+  }
+
+  get readMemory(): ReadMemory {
+    return this.#host.readMemory;
   }
 
   get streamsReplies(): boolean {

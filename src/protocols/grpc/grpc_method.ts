@@ -2,6 +2,7 @@
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { RequestGate } from "../../broker/access/gate.ts";
+import type { ReadMemory } from "../../broker/types.ts";
 import type { Cancelable } from "../../broker/groups/until_end.ts";
 import type { RequestTimes } from "../../broker/request_times.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -33,6 +34,8 @@ export interface CallContext extends GrpcServices {
   send(framed: Uint8Array): Promise<boolean>;
   /** The end of the call cancels the wait. One at a time; null: it is over. */
   waitWith(wait: Cancelable | null): void;
+  /** What the reads of all connections share. */
+  readonly readMemory: ReadMemory;
   /** Waits until the connection may hold something to be sent; holds the answer, at most `wantedBytes`, from then on. */
   takeRoom(wantedBytes: number): Promise<number>;
   /** What is held to be sent; `drop` forgets it, when the peer takes nothing and others need the room. */

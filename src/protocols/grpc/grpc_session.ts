@@ -1,6 +1,6 @@
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
-import type { PendingRoom, ReadMemory } from "../../broker/types.ts";
+import type { ReadMemory } from "../../broker/types.ts";
 import { type CallHost, GrpcCall } from "./grpc_call.ts";
 import type { GrpcServices } from "./grpc_method.ts";
 import { OtherRequest } from "./other_request.ts";
@@ -13,8 +13,7 @@ import type { Http2Stream } from "./http2/http2_stream.ts";
 const GRANT_BYTES_MIN = 64 * 1024;
 
 /** Where reads of the log find room, or wait for it. */
-export interface AnswerRoom extends Pick<ReadMemory, "take"> {
-  awaitRoom(wantedBytes: number): PendingRoom | null;
+export interface AnswerRoom extends Required<ReadMemory> {
   /** So many bytes more are held; fewer when it is negative. */
   change(bytes: number): void;
 }
@@ -78,6 +77,10 @@ export class GrpcSession implements CallHost {
   /** Nothing more comes; the connection closes when all was taken. */
   get isOver(): boolean {
     return this.#http2.isOver;
+  }
+
+  get readMemory(): ReadMemory {
+    return this.#options.memory.answers;
   }
 
   get callCount(): number {

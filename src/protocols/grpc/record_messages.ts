@@ -4,7 +4,8 @@ import { type Offset, type PartitionId, partitionName } from "../../base/ids.ts"
 import { LIMITS } from "../../base/limits.ts";
 import { ByteReader } from "../../bytes/byte_reader.ts";
 import { ByteWriter } from "../../bytes/byte_writer.ts";
-import type { FetchedPartition, StartOffset } from "../../broker/types.ts";
+import { isWithheld } from "../../broker/fetch/fetching.ts";
+import type { FetchedPartition, FetchRequest, StartOffset } from "../../broker/types.ts";
 import { openBatch } from "../../records/compressed_batch.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { RecordCursor } from "../../records/record_cursor.ts";
@@ -43,6 +44,8 @@ export class RecordMessages {
   /** Where it ends, unless it follows: known from the first read on. */
   #end: Offset = Infinity;
   #isBegun = false;
+  /** The last read has left records in the log. */
+  #isBehind = false;
   /** The topic that was read first: one that was made again under the name is another. */
   #topicId: string | undefined;
   #batches: readonly RecordBatch[] = [];
@@ -110,16 +113,17 @@ export class RecordMessages {
   async #read(): Promise<void> {
     this.#call.hold(0, () => {});
     if (this.#isBegun) await this.#untilQuotaAllows();
-    const heldBytes = await this.#call.takeRoom(HELD_PER_BYTE * this.#options.maxBytes);
-    const maxBytes = Math.floor(heldBytes / HELD_PER_BYTE);
-    if (this.#call.isOver) return;
-    let fetched = await this.#fetch(maxBytes, 0);
-    const isAtEnd = fetched.error === undefined && fetched.batches.length === 0;
-    if (isAtEnd && this.#options.isFollowing && this.#isBegun && !this.#call.isOver) {
-      // A waiting call holds no memory, and its first read is small.
-      this.#call.hold(0, () => {});
-      fetched = await this.#fetch(Math.min(maxBytes, CHUNK_BYTES), LIMITS.fetchWaitMsMax);
+    if (!this.#isBehind) {
+      // A waiting call holds no memory, and one that keeps up does not wait behind those that need much.
+      const waitMs = this.#options.isFollowing && this.#isBegun ? LIMITS.fetchWaitMsMax : 0;
+      const maxBytes = Math.min(this.#options.maxBytes, LIMITS.smallRequestBytesMax);
+      const small = await this.#fetch({ maxBytes, waitMs, isSmallOnly: true, memory: this.#call.readMemory });
+      if (this.#call.isOver) return;
+      if (!isWithheld([small])) return this.#take(small);
     }
+    const heldBytes = await this.#call.takeRoom(HELD_PER_BYTE * this.#options.maxBytes);
+    if (this.#call.isOver) return;
+    const fetched = await this.#fetch({ maxBytes: Math.floor(heldBytes / HELD_PER_BYTE), waitMs: 0 });
     if (!this.#call.isOver) this.#take(fetched);
   }
 
@@ -139,7 +143,7 @@ export class RecordMessages {
     this.#call.waitWith(null);
   }
 
-  async #fetch(maxBytes: number, waitMs: number): Promise<FetchedPartition> {
+  async #fetch(request: Omit<FetchRequest, "partitions" | "minBytes">): Promise<FetchedPartition> {
     const { topic, partition } = this.#options;
     const pending = this.#call.broker.fetch({
       partitions: [{
@@ -147,11 +151,10 @@ export class RecordMessages {
         ...(this.#topicId === undefined ? {} : { topicId: this.#topicId }),
         partition,
         offset: this.#position,
-        maxBytes,
+        maxBytes: request.maxBytes,
       }],
       minBytes: 1,
-      waitMs,
-      maxBytes,
+      ...request,
     });
     this.#call.waitWith(pending);
     const [fetched] = await pending.result;
@@ -178,6 +181,7 @@ export class RecordMessages {
     }
     this.#position = fetched.offset;
     if (batches.length === 0) this.#checkNothing();
+    this.#isBehind = (batches.at(-1)?.endOffset ?? Infinity) < fetched.highWatermark;
     this.#batches = batches;
     this.#hold(batches, 0);
   }

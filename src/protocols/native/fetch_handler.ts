@@ -3,6 +3,7 @@ import { SentinelError } from "../../base/errors.ts";
 import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { FetchedPartition } from "../../broker/types.ts";
+import { encodeCbor } from "../../cbor/encode_cbor.ts";
 import type { Compression } from "../../platform/compression.ts";
 import { openBatch } from "../../records/compressed_batch.ts";
 import { isRecordsFault, readRecords } from "../../records/read_records.ts";
@@ -10,7 +11,7 @@ import type { StoredRecord } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { recordToCbor } from "../../records/record_form.ts";
 import type { HandlerContext } from "./handler_context.ts";
-import { type Payload, readPayload } from "./wire/payload.ts";
+import { readPayload } from "./wire/payload.ts";
 import { fetchRequest, type FetchRequestMessage } from "./wire/requests.ts";
 
 /** What a record costs in a reply besides its own bytes: the keys of its map, the numbers, the lengths. */
@@ -18,21 +19,23 @@ const RECORD_OVERHEAD_BYTES = 64;
 /** The same for a header: its pair and the two lengths. */
 const HEADER_OVERHEAD_BYTES = 8;
 
-/** Reads records of one partition, waiting for them when the request says so. */
-export async function handleFetch(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
+/** Reads records of one partition, waiting for them when the request says so. Answers with the encoded payload. */
+export async function handleFetch(context: HandlerContext, payload: Uint8Array): Promise<Uint8Array> {
   const request = readPayload(payload, fetchRequest);
   const maxBytes = context.replyBudget.take(request.maxBytes);
   try {
     const fetched = await fetchPartition(context, request, maxBytes);
     if (fetched.error !== undefined) throw fetched.error;
     const { records, next } = await collectRecords(fetched, context.compression, request);
-    return {
+    const reply = encodeCbor({
       records: records.map((record) => recordToCbor(record)),
       next,
       ...(fetched.topicId === undefined ? {} : { topicId: fetched.topicId }),
       highWatermark: fetched.highWatermark,
       logStart: fetched.logStart,
-    };
+    }, records.reduce((bytes, record) => bytes + recordBytes(record), 0));
+    for (const { lease } of fetched.batches) lease?.release();
+    return reply;
   } finally {
     context.replyBudget.release(maxBytes);
   }

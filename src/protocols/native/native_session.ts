@@ -139,7 +139,7 @@ export class NativeSession {
     for (const wait of this.#waits) wait.cancel();
   }
 
-  #dispatch(name: MessageName, payload: Uint8Array, lease: Lease | null): Payload | Promise<Payload> {
+  #dispatch(name: MessageName, payload: Uint8Array, lease: Lease | null): Payload | Promise<Payload | Uint8Array> {
     const context = this.#context;
     switch (name) {
       case "hello":

@@ -210,7 +210,7 @@ export const grpcCalls: FuzzTarget = {
           compression: platform.compression,
           memory: {
             isFull: false,
-            answers: { take: (bytes) => bytes, awaitRoom: () => null, change: () => {} },
+            answers: { take: (bytes) => bytes, giveBack: () => {}, awaitRoom: () => null, change: () => {} },
             hold: (requestBytes, answerBytes) => void (heldBytes = requestBytes + answerBytes),
             mayRead: () => true,
             untilRoom: () => Promise.resolve(),

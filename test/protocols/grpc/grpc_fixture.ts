@@ -56,7 +56,7 @@ export function openGrpc(options: GrpcOptions = {}, settings: Iterable<number> =
       get isFull() {
         return memory.isFull;
       },
-      answers: { take: (bytes) => bytes, awaitRoom: () => null, change: () => {} },
+      answers: { take: (bytes) => bytes, giveBack: () => {}, awaitRoom: () => null, change: () => {} },
       hold: (requestBytes, answerBytes) => void (memory.heldBytes = requestBytes + answerBytes),
       mayRead: () => !memory.isFull,
       untilRoom: () => new Promise((resolve) => memory.wake = resolve),

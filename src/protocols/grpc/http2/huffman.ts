@@ -19,8 +19,9 @@ const FIRST_CODE: Uint32Array = new Uint32Array(BITS_MAX + 2);
   let index = 0;
   for (let bits = 1; bits <= BITS_MAX; bits++) {
     FIRST_INDEX[bits] = index;
-    for (let byte = 0; byte < 256; byte++) {
-      if (Number.parseInt(CODE_BITS[byte]!, 36) === bits) SYMBOLS[index++] = byte;
+    const digit = bits.toString(36);
+    for (let byte = CODE_BITS.indexOf(digit); byte >= 0; byte = CODE_BITS.indexOf(digit, byte + 1)) {
+      SYMBOLS[index++] = byte;
     }
     FIRST_CODE[bits + 1] = (FIRST_CODE[bits]! + index - FIRST_INDEX[bits]!) * 2;
   }

@@ -20,6 +20,9 @@ export const BODY_HEADER_BYTES = 6;
 const HEAD_BYTES = FRAME_LENGTH_BYTES + BODY_HEADER_BYTES;
 /** Payloads up to this are copied behind their header: one slice costs a socket less than two. */
 const COPIED_PAYLOAD_BYTES = 4_096;
+/** Heads are written here and copied: to ask a small array for its buffer makes the runtime move it. */
+const HEAD = new Uint8Array(HEAD_BYTES);
+const HEAD_VIEW = new DataView(HEAD.buffer);
 
 /** The body of a native frame, taken apart. `payload` is a view. */
 export interface Frame {
@@ -61,9 +64,9 @@ export function encodeFrameHead(
   const length = BODY_HEADER_BYTES + payloadBytes;
   assert(length <= LIMITS.frameBytesMax, () => `A frame of ${length} bytes is above ${LIMITS.frameBytesMax}`);
   const bytes = new Uint8Array(HEAD_BYTES + roomBytes);
-  const view = new DataView(bytes.buffer);
-  view.setUint32(0, length);
-  view.setUint16(4, type);
-  view.setUint32(6, correlationId);
+  HEAD_VIEW.setUint32(0, length);
+  HEAD_VIEW.setUint16(4, type);
+  HEAD_VIEW.setUint32(6, correlationId);
+  bytes.set(HEAD);
   return bytes;
 }

@@ -39,7 +39,7 @@ export function readPayload<Schema extends z.ZodType>(
   throw new SentinelError("invalid_request", detail, { errors: faults });
 }
 
-/** Members that are undefined are left out; the rest must be what CBOR can say. */
-export function writePayload(value: Payload): Uint8Array {
-  return encodeCbor(value);
+/** Members that are undefined are left out; the rest must be what CBOR can say. Bytes are a payload that is written already. */
+export function writePayload(value: Payload | Uint8Array): Uint8Array {
+  return value instanceof Uint8Array ? value : encodeCbor(value);
 }
