@@ -2,6 +2,8 @@ import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { fetchApi, type FetchRequest } from "../../../src/protocols/kafka/wire/messages/fetch.ts";
 import type { MessageInput } from "../../../src/schema/message_schema.ts";
+import { buildRecordBatch } from "../../../src/records/build_batch.ts";
+import { emptyBatch } from "../../../src/records/rebuild_batch.ts";
 import { parseRecordBatch, RecordBatch } from "../../../src/records/record_batch.ts";
 import { produce } from "../../broker/broker_fixture.ts";
 import { type KafkaFixture, openKafka } from "./kafka_fixture.ts";
@@ -196,4 +198,17 @@ test("a follower is refused", async () => {
   await using kafka = await open();
   const answer = await kafka.call(fetchApi, 12, request([{}], { replicaId: 2 }));
   deepEqual([answer.errorCode, answer.responses], [31, []]);
+});
+
+test("control batches and empty ones are left out, unless they end the answer", async () => {
+  await using kafka = await open(1);
+  const batch = (baseOffset: number, isControl = false) =>
+    buildRecordBatch([{ key: null, value: null, headers: [] }], { nowMs: 1, baseOffset, isControl });
+  const batches = [batch(0, true), emptyBatch(batch(1)), batch(2), batch(3, true), batch(4, true)];
+  const fetch = kafka.broker.fetch.bind(kafka.broker);
+  kafka.broker.fetch = (asked) => ({
+    result: fetch(asked).result.then(([part]) => [{ ...part!, batches }]),
+    cancel() {},
+  });
+  deepEqual(baseOffsets((await fetchPartitions(kafka, request([{}])))[0]!.records), [2, 4]);
 });

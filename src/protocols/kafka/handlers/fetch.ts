@@ -1,5 +1,6 @@
 import { LIMITS } from "../../../base/limits.ts";
 import type { FetchedPartition, FetchPartition } from "../../../broker/types.ts";
+import type { RecordBatch } from "../../../records/record_batch.ts";
 import { answerThrown, type ErrorAnswer } from "../error_answer.ts";
 import {
   type AskedPartition,
@@ -151,8 +152,16 @@ function toResponse(fetched: FetchedPartition, committedOnly: boolean, context: 
     abortedTransactions: committedOnly ? [] : null,
     preferredReadReplica: -1,
     // Never null, which librdkafka cannot read.
-    records: fetched.batches.length === 0 ? NO_RECORDS : fetched.batches.map((batch) => batch.bytes),
+    records: fetched.batches.length === 0 ? NO_RECORDS : fetched.batches.filter(isSent).map((batch) => batch.bytes),
   };
+}
+
+/**
+ * Batches without records for users are left out: kafka-go shows Raft's control records as messages, and fails at two empty
+ * batches in a row. The last one of an answer stays, since it tells the consumer where to go on.
+ */
+function isSent({ isControl, recordCount }: RecordBatch, at: number, batches: readonly RecordBatch[]): boolean {
+  return (!isControl && recordCount > 0) || at === batches.length - 1;
 }
 
 function failed(partitionIndex: number, errorCode: number): PartitionResponse {

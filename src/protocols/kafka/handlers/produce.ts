@@ -11,6 +11,8 @@ import {
 } from "../../../records/record_batch.ts";
 import { answerThrown, type ErrorAnswer } from "../error_answer.ts";
 import { CloseConnection, defineHandler, type HandlerAnswer, type RequestContext } from "../handler.ts";
+import { currentLeaders } from "../leader_hints.ts";
+import { reachableNodes } from "../reachable_nodes.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { produceApi, type ProduceRequest, type ProduceResponse } from "../wire/messages/produce.ts";
 
@@ -31,6 +33,7 @@ const ACKS: ReadonlyMap<number, Acks> = new Map([[0, "none"], [1, "leader"], [-1
 const OLD_MAGICS: ReadonlySet<number> = new Set([0, 1]);
 const MAGIC_AT = 16;
 const BATCH_LENGTH_AT = 8;
+const LEADER_HINT_VERSION = 10;
 const TOPIC_ID_VERSION = 13;
 /** The first version whose clients all know zstd (KIP-110). */
 const ZSTD_VERSION = 7;
@@ -66,10 +69,38 @@ export const produceHandler = defineHandler(produceApi, {
       const partitionResponses = await Promise.all(appends);
       responses.push({ name: topic.name, topicId: topic.topicId, partitionResponses });
     }
-    return acks === "none" ? answerNothing(responses) : { responses };
+    if (acks === "none") return answerNothing(responses);
+    const isMisled = responses.some(({ partitionResponses }) => partitionResponses.some(isElsewhere));
+    return isMisled && context.apiVersion >= LEADER_HINT_VERSION
+      ? await withLeaders(responses, context)
+      : { responses };
   },
   fail: failAll,
 });
+
+function isElsewhere({ errorCode }: PartitionResponse): boolean {
+  return errorCode === KAFKA_ERRORS.NOT_LEADER_OR_FOLLOWER;
+}
+
+async function withLeaders(answered: ProduceResponse["responses"], context: RequestContext): Promise<ProduceResponse> {
+  const untilMs = context.clock.monotonicMs() + LIMITS.raftHeartbeatMs;
+  const responses = [];
+  for (const topic of answered) {
+    const refused = topic.partitionResponses.filter(isElsewhere).map(({ index }) => index);
+    const name = refused.length === 0 ? null : topic.name || context.broker.topicNameById(topic.topicId!);
+    // The other answers stand, also when the caller has lost its right to this topic meanwhile.
+    const leaders = name === null ? null : await currentLeaders(context, name, refused, untilMs).catch(() => null);
+    const partitionResponses = topic.partitionResponses.map((each) => ({
+      ...each,
+      currentLeader: leaders?.get(each.index),
+    }));
+    responses.push({ ...topic, partitionResponses });
+  }
+  return {
+    responses,
+    nodeEndpoints: reachableNodes(context).map(({ id, host, port }) => ({ nodeId: id, host, port })),
+  };
+}
 
 function failAll(request: ProduceRequest, error: ErrorAnswer): HandlerAnswer<ProduceResponse> {
   const responses = request.topicData.map(({ name, topicId, partitionData }) => ({
