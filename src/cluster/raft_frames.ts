@@ -7,7 +7,7 @@
  * InstallSnapshot, the snapshot.
  */
 import { LIMITS } from "../base/limits.ts";
-import { decodeUtf8 } from "../bytes/utf8.ts";
+import { decodeUtf8, writeUtf8 } from "../bytes/utf8.ts";
 import type { AppendEntries, RaftMessage } from "../raft/messages.ts";
 import { decodeLogSnapshot, encodeLogSnapshot, type LogSnapshot, NEW_LOG } from "../storage/log_snapshot.ts";
 import { isBatchFault, parseRecordBatch, type RecordBatch } from "../records/record_batch.ts";
@@ -33,7 +33,7 @@ const KINDS = [
 
 /** Messages are written into pieces of so many bytes, which frames share. */
 const CHUNK_BYTES = 8 * 1024;
-const encoder = new TextEncoder();
+const NO_BODY = new Uint8Array(0);
 
 /** Writes messages into a frame. */
 export class RaftFrameWriter {
@@ -49,7 +49,7 @@ export class RaftFrameWriter {
     const body = bodyOf(message);
     this.#reserve(6 + 3 * group.length + 8 * (2 + numbers.length));
     const [chunk, view, start] = [this.#chunk, this.#view, this.#end];
-    const nameBytes = encoder.encodeInto(group, chunk.subarray(start + 6)).written;
+    const nameBytes = writeUtf8(chunk, start + 6, group) - start - 6;
     chunk[start + 4] = KINDS.indexOf(message.kind);
     chunk[start + 5] = nameBytes;
     let at = start + 6 + nameBytes;
@@ -119,7 +119,7 @@ export function decodeRaftFrame(frame: Uint8Array): GroupMessage[] {
 function decodeMessage(frame: Uint8Array, view: DataView, start: number, end: number): GroupMessage | null {
   const nameEnd = start + 2 + (frame[start + 1] ?? 0);
   const kind = KINDS[frame[start] ?? KINDS.length];
-  const group = nameEnd + 16 <= end ? decodeUtf8(frame.subarray(start + 2, nameEnd)) : null;
+  const group = nameEnd + 16 <= end ? decodeUtf8(frame, start + 2, nameEnd) : null;
   if (kind === undefined || group === null) return null;
   let at = nameEnd;
   let isWhole = true;
@@ -132,7 +132,7 @@ function decodeMessage(frame: Uint8Array, view: DataView, start: number, end: nu
   };
   const [fromIncarnation, toIncarnation] = [next(), next()];
   const message = readMessage(kind, next);
-  const whole = isWhole ? withBody(message, frame.subarray(at, end)) : null;
+  const whole = isWhole ? withBody(message, at === end ? NO_BODY : frame.subarray(at, end)) : null;
   return whole === null ? null : { group, fromIncarnation, toIncarnation, message: whole };
 }
 
@@ -183,8 +183,7 @@ function readMessage(kind: RaftMessage["kind"], next: () => number): RaftMessage
     case "AppendEntries": {
       const [epoch, prevOffset, prevEpoch, commitOffset] = [next(), next(), next(), next()];
       const [startOffset, everywhereOffset, round] = [next(), next(), next()];
-      const offsets = { prevOffset, prevEpoch, commitOffset, startOffset, everywhereOffset };
-      return { kind, epoch, ...offsets, round, batches: [] };
+      return { kind, epoch, prevOffset, prevEpoch, commitOffset, startOffset, everywhereOffset, round, batches: [] };
     }
     case "AppendReply": {
       const [epoch, matchOffset, endOffset, startOffset, round] = [next(), next(), next(), next(), next()];

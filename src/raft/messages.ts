@@ -87,3 +87,11 @@ export interface Addressed {
   readonly to: ReplicaId;
   readonly message: RaftMessage;
 }
+
+export function isLeaders(message: RaftMessage): message is AppendEntries | InstallSnapshot {
+  return message.kind === "AppendEntries" || message.kind === "InstallSnapshot";
+}
+
+export function changesLog(message: RaftMessage): boolean {
+  return message.kind === "InstallSnapshot" || (message.kind === "AppendEntries" && message.batches.length > 0);
+}

@@ -14,6 +14,7 @@
 import { assert } from "../base/assert.ts";
 import { type Epoch, isSameReplica, type NodeId, type Offset, type ReplicaId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
+import { Heartbeats } from "./heartbeats.ts";
 import type { AppendEntries, AppendReply, InstallSnapshot, RequestVote, TimeoutNow, VoteReply } from "./messages.ts";
 import type { Addressed, RaftMessage } from "./messages.ts";
 import { type AppendRange, Progress } from "./progress.ts";
@@ -68,7 +69,7 @@ export class RaftGroup {
   #electedAt: Offset = 0;
   /** Leader: a log start that it has taken over, until a majority has it. */
   #awaitedStart: Offset | null = null;
-  #heartbeatMs = 0;
+  readonly #beats = new Heartbeats();
   #transfer: { readonly to: ReplicaId; readonly untilMs: number } | null = null;
   /** The replica that has answered in the place of a replica that is gone for good. */
   readonly #present = new Map<NodeId, ReplicaId>();
@@ -100,7 +101,12 @@ export class RaftGroup {
 
   /** Before it `tick()` has nothing to do, if nothing else comes in and the log is well. */
   get dueMs(): number {
-    return this.#role === "leader" ? this.#heartbeatMs : this.#electionMs;
+    if (this.#role !== "leader") return this.#electionMs;
+    if (this.#awaitedStart !== null) return this.#nowMs;
+    const { endOffset } = this.#log;
+    const isSettled = this.#transfer === null &&
+      this.followers.every(({ round, matchOffset }) => round === this.#round && matchOffset === endOffset);
+    return this.#beats.dueMs(isSettled ? endOffset : null);
   }
 
   /**
@@ -364,6 +370,8 @@ export class RaftGroup {
     if (diverging !== null) return this.#send(from, this.#replyWith(0, diverging));
 
     const equalTo = this.#takeBatches(prevOffset, batches);
+    this.#beats.noteEnd(equalTo, this.#nowMs);
+    this.#electionMs += this.#beats.graceMs;
     this.#matched = Math.max(this.#matched, equalTo);
     // Never by our own end: behind `matched` there may be uncommitted records.
     const committed = Math.min(commitOffset, this.#matched);
@@ -473,15 +481,16 @@ export class RaftGroup {
 
   #keepLeading(): void {
     const heardMs = this.#reached((follower) => follower.heardMs, this.#nowMs);
-    if (this.#nowMs - heardMs >= LIMITS.raftElectionMs) return this.#follow(this.#epoch, null);
+    if (this.#nowMs - heardMs >= LIMITS.raftElectionMs + this.#beats.graceMs) return this.#follow(this.#epoch, null);
     if (this.#transfer !== null && this.#nowMs >= this.#transfer.untilMs) this.#transfer = null;
     if (this.#log.health !== "good") this.handOver(this.#nowMs);
     // With a failed log we say nothing more, so that the others elect a leader.
-    if (this.#nowMs >= this.#heartbeatMs && this.#log.health !== "failed") this.#beginRound();
+    if (this.#nowMs >= this.dueMs && this.#log.health !== "failed") this.#beginRound();
   }
 
   #beginRound(): void {
-    this.#heartbeatMs = this.#nowMs + LIMITS.raftHeartbeatMs;
+    this.#beats.noteEnd(this.#log.endOffset, this.#nowMs);
+    this.#beats.begin(this.#nowMs);
     this.#round += 1;
     for (const follower of this.followers) {
       follower.beginHeartbeat(this.#log.committedOffset);
@@ -606,7 +615,6 @@ export class RaftGroup {
   /** Clients may see a log start only when a majority has it: else the next leader could show the records again. */
   #awaitStart(start: Offset): void {
     this.#awaitedStart = this.majorityStartOffset < start ? start : null;
-    if (this.#awaitedStart !== null) this.#heartbeatMs = this.#nowMs;
   }
 
   /** The value that a majority of the voters has reached; `own` is our value, which counts only if we are a voter. */

@@ -64,6 +64,13 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     "const hasLeader = request.isTransfer &&",
   ),
   planted(
+    "a removed replica disturbs the others",
+    "a_removed_replica_disturbs_nobody",
+    GROUP,
+    "let isGranted = isUpToDate && !hasLeader && request.epoch",
+    "let isGranted = request.epoch",
+  ),
+  planted(
     "a pre-vote begins an epoch",
     "a_pre_vote_changes_nothing",
     GROUP,
@@ -74,7 +81,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     "a leader without a majority goes on",
     "a_leader_without_a_majority_steps_down",
     GROUP,
-    "if (this.#nowMs - heardMs >= LIMITS.raftElectionMs) return",
+    "if (this.#nowMs - heardMs >= LIMITS.raftElectionMs + this.#beats.graceMs) return",
     "if (this.#nowMs - heardMs < 0) return",
   ),
   planted(
@@ -206,13 +213,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     GROUP,
     "if (start > log.trimmedTo) log.trimTo(start);",
     "",
-  ),
-  planted(
-    "a trim is answered before it is durable",
-    "random",
-    GROUP,
-    "return durableOffset < startOffset ? 0 : trimmedTo;",
-    "return trimmedTo;",
   ),
   planted(
     "lost appends are not sent again",

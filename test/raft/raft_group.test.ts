@@ -379,3 +379,66 @@ test("a voter whose answer comes twice counts once", () => {
   );
   assert.deepEqual(roles, ["prospective", "prospective", "candidate", "candidate", "candidate", "leader"]);
 });
+
+test("a quiet group beats less often and bears as long a stall; a record or a lost answer wakes it", () => {
+  const world = new RaftWorld({ random: () => 0 });
+  const nodes = VOTERS.map((voter) => world.add(voter, VOTERS));
+  for (const node of nodes) world.start(node);
+  const leader = nodes[0]!;
+  /** Counts the leader's messages to one follower. */
+  const pass = (ms: number, running = nodes): number => {
+    let sent = 0;
+    for (const endMs = world.nowMs + ms; world.nowMs < endMs;) {
+      world.nowMs += LIMITS.raftTickMs;
+      for (const node of running) world.tick(node);
+      for (let round = 0; round < 8; round++) {
+        for (const node of running) node.storing === null ? world.sync(node) : world.storeVote(node);
+        for (const envelope of world.flight.splice(0)) {
+          if (envelope.from.node === ME.node && envelope.to.node === OTHER.node) sent += 1;
+          if (running.includes(world.nodes.get(envelope.to.node)!) && world.canReceive(envelope)) {
+            world.deliver(envelope);
+          }
+        }
+      }
+    }
+    return sent;
+  };
+  world.input(leader, (group) => group.campaign(0));
+  pass(6_000);
+  assert.equal(pass(3_000), 4);
+  pass(1_400, nodes.slice(1));
+  assert.deepEqual(nodes.map(({ group }) => group!.role), ["leader", "follower", "follower"]);
+  pass(100);
+  pass(750, nodes.slice(0, 2));
+  assert.equal(pass(750, nodes.slice(0, 2)), 3);
+  pass(750);
+  world.append(leader, "a");
+  pass(LIMITS.raftHeartbeatMs);
+  assert.equal(nodes[1]!.log.committedOffset, 1);
+  assert.equal(pass(3_000), 12);
+});
+
+test("a follower tells of a snapshot's start only when that is durable", () => {
+  const log = logOf([1]);
+  const group = groupOf(log);
+  drive(group);
+  const snapshot = { startOffset: 5, epoch: 1, voters: VOTERS };
+  const startTold = (): number => {
+    group.receive(OTHER, { kind: "InstallSnapshot", epoch: 1, round: 1, snapshot, onlyAtEnd: null }, 0);
+    return (drive(group).at(-1) as AppendReply).startOffset;
+  };
+  assert.equal(startTold(), 0);
+  log.sync();
+  assert.equal(startTold(), 5);
+});
+
+test("a new leader is ready only when a majority begins where it does", () => {
+  const log = logOf([1, 1, 1], 3);
+  log.trimTo(2);
+  const group = leaderOf(log);
+  log.sync();
+  group.receive(OTHER, replyOf(group, 4), 0);
+  assert.deepEqual([log.committedOffset, group.isReady], [4, false]);
+  group.receive(OTHER, { ...replyOf(group, 4), startOffset: 2 }, 0);
+  assert.ok(group.isReady);
+});
