@@ -564,6 +564,8 @@ export class Broker implements BrokerApi {
     };
     this.#metadata.onController = make;
     this.#topics.calls = this.#changes;
+    this.#topics.local.askLeader = (leader, ...partition) =>
+      this.#calls.call(leader, "hasReleased", [...partition, this.#calls.node], LIMITS.metadataLagMsMax).result;
     this.#member.begin({
       onCall: (_, request) => this.#calls.answer(request),
       onJoin: (newcomer) => this.#changes.admit(newcomer),

@@ -10,7 +10,8 @@ import { ClusterClock } from "./cluster_clock.ts";
 import type { ClusterNode, PeerAddress } from "./cluster_node.ts";
 import { ClusterView } from "./cluster_view.ts";
 import type { CommitRule } from "./commit_rule.ts";
-import { GroupDriver, type VoteStore } from "./group_driver.ts";
+import { GroupDriver } from "./group_driver.ts";
+import type { VoteStore } from "./vote_store.ts";
 import type { PeerEvents, Peers } from "./peers.ts";
 import type { Replica } from "./replica.ts";
 import { ReplicatedLog } from "./replicated_log.ts";
@@ -39,6 +40,7 @@ export class ClusterMember {
   readonly #clock: Clock;
   readonly #votes: VoteStore;
   #nodes: readonly NodeId[];
+  #metadata: CommitRule | null = null;
 
   constructor(cluster: ClusterNode, votes: VoteStore, { clock, random }: ClusterMemberOptions) {
     const { directory, founders, peers } = cluster;
@@ -52,7 +54,9 @@ export class ClusterMember {
     const others = founders.filter(({ id }) => id !== this.node);
     this.view = new ClusterView(this.node, others, peers);
     this.clusterClock = new ClusterClock(clock, others.map(({ id }) => id), peers);
-    this.#driver = new GroupDriver({ node: this.node, clock, random, votes, peers });
+    // After a crash the metadata are older than they were: a leader would undo the moves that it has forgotten.
+    const knowsMembers = (): boolean => this.#metadata?.isCurrent ?? true;
+    this.#driver = new GroupDriver({ node: this.node, clock, random, votes, peers, knowsMembers });
   }
 
   /** The nodes that take new replicas: all of the cluster but those that leave it. */
@@ -112,7 +116,10 @@ export class ClusterMember {
     const isAlone = nodes.length === 1 && nodes[0] === this.node && (voters ?? began).length === 1;
     if (isAlone && epoch === 0 && log.epochs.latest <= 0) return null;
     if (this.#cluster.goesOnAlone !== undefined) this.#recover(this.#votes.get(group.id)!, log);
-    return this.#driver.join(group, log, nodes, began);
+    const rule = this.#driver.join(group, log, nodes, began);
+    // Only the metadata log joins without nodes: it names them itself.
+    if (nodes.length === 0) this.#metadata = rule;
+    return rule;
   }
 
   /** Appends what no leader would: a voter set that no majority of the old one has agreed to. */

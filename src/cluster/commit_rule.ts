@@ -35,6 +35,10 @@ export interface CommitRule {
   beginCompaction?(): Offset;
   /** Left out: there is no other replica. */
   readonly members?: PartitionMembers;
+  /** It has led, or has had all that a leader knew to be committed. Once true, it stays so. */
+  readonly isCurrent?: boolean;
+  /** See `Replica`. */
+  readonly leaderMessages?: number;
   /** False: this replica gets the log, and counts in no majority. */
   readonly isVoter?: boolean;
   /** See `Replica`. */

@@ -8,7 +8,7 @@ import { LIMITS } from "../base/limits.ts";
 import type { Lease } from "../bytes/lease.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
-import type { AppendEntries, InstallSnapshot, RaftMessage } from "../raft/messages.ts";
+import { changesLog, isLeaders, type RaftMessage } from "../raft/messages.ts";
 import { nextVoters } from "../raft/next_voters.ts";
 import type { AppendRange, Progress } from "../raft/progress.ts";
 import { isIn, isMajority } from "../raft/quorum.ts";
@@ -24,24 +24,7 @@ import type { Peers } from "./peers.ts";
 import { batchesOf, decodeRaftFrame } from "./raft_frames.ts";
 import { RaftOutbox } from "./raft_outbox.ts";
 import { ReplicatedLog } from "./replicated_log.ts";
-
-/** A replica with which its partition begins. */
-export function firstReplica(nodes: readonly NodeId[]): StoredReplica {
-  return { epoch: 0, votedFor: null, incarnation: 0, voters: nodes.map((node) => ({ node, incarnation: 0 })) };
-}
-
-/** A replica of a partition that others have. Nothing that was said by one before it can count for it. */
-export function newReplica(random: Pick<Random, "uint32">): StoredReplica {
-  const incarnation = 1 + random.uint32() * 2 ** 20 + (random.uint32() >>> 12);
-  return { epoch: 0, votedFor: null, incarnation, voters: [] };
-}
-
-/** Replicas by the names of their groups. */
-export interface VoteStore {
-  get(group: string): StoredReplica | null;
-  /** Durable when it resolves. */
-  put(group: string, replica: StoredReplica): Promise<void>;
-}
+import { firstReplica, newReplica, type VoteStore } from "./vote_store.ts";
 
 /** A group: for other nodes, and for people. */
 export interface GroupName {
@@ -56,6 +39,8 @@ export interface GroupDriverOptions {
   readonly random: Random;
   readonly votes: VoteStore;
   readonly peers: Pick<Peers, "hasRoom" | "send">;
+  /** False: what this node says of where replicas belong may be out of date, so no voters are changed. */
+  readonly knowsMembers?: () => boolean;
 }
 
 /** What the members of all groups have in common. */
@@ -162,6 +147,7 @@ interface JoiningReplica {
 class GroupMember implements CommitRule {
   onRole: (() => void) | null = null;
   onLeadershipLost: ((error: SentinelError) => void) | null = null;
+  leaderMessages = 0;
   readonly #id: string;
   readonly #name: string;
   #me: ReplicaId;
@@ -174,6 +160,8 @@ class GroupMember implements CommitRule {
   #waiting: (() => void)[] | null = null;
   /** Those that should have replicas; see `Replica.setMembers`. */
   #nodes: readonly NodeId[];
+  /** When they changed. A voter that has not answered since may have died just before. */
+  #assignedMs = -Infinity;
   #observers: readonly NodeId[] = [];
   /** Leader: those that get the log and do not vote yet. */
   #learners: readonly ReplicaId[] = [];
@@ -183,6 +171,8 @@ class GroupMember implements CommitRule {
   /** Followers for whom a part of the log is being read from the disk. */
   readonly #reading = new Set<NodeId>();
   #isFeedDue = false;
+  /** Until then `tick` has nothing to look at. With thousands of groups, even looking is costly. */
+  #restsUntilMs = 0;
   #wasLeading = false;
   /** Until then a leader should be known. */
   readonly #electedUntilMs: number;
@@ -240,6 +230,7 @@ class GroupMember implements CommitRule {
   }
 
   setMembers(nodes: readonly NodeId[], observers: readonly NodeId[] = []): void {
+    if (String(nodes) !== String(this.#nodes)) this.#assignedMs = this.#options.clock.monotonicMs();
     this.#observers = observers;
     this.#nodes = nodes;
   }
@@ -296,15 +287,19 @@ class GroupMember implements CommitRule {
     return first !== undefined && isSameReplica(first, this.#me);
   }
 
-  /** Once true, it stays so. A group that finds no leader has nothing to wait for. */
-  get hasCaughtUp(): boolean {
-    if (this.leader === null) return this.#hasCaughtUp || this.#options.clock.monotonicMs() >= this.#electedUntilMs;
+  get isCurrent(): boolean {
     return this.#hasCaughtUp ||= this.isLeader;
+  }
+
+  /** A group that finds no leader has nothing to wait for. */
+  get hasCaughtUp(): boolean {
+    return this.isCurrent || (this.leader === null && this.#options.clock.monotonicMs() >= this.#electedUntilMs);
   }
 
   // -- What goes in -------------------------------------------------------------------------------------------------
 
   tick(nowMs: number): void {
+    if (nowMs < this.#restsUntilMs) return;
     if (this.#isUnled) this.#input(() => this.#group.campaign(nowMs));
     if (this.#log.isFull) this.#bearFullDisk();
     // The answers say how far the others are.
@@ -335,9 +330,11 @@ class GroupMember implements CommitRule {
 
   /** One step of the leader towards the replicas that the partition should have. One that was made again is another one. */
   #keepMembers(nowMs: number): void {
-    // Its replicas are not assigned yet.
-    if (this.#nodes.length === 0) return;
+    if (this.#nodes.length === 0 || this.#options.knowsMembers?.() === false) return;
     const [group, { voters }] = [this.#group, this.#raftLog];
+    const isInPlace = this.#learners.length + this.#observers.length === 0 && voters.length === this.#nodes.length &&
+      this.#nodes.every((node) => group.presentOn(node) === null && voters.some((voter) => voter.node === node));
+    if (isInPlace) return;
     const members = [...this.#nodes, ...this.#observers].map((node) =>
       group.presentOn(node) ?? voters.find((voter) => voter.node === node) ?? { node, incarnation: 0 }
     );
@@ -354,7 +351,7 @@ class GroupMember implements CommitRule {
       hasCaughtUp: (replica) => stateOf(replica)?.hasCaughtUp ?? false,
       isGone: (replica) =>
         !isSameReplica(group.presentOn(replica.node) ?? replica, replica) || stateOf(replica)?.hasAnswered === false ||
-        nowMs - (stateOf(replica)?.heardMs ?? nowMs) >= LIMITS.raftElectionMs,
+        (stateOf(replica)?.heardMs ?? Infinity) <= Math.max(nowMs - LIMITS.raftElectionMs, this.#assignedMs),
     });
     if (next === null) return;
     // A leader that is to be removed hands over first, so that every waiting append gets an answer.
@@ -373,6 +370,7 @@ class GroupMember implements CommitRule {
   }
 
   #take(from: ReplicaId, message: RaftMessage): void {
+    if (isLeaders(message)) this.leaderMessages += 1;
     // A log that has failed cannot follow. Heartbeats tell the leader so.
     if (this.#log.failure !== null && changesLog(message)) return;
     // First: the new leader's message may commit other records at the offsets that producers wait for here.
@@ -436,7 +434,9 @@ class GroupMember implements CommitRule {
   }
 
   /** Others may have it already: it stays in memory, and `tick` tries again. */
-  onWriteRefused(): void {}
+  onWriteRefused(): void {
+    this.#restsUntilMs = 0;
+  }
 
   #input(give: () => void): void {
     if (this.#isClosed) return;
@@ -461,6 +461,9 @@ class GroupMember implements CommitRule {
     this.#trims.settle();
     this.#confirmations.settle();
     if (this.#waiting === null) this.#feed();
+    const isCalm = this.leader !== null && this.#heldUpBy === null && this.#trims.isEmpty &&
+      this.#log.durableOffset === this.#log.endOffset && !this.#raftLog.isFull;
+    this.#restsUntilMs = isCalm ? this.#group.dueMs : 0;
   }
 
   /**
@@ -588,12 +591,4 @@ class GroupMember implements CommitRule {
 /** A group that has no leader by then has no majority. */
 function electedUntilMs(clock: Clock): number {
   return clock.monotonicMs() + 2 * LIMITS.raftElectionMs;
-}
-
-function isLeaders(message: RaftMessage): message is AppendEntries | InstallSnapshot {
-  return message.kind === "AppendEntries" || message.kind === "InstallSnapshot";
-}
-
-function changesLog(message: RaftMessage): boolean {
-  return message.kind === "InstallSnapshot" || batchesOf(message).length > 0;
 }

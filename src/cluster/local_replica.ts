@@ -265,6 +265,10 @@ export class LocalReplica implements Replica, LogOwner {
     return this.#rule.members ?? null;
   }
 
+  get leaderMessages(): number {
+    return this.#rule.leaderMessages ?? 0;
+  }
+
   get handicap(): "disk_full" | "no_voter" | null {
     return this.#log.isFull ? "disk_full" : this.#rule.isVoter === false ? "no_voter" : null;
   }

@@ -20,7 +20,7 @@ import { ProducerBudget } from "../storage/producer_budget.ts";
 import type { ClusterMember } from "./cluster_member.ts";
 import type { CommitRule } from "./commit_rule.ts";
 import { LocalReplica } from "./local_replica.ts";
-import { firstReplica, newReplica } from "./group_driver.ts";
+import { firstReplica, newReplica } from "./vote_store.ts";
 import type { LogPast, LogPresent } from "./log_past.ts";
 import { LsmPartitions, type Standing } from "./lsm_partitions.ts";
 import type { NodeTree } from "./node_tree.ts";

@@ -118,6 +118,8 @@ export interface Replica {
    * `observers` get the log too, and no vote.
    */
   setMembers?(nodes: readonly NodeId[], observers?: readonly NodeId[]): void;
+  /** Counts what leaders have sent it. While it stands still, no leader counts on this replica anew. */
+  readonly leaderMessages?: number;
   /** Why it helps no majority now although its log is well. Left out or null: it does. */
   readonly handicap?: "disk_full" | "no_voter" | null;
 

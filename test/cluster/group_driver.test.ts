@@ -20,12 +20,13 @@ import { joined } from "./memory_peers.ts";
 const STOPS = new SentinelError("shutting_down", "The node stops");
 
 /** Node 1 in a group that began with these voters. `hear` gives it a message of node 2. */
-async function replicaAmong(voters: readonly number[]) {
+async function replicaAmong(voters: readonly number[], knowsMembers = () => true) {
   const [scheduler, disk, stored] = [new Scheduler(), new FaultyDisk(), [] as StoredReplica[]];
   const clock = new SimulatedClock(scheduler);
   const { log } = await SEGMENTS.open(disk, {}, { clock, isNew: true, commits: false });
   const driver = new GroupDriver({
     ...{ node: 1, clock, random: new SimulatedRandom(1), peers: { hasRoom: () => true, send: () => {} } },
+    knowsMembers,
     votes: { get: () => null, put: async (_, replica) => void stored.push(replica) },
   });
   const replica = new LocalReplica(log, {
@@ -111,4 +112,20 @@ test("a new leader removes no voter while the rest would need one that it has ne
   replica.setMembers([1, 3]);
   await pass(900);
   assert.equal(replica.members!.voters.length, 3);
+});
+
+test("a leader changes no voters while its node's metadata may be old", async () => {
+  let isCurrent = false;
+  const { replica, hear, elect, pass } = await replicaAmong([1, 2], () => isCurrent);
+  await elect();
+  const { acknowledged } = replica.append([batchOf(1, { records: 1 })]);
+  const offsets = { matchOffset: 1, endOffset: 1, startOffset: 0 };
+  await hear({ kind: "AppendReply", epoch: 1, round: 1, isFull: false, diverging: null, ...offsets });
+  await acknowledged;
+  replica.setMembers([1]);
+  await pass(600);
+  assert.equal(replica.members!.voters.length, 2);
+  isCurrent = true;
+  await pass(900);
+  assert.equal(replica.members!.voters.length, 1);
 });

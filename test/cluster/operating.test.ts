@@ -60,10 +60,12 @@ deepTest(
     await world.pass(A_WHILE_MS);
     await world.send(first, "later", "one");
     await world.done(first.broker.createTopic("single", { replicas: 1 }));
-    await world.serve("n3", THREE);
+    const third = world.launch("n3", THREE);
     await world.pass(A_WHILE_MS);
     await world.send(first, "orders", "new");
     await world.serve("n2", THREE, disk);
+    // Its replicas vote only now.
+    await world.ready(third);
     await world.placed(first, "later", "1,2,3");
     await world.done(first.broker.placement.reassign("orders", [[0, [2]]]));
     await world.placed(first, "orders", "2");

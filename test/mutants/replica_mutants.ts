@@ -35,6 +35,20 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     "const original = this.#originalOf(batches);",
     "const original = null;",
   ]),
+  mutant("a follower does not learn the producers' sequences", "replicas-leaders", [
+    "src/storage/partition_log.ts",
+    "for (const batch of batches) this.#append(batch);",
+    "for (const batch of batches) this.#append(batch);\nthis.producers.restore([], 0);",
+  ]),
+  mutant("a replica is removed while its partition moves", "cluster-moves", [
+    "src/broker/topics/local_partitions.ts",
+    `if (row.isRemoved) return "remove";`,
+    `if (row.isRemoved || !isWanted) return "remove";`,
+  ], [
+    "src/broker/topics/local_partitions.ts",
+    "if (this.#files.rowOf(entry, partition)?.isRemoved) return true;",
+    "return true;",
+  ]),
   mutant("a vote is sent before it is stored", "replicas", [
     DRIVER,
     "void this.#storeVote(vote, send);",
@@ -47,14 +61,13 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("a leader takes back what its disk refuses", "replicas", [
     DRIVER,
-    "onWriteRefused(): void {}",
+    "onWriteRefused(): void {",
     `onWriteRefused(): void {
       const { writtenOffset, committedOffset } = this.#log;
-      if (this.isLeader && writtenOffset >= committedOffset) this.#log.truncateFrom(writtenOffset);
-    }`,
+      if (this.isLeader && writtenOffset >= committedOffset) this.#log.truncateFrom(writtenOffset);`,
   ]),
   mutant("a replica is made again under its old id", "replicas", [
-    DRIVER,
+    "src/cluster/vote_store.ts",
     "1 + random.uint32() * 2 ** 20 + (random.uint32() >>> 12)",
     "0",
   ]),
@@ -66,6 +79,6 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   mutant("a leader that is asked often never steps down", "replicas", [
     GROUP,
     "// The next heartbeat stays due:",
-    "this.#heartbeatMs = nowMs + LIMITS.raftHeartbeatMs; //",
+    "this.#beats.begin(nowMs + LIMITS.raftHeartbeatMs); //",
   ]),
 ].map((each) => ({ ...each, name: `replicas: ${each.name}`, isSimulated: true }));

@@ -150,6 +150,15 @@ export class NodeService {
     return await memberKeeper.electPreferred(mustGet(topics, topic), partition);
   }
 
+  /** Whether the replica on `node` neither votes nor gets the log, and that is committed. A majority confirms the answer. */
+  async hasReleased(topicId: string, partition: PartitionId, node: NodeId): Promise<boolean> {
+    const { topics } = this.#options;
+    const replica = topics.get(topics.nameOf(topicId) ?? "")?.replicas[partition];
+    await replica?.confirmLeadership?.();
+    return replica?.isLeader === true && replica.leader !== node && replica.members?.isCommitted !== false &&
+      !replica.followers?.some((follower) => follower.node === node);
+  }
+
   /** Of each topic, what this node's replicas know. */
   async ownPartitions(topics: readonly string[]): Promise<readonly (readonly PartitionState[])[]> {
     return topics.map((topic) => this.#options.broker.ownPartitions(topic));

@@ -7,7 +7,7 @@
  * crash a node of a cluster may know less than it has acted on.
  */
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
-import { type PartitionId, partitionName } from "../../base/ids.ts";
+import { type NodeId, type PartitionId, partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { OfflineReplica, RemoteReplica } from "../../cluster/offline_replica.ts";
 import type { Replica } from "../../cluster/replica.ts";
@@ -27,12 +27,17 @@ export interface LocalPartitionsOptions extends ReplicaFilesOptions {
   readonly onError?: (error: SentinelError) => void;
 }
 
-/** What is to be done about this node's replica of a partition. `remake`: it is lost, and others have the partition. */
-type Plan = "open" | "make" | "remake" | "remove" | "none";
+/**
+ * What is to be done about this node's replica of a partition. `remake`: it is lost, and others have the partition.
+ * `leave`: it belongs elsewhere, and serves until its leader lets it go.
+ */
+type Plan = "open" | "make" | "remake" | "leave" | "remove" | "none";
 
 export class LocalPartitions {
   /** See `Topics.onChange`. */
   readonly onChange = new Set<(name: string) => void>();
+  /** Asks a partition's leader whether it has let this node go; see `NodeService.hasReleased`. Set when nodes can be asked. */
+  askLeader: ((leader: NodeId, topicId: string, partition: PartitionId) => Promise<boolean>) | null = null;
   readonly #options: LocalPartitionsOptions;
   readonly #files: ReplicaFiles;
   readonly #topics = new Map<string, Topic>();
@@ -83,7 +88,7 @@ export class LocalPartitions {
     await inParallel(entries.length, async (at) => {
       const entry = entries[at]!;
       const settings = this.#settingsOf(entry);
-      const opened = await this.#open(entry, this.#planned(entry, "open"), settings, report);
+      const opened = await this.#open(entry, this.#planned(entry, "open", "leave"), settings, report);
       this.#publish(entry, settings, (partition) => opened.get(partition));
       this.#settleLater(entry.name);
     });
@@ -219,12 +224,13 @@ export class LocalPartitions {
     const isWanted = this.#files.nodesOf(entry, partition).includes(this.#options.node);
     const row = this.#files.rowOf(entry, partition);
     if (row === null) return isWanted ? "make" : "none";
-    if (row.isRemoved || (!isWanted && (entry.moves.get(partition) ?? null) === null)) return "remove";
+    if (row.isRemoved) return "remove";
+    if (!isWanted && (entry.moves.get(partition) ?? null) === null) return "leave";
     return this.#remade.has(row.group) ? "remake" : "open";
   }
 
-  #planned(entry: TopicEntry, plan: Plan): PartitionId[] {
-    return partitionsOf(entry).filter((partition) => this.#planOf(entry, partition) === plan);
+  #planned(entry: TopicEntry, ...plans: Plan[]): PartitionId[] {
+    return partitionsOf(entry).filter((partition) => plans.includes(this.#planOf(entry, partition)));
   }
 
   #settleLater(name: string): void {
@@ -239,7 +245,7 @@ export class LocalPartitions {
       await this.#swept;
       const current = this.#current(topic.entry);
       if (current === null || await this.#settle(current) || this.#files.stopped !== null) return;
-      // There may be room on the disk later.
+      // There may be room on the disk later, or a leader.
       this.#options.clock.after(LIMITS.makeReplicaAgainMs, () => this.#settleLater(name));
     });
   }
@@ -247,7 +253,7 @@ export class LocalPartitions {
   /** Removes, makes and opens replicas. False: something is left to do; what could not be made is offline until then. */
   async #settle(topic: Topic): Promise<boolean> {
     const { entry, replicas, settings } = topic;
-    let isWhole = await this.#leave(topic, this.#planned(entry, "remove"));
+    let isWhole = await this.#leave(topic, this.#planned(entry, "leave", "remove"));
     const closed = this.#planned(entry, "open").filter((partition) => replicas[partition] instanceof RemoteReplica);
     const missing = this.#planned(entry, "make");
     const failure = await this.#make(entry, missing);
@@ -282,19 +288,34 @@ export class LocalPartitions {
     }
   }
 
-  /** The partitions have moved to other nodes: their replicas here count no longer. False: some files are left. */
+  /** The partitions have moved to other nodes. False: some files are left. */
   async #leave({ entry, replicas }: Topic, partitions: readonly PartitionId[]): Promise<boolean> {
     if (partitions.length === 0) return true;
-    this.#put(entry, new Map(partitions.map((partition) => [partition, this.#remote(entry, partition)])));
-    let isWhole = true;
-    for (const partition of partitions) {
+    const gone = new Map<PartitionId, Replica>();
+    await inParallel(partitions.length, async (at) => {
+      const [partition, replica] = [partitions[at]!, replicas[partitions[at]!]!];
+      const { leaderMessages } = replica;
+      if (!await this.#isReleased(entry, partition) || replica.leaderMessages !== leaderMessages) return;
+      gone.set(partition, this.#remote(entry, partition));
       const moved = `${partitionName(entry.name, partition)} has moved to other nodes`;
-      await closeAll([replicas[partition]!], new SentinelError("not_leader", moved));
+      await replica.close(new SentinelError("not_leader", moved)).catch(() => {});
+    });
+    if (gone.size > 0) this.#put(entry, gone);
+    let isWhole = gone.size === partitions.length;
+    for (const partition of gone.keys()) {
       this.#options.member?.view.lead(entry.topicId, partition, null);
       this.#remade.delete(partitionName(entry.topicId, partition));
       if (!await this.#files.remove(entry, partition, partition + 1)) isWhole = false;
     }
     return isWhole;
+  }
+
+  /** The metadata alone cannot say it: a leader may know older or newer ones than this node, and count on the replica. */
+  async #isReleased(entry: TopicEntry, partition: PartitionId): Promise<boolean> {
+    if (this.#files.rowOf(entry, partition)?.isRemoved) return true;
+    const leader = this.#options.member?.view.leaderOf(entry.topicId, partition) ?? null;
+    if (leader === null || this.askLeader === null || this.#files.stopped !== null) return false;
+    return await this.askLeader(leader.node, entry.topicId, partition).catch(() => false);
   }
 
   async #open(

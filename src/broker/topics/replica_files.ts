@@ -11,7 +11,7 @@
 import { PlatformError, SentinelError } from "../../base/errors.ts";
 import { type NodeId, type PartitionId, partitionName } from "../../base/ids.ts";
 import type { ClusterMember } from "../../cluster/cluster_member.ts";
-import { firstReplica, newReplica } from "../../cluster/group_driver.ts";
+import { firstReplica, newReplica } from "../../cluster/vote_store.ts";
 import type { Standing } from "../../cluster/lsm_partitions.ts";
 import type { MetadataLog } from "../../cluster/metadata_log.ts";
 import { OfflineReplica } from "../../cluster/offline_replica.ts";

@@ -56,6 +56,7 @@ export class Topics {
   readonly onChange: Set<(name: string) => void>;
   readonly changes: TopicChanges;
   readonly controller: TopicController;
+  readonly local: Pick<LocalPartitions, "askLeader">;
   /** Set in a cluster. */
   calls: ControllerCalls | null = null;
   readonly #options: TopicsOptions;
@@ -65,6 +66,7 @@ export class Topics {
     this.#options = options;
     this.#open = options.local.topics;
     this.onChange = options.local.onChange;
+    this.local = options.local;
     this.changes = options.changes;
     this.controller = options.controller;
   }

@@ -6,6 +6,7 @@ import { type SimulatedHost, SimulatedNetworks } from "../../../adapters/simulat
 import { noHttpServer, noTls } from "../../../adapters/simulation/platform.ts";
 import { simulatedCompression } from "../../../adapters/simulation/compression.ts";
 import { simulatedPbkdf2 } from "../../../adapters/simulation/pbkdf2.ts";
+import { ProcessGate } from "../../../adapters/simulation/process_gate.ts";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import { Scheduler } from "../../../adapters/simulation/scheduler.ts";
 import { type Address, parseAddress } from "../../../src/base/address.ts";
@@ -20,6 +21,8 @@ export const addressesOf = (list: string): Address[] => list.split(",").map((eac
 
 export interface TestProcess {
   readonly name: string;
+  /** Stops its timers and its connections, as SIGSTOP does. */
+  readonly gate: ProcessGate;
   readonly host: SimulatedHost;
   readonly clock: SimulatedClock;
   readonly disk: FaultyDisk;
@@ -51,8 +54,9 @@ export class PeerWorld {
   /** What a new process on the host of this name has of the world. */
   process(name: string, disk: FaultyDisk): TestProcess {
     this.#starts += 1;
-    const host = this.networks.host(name);
-    const clock = new SimulatedClock(this.scheduler);
+    const gate = new ProcessGate(this.scheduler);
+    const host = this.networks.host(name, gate);
+    const clock = new SimulatedClock(this.scheduler, gate);
     const random = this.#random.stream(`process ${this.#starts}`);
     const platform: Platform = {
       runtime: "simulation",
@@ -66,7 +70,7 @@ export class PeerWorld {
       random,
       tls: noTls,
     };
-    return { name, host, clock, disk, platform };
+    return { name, gate, host, clock, disk, platform };
   }
 
   /** Starts a process on the host of this name. `begins`: it hears the others as soon as it is in a cluster. */

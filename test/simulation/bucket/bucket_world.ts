@@ -18,6 +18,7 @@ import { BucketTier } from "../../../src/bucket/bucket_tier.ts";
 import { CATALOG_KEY } from "../../../src/bucket/documents.ts";
 import type { Platform } from "../../../src/platform/platform.ts";
 import { Membership } from "../cluster/checkers/membership.ts";
+import { ReplicaLives } from "../cluster/checkers/replica_lives.ts";
 import { finishCluster } from "../cluster/cluster_finale.ts";
 import { ClusterActor } from "../cluster/cluster_actor.ts";
 import { CLUSTER_FAULTS } from "../cluster/cluster_faults.ts";
@@ -131,6 +132,7 @@ export class BucketWorld extends ClusterWorld {
   async #restore(): Promise<void> {
     this.#settings.restore = true;
     this.membership = new Membership();
+    this.lives = new ReplicaLives();
     this.isEnding = false;
     for (const host of this.hosts) host.kill();
     for (const host of this.hosts) {

@@ -7,6 +7,7 @@ import { GroupPosition } from "./checkers/group_position.ts";
 import { Membership } from "./checkers/membership.ts";
 import { nothingMissing } from "./checkers/nothing_missing.ts";
 import { oneRecordPerOffset } from "./checkers/one_record_per_offset.ts";
+import { ReplicaLives } from "./checkers/replica_lives.ts";
 import type { ReadPart } from "./cluster_observation.ts";
 import { PartitionHistory } from "./history.ts";
 
@@ -70,4 +71,14 @@ test("one cluster: a second cluster, a host with another id, two hosts with one 
   violates(() => membership.note("n3", "another", 3), "one cluster");
   violates(() => membership.note("n1", "cluster", 3), "one cluster");
   violates(() => membership.note("n3", "cluster", 2), "one cluster");
+});
+
+test("I14: a voter's replica is removed, or made again", () => {
+  const lives = new ReplicaLives();
+  const seen = { node: 1, isVoter: true, endOffset: 5, keptOffset: 5, voters: { nodes: [1, 2], endOffset: 0 } };
+  lives.opened("orders", () => seen);
+  violates(() => lives.removed("orders", 1), "I14");
+  violates(() => lives.opened("orders", () => ({ ...seen, endOffset: 0 })), "I14");
+  lives.opened("orders", () => ({ ...seen, node: 2, voters: { nodes: [2], endOffset: 4 } }));
+  lives.removed("orders", 1);
 });

@@ -56,16 +56,19 @@ async function readEverything(world: ClusterWorld, client: ClusterClient, replic
   const broker = world.hosts.find(({ broker }) => broker !== null)!.broker!;
   for (const { partitions } of world.topics) {
     for (const partition of partitions) {
-      if (broker.describeTopic(partition.topic)!.partitions[partition.partition]!.replicas.length < replicasMin) {
-        continue;
-      }
+      // A move that was asked for long ago may begin only now.
+      const { topic, partition: at } = partition;
+      const hasTooFew = () =>
+        (broker.placement.moves().find((move) => move.topic === topic && move.partition === at)?.nodes ??
+          broker.describeTopic(topic)!.partitions[at]!.replicas).length < replicasMin;
       const reader = new PartitionReader(client, partition);
       await world.within(() => `${partition.name} cannot be read: ${reader.lastFailure}`, async () => {
+        if (hasTooFew()) return true;
         const answer = await reader.read(0, 1_000_000);
         return answer !== null && reader.next >= answer.highWatermark;
       });
       const last = Math.max(-1, ...partition.acknowledged);
-      if (reader.next <= last) {
+      if (reader.next <= last && !hasTooFew()) {
         world.violate("I18", `${partition.name} ends at ${reader.next}, and offset ${last} was acknowledged`);
       }
     }

@@ -8,6 +8,7 @@ import { CLUSTER_PROBES } from "./cluster_probes.ts";
 import { type ClusterConfiguration, drawCluster } from "./cluster_swarm.ts";
 import { EqualTables } from "./checkers/equal_tables.ts";
 import { Membership } from "./checkers/membership.ts";
+import { ReplicaLives } from "./checkers/replica_lives.ts";
 import { NodeHost } from "./node_host.ts";
 import type { ClusterObservation } from "./cluster_observation.ts";
 import { oneRecordPerOffset } from "./checkers/one_record_per_offset.ts";
@@ -28,6 +29,7 @@ export class ClusterWorld extends HostsRun {
   readonly topics: TopicHistory[] = [];
   /** Settings that every topic gets. */
   readonly topicConfig: Readonly<Record<string, string>> = {};
+  lives = new ReplicaLives();
   membership = new Membership();
   readonly #tables = new EqualTables();
   #nextLookUs = 0;

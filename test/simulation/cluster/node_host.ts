@@ -8,6 +8,7 @@ import { DATA_PATH, Host } from "../hosts/host.ts";
 import { Violation } from "../observation.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
 import { SESSION_MS } from "./group_members.ts";
+import { watchedNodes } from "./watch_replicas.ts";
 
 const BINARY_PORT = 9092;
 
@@ -52,6 +53,7 @@ export class NodeHost extends Host<Broker> {
     const cluster = await joinCluster(process.platform, settings, { log: () => {} });
     const { clusterId, nodeId } = cluster.directory;
     world.membership.note(this.name, clusterId, nodeId);
+    watchedNodes.set(cluster.peers, world);
     const { broker, report } = await world.openBroker(process.platform, settings, {
       cluster,
       onError: (error) => this.#onError(error),

@@ -31,8 +31,8 @@ export const REPLICA_FAULTS: Faults<ReplicasWorld> = {
 
 /** At any time, also while the voters are on their way to other nodes. Replicas that are not wanted run on. */
 function reassign({ world, random }: Strike<ReplicasWorld>, count: number): void {
-  // Two voters do not survive the loss of a disk, and that holds for one that the leader has not missed yet.
-  if (count < 3 && world.nowMs - world.lostMs < LIMITS.raftElectionMs) return;
+  // Two voters do not survive the loss of a disk, and that holds for one whose last answer is still on its way.
+  if (count < 3 && world.nowMs - world.lostMs < LIMITS.raftHeartbeatMs) return;
   const nodes = Array.from({ length: world.configuration.hostsMax }, (_, at) => at + 1);
   while (nodes.length > count) nodes.splice(random.below(nodes.length), 1);
   world.assign(nodes);
