@@ -11,7 +11,6 @@ import { FAULTS } from "./faults.ts";
 const CYCLES = bySize<Readonly<Record<string, number>>>({}, {
   kill: 3,
   idempotent: 3,
-  descriptors: 1,
   "bit-flips": 6,
   cluster: 3,
   "cluster-cut": 3,

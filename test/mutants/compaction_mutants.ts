@@ -59,7 +59,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     `!keys.isSuperseded(cursor.bytes, keyStart, keyStart + keyBytes, offset)`,
     `keys.get(cursor.bytes, keyStart, keyStart + keyBytes) === offset`,
   ]),
-  mutant("a compacted segment's gaps taken as they are", "compact", [
+  mutant("a compacted segment's gaps taken as they are", "test/storage/compaction/compaction.test.ts", [
     "src/storage/segments/check_segment.ts",
     `const isAsCompacted = compacted !== null && summary.isOf(compacted);`,
     `const isAsCompacted = true;`,

@@ -30,7 +30,7 @@ for (const mutant of chosen) {
   }
   found += 1;
   const { scenario, seeds, images, text } = finding;
-  const effort = mutant.isSimulated ? `seed ${seeds}` : `seed ${seeds}, ${images} images`;
+  const effort = images === 0 ? `seed ${seeds}` : `seed ${seeds}, ${images} images`;
   console.log(`found     ${mutant.name}: ${scenario}, ${effort}: ${text.slice(0, 160)}`);
 }
 console.log(`${chosen.length} mutants, ${found} found`);

@@ -10,7 +10,7 @@ export interface MutantEdit {
 export interface Mutant {
   readonly name: string;
   readonly edits: readonly MutantEdit[];
-  /** Scenarios of the crash harness, tried in this order. */
+  /** Scenarios of the crash harness, tried in this order; or one file or folder of tests, by its path. */
   readonly scenarios: readonly string[];
   /** Its one scenario is one of the simulation. */
   readonly isSimulated?: boolean;

@@ -4,6 +4,7 @@
  */
 
 import { COMPACTION_MUTANTS } from "./compaction_mutants.ts";
+import { EDGE_MUTANTS } from "./edge_mutants.ts";
 import { KEY_INDEX_MUTANTS } from "./key_index_mutants.ts";
 import { type Mutant, mutant } from "./mutant.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
@@ -150,7 +151,7 @@ export const MUTANTS: readonly Mutant[] = [
     `    for (const segment of this.#trimmed) await segment.remove();
     //`,
   ]),
-  mutant("clean recovery point not made durable before a trim is finished", "trim_after_clean_stop", [
+  mutant("clean recovery point not made durable before a trim is finished", "test/storage/segments/log_edges.test.ts", [
     RECOVERY,
     `else if (this.#trimmed.length > 0 || !this.#trusted.clean) await`,
     `else if (!this.#trusted.clean) await`,
@@ -290,4 +291,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...TREE_LOG_MUTANTS,
   ...KEY_INDEX_MUTANTS,
   ...REPLICA_MUTANTS,
+  ...EDGE_MUTANTS,
 ];

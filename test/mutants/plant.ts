@@ -1,14 +1,13 @@
-/** Plants a mutant in a copy of the tree, and lets the crash harness or the simulation look for it. */
+/** Plants a mutant in a copy of the tree, and lets the crash harness, the simulation or tests look for it. */
 import { spawn } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { fileURLToPath } from "node:url";
+import { BUN, ROOT } from "../../tools/paths.mjs";
 import { HANG_MS_MAX } from "../hang_limit.ts";
 import type { Mutant } from "./mutant.ts";
 
-const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const HARNESS = ["test/crash", "test/storage/log_fixture.ts", "test/manual_clock.ts"];
 const COPIED = ["src", "adapters", ...HARNESS, "package.json", "deno.json", "bunfig.toml"];
 /** Images at a crash point: many points seen soon tell more than one point seen whole. */
@@ -43,11 +42,15 @@ export function mutatedFiles(mutant: Mutant): Map<string, string> {
 export async function findMutant(mutant: Mutant, seedsMax: number): Promise<Finding | null> {
   const directory = mkdtempSync(join(tmpdir(), "sentinel-mutant-"));
   try {
-    for (const name of mutant.isSimulated ? [...COPIED, "test"] : COPIED) {
+    const tests = mutant.scenarios.find((name) => name.startsWith("test/"));
+    for (const name of mutant.isSimulated || tests ? [...COPIED, "test", "tools"] : COPIED) {
       cpSync(join(ROOT, name), join(directory, name), { recursive: true });
     }
     symlinkSync(join(ROOT, "node_modules"), join(directory, "node_modules"));
+    const before = tests && await failedTest(directory, tests);
+    if (before) throw new Error(`${tests} fails without the mutant: ${before.text}`);
     for (const [path, text] of mutatedFiles(mutant)) writeFileSync(join(directory, path), text);
+    if (tests) return await failedTest(directory, tests);
     if (mutant.isSimulated) return await simulate(directory, mutant.scenarios[0]!, seedsMax);
     let seeds = 0;
     for (let seed = 1; seed <= seedsMax; seed++) {
@@ -78,6 +81,15 @@ async function simulate(directory: string, scenario: string, seedsMax: number): 
   return { scenario, seeds: Number(seed), images: 0, text };
 }
 
+async function failedTest(directory: string, tests: string): Promise<Finding | null> {
+  const args = ["test", "--bail", `--timeout=${HANG_MS_MAX / 2}`, `./${tests}`];
+  const { code, output } = await runCommand(directory, BUN, args);
+  if (code === 0) return null;
+  const text = /^\(fail\) (.*)/m.exec(output)?.[1];
+  if (text === undefined) throw new Error(`The tests broke: ${output}`);
+  return { scenario: tests, seeds: 1, images: 0, text };
+}
+
 interface Exit {
   readonly code: number;
   readonly output: string;
@@ -93,8 +105,13 @@ function runProgram(directory: string, path: string, options: readonly string[])
   const isDeno = "Deno" in globalThis;
   const main = join(directory, path);
   const runtimeOptions = isDeno ? ["run", "-A", "--no-check", "--quiet", "--config", join(directory, "deno.json")] : [];
+  return runCommand(directory, process.execPath, [...runtimeOptions, main, ...options]);
+}
+
+function runCommand(directory: string, command: string, args: readonly string[]): Promise<Exit> {
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [...runtimeOptions, main, ...options], {
+    const child = spawn(command, args, {
+      env: { ...process.env, SENTINEL_TEST_SIZE: "deep" },
       cwd: directory,
       stdio: ["ignore", "pipe", "pipe"],
       timeout: HANG_MS_MAX,

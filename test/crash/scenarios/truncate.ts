@@ -17,7 +17,7 @@ export const truncate: Scenario = {
       await append(3, 3);
       // Its write may still run when the log ends before it.
       const taken = script.append(3, 2).catch(() => {});
-      await script.pass(script.random.below(300) / 1_000);
+      await script.pass(script.random.pick([1, script.random.below(300)]) / 1_000);
       await script.truncate(18);
       await taken;
       await script.truncate(14);
