@@ -5,6 +5,7 @@ import { randomBytes } from "node:crypto";
 import { readdir, stat } from "node:fs/promises";
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
+import type { Connection } from "../../src/platform/network.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { installSeaweed, Seaweed } from "../../test/bucket/seaweed.ts";
 import { addressOf, type BrokerProcess, startBroker } from "../../test/processes/broker_process.ts";
@@ -59,32 +60,28 @@ export const bucket: Workload = {
 
     const keys = (await store.bucket("b").list("topics/", null)).objects.filter(({ key }) => key.endsWith(".log"));
     const turns: { ourMs: number; storeMs: number }[] = [];
+    const consumer = await network.connect(addressOf(broker.binary));
     const beganMs = await processorMs(broker.pid);
     for (let segment = 0; segment < SEGMENTS; segment += 1) {
       const startMs = clock.monotonicMs();
-      const ask = (at: number) => kafka.ask(fetchRequest("bench", 0, at * RECORDS, 2 ** 20));
-      let next = ask(segment * batches);
-      for (let at = segment * batches; at < (segment + 1) * batches; at += 1) {
-        const answer = await next;
-        // As Kafka's clients: the next fetch is under way while they look at this one.
-        if ((at + 1) % batches > 0) next = ask(at + 1);
-        holdGood("fetch", answer);
-        const got = Buffer.from(answer.buffer, answer.byteOffset + answer.length - batch.length, batch.length);
-        assert.ok(Number(got.readBigInt64BE(0)) === at * RECORDS && got.subarray(16).equals(batch.subarray(16)));
-      }
+      await readBatches(consumer, batch, segment * batches, (segment + 1) * batches);
       const middleMs = clock.monotonicMs();
       // Those on the disk say nothing of the bucket.
       if (segment < SEGMENTS - LOCAL_SEGMENTS - 1) {
         // One that is far away, so that neither finds in memory what the other has read.
         const { body } = await store.fetch(`logs/b/${keys[(segment + SEGMENTS / 2) % keys.length]!.key}`);
         let bytes = 0;
-        for await (const chunk of body!) bytes += chunk.length;
+        for await (const chunk of body!) {
+          bytes += chunk.length;
+          if (chunk.length === chunk.buffer.byteLength) chunk.buffer.transfer(0);
+        }
         assert.equal(bytes, segmentBytes);
         turns.push({ ourMs: middleMs - startMs, storeMs: clock.monotonicMs() - middleMs });
       }
       await note("read");
     }
     kafka.close();
+    consumer.close();
 
     const speed = (of: "ourMs" | "storeMs") =>
       turns.length * segmentBytes / 1e3 / turns.reduce((sum, turn) => sum + turn[of], 0);
@@ -117,6 +114,35 @@ export const bucket: Workload = {
     ];
   },
 };
+
+/**
+ * Fetches the copies of `batch` with these numbers, one at a time, and compares each byte. Answers are not put together:
+ * this process shares its cores with the broker and the store.
+ */
+async function readBatches(connection: Connection, batch: Uint8Array, from: number, to: number): Promise<void> {
+  const due = Buffer.from(batch);
+  const ask = (at: number) => connection.write([fetchRequest("bench", 0, at * RECORDS, 2 ** 20)]);
+  await ask(from);
+  for (let at = from; at < to; at += 1) {
+    const chunks = [(await connection.read())!];
+    const frameBytes = 4 + Buffer.from(chunks[0]!.subarray(0, 4)).readInt32BE(0);
+    for (let bytes = chunks[0]!.length; bytes < frameBytes; bytes += chunks.at(-1)!.length) {
+      chunks.push((await connection.read())!);
+    }
+    // As Kafka's clients: the next fetch is under way while they look at this one.
+    if (at + 1 < to) await ask(at + 1);
+    due.writeBigInt64BE(BigInt(at * RECORDS), 0);
+    due.writeInt32BE(0, 12);
+    let position = due.length - frameBytes;
+    assert.ok(position < 0, `the answer for batch ${at} has ${frameBytes} bytes`);
+    for (const chunk of chunks) {
+      const part = chunk.subarray(Math.max(0, -position));
+      position += chunk.length;
+      assert.ok(due.subarray(position - part.length, position).equals(part), `batch ${at} differs`);
+      connection.recycle(chunk);
+    }
+  }
+}
 
 async function uploadedBytes({ http }: BrokerProcess): Promise<number> {
   const metrics = await (await fetch(`${http}/metrics`)).text();

@@ -8,12 +8,12 @@ export const BUCKET_LIMITS = {
   partBytes: 8 * 1024 * 1024,
   /** One request to the store, with its answer: a part passes at 140 kB/s. */
   requestMsMax: 60_000,
-  /** One request of a read, and a place in the cache. */
-  blockBytes: 4 * 1024 * 1024,
-  /** Blocks that are fetched before a reader needs them: 160 MB/s from a store that takes 100 ms for one. */
-  readAheadBlocks: 4,
+  /** One request of a read, and a place in the cache. As large as a part: a store may read all of one to give some. */
+  blockBytes: 8 * 1024 * 1024,
+  /** Blocks that are fetched before a reader needs them: 250 MB/s from a store that takes 100 ms for one. */
+  readAheadBlocks: 3,
   /** Blocks that are on their way, and so in memory. */
-  downloadsMax: 16,
+  downloadsMax: 8,
   /** Blocks that readers wait for. More are refused. */
   readsMax: 1_024,
   /** Entries of uploaded segments' indexes in memory, some 30 bytes each. The one that is read stays in any case. */

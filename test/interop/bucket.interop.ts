@@ -11,7 +11,7 @@ import { inParallel } from "../../src/storage/in_parallel.ts";
 import { ROOT } from "../../tools/paths.mjs";
 import { currentPlatform } from "../adapters/current.ts";
 import { checkBucket } from "../conformance/bucket.ts";
-import { kafkaOf, kcatProgram, readByJava, readByKcat, READERS } from "../bucket/readers.ts";
+import { installReaders, kafkaOf, kcatProgram, readByKcat, READERS } from "../bucket/readers.ts";
 import { installSeaweed, Seaweed } from "../bucket/seaweed.ts";
 import { PASS, type ProxyRule, refusal, StoreProxy } from "../bucket/store_proxy.ts";
 import { freeClusterPorts } from "../cluster/free_ports.ts";
@@ -29,6 +29,7 @@ const ALWAYS_REGEXP = /ignores|in parts|is gone|backup\.md/;
 const MOMENTS = IS_NAMED ? ["before", "after"] as const : ["after"] as const;
 const ORDERS = "/v1/topics/orders";
 const CONFIG = { "local.retention.bytes": "0", "max.message.bytes": "10000000" };
+const readers = { ...READERS };
 const { network, random } = currentPlatform();
 
 async function until(what: string, isSo: () => unknown): Promise<void> {
@@ -315,7 +316,7 @@ const CHECKS: Readonly<Record<string, (site: Site) => Promise<void>>> = {
     await site.produce();
     await site.whenOffDisk("restore/node-1");
     await site.checkRecords();
-    for (const [name, read] of Object.entries({ ...READERS, ...(IS_NAMED ? { java: readByJava } : {}) })) {
+    for (const [name, read] of Object.entries(readers)) {
       assert.deepEqual(await read(site.broker, site.values.length), site.values, name);
     }
     assert.deepEqual(await readByKcat(site.broker, 1, `s@${middleMs}`), [site.values[2]]);
@@ -373,7 +374,10 @@ async function runChecks(root: string): Promise<boolean[]> {
 
 const root = mkdtempSync(join(tmpdir(), "sentinel-bucket-"));
 try {
-  if (IS_NAMED) kcatProgram();
+  if (IS_NAMED) {
+    kcatProgram();
+    Object.assign(readers, installReaders());
+  }
   const results = await runChecks(root);
   const failed = results.filter((isGood) => !isGood).length;
   if (failed > 0) console.log(readFileSync(join(root, "store/log"), "utf8").slice(-5_000));

@@ -34,6 +34,12 @@ export type Prepare = (cache: string) => (address: string, topic: string, user: 
 const programs = join(ROOT, "test/interop/programs");
 const RUN_MS_MAX = 120_000;
 
+export const PYTHON_CLIENTS = {
+  "confluent-kafka-python": "confluent-kafka==2.16.1",
+  "kafka-python": "kafka-python==3.0.12",
+  "aiokafka": "aiokafka[lz4,snappy,zstd]==0.14.0",
+};
+
 const python = (client: string, requirement: string): Prepare => (cache) => {
   const env = pythonEnvironment(cache, requirement);
   return (...to) => ({ command: "python3", args: [join(programs, "send.py"), client, ...to], env });
@@ -52,9 +58,7 @@ export const CLIENTS: Readonly<Record<string, Prepare>> = {
     const { command, env } = debianProgram(cache, "kcat", ["kcat", "librdkafka1", "libyajl2"]);
     return (...to) => ({ command: "sh", args: [join(programs, "send_kcat.sh"), command, ...to], env });
   },
-  "confluent-kafka-python": python("confluent-kafka-python", "confluent-kafka==2.16.1"),
-  "kafka-python": python("kafka-python", "kafka-python==3.0.12"),
-  "aiokafka": python("aiokafka", "aiokafka[lz4,snappy,zstd]==0.14.0"),
+  ...Object.fromEntries(Object.entries(PYTHON_CLIENTS).map(([name, requirement]) => [name, python(name, requirement)])),
   "Java kafka-clients": (cache) => {
     const classPath = kafkaClassPath(cache);
     const classes = join(cache, "classes");

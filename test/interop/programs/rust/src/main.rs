@@ -206,16 +206,36 @@ async fn administration(client: &Client) -> Outcome {
     Ok(())
 }
 
+/// Prints at least so many values of partition 0, from its start.
+async fn print_values(client: &Client, topic: &str, count: &str) -> Result<(), Box<dyn Error>> {
+    let partition = client.partition_client(topic, 0, UnknownTopicHandling::Retry).await?;
+    let (mut next, mut left) = (0, count.parse::<i64>()?);
+    while left > 0 {
+        let (records, end) = partition.fetch_records(next, 1..1_000_000, 1_000).await?;
+        // It hides control records, so an answer may seem empty.
+        next = records.last().map_or(end.min(next + 1), |last| last.offset + 1);
+        for each in records {
+            println!("{}", String::from_utf8(each.record.value.unwrap_or_default())?);
+            left -= 1;
+        }
+    }
+    Ok(())
+}
+
 #[tokio::main]
 async fn main() -> ExitCode {
     let Some(address) = std::env::args().nth(1) else {
-        eprintln!("Usage: rskafka-checks HOST:PORT");
+        eprintln!("Usage: rskafka-checks HOST:PORT [TOPIC COUNT]");
         return ExitCode::from(2);
     };
     let client = ClientBuilder::new(vec![address])
         .build()
         .await
         .expect("the broker answers");
+    if let (Some(topic), Some(count)) = (std::env::args().nth(2), std::env::args().nth(3)) {
+        print_values(&client, &topic, &count).await.expect("the topic is read");
+        return ExitCode::SUCCESS;
+    }
     check("produce", "keys and values of all shapes", shapes(&client)).await;
     check("headers", "several, empty and binary", headers(&client)).await;
     let codecs = [
