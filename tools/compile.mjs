@@ -10,6 +10,8 @@ const FLAGS = [
   "--minify-syntax",
   "--minify-whitespace",
   "--format=esm",
+  // What is imported late is not loaded at the start.
+  "--splitting",
   // A binary that is started in someone's project must not read that project's files.
   "--no-compile-autoload-dotenv",
   "--no-compile-autoload-bunfig",

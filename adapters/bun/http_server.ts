@@ -13,7 +13,6 @@ import { bodyTooLarge, bodyTooSlow } from "../node/body_bounds.ts";
 import { Deadlines } from "../node/deadlines.ts";
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "../node/errors.ts";
-import { makeHttpServer } from "../node/http_server.ts";
 import { bunClock } from "./clock.ts";
 
 type Handler = (request: Request, context: RequestContext) => Response | Promise<Response>;
@@ -42,9 +41,6 @@ interface Host {
   readonly options: HttpServerOptions;
   readonly bodyDeadlines: Deadlines;
 }
-
-/** Bun's own server cannot take a new certificate, nor say whose certificate came with a request (Bun 1.4.5). */
-const encryptedServer = makeHttpServer(bunClock);
 
 class BunRequestContext implements RequestContext {
   readonly tls = null;
@@ -225,7 +221,11 @@ function boundStall(
 
 export const bunHttpServer: HttpServer = {
   async listen(address, handler, options): Promise<HttpListener> {
-    if (options.identity !== undefined) return await encryptedServer.listen(address, handler, options);
+    if (options.identity !== undefined) {
+      // Bun's own server cannot take a new certificate, nor say whose certificate came with a request (Bun 1.4.5).
+      const { makeHttpServer } = await import("../node/http_server.ts");
+      return await makeHttpServer(bunClock).listen(address, handler, options);
+    }
     const host = { handler, options, bodyDeadlines: new Deadlines(bunClock, options.bodyMsMax) };
     let isStopping = false;
     let server: Bun.Server<undefined>;

@@ -10,7 +10,9 @@ import type { Connection, Listener, Network } from "../../src/platform/network.t
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "../node/errors.ts";
 import { gatherSlices } from "../node/gather.ts";
-import { connectEncrypted, listenEncrypted } from "../node/network.ts";
+
+/** Loaded when it is needed: `node:tls` is a good part of a start. */
+const encrypted = () => import("../node/network.ts");
 
 /**
  * Bun's own receive buffer is as large, so a chunk is mostly given out as it came: in pieces of 64 KiB, native frames of
@@ -69,8 +71,7 @@ class BunConnection implements Connection {
    * has kept is empty from now on. Left to the collector, chunks were a new megabyte for each that came.
    */
   recycle(chunk: Uint8Array): void {
-    const { buffer } = chunk;
-    if (buffer.byteLength >= RECYCLED_BYTES_MIN && buffer instanceof ArrayBuffer) buffer.transfer(0);
+    if (chunk.length >= RECYCLED_BYTES_MIN && chunk.buffer instanceof ArrayBuffer) chunk.buffer.transfer(0);
   }
 
   async write(slices: readonly Uint8Array[]): Promise<void> {
@@ -78,7 +79,7 @@ class BunConnection implements Connection {
     this.#writing = true;
     let bytes = 0;
     try {
-      for (const slice of gatherSlices(slices)) {
+      for (const slice of slices.length === 1 ? slices : gatherSlices(slices)) {
         bytes += slice.length;
         let at = 0;
         while (at < slice.length) {
@@ -182,7 +183,7 @@ function handlers(onOpen: (connection: BunConnection) => void): SocketHandler<Co
 
 export const bunNetwork: Network = {
   async listen(address, onConnection, identity): Promise<Listener> {
-    if (identity !== undefined) return await listenEncrypted(address, onConnection, identity);
+    if (identity !== undefined) return await (await encrypted()).listenEncrypted(address, onConnection, identity);
     try {
       const listener = Bun.listen<ConnectionSlot>({
         hostname: address.host,
@@ -205,7 +206,7 @@ export const bunNetwork: Network = {
   },
 
   async connect(address, client): Promise<Connection> {
-    if (client !== undefined) return await connectEncrypted(address, client);
+    if (client !== undefined) return await (await encrypted()).connectEncrypted(address, client);
     let opened: BunConnection | null = null;
     try {
       await Bun.connect<ConnectionSlot>({

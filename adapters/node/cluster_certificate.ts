@@ -4,8 +4,8 @@
  * the secret, and nothing that ends on some day.
  */
 import { Buffer } from "node:buffer";
-import { createECDH, createHash, hkdfSync, webcrypto } from "node:crypto";
 import type { ClusterTls } from "../../src/platform/tls.ts";
+import { nodeCrypto } from "./late_modules.ts";
 import { nodeTls } from "./tls.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
@@ -58,22 +58,27 @@ async function certificateOf(secret: Uint8Array) {
     signingKey: keys.privateKey,
     extensions: [new x509.SubjectAlternativeNameExtension([{ type: "dns", value: SERVER_NAME }])],
   });
-  const key = x509.PemConverter.encode(await webcrypto.subtle.exportKey("pkcs8", keys.privateKey), "PRIVATE KEY");
+  const key = x509.PemConverter.encode(
+    await nodeCrypto().webcrypto.subtle.exportKey("pkcs8", keys.privateKey),
+    "PRIVATE KEY",
+  );
   return { authority: `${authority.toString("pem")}\n`, certificate: certificate.toString("pem"), key };
 }
 
 async function keysOf(secret: Uint8Array) {
-  const material = Buffer.from(hkdfSync("sha256", secret, "", "certificate", KEY_MATERIAL_BYTES)).toString("hex");
+  const material = Buffer.from(nodeCrypto().hkdfSync("sha256", secret, "", "certificate", KEY_MATERIAL_BYTES)).toString(
+    "hex",
+  );
   const scalar = BigInt(`0x${material}`) % (ORDER - 1n) + 1n;
   const privateKey = Buffer.from(scalar.toString(16).padStart(64, "0"), "hex");
-  const ecdh = createECDH("prime256v1");
+  const ecdh = nodeCrypto().createECDH("prime256v1");
   ecdh.setPrivateKey(privateKey);
   const point = ecdh.getPublicKey();
   const [x, y, d] = [point.subarray(1, 33), point.subarray(33), privateKey].map((part) => part.toString("base64url"));
   const jwk = { kty: "EC", crv: "P-256", x: x!, y: y! };
   return {
-    id: createHash("sha256").update(point).digest("hex").slice(0, 16),
-    publicKey: await webcrypto.subtle.importKey("jwk", jwk, ALGORITHM, true, ["verify"]),
-    privateKey: await webcrypto.subtle.importKey("jwk", { ...jwk, d: d! }, ALGORITHM, true, ["sign"]),
+    id: nodeCrypto().createHash("sha256").update(point).digest("hex").slice(0, 16),
+    publicKey: await nodeCrypto().webcrypto.subtle.importKey("jwk", jwk, ALGORITHM, true, ["verify"]),
+    privateKey: await nodeCrypto().webcrypto.subtle.importKey("jwk", { ...jwk, d: d! }, ALGORITHM, true, ["sign"]),
   };
 }

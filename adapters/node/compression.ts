@@ -1,4 +1,4 @@
-import * as zlib from "node:zlib";
+import { nodeZlib } from "./late_modules.ts";
 import type { Codec, Compression, OpenedCodec } from "../../src/platform/compression.ts";
 import { blockTooLarge, damagedBlock, unlessTooLarge } from "./damaged_block.ts";
 import { compressLz4, decompressLz4, openLz4 } from "./lz4.ts";
@@ -50,7 +50,7 @@ function boundedBy(codec: ZlibCodec, outputBytesMax: number, expectedBytes: numb
     ZSTD_WINDOW_BITS_MAX,
     Math.max(ZSTD_WINDOW_BITS_MIN, Math.ceil(Math.log2(maxOutputLength))),
   );
-  return { maxOutputLength, chunkSize, params: { [zlib.constants.ZSTD_d_windowLogMax]: windowBits } };
+  return { maxOutputLength, chunkSize, params: { [nodeZlib().constants.ZSTD_d_windowLogMax]: windowBits } };
 }
 
 function zlibFailure(codec: ZlibCodec, outputBytesMax: number, thrown: unknown): Error {
@@ -65,9 +65,10 @@ async function decompressZlib(codec: ZlibCodec, bytes: Uint8Array, outputBytesMa
   let output: Uint8Array;
   try {
     output = await call((done) => {
-      if (codec === "gzip") zlib.gunzip(input, options, done);
-      else if (codec === "deflate") (hasZlibHeader(input) ? zlib.inflate : zlib.inflateRaw)(input, options, done);
-      else zlib.zstdDecompress(input, options, done);
+      if (codec === "gzip") nodeZlib().gunzip(input, options, done);
+      else if (codec === "deflate") {
+        (hasZlibHeader(input) ? nodeZlib().inflate : nodeZlib().inflateRaw)(input, options, done);
+      } else nodeZlib().zstdDecompress(input, options, done);
     });
   } catch (thrown) {
     throw zlibFailure(codec, outputBytesMax, thrown);
@@ -82,7 +83,7 @@ function decompressZlibNow(codec: "gzip" | "zstd", bytes: Uint8Array, outputByte
   const options = boundedBy(codec, outputBytesMax, codec === "gzip" ? gzipContentBytes(bytes) + 1 : CHUNK_BYTES);
   let output: Uint8Array;
   try {
-    output = codec === "gzip" ? zlib.gunzipSync(input, options) : zlib.zstdDecompressSync(input, options);
+    output = codec === "gzip" ? nodeZlib().gunzipSync(input, options) : nodeZlib().zstdDecompressSync(input, options);
   } catch (thrown) {
     throw zlibFailure(codec, outputBytesMax, thrown);
   }
@@ -102,8 +103,8 @@ function zstdParameters(inputBytes: number, level: number | undefined): Record<n
   if (level === undefined) return {};
   const windowBits = Math.min(ZSTD_WINDOW_BITS_MIN, Math.max(10, Math.ceil(Math.log2(inputBytes + 1))));
   return {
-    [zlib.constants.ZSTD_c_compressionLevel]: level,
-    [zlib.constants.ZSTD_c_windowLog]: windowBits,
+    [nodeZlib().constants.ZSTD_c_compressionLevel]: level,
+    [nodeZlib().constants.ZSTD_c_windowLog]: windowBits,
   };
 }
 
@@ -113,11 +114,11 @@ export const nodeCompression: Compression = {
     switch (codec) {
       case "gzip": {
         const options = level === undefined ? {} : { level };
-        return call((done) => zlib.gzip(bytes, { chunkSize: CHUNK_BYTES, ...options }, done));
+        return call((done) => nodeZlib().gzip(bytes, { chunkSize: CHUNK_BYTES, ...options }, done));
       }
       case "zstd":
         return call((done) =>
-          zlib.zstdCompress(bytes, { chunkSize: CHUNK_BYTES, params: zstdParameters(bytes.length, level) }, done)
+          nodeZlib().zstdCompress(bytes, { chunkSize: CHUNK_BYTES, params: zstdParameters(bytes.length, level) }, done)
         );
       case "snappy":
         return compressSnappy(bytes);

@@ -1,4 +1,3 @@
-import process from "node:process";
 import { PlatformError } from "../../src/base/errors.ts";
 import type { Outbound } from "../../src/platform/outbound.ts";
 

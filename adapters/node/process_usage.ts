@@ -1,4 +1,3 @@
-import process from "node:process";
 import type { ProcessUsage } from "../../src/platform/platform.ts";
 
 export function processUsage(): ProcessUsage {

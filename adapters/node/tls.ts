@@ -1,9 +1,10 @@
 /** Certificates and keys, checked before they are used: Deno takes anything, and no client could connect then. */
-import { createPrivateKey, X509Certificate } from "node:crypto";
-import * as tls from "node:tls";
+import type { X509Certificate } from "node:crypto";
+import type * as tls from "node:tls";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { ClientTls, ServerIdentity, ServerTlsFiles, Tls, TlsPeer } from "../../src/platform/tls.ts";
 import { distinguishedName } from "./distinguished_name.ts";
+import { nodeCrypto, nodeTlsModule } from "./late_modules.ts";
 
 // Only these parts of a file are handed on. Tools write other text around them, which Deno does not skip.
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g;
@@ -47,7 +48,7 @@ function readPair(certificate: string, keyFile: string): { leaf: X509Certificate
   }
   let isOwn: boolean;
   try {
-    isOwn = leaf.checkPrivateKey(createPrivateKey(key));
+    isOwn = leaf.checkPrivateKey(nodeCrypto().createPrivateKey(key));
   } catch {
     // The runtime's own text may show a piece of the key.
     throw refusal("the private key cannot be read");
@@ -61,7 +62,7 @@ function readCertificates(file: string, text: string): { readonly leaf: X509Cert
   const found = text.match(CERTIFICATE) ?? [];
   const [leaf] = found.map((pem, index) => {
     try {
-      return new X509Certificate(pem);
+      return new (nodeCrypto().X509Certificate)(pem);
     } catch {
       throw refusal(`certificate ${index + 1} of ${file} cannot be read`);
     }
@@ -85,6 +86,7 @@ export function peerOf(socket: tls.TLSSocket, isAsked: boolean): TlsPeer | null 
 
 /** Authorities of the system and of the runtime. Node.js below 22.15 knows its own only. */
 function knownAuthorities(): string[] {
+  const tls = nodeTlsModule();
   const known = tls.getCACertificates as typeof tls.getCACertificates | undefined;
   return known === undefined ? [...tls.rootCertificates] : [...known("default"), ...known("system")];
 }

@@ -1,6 +1,6 @@
 /**
- * The newest batches of a log, kept in memory: readers that follow the end touch no file and wait for no promise
- * . A batch's memory is held while it is here, and once for each read that gave it out: a reader that can
+ * The newest batches of a log, kept in memory: readers that follow the end touch no file and wait for no promise.
+ * A batch's memory is held while it is here, and once for each read that gave it out: a reader that can
  * tell when it is done releases it, any other one never does.
  */
 import type { Offset } from "../base/ids.ts";
@@ -25,6 +25,7 @@ export class TailCacheBudget {
   usedBytes = 0;
   /** In the order of their last append. */
   readonly #caches = new Set<TailCache>();
+  #newest: TailCache | null = null;
 
   constructor(bytesMax: number = LIMITS.brokerTailCacheBytesMax) {
     this.bytesMax = bytesMax;
@@ -32,8 +33,9 @@ export class TailCacheBudget {
 
   noteAppend(cache: TailCache, bytes: number): void {
     this.usedBytes += bytes;
-    this.#caches.delete(cache);
-    this.#caches.add(cache);
+    if (cache !== this.#newest) this.#caches.delete(cache);
+    this.#caches.add(this.#newest = cache);
+    if (this.usedBytes <= this.bytesMax) return;
     for (const oldest of this.#caches) {
       if (this.usedBytes <= this.bytesMax) break;
       oldest.evict(this.usedBytes - this.bytesMax);
