@@ -3,7 +3,11 @@
  * (confluent-kafka-python, acks=all), in turns. Ours have a record on the disks of two nodes when they acknowledge it. Kafka
  * is taken as it comes, which has it in the memory of all that are in sync, and with `flush.messages=1`. Needs Java, Maven,
  * Python with pip. The smoke size needs none of them: our nodes alone, by frames.
+ *
+ * At 100 B that client needs more processor time than the brokers. `client_alone` is its speed against librdkafka's mock
+ * broker, and the rows with `frames` have a client that costs nearly nothing.
  */
+import { setTimeout as pause } from "node:timers/promises";
 import type { Figure, Target } from "../figure.ts";
 import { KafkaConnection } from "../kafka_connection.ts";
 import { createTopicRequest, errorOf, holdGood, produceRequest } from "../kafka_frames.ts";
@@ -56,15 +60,22 @@ async function runBeside(context: BenchContext): Promise<Figure[]> {
 async function measure(context: BenchContext, kafka: Side, ours: Side): Promise<Figure[]> {
   const synced = { ...kafka, config: { "flush.messages": "1" } };
   const figures = [await memory("idle_mb", kafka.nodes, ours.nodes), await idle(kafka.nodes, ours.nodes)];
-  for (const bytes of [100, 1_000]) {
+  const byFrames = (side: Side) =>
+    withTopic(side, (_, topic) => produceFrames(context, side.nodes, topic, PRODUCE_SECONDS * 1_000));
+  for (const [bytes, client] of [[100, ""], [1_000, ""], [100, "_frames"]] as const) {
     context.progress(`produce ${bytes} B`);
     const [theirs, theirsSynced, found] = await measureInTurn(
       ROUNDS,
-      [kafka, synced, ours].map((side) => () => produce(side, bytes)),
+      [kafka, synced, ours].map((side) => () => client === "" ? produce(side, bytes) : byFrames(side)),
     );
     const beside = (name: string, besideName: string, limits: readonly number[], atLeast: number): Figure => {
       const target: Target = { of: "ratio", atLeast };
-      const named = { workload: WORKLOAD, figure: `${name}_${bytes}b_records_per_s`, unit: "1/s", beside: besideName };
+      const named = {
+        workload: WORKLOAD,
+        figure: `${name}_${bytes}b${client}_records_per_s`,
+        unit: "1/s",
+        beside: besideName,
+      };
       return besideFigure({ ...named, target }, comparisonOf(limits, found!));
     };
     figures.push(
@@ -72,6 +83,12 @@ async function measure(context: BenchContext, kafka: Side, ours: Side): Promise<
       beside("fsync", "Kafka, flush.messages=1", theirsSynced!, 2),
     );
   }
+  const alone = await confluent(1, {
+    ...{ do: "produce", topic: "none", bytes: 100, seconds: PRODUCE_SECONDS },
+    client: { "test.mock.num.brokers": 1 },
+  });
+  const named = { workload: WORKLOAD, figure: "client_alone_100b_records_per_s", unit: "1/s" };
+  figures.push(loneFigure(named, alone["records"]! / alone["seconds"]!));
   context.progress("latency");
   const [theirs, found] = await measureInTurn(
     2,
@@ -103,6 +120,25 @@ function produce(side: Side, bytes: number): Promise<number> {
   });
 }
 
+/** Records of 100 B a second, in requests that lie ready: 1,000 records each, five in flight on one connection. */
+async function produceFrames(context: BenchContext, nodes: Nodes, topic: string, durationMs: number): Promise<number> {
+  const { network, clock } = context.platform;
+  const records = 1_000;
+  const frame = produceRequest(topic, 0, makeBatch(records, 100).bytes);
+  const connections = await Promise.all(nodes.map(({ port }) => KafkaConnection.open(network, port)));
+  try {
+    for (let tries = 0; tries < 600; tries++, await pause(20)) {
+      const leader = connections[tries % NODES]!;
+      if (errorOf("produce", await leader.ask(frame)) !== 0) continue;
+      const client = { exchange: async () => holdGood("produce", await leader.ask(frame)), close: () => {} };
+      return records * (await runLoad(clock, Array(5).fill(client), durationMs)).perSecond;
+    }
+    throw new Error(`No node takes records for ${topic}`);
+  } finally {
+    for (const connection of connections) connection.close();
+  }
+}
+
 let topicsMade = 0;
 
 /** Uses a new topic and deletes it. */
@@ -132,7 +168,7 @@ async function idle(theirs: Nodes, ours: Nodes): Promise<Figure> {
   const spent = (nodes: Nodes) => sumOf(nodes, ({ processId }) => processorMs(processId));
   const [theirsBefore, oursBefore] = [await spent(theirs), await spent(ours)];
   const seconds = 10;
-  await new Promise<void>((resolve) => void setTimeout(resolve, seconds * 1_000));
+  await pause(seconds * 1_000);
   const share = (after: number, before: number) => (after - before) / 10 / seconds;
   const named = { workload: WORKLOAD, figure: "idle_cpu_percent", unit: "%", beside: "Kafka's three" };
   return besideFigure(
@@ -153,25 +189,14 @@ async function stopAll(nodes: readonly ClusterProcess[]): Promise<void> {
 
 /** Our nodes alone: that they form a cluster, and that the topic's leader takes Kafka's frames under load. */
 async function runSmoke(context: BenchContext): Promise<Figure[]> {
-  const { network, clock } = context.platform;
   const nodes = await startCluster(context, NODES);
-  const connections = await Promise.all(nodes.map(({ port }) => KafkaConnection.open(network, port)));
   try {
-    const creation = createTopicRequest("smoke", 1, {}, NODES);
-    const created = await Promise.all(
-      connections.map(async (each) => errorOf("createTopics", await each.ask(creation))),
-    );
-    if (!created.includes(0)) throw new Error(`No node makes a topic: ${created.join(", ")}`);
-    const records = 100;
-    const frame = produceRequest("smoke", 0, makeBatch(records, 100).bytes);
-    const errors = await Promise.all(connections.map(async (each) => errorOf("produce", await each.ask(frame))));
-    const leader = connections[errors.indexOf(0)];
-    if (leader === undefined) throw new Error(`No node takes records: ${errors.join(", ")}`);
-    const exchange = async () => holdGood("produce", await leader.ask(frame));
-    const { perSecond } = await runLoad(clock, [{ exchange, close: () => {} }], 100);
-    return [loneFigure({ workload: WORKLOAD, figure: "frames_records_per_s", unit: "1/s" }, perSecond * records)];
+    const connection = await KafkaConnection.open(context.platform.network, nodes[0]!.port);
+    holdGood("createTopics", await connection.ask(createTopicRequest("smoke", 1, {}, NODES)));
+    connection.close();
+    const perSecond = await produceFrames(context, nodes, "smoke", 100);
+    return [loneFigure({ workload: WORKLOAD, figure: "frames_records_per_s", unit: "1/s" }, perSecond)];
   } finally {
-    for (const connection of connections) connection.close();
     await stopAll(nodes);
   }
 }

@@ -61,6 +61,8 @@ async function readLog({ platform }: BenchContext, path: string): Promise<number
     for (const batch of await log.read(offset, { maxBytes: READ_BYTES, upTo: log.endOffset })) {
       bytes += batch.sizeBytes;
       offset = batch.endOffset;
+      // As a fetch does when its answer has left.
+      batch.lease?.release();
     }
   }
   const elapsedMs = platform.clock.monotonicMs() - startMs;

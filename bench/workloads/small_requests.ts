@@ -1,7 +1,7 @@
 /**
  * `small-produce` and `small-http`: one record a request, each synced, 50 in flight. Beside Redis Streams with
  * `appendfsync always`, which promises the same. One small C program loads both. Needs `cc` and `redis-server`; the smoke
- * size needs neither, and sends one request to our broker.
+ * size needs neither, and sends one request to our broker. The floor is a server on our runtime that only stores and answers.
  */
 import { Buffer } from "node:buffer";
 import { spawn } from "node:child_process";
@@ -38,6 +38,7 @@ interface Face {
   readonly summary: string;
   /** Over how many connections the requests in flight are spread: a pair of figures for each number. */
   readonly connections: readonly number[];
+  readonly port: "binaryPort" | "httpPort";
   readonly ratioMin: number;
   readonly serverUsMax: number;
   /** Sends the request once, which makes its topic. */
@@ -48,6 +49,7 @@ export const smallProduce: Workload = workloadOf({
   name: "small-produce",
   summary: "one record of 100 B a native frame, synced, 50 in flight; beside Redis Streams",
   connections: [IN_FLIGHT, 1],
+  port: "binaryPort",
   ratioMin: 1,
   serverUsMax: 30,
   async prepare({ platform }, { binaryPort }) {
@@ -62,6 +64,7 @@ export const smallHttp: Workload = workloadOf({
   name: "small-http",
   summary: "one record of 100 B an HTTP request, synced, 50 in flight; beside Redis Streams",
   connections: [IN_FLIGHT],
+  port: "httpPort",
   ratioMin: 0.7,
   serverUsMax: 45,
   async prepare({ platform }, { httpPort }) {
@@ -92,11 +95,15 @@ async function besideRedis({ directory }: BenchContext, face: Face, ours: Loaded
   const program = `${directory}/repeat_request`;
   await outputOf("cc", ["-O2", "-o", program, `${ROOT}bench/peers/repeat_request.c`]);
   await using redis = await startRedis(directory);
+  await using floor = await startFloor(directory, face, ours);
   const figures: Figure[] = [];
   for (const connections of face.connections) {
-    const rounds = await measureInTurn(ROUNDS, [redis, ours].map((server) => () => load(program, server, connections)));
-    const compare = (key: "perSecond" | "serverUs") =>
-      comparisonOf(rounds[0]!.map((round) => round[key]), rounds[1]!.map((round) => round[key]));
+    const rounds = await measureInTurn(
+      ROUNDS,
+      [redis, ours, floor].map((server) => () => load(program, server, connections)),
+    );
+    const compare = (key: "perSecond" | "serverUs", of = 1) =>
+      comparisonOf(rounds[0]!.map((round) => round[key]), rounds[of]!.map((round) => round[key]));
     const named = { workload: face.name, beside: "Redis, appendfsync always" };
     const prefix = connections === 1 ? "one_connection_" : "";
     figures.push(
@@ -112,9 +119,21 @@ async function besideRedis({ directory }: BenchContext, face: Face, ours: Loaded
         unit: "us",
         target: { of: "value", atMost: face.serverUsMax },
       }, compare("serverUs")),
+      besideFigure({ ...named, figure: `${prefix}floor_requests_per_s`, unit: "1/s" }, compare("perSecond", 2)),
+      besideFigure({ ...named, figure: `${prefix}floor_server_us`, unit: "us" }, compare("serverUs", 2)),
     );
   }
   return figures;
+}
+
+async function startFloor(
+  directory: string,
+  face: Face,
+  { request, mark }: Exchange,
+): Promise<Loaded & AsyncDisposable> {
+  const options = { path: `${directory}/floor`, requestBytes: request.length, answer: [...mark] };
+  const { addresses, processId, kill } = await startServerProcess("synced_bytes", options);
+  return { port: addresses[face.port]!, processId, request, mark, [Symbol.asyncDispose]: kill };
 }
 
 async function load(program: string, { port, request, mark, processId }: Loaded, connections: number) {
