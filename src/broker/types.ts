@@ -248,7 +248,7 @@ export interface LogDirectoryDescription {
   readonly path: string;
   /** Of the file system that it lies on; null: the disk cannot tell. */
   readonly totalBytes: number | null;
-  /** What is left of it for this process. */
+  /** Bytes of the disk that this process may still use. */
   readonly usableBytes: number | null;
 }
 

@@ -1,6 +1,6 @@
 /**
  * A partition's replica on this node. It checks producers' sequences, appends, and resolves whoever waits when the commit
- * rule says that his records will never be taken back. No reader sees an offset before that.
+ * rule says that the records will never be taken back. No reader sees an offset before that.
  */
 import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../base/ids.ts";
 import { assert } from "../base/assert.ts";

@@ -61,7 +61,9 @@ function processFamilies(startedAtMs: number, usage: ProcessUsage | undefined): 
 function diskFamilies(disk: LogDirectoryDescription | undefined): string {
   const { totalBytes = null, usableBytes = null } = disk ?? {};
   return (totalBytes === null ? "" : gauge("sentinel_disk_size_bytes", "Size of the data's file system", totalBytes)) +
-    (usableBytes === null ? "" : gauge("sentinel_disk_free_bytes", "What is left of it for this process", usableBytes));
+    (usableBytes === null
+      ? ""
+      : gauge("sentinel_disk_free_bytes", "Bytes of the disk that this process may still use", usableBytes));
 }
 
 /** Of the node's tree; nothing where there is none. */

@@ -120,7 +120,11 @@ function scrubFamilies(counters: BrokerCounters): string {
     counter("sentinel_scrub_passes_total", "Passes of the scrub over everything cold", counters.scrubPasses) +
     counter("sentinel_scrub_damage_total", "Places with damage that the scrub found", counters.scrubDamage) +
     gauge("sentinel_scrub_damaged_places", "Places that are damaged now", counters.scrubDamagedPlaces) +
-    gauge("sentinel_scrub_remaining_bytes", "What the scrub's pass has still to read", counters.scrubRemainingBytes) +
+    gauge(
+      "sentinel_scrub_remaining_bytes",
+      "Bytes that the scrub's pass has still to read",
+      counters.scrubRemainingBytes,
+    ) +
     family(
       "sentinel_scrub_lag_seconds",
       "gauge",

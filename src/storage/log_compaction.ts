@@ -48,7 +48,7 @@ export interface CompactionNeed {
 export interface CompactionResult {
   /** `stopped`: the log was closed or cut meanwhile; the finished work is valid, and the next pass does the rest. */
   readonly outcome: "compacted" | "nothing" | "stopped";
-  /** Everything below it was under a key map. */
+  /** Compacted up to this offset. */
   readonly compactedOffset: Offset;
   readonly readBytes: number;
   readonly writtenBytes: number;

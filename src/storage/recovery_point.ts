@@ -149,7 +149,7 @@ export class RecoveryPointFile {
   /**
    * Writes both slots, one synced before the other. For whatever the older slot would contradict: a lower position
    * before a truncation, or a clean mark that no longer holds. Otherwise rot in the new slot would bring the old one
-   * back, and with it a corruption that is none.
+   * back, and with it a false report of damage.
    */
   async writeBoth(point: RecoveryPoint): Promise<void> {
     await this.write(point);

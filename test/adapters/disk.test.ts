@@ -16,7 +16,7 @@ describeDisk(`${currentRuntime} with short writes`, async () => {
   return { disk, directory: directory.path, [Symbol.asyncDispose]: () => directory.remove() };
 });
 
-test("what the disk makes is for its user alone", async () => {
+test("new files and directories are private to their user", async () => {
   await using directory = await makeTemporaryDirectory();
   const disk = currentDisk();
   const made = `${directory.path}/data/a`;

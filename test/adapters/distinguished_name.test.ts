@@ -48,7 +48,7 @@ test("a subject is written as Java does, the last part first", () => {
   assert.equal(distinguishedName(der(certificateText("ca.pem"))), "CN=Sentinel test authority");
 });
 
-test("what separates the parts of a name is escaped within one, and nothing else makes two parts of one", () => {
+test("separators inside a part of a name are escaped, and nothing else splits a part", () => {
   // The expected texts are those of Java 17's X500Principal.getName().
   const name = (value: string): string | null => distinguishedName(certificate([[[CN, UTF8, value]]]));
   assert.equal(name(' a=b#c "q" <x>; \\ p+ '), 'CN=\\ a\\=b\\#c \\"q\\" \\<x\\>\\; \\\\ p\\+\\ ');

@@ -43,7 +43,7 @@ test("a delete whose files cannot go has happened: the topic is gone, made again
   equal(await produce(again.broker, "orders", "new"), 0);
 });
 
-test("what a disk refuses while topics change is a storage_error, not our bug", async () => {
+test("a disk error while topics change is a storage_error, not an internal one", async () => {
   await using opened = await openBroker(IN_DIRECTORIES);
   const { broker, disk } = opened;
   for (const operation of ["create", "write", "sync", "make directory"]) {

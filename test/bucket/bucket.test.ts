@@ -97,7 +97,7 @@ test("a restore has settings, records and offsets; a group that was further goes
   }
 });
 
-deepTest("retention is about the whole log, and what nobody names goes after a day", async () => {
+deepTest("retention is about the whole log, and objects without a manifest go after a day", async () => {
   const world = await LoneWorld.with("a", "b", "c");
   const sweepAfter = async (durationMs: number): Promise<number> => {
     await world.pass(3_000);

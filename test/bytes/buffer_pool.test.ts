@@ -30,7 +30,7 @@ test("a pool has nothing for frames that are very small or larger than its large
   equal(pool.take(64 * KIB, 1_089 * KIB), null);
 });
 
-test("what lies in a pool unused is bounded", () => {
+test("a pool's free buffers are bounded", () => {
   const pool = new BufferPool({ freeBytesMax: 300 * KIB });
   const taken = Array.from({ length: 4 }, () => pool.take(128 * KIB, 128 * KIB)!);
   for (const { lease } of taken) lease.release();

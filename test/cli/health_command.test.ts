@@ -15,7 +15,7 @@ test("health ends with 0 while the broker takes work, and with 1 when nobody ans
   assert.match(gone.errors, /^The broker is not ready: connection_refused: /);
 });
 
-test("health refuses an address that is none", async () => {
+test("health refuses an invalid address", async () => {
   const refused = await cli(["health", "-http", "a b"]);
   assert.deepEqual([refused.code, refused.errors], [2, "Error: -http a b is not host:port\n"]);
 });

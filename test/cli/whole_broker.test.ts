@@ -62,7 +62,7 @@ test("the quick start: serve, produce, consume, topics", async () => {
   await stop();
 });
 
-test("what users may do: add, list and remove, with what is typed wrong", async () => {
+test("ACLs are added, listed and removed, and wrong input is refused", async () => {
   await using directory = await makeTemporaryDirectory();
   const secretFile = `${directory.path}/secret`;
   await writeFile(secretFile, (await cli(["secret"])).out, { mode: 0o600 });
@@ -214,7 +214,7 @@ test("get answers a key's newest value, also after a restart, and 1 where there 
   await second.stop();
 });
 
-test("what was produced is there after a restart, and offsets go on", async () => {
+test("records are there after a restart, and offsets go on", async () => {
   await using directory = await makeTemporaryDirectory();
   const data = `${directory.path}/data`;
   const first = await start(["-data", data]);

@@ -71,7 +71,7 @@ test("a learner takes another id before it forgets its log", async () => {
   assert.deepEqual([log.endOffset, stored.map(({ incarnation }) => incarnation === 0)], [0, [true, false]]);
 });
 
-test("whoever is told of a new role may ask the replica at once", async () => {
+test("a callback for a new role may ask the replica at once", async () => {
   const { replica, elect } = await replicaAmong([1, 2, 3]);
   assert.throws(() => replica.append([batchOf(1)]), { code: "not_leader" });
   const told: number[][] = [];

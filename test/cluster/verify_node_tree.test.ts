@@ -50,7 +50,7 @@ test("a directory without a tree has nothing to verify, and one in use is refuse
   );
 });
 
-test("what a clean stop and each crash leave is sound", async () => {
+test("the tree is sound after a clean stop and after each crash", async () => {
   const { disk, tree } = await withTree();
   const images: FaultyDisk[] = [];
   disk.after = () => void images.push(disk.crash("kill"), disk.crash("lost"));

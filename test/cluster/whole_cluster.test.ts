@@ -38,7 +38,7 @@ test("a topic that the controller makes is on all nodes, and one of them takes i
   }
 });
 
-test("what was acknowledged is there after the leader has lost its power", async () => {
+test("acknowledged records are there after the leader has lost its power", async () => {
   await using cluster = await TestCluster.start();
   await cluster.controller.createTopic("orders");
   const sent: string[] = [];

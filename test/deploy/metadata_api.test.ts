@@ -60,7 +60,7 @@ async function openApi(options: Json = {}, kv = new MemoryKv()): Promise<Api> {
   };
 }
 
-test("what the broker has said is answered, with a tag that changes only when it says something else", async () => {
+test("the broker's metadata are answered, with a tag that changes only when they do", async () => {
   const api = await openApi();
   assert.equal((await api.json("/v1/cluster")).code, "stale_metadata");
   assert.deepEqual(await api.push({ version: 1, atMs: Date.now(), ...METADATA }), [204, undefined]);

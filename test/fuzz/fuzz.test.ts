@@ -24,7 +24,7 @@ for (const target of TARGETS) {
   });
 }
 
-test("what once failed holds", async () => {
+test("inputs that once failed pass", async () => {
   const inputs = await readCorpus();
   assert.ok(inputs.length > 0, "The corpus is empty");
   for (const { target: name, name: what, bytes } of inputs) {

@@ -124,7 +124,7 @@ test("the deep tests run the files that have sizes", () => {
   equal(files.includes("test/house/runner.test.ts"), false);
 });
 
-test("a known fault that is mended fails the step of known faults, and one that is not does not", async () => {
+test("the step of known faults fails only for a fault that is mended", async () => {
   await using directory = await makeTemporaryDirectory();
   const run = async (body: string) => {
     const text = `import { test } from "node:test";\ntest("a fault", { todo: true }, () => { ${body} });\n`;

@@ -69,7 +69,7 @@ test("a key is what its path segment says, decoded once", async () => {
   assert.deepEqual(await asked(`${KEYS}/AP-_?keyEncoding=text`), bytes("AP-_"));
 });
 
-test("what is no key is refused before anybody looks for it", async () => {
+test("an invalid key is refused before the lookup", async () => {
   const { call, broker } = testApp();
   for (const key of ["%ff", "%C0%80", "%", "%4", "a%zz", "%ED%A0%80"]) {
     const { detail } = await expectProblem(call(`${KEYS}/${key}`), 422, "invalid_parameter");

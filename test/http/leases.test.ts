@@ -94,7 +94,7 @@ test("a call waits for a record, for what is given back, and for the end of a le
   assert.deepEqual([valuesOf([late]), late.attempt], [[2], 3]);
 });
 
-test("workers share a partition; what fails too often goes to the dead-letter topic and can be tried again", async () => {
+test("workers share a partition; a record that fails too often goes to the dead-letter topic and can be retried", async () => {
   await using opened = await open();
   const { produce, take, ack, client, broker } = opened;
   await produce([1, 2, 3, 4]);

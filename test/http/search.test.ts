@@ -152,7 +152,7 @@ test("a partition that cannot be read is a problem beside what the others have",
   await expectProblem(opened.call(`${SEARCH}?partition=1`), 503, "storage_error");
 });
 
-test("what is wrong with a search is said", async () => {
+test("an invalid search is refused with its reason", async () => {
   const opened = testApp();
   await expectProblem(opened.call(SEARCH), 404, "unknown_topic");
   await opened.broker.createTopic("orders");

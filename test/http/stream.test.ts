@@ -178,7 +178,7 @@ test("a stream ends after limit records, at to, and after wait idle seconds", as
   assert.equal((await end)!.data.reason, "idle");
 });
 
-test("what is wrong from the beginning has its own status, what goes wrong later is event problem", async () => {
+test("an error at the start has its own status; a later one is the event problem", async () => {
   const { broker, call } = await filled(["a"]);
   await expectProblem(call("/v1/topics/nope/records", { headers: EVENTS }), 404, "unknown_topic");
   await expectProblem(call(`${FIRST}?from=7`, { headers: EVENTS }), 416, "offset_out_of_range");

@@ -39,7 +39,7 @@ test("renderMetrics() gives the seed's families, texts and number formats", () =
   assert.equal(text.slice(0, expected.join("").length), expected.join(""));
 });
 
-test("idempotency keys are shown as they are, and what was answered from them", () => {
+test("idempotency keys and replayed answers are counted", () => {
   const broker = new FakeBroker();
   Object.assign(broker.counters, { idempotencyKeys: 7, idempotencyReplays: 3 });
   const text = renderMetrics(broker, EXTRA);
@@ -98,7 +98,7 @@ test("partitions have their ends and their size", async () => {
   );
 });
 
-test("METRICS_PARTITIONS_MAX bounds the answer, and what is left out is counted", async () => {
+test("METRICS_PARTITIONS_MAX bounds the answer, and omitted rows are counted", async () => {
   const broker = new FakeBroker();
   await broker.createTopic("a", { partitions: METRICS_PARTITIONS_MAX - 1 });
   assert.match(renderMetrics(broker, EXTRA), /^sentinel_partitions_not_shown 0$/m);

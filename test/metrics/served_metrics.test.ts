@@ -60,7 +60,7 @@ test("lag is in records and in time, by group, topic and partition", async () =>
   assert.match(text, /^sentinel_partition_lag\{partition="orders:1"\} 2$/m);
 });
 
-test("what is not asked for is left out", async () => {
+test("metrics that are not asked for are left out", async () => {
   await using opened = await open();
   await opened.send("PUT", "/v1/topics/orders");
   const [node, partitions] = [await opened.metrics("?collect=node"), await opened.metrics("?collect=partitions,keys")];

@@ -4,7 +4,7 @@ import { runScript } from "./script_run.ts";
 import { ownKind } from "./sentinel_command.ts";
 
 deepTest("the quick start", () => runScript("quick_start", ownKind));
-deepTest("what was there before a restart is there after it", () => runScript("restart", ownKind));
+deepTest("a restart keeps the broker's data", () => runScript("restart", ownKind));
 deepTest(
   "what is refused, with which words and exit code",
   () => runScript("refusals", ownKind),

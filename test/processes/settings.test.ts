@@ -34,7 +34,7 @@ test("flag beats environment, environment beats configuration file, file beats d
   client.close();
 });
 
-deepTest("a configuration file that is none, or names what is not known, is refused", async () => {
+deepTest("an invalid configuration file, or one with an unknown setting, is refused", async () => {
   await using directory = await makeTemporaryDirectory();
   const config = join(directory.path, "sentinel.json");
   const cases: readonly (readonly [string, RegExp])[] = [

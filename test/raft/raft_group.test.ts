@@ -162,7 +162,7 @@ test("appends stop when the window is full, and go on with the answers", () => {
   }
 });
 
-test("what was read for a follower is dropped when the leader leads no more", () => {
+test("batches that were read for a follower are dropped when the leader steps down", () => {
   const log = logOf([1]);
   const group = leaderOf(log);
   const range = group.nextAppend(OTHER)!;

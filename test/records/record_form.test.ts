@@ -189,7 +189,7 @@ test("recordToJson() writes texts where the bytes are UTF-8, and base64 where th
   assert.equal(recordToJson({ ...stored, value: Uint8Array.of(0xfe) }).valueB64, "/g==");
 });
 
-test("what a reader got can be sent again, in JSON and in CBOR", () => {
+test("a fetched record can be produced again, in JSON and in CBOR", () => {
   const random = new SeededRandom(40);
   const bytesOrNull = () => random.pick([null, random.bytes(random.below(40)), bytesOf("text é"), new Uint8Array(0)]);
   for (let round = 0; round < 2_000; round++) {

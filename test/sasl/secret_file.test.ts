@@ -25,7 +25,7 @@ test("a secret that was made is read, alone or with the one before it, and gives
   deepEqual(passwords(`${two}\r\n${one}\n`), [...passwords(two), password]);
 });
 
-test("what somebody thought of, or a secret with a wrong character, is refused without a word of it", () => {
+test("a made-up secret, or one with a wrong character, is refused and not shown", () => {
   const secret = makeSecret(random);
   const last = secret.endsWith("A") ? "B" : "A";
   for (

@@ -48,7 +48,7 @@ test("a version without a field gives its default", () => {
   });
 });
 
-test("what the version cannot say is refused, unless it may be dropped", () => {
+test("a field that the version lacks is refused, unless it may be dropped", () => {
   sample.encode({ code: 1, name: "", items: [], id: "AAAAAAAAAAAAAAAAAAAAAQ" }, 0);
   throws(() => sample.encode({ code: 1, name: "", items: [], strict: 8 }, 0), /strict/);
   throws(() => sample.encode({ code: 1, name: "", items: [], extra: { epoch: 0 } }, 1), /extra/);

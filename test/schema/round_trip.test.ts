@@ -46,7 +46,7 @@ test("every message that is cut off is a fault, at every byte", () => {
   }
 });
 
-test("changed bytes give a value or a fault, and what is a value can be written again", () => {
+test("changed bytes give a value or a fault, and each value can be written again", () => {
   const random = new SeededRandom(20);
   for (const schema of DECLARED_SCHEMAS) {
     for (let version = schema.versions.min; version <= schema.versions.max; version += 1) {

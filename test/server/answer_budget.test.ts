@@ -30,7 +30,7 @@ test("answers get no room while requests have taken all of it", () => {
   equal(budget.answers.isWanted, false);
 });
 
-test("reads wait for room in their order, and what one is granted counts before the next is let in", async () => {
+test("reads wait for room in their order, and each grant counts before the next", async () => {
   const clock = new ManualClock();
   const { answers } = new ByteBudget(clock, 2_000, 1_000);
   equal(answers.awaitRoom(300), null);

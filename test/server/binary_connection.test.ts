@@ -186,7 +186,7 @@ test("BinaryConnection serves both dialects on one connection, frame by frame", 
   deepEqual([kafka.held.map((one) => one.id), session.held.map((one) => one.id)], [[1, 3], [2]]);
 });
 
-test("BinaryConnection closes behind a request without an answer: what came before it is answered, what comes after is not", async () => {
+test("BinaryConnection closes at a request without an answer: only earlier requests are answered", async () => {
   const kafka = new HeldSession(true);
   const { connection, lines, done } = serve({}, { kafka });
   connection.send(new Uint8Array([...request(1, 18), ...request(2, 18), ...request(3, 18)]));
@@ -467,7 +467,7 @@ test("a connection that ends gives back what it held, and one that waits for roo
   equal(budget.heldBytes, 0);
 });
 
-test("while others wait for the memory of answers, who takes nothing of its replies is cut earlier", async () => {
+test("while others wait for the memory of answers, a client that reads nothing is cut earlier", async () => {
   const budget = new ByteBudget(new ManualClock(), 2_000_000, 1_000);
   const { connection, clock, served, session, lines, done } = serve({}, { budget });
   connection.isStalled = true;

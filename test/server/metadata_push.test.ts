@@ -69,7 +69,7 @@ async function pushing() {
   return { clock, cluster, leaders, sent, answers, told, push, ended, pass };
 }
 
-test("a change is told at the next look, and what is the same is confirmed every ten seconds", async () => {
+test("a change is pushed at the next look, and unchanged metadata every ten seconds", async () => {
   const { clock, leaders, sent, push, ended, pass } = await pushing();
   for (let second = 0; second < 9; second++) await pass(1_000);
   equal(sent.length, 1);

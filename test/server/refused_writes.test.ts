@@ -47,7 +47,7 @@ async function linesOf(code: PlatformErrorCode, operation: "write" | "sync"): Pr
   return lines;
 }
 
-test("whoever runs the broker reads that records are not stored, and why", async () => {
+test("the broker's log says that records are not stored, and why", async () => {
   const [full] = await linesOf("no_space", "write");
   assert.match(full!, /^Cannot write \/data\/orders-0\/.*: no space\. Records are refused until there is room$/);
   const [failed] = await linesOf("io", "sync");

@@ -31,7 +31,7 @@ test("a cache holds the newest batches up to its bound and answers only for what
   assert.equal(cache.read(299, 1, 300), null);
 });
 
-test("what followers are still to get stays beyond the bound, up to a bound of its own", () => {
+test("batches that followers still need stay beyond the bound, up to a second bound", () => {
   const pieceBytes = LIMITS.tailCacheUnsentBytesMax / 4;
   const cache = new TailCache(new TailCacheBudget(), pieceBytes);
   const starts = [0, 0, 0, 0, 0, 0, 4, Infinity].map((unsentOffset, offset) => {
@@ -142,7 +142,7 @@ test("a cache holds its batches' memory until they go, in every way in which the
   }
 });
 
-test("memory of a batch that a reader has seen is not used again before he releases it", () => {
+test("memory of a batch is not used again before its reader releases it", () => {
   const cache = new TailCache(new TailCacheBudget());
   const seen = lent(0);
   const unseen = lent(1);

@@ -91,7 +91,7 @@ export class Group {
     return this.#rebalance.deadlineMs;
   }
 
-  /** Deleted, or never more than an idea: nothing is lost when it is forgotten. */
+  /** Deleted, or never stored: nothing is lost when it is forgotten. */
   get isVacant(): boolean {
     if (this.#outbox.writesInFlight > 0) return false;
     if (this.#isDeleted) return true;

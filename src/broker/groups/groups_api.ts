@@ -87,7 +87,7 @@ export interface GroupsApi {
   heartbeat(groupId: string, claim: MemberClaim): Promise<ErrorCode | null>;
   leave(groupId: string, members: readonly LeavingMember[]): Promise<LeaveOutcome[]>;
 
-  /** Durable when it resolves; outcomes in the order given. `unknown_group` where a member names a group that is none. */
+  /** Durable when it resolves; outcomes in the order given. `unknown_group` where a member names an unknown group. */
   commitOffsets(
     groupId: string,
     claim: MemberClaim,

@@ -16,7 +16,7 @@ import type { MaintenanceTask } from "./maintenance.ts";
  * far it is lies in a file, so that the next start goes on there. Between two passes nothing is read or written.
  *
  * - What: sealed segments (checksums, offsets, epochs, compaction's summary, both indexes against the batches), and of
- *   the node's tree every byte of the live tables and the manifest. Nothing passes for checked because it was checked
+ *   the node's tree every byte of the live tables and the manifest. No byte is skipped because it was checked
  *   before. The active segment and the tree's logs are young, and a start reads them.
  * - How fast: 8 MiB/s by default, a terabyte in a day and a half, in slices of 256 KiB that are each paid for before
  *   the next; 0 is off. A pass begins a week after the last one began, as ZFS's guides advise for plain disks; between

@@ -56,7 +56,7 @@ export class MetadataChanges {
 
   /** Resolves when this node knows what the controller knew at the call. Without an answer in time, what is known must do. */
   learn(): Promise<void> {
-    // An answer that is under way may be older than what the caller has heard of: he waits for the next.
+    // An answer that is under way may be older than what the caller has heard of, so it waits for the next.
     this.#learning ??= this.#asking.then(() => {
       this.#learning = null;
       this.#asking = this.#learn();

@@ -285,6 +285,6 @@ function isStopping(thrown: unknown): boolean {
 }
 
 function unknownOutcome(thrown: Error): SentinelError {
-  const detail = `Nobody knows whether it was done: ${thrown.message}`;
+  const detail = `It is unknown whether the request was done: ${thrown.message}`;
   return new SentinelError("timed_out", detail, { facts: { outcome: "unknown" }, cause: thrown });
 }

@@ -75,7 +75,7 @@ export interface AdvertisedApi {
   readonly maxVersion: number;
 }
 
-/** An answer that is none: the connection ends, as Kafka's does, when what came before is answered. */
+/** Closes the connection without a reply, as Kafka does, once earlier requests are answered. */
 export class CloseConnection {
   readonly reason: string;
 

@@ -27,7 +27,7 @@ export interface CompactableLog<Kind extends CompactableSegment> {
   readonly startOffset: Offset;
   /** From the log's first on; the last one is active and never compacted. */
   readonly segments: readonly Kind[];
-  /** Everything below was under a key map. */
+  /** Compacted up to this offset. */
   readonly compactedOffset: Offset;
 
   /** May have to read; fails where that is not possible. */

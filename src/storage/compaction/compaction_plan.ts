@@ -9,14 +9,14 @@ import type { CompactableLog, CompactableSegment, SegmentTimes } from "./compact
 import { RELATIVE_OFFSET_MAX } from "../must_roll.ts";
 
 export interface CompactionPlan<Kind extends CompactableSegment> {
-  /** Everything below was under a key map before. */
+  /** Compacted up to this offset. */
   readonly firstDirty: Offset;
   /** All that may be compacted, from the log's first segment on; the last one ends the dirty part. */
   readonly segments: readonly Kind[];
   readonly need: CompactionNeed;
 }
 
-/** Null when no sealed segment below `bounds.upTo` has anything that was not under a key map. */
+/** Null when no sealed segment below `bounds.upTo` has anything that is not compacted yet. */
 export async function planCompaction<Kind extends CompactableSegment>(
   log: CompactableLog<Kind>,
   settings: CompactionSettings,

@@ -1,5 +1,5 @@
 /**
- * What a start owes before the tree takes anything: the clean mark goes, then the first new log is there. It is done at
+ * Two steps before the first write: clear the clean-shutdown mark, then create the first log. They are done at
  * the start; on a full disk later, with the first write, flush or compaction that finds room. Until then the tree is read
  * as it lies, nothing in it changes, and a crash or a stop leaves what the start has found.
  */

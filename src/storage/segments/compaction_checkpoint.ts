@@ -43,7 +43,7 @@ export interface CompactedSegment {
 }
 
 export interface CompactionCheckpoint {
-  /** Everything below was under a key map. */
+  /** Compacted up to this offset. */
   readonly compactedOffset: Offset;
   readonly segments: readonly CompactedSegment[];
 }

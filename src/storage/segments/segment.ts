@@ -318,7 +318,7 @@ export class Segment {
     try {
       await this.finishIndexes();
     } catch (thrown) {
-      // The reader has what it needs in memory; a disk that takes no file is told by the writes that matter.
+      // The reader has what it needs in memory; the next record write reports a full disk.
       if (!(thrown instanceof PlatformError)) throw thrown;
     }
   }

@@ -530,7 +530,7 @@ export class SegmentStorage implements LogStorage {
     );
   }
 
-  /** The last words of a log that works: indexes and producers, and that nothing comes behind them. */
+  /** Clean shutdown: stores indexes, producers and the clean mark. */
   async #finish(checkpointOffset: Offset): Promise<void> {
     await this.active.finishIndexes();
     const mark = { clean: checkpointOffset === this.active.endOffset, runId: this.#runId };

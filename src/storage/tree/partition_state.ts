@@ -29,7 +29,7 @@ export interface PartitionState {
   readonly startOffset: Offset;
   /** Batches above it are leftovers of a truncation. */
   readonly endOffset: Offset;
-  /** Everything below it was under a key map. */
+  /** Compacted up to this offset. */
   readonly compactedOffset: Offset;
   /** Below it compaction may have left gaps; nothing is cut there. */
   readonly rewrittenEnd: Offset;

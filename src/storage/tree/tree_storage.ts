@@ -93,7 +93,7 @@ export class TreeStorage implements LogStorage {
   readonly times: StoredTimes;
   readonly parts: TreeSegments;
   settings: LogSettings;
-  /** Everything below it was under a key map. */
+  /** Compacted up to this offset. */
   compactedOffset: Offset;
   /** Below it compaction has written: nothing is cut there. */
   rewrittenEnd: Offset;

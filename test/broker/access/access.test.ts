@@ -113,7 +113,7 @@ test("a user may do everything but make users and tokens, until it is removed", 
   await gate.byUser("admin", "127.0.0.1").access.setPasswords("other", [await salted("a")]);
 });
 
-test("what a user or a token may not be is refused, and a broker that asks nobody makes none", async () => {
+test("invalid users and tokens are refused, and a broker without a secret makes neither", async () => {
   await using opened = await openBroker(ASKING);
   const { access } = opened.broker;
   const wrong: readonly [string, SaltedPassword][] = [
@@ -142,7 +142,7 @@ test("what a user or a token may not be is refused, and a broker that asks nobod
   });
 });
 
-test("a certificate has said who the client is, who may still sign in as somebody else, once", async () => {
+test("a client with a certificate may still sign in as another user, once", async () => {
   await using opened = await openBroker(ASKING);
   const { clock } = opened;
   const services = { gate: await gateOf(opened), clock, random: platform.random };

@@ -73,7 +73,7 @@ test("a topic that is deleted and made again has the ACLs of its name, and so ha
   equal(client.partitionCount("a"), 1);
 });
 
-test("what could never hold is refused, and so is more than there is room for", async () => {
+test("ACLs that can never apply are refused, and so are ACLs above the limit", async () => {
   const wrong: readonly Partial<Acl>[] = [
     { principal: "app" },
     { principal: "User:" },

@@ -74,7 +74,7 @@ test("of several quotas the most exact one counts, in Kafka's order", () => {
   }
 });
 
-test("who has used up the window pauses until the rate has caught up", () => {
+test("a client that has used up the window pauses until the rate has caught up", () => {
   const { quotas, clock } = quotasOf({ user: "app", limits: sending(100) });
   const allowance = quotas.allowanceOf("app", "");
   allowance.use("producer_byte_rate", 100 * WINDOW_S);
@@ -109,7 +109,7 @@ test("a share of a node's time is used by work and not by waits", () => {
   equal(allowance.pauseMs("request_percentage"), 0);
 });
 
-test("nobody pauses for what was used under another quota, and nobody may use it again", () => {
+test("use under an earlier quota causes no pause, and is not granted again", () => {
   const { quotas } = quotasOf({ user: "app", limits: sending(10) });
   const allowance = quotas.allowanceOf("app", "");
   allowance.use("producer_byte_rate", 100_000);

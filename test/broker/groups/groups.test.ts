@@ -100,7 +100,7 @@ test("a new consumer goes on where the group has committed, also after a restart
   assert.equal(await second.broker.groups.heartbeat("g", claimOf(joined)), null);
 });
 
-test("what is committed must be a position of a partition that there is", async () => {
+test("a commit must name a valid offset of an existing partition", async () => {
   await using opened = await withTopic();
   const { groups } = opened.broker;
   const outcomes = await groups.commitOffsets("g", NOBODY, [

@@ -54,7 +54,7 @@ test("IdempotencyTable is full at its bounds, forgets no key for a new one, and 
   }
 });
 
-test("IdempotencyTable keeps an answer for its time, and what is in work for as long as it takes", () => {
+test("IdempotencyTable keeps an answer for its time, and a running request until it ends", () => {
   const table = new IdempotencyTable({ keysMax: 2 });
   table.begin("k1", "h", 1, 0);
   table.begin("k2", "h", 1, 0);
@@ -82,7 +82,7 @@ test("IdempotencyTable is built again from its records, the last one of a key co
   deepEqual(table.find("k3", "h", 2), { state: "interrupted", intent: intent("h"), landed: [[0, 9, 1]] });
 });
 
-test("decodeIdempotencyRecord() takes what encodeIdempotencyRecord() wrote, or says that it is none", () => {
+test("decodeIdempotencyRecord() reads encoded records and refuses other bytes", () => {
   const random = new SeededRandom(1);
   for (const value of [intent("hash"), answer("hash"), null]) {
     const record: IdempotencyRecord = { scopedKey: "id key", timestamp: 5, value };

@@ -118,7 +118,7 @@ test("a request over several partitions keeps which record went where, also when
   deepEqual(first.outcomes.map(({ indexes }) => indexes), [[1], [3, 4], [0, 2]]);
 });
 
-test("what is not valid leaves no key, no topic and no internal topic", async () => {
+test("an invalid request leaves no key, no topic and no internal topic", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   const tooLarge = recordsOf("x".repeat(LIMITS.batchBytesDefaultMax));

@@ -374,7 +374,7 @@ test("nothing is left of a closed index, and its lookups fail with the reason", 
   assert.deepEqual([replica.onAdvance.size, clock.pending], [0, 0]);
 });
 
-test("the state says what it was told, and anything else is none", () => {
+test("the index's state is read as it was written, and other bytes are refused", () => {
   for (const lastBatch of [null, { baseOffset: 0, crc: 0 }, { baseOffset: 2 ** 40, crc: 0xffff_ffff }]) {
     const state = { appliedOffset: 2 ** 53 - 1, lastBatch };
     assert.deepEqual(decodeKeyIndexState(encodeKeyIndexState(state)), state);

@@ -35,7 +35,7 @@ test("a group's workers have no more than leasedPartitionRecordsMax records of a
   assert.equal(take(), 1);
 });
 
-test("records of leases say the same after they were stored; what is none names its fault", () => {
+test("records of leases are read as they were written; an invalid one names its fault", () => {
   const place = { group: 'a "group"\ud800', topic: "t", partition: 3 };
   const lease = { attempt: 2, attemptsMax: 5, secret: "ab", isLive: true, untilMs: 7, lengthMs: 9 };
   const all = Array.from({ length: LIMITS.leaseRecordsMax }, (_, at) => at * 2);

@@ -203,7 +203,7 @@ test("a place that cannot be noted, is not readable, or lies in the future keeps
   await fixture.stop();
 });
 
-test("what the checkpoint says is what was put into it", () => {
+test("the scrub's checkpoint is read as it was written", () => {
   const checkpoint = { startedMs: 17, coveredMs: 5, isFinished: false, source: "ö-0", file: "00.log" };
   assert.deepEqual(decodeScrubCheckpoint(encodeScrubCheckpoint(checkpoint)), checkpoint);
   for (
@@ -213,7 +213,7 @@ test("what the checkpoint says is what was put into it", () => {
   }
 });
 
-test("each place is told once; what is still damaged is counted, and what was mended may be news again", async () => {
+test("each damaged place is reported once and counted; after a repair it may be reported again", async () => {
   const fixture = await Fixture.make({ "a-0": ["1", "2"] });
   const { clock, counters, damaged, told } = fixture;
   damaged.set("/data/a-0/1", [damageAt("/data/a-0/1"), damageAt("/data/a-0/1", 90)]);

@@ -163,7 +163,7 @@ test("batches of one partition are stored in the order in which they came, wheth
   assert.deepEqual(acks.map(({ first }) => first), sent.map((_, at) => at));
 });
 
-deepTest("what goes to other partitions does not wait for a batch that expands to the limit", async () => {
+deepTest("other partitions do not wait for a batch that expands to the limit", async () => {
   await using opened = await openBroker();
   const { broker, clock } = opened;
   await broker.createTopic("orders", { partitions: 2 });

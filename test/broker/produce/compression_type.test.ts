@@ -50,7 +50,7 @@ test("each codec turns into each other, with records, producer and sequences as 
   }
 });
 
-test("what comes as records is compressed too; producer keeps what came", async () => {
+test("single records are compressed too; the setting producer keeps the client's codec", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.createTopic("zipped", { config: { "compression.type": "zstd", "compression.zstd.level": "19" } });

@@ -227,7 +227,7 @@ test("interval and os acknowledge after the write; interval syncs when its time 
   }
 });
 
-deepTest("waitForRoom() bounds what is queued, wakes in order, and nobody comes before those who wait", async () => {
+deepTest("waitForRoom() bounds the queue and wakes in order; a new request does not overtake", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk, { segmentBytes: 1_000_000_000, batchBytesMax: LIMITS.batchBytesMax });
   const settings = { durability: "os", log: SETTINGS } as const;
@@ -272,7 +272,7 @@ deepTest("waitForRoom() bounds what is queued, wakes in order, and nobody comes 
   await replica.close(new SentinelError("shutting_down", "Test"));
 });
 
-test("what comes for a topic in the very moment in which it is made comes behind those who waited for it", async () => {
+test("a request that comes just as its topic is made goes behind those that waited for it", async () => {
   await using opened = await openBroker();
   const { broker, disk } = opened;
   // The memory's disk takes no turns: so many steps behind its last sync lies every moment until all have appended.

@@ -19,7 +19,7 @@ const ARGS = [
   { config: { "$": "a setting of this name", "retention.ms": "5" } },
 ];
 
-test("what one node asks another is read as it was written", () => {
+test("a call between nodes is read as it was written", () => {
   const call = { method: "append", args: ARGS, metadataOffset: 12 };
   deepEqual(decodeCall(encodeCall(call)), call);
 });

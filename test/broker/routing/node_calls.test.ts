@@ -59,7 +59,7 @@ const ownedBy = (...nodes: (number | null)[]) => ({
   node: () => nodes.length > 1 ? nodes.shift()! : nodes[0]!,
 });
 
-test("who leads next is asked, until somebody does it", async () => {
+test("each next leader is asked until the call is done", async () => {
   const { calls, asked, settled } = open([ELSEWHERE, UNSENT, { value: 5 }]);
   const args = ["orders", 0, 5] as const;
   equal(await settled(calls.ask(ownedBy(2, null, 2, 3), "deleteRecordsBefore", [...args], ONCE)), 5);
@@ -109,7 +109,7 @@ test("a change is known here before its caller hears of it", async () => {
   await changed;
 });
 
-test("a node that knows less than the caller waits, and then sends him elsewhere", async () => {
+test("a node that knows less than the caller waits, and then sends the caller elsewhere", async () => {
   const { calls, metadata, settled } = open();
   const ask = async () =>
     decodeOutcome(
@@ -121,7 +121,7 @@ test("a node that knows less than the caller waits, and then sends him elsewhere
   deepEqual(await ask(), { value: undefined, metadataOffset: 10 });
 });
 
-test("what no node does, and what cannot be read, is refused", async () => {
+test("unknown and unreadable calls are refused", async () => {
   const { calls, settled } = open();
   const ask = async (request: Uint8Array) => {
     const outcome = decodeOutcome(await settled(calls.answer(request).result));

@@ -93,7 +93,7 @@ test("of a deleted topic nothing stays in the tree, and one of the same name beg
   assert.deepEqual(await topicIdsIn(disk), known);
 });
 
-test("what a crash leaves of a deleted topic, or of one that was never announced, is gone after the next start", async () => {
+test("a start removes the remains of a deleted or never announced topic", async () => {
   const disk = new FaultyDisk();
   const { broker } = await openBroker(LOG, disk);
   await broker.createTopic("orders", { partitions: 2, ...LSM });

@@ -51,7 +51,7 @@ test("numbers are read as Java reads them, and written in one way", () => {
   }
 });
 
-test("an unknown setting, a wrong word and a list that is none are refused", () => {
+test("an unknown setting, a wrong word and an invalid list are refused", () => {
   for (const name of ["no.such", "", "__proto__", "constructor", "message.format.version"]) {
     assert.equal(fault(name, "1"), `Unknown topic config name: ${name}`);
   }

@@ -216,7 +216,7 @@ test("Messages may come compressed with gzip, and no other way", async () => {
   match(await status(), /^8 /);
 });
 
-test("What is no call of ours is refused with a status that says why", async () => {
+test("An unknown call is refused with a status that says why", async () => {
   const { begin, send, frames, lastId, bugs } = open();
   const status = async (path: string, body: Uint8Array): Promise<string> => {
     await begin(path, new Uint8Array(0), { body });

@@ -12,7 +12,7 @@ test("every code of the error table has a number that Kafka's clients know, and 
   }
 });
 
-test("what a producer should try again says so, where the table's own number would not", () => {
+test("an error that a producer should retry gets a retriable number", () => {
   equal(errorAnswer(new SentinelError("overloaded", "full")).errorCode, 19);
   equal(errorAnswer(new SentinelError("shutting_down", "stop")).errorCode, 6);
 });

@@ -65,7 +65,7 @@ test("a session tells everything first, then only what has changed, and takes ch
   equal(kafka.fetchSessions.partitionCount, 3);
 });
 
-test("what brought records is read last the next time", async () => {
+test("a partition that brought records is read last the next time", async () => {
   await using kafka = await open();
   for (const partition of [0, 1]) await produce(kafka.broker, "orders", "a", partition);
   const { sessionId } = await told(kafka, request([[0, 0], [1, 0]], { sessionEpoch: 0, maxBytes: 1 }));
@@ -75,7 +75,7 @@ test("what brought records is read last the next time", async () => {
   deepEqual((await next(2)).partitions, [[0, 0, 1, true]]);
 });
 
-test("an error is told each time, and what follows it anew", async () => {
+test("an error is told each time, and the next good answer in full", async () => {
   await using kafka = await open();
   const { sessionId, partitions } = await told(kafka, request([[0, 0], [1, 5]], { sessionEpoch: 0 }));
   deepEqual(partitions, [[0, 0, 0, false], [1, 1, -1, false]]);

@@ -80,7 +80,7 @@ test("one request is in work at a time; the next begins when it is answered", as
   deepEqual(held.begun, ["a", "b", "c"]);
 });
 
-test("produces begin in their order without waiting for each other; what is behind them waits for all", async () => {
+test("produces begin in their order without waiting for each other; a later request waits for all", async () => {
   const held = new Held();
   const { session } = open([held.heartbeat, held.produce]);
   const replies = [produce("1"), produce("2"), beat("a"), produce("3"), produce("4")].map((body) =>
@@ -145,7 +145,7 @@ test("an unknown API, a version that is not served and a body that cannot be rea
   deepEqual(held.begun, []);
 });
 
-test("what came before a bad request is still served", async () => {
+test("requests before a bad one are still served", async () => {
   const held = new Held();
   const { session } = open([held.heartbeat]);
   const [first, second] = [session.handle(beat("a")), session.handle(beat("b"))];

@@ -71,7 +71,7 @@ test("an answer holds the memory that it has views of until it is sent, and for 
   equal(unsent.hasEnded, false);
 });
 
-test("what an answer has read from a file is free when it is sent, and as it was before that", async () => {
+test("batches from a file stay intact until their answer is sent, and are freed then", async () => {
   await using kafka = await openWithTopic("log");
   const values = ["a", "b"].map((letter) => letter.repeat(2_000));
   for (const value of values) await kafka.session.handle(produceBody(batchOf([value])));

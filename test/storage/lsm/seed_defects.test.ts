@@ -381,7 +381,7 @@ test("no reader sees a write before it is on the disk, in mode always", async ()
   assert.equal(await valueOf(store, "k"), "v");
 });
 
-test("what a range delete has removed stays removed, over compaction and a start", async () => {
+test("keys of a range delete stay removed, over compaction and a start", async () => {
   const disk = new FaultyDisk();
   const store = await openTree(disk);
   for (let number = 0; number < 300; number++) await putText(store, key(number), "old");
@@ -405,7 +405,7 @@ test("a second close does nothing, and a write after a close is an error", async
   assert.equal(await valueOf(await openTree(disk), "k"), "v");
 });
 
-test("a failed sync is final: no write after it, and what was durable is there after a start", async () => {
+test("a failed sync is final: no write after it, and durable data is there after a start", async () => {
   const disk = new FaultyDisk();
   const store = await openTree(disk, { syncMode: "always" });
   await putText(store, "a", "1");

@@ -94,7 +94,7 @@ test("WorkMeter knows nothing before it has measured, and goes by what it has me
   assert.equal(meter.leftMs(10), 2);
 });
 
-test("what compaction has to read before level 0 follows from the levels' sizes", () => {
+test("the work of compaction before level 0 follows from the levels' sizes", () => {
   const table = (sizeBytes: number) => ({ meta: { sizeBytes } });
   const settings = { level0Trigger: 4, levelBytesBase: 100, levelMultiplier: 10, levelsMax: 7, tableBytes: 10 };
   const of = (...levels: (readonly { readonly meta: { readonly sizeBytes: number } }[])[]): number =>

@@ -79,7 +79,7 @@ test("a start reads little of a log in which one record has a time in the far fu
   assert.ok(read.bytes < 100_000, `${read.bytes} bytes were read`);
 });
 
-deepTest("what a start after a kill writes again is bounded, also when nobody asks for a sync", async () => {
+deepTest("a start after a kill rewrites a bounded tail, also when no sync was asked for", async () => {
   await using directory = await makeTemporaryDirectory();
   const disk = currentDisk();
   const location = { disk, clock: new ManualClock(), directory: join(directory.path, "orders-0"), identity: IDENTITY };
@@ -148,7 +148,7 @@ function countReads(disk: FaultyDisk): { bytes: number } {
   return read;
 }
 
-test("what is appended while a write waits goes with it, and counts with it", async () => {
+test("batches that are appended while a write waits join that write", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk, {}, new ManualClock());
   const gate = Promise.withResolvers<void>();

@@ -91,7 +91,7 @@ test("each flipped bit of a sealed segment is found, though everything was verif
   await log.close();
 });
 
-test("who reads what is damaged hears of it; everything else is served, also before that", async () => {
+test("a read of damaged records fails; all other records are served", async () => {
   const disk = new FaultyDisk();
   const log = await filled(disk);
   const expected = textOf(await readAll(log));
@@ -216,7 +216,7 @@ test("a last batch that is another one of the same length is found by where it e
   await log.close();
 });
 
-test("an index that is missing is none that is wrong", async () => {
+test("a missing index is not reported as damage", async () => {
   const disk = new FaultyDisk();
   const log = await filled(disk);
   await disk.remove(segmentPath(0, "index"));

@@ -250,7 +250,7 @@ test("a sealed segment that is missing or cut is corruption", async () => {
   }
 });
 
-test("what is kept above the recovery point is written again and synced before it is served", async () => {
+test("the tail above the recovery point is written again and synced before it is served", async () => {
   const { disk } = await madeDisk("kill", { ...SMALL, segmentBytes: 1_000_000 });
   const sizeBytes = disk.bytesOf(segmentPath(0)).length;
   disk.effects.length = 0;

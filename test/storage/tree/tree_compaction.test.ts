@@ -211,7 +211,7 @@ test("a reader that began before a pass reads on through it, and sees each batch
   }
 });
 
-test("compaction's mark outlives a restart: what it has written is never cut", async () => {
+test("compaction's mark outlives a restart: compacted batches are never cut", async () => {
   const store = new MemoryStore(() => NOW_MS);
   const log = await logOf(store);
   for (let round = 0; round < 6; round++) await append(log, `k=${round}`);

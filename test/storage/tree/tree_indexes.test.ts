@@ -167,7 +167,7 @@ test("a truncation takes back what producers sent, and reads little for it", asy
   assert.deepEqual(sequences(await openTreeLog(store)), after);
 });
 
-test("what a trim takes away is still known of producers after a kill", async () => {
+test("producers of trimmed batches are still known after a kill", async () => {
   const store = new CountingStore();
   const log = await openTreeLog(store, { ...SETTINGS });
   await appendSequenced(log, 9);

@@ -67,7 +67,7 @@ for (const syncMode of ["written", "always"] as const) {
   });
 }
 
-test("what is told as written outlives a kill", async () => {
+test("batches that were reported as written outlive a kill", async () => {
   const disk = new FaultyDisk();
   const store = await openTree(disk, { syncMode: "written" });
   const log = await openTreeLog(store);

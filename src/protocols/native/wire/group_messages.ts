@@ -11,7 +11,7 @@ const SESSION_MS_DEFAULT = 45_000;
 /** Kafka's default of max.poll.interval.ms, which is what its consumers give for it. */
 const REBALANCE_MS_DEFAULT = 300_000;
 
-/** A name that is none is refused where it is looked up; one that is too long for Kafka's strings is not written at all. */
+/** An invalid name is refused where it is looked up; one that is too long for Kafka's strings is not written at all. */
 const readTopic = topicName.max(LIMITS.topicNameCharsMax, {
   error: `is longer than ${LIMITS.topicNameCharsMax} characters`,
 });
