@@ -4,6 +4,7 @@ import { PlatformError } from "../../src/base/errors.ts";
 import { LIMITS } from "../../src/base/limits.ts";
 import type { Settings } from "../../src/base/settings.ts";
 import type { Broker } from "../../src/broker/broker.ts";
+import { NodeService } from "../../src/broker/routing/node_service.ts";
 import type { FetchRequest } from "../../src/broker/types.ts";
 import { createHttpApp } from "../../src/http/app.ts";
 import { produceApi } from "../../src/protocols/kafka/wire/messages/produce.ts";
@@ -258,4 +259,23 @@ deepTest("a Kafka producer that meets a hand-over is told who leads then (KIP-95
   const { errorCode, currentLeader } = responses[0]!.partitionResponses[0]!;
   assert.deepEqual([errorCode, currentLeader], [6, { leaderId: leaderOf(second), leaderEpoch: 2 }]);
   assert.ok(nodeEndpoints.some(({ nodeId }) => nodeId === leaderOf(second)));
+});
+
+deepTest("a partition comes back while its node hears that it may remove the replica: it is made again", async () => {
+  const { world, first, second, third } = await begin();
+  const asked = Promise.withResolvers<void>();
+  const answered = Promise.withResolvers<void>();
+  const { hasReleased } = NodeService.prototype;
+  NodeService.prototype.hasReleased = async function (...args) {
+    NodeService.prototype.hasReleased = hasReleased;
+    const isReleased = await hasReleased.apply(this, args);
+    asked.resolve();
+    await answered.promise;
+    return isReleased;
+  };
+  await world.done(first.broker.placement.reassign("orders", [[0, [first, second].map(idOf)]]));
+  await world.done(asked.promise);
+  await world.done(third.broker.placement.reassign("orders", [[0, [1, 2, 3]]]));
+  answered.resolve();
+  await world.placed(first, "orders", "1,2,3");
 });

@@ -307,6 +307,8 @@ export class LocalPartitions {
       this.#remade.delete(partitionName(entry.topicId, partition));
       if (!await this.#files.remove(entry, partition, partition + 1)) isWhole = false;
     }
+    // While the leader was asked, the metadata may have brought a partition back.
+    if (isWhole) this.#settleLater(entry.name);
     return isWhole;
   }
 

@@ -289,3 +289,25 @@ test("a request that comes just as its topic is made goes behind those that wait
     assert.deepEqual(await values(broker, topic), ["first", "second", "third"], `${steps} steps behind the sync`);
   }
 });
+
+deepTest(
+  "large requests that wait for a disk are refused at three quarters of the memory; small ones go on",
+  async () => {
+    const disk = new FaultyDisk();
+    await using opened = await openBroker({}, disk);
+    const { broker } = opened;
+    for (const topic of ["slow", "other"]) await broker.createTopic(topic, { config: { "segment.bytes": "2000000" } });
+    const written = Promise.withResolvers<void>();
+    disk.before = ({ path }) => path.includes("slow-0") ? written.promise : undefined;
+    // A batch has 72 bytes more than its one value, and its request counts as much again.
+    const send = (topic: string, bytes: number) => produce(broker, topic, "x".repeat(bytes - 72), 0);
+    const waiting = Array.from({ length: 0.75 * LIMITS.brokerPendingBytesMax / 2 ** 21 }, () => send("slow", 2 ** 20));
+    try {
+      await assert.rejects(send("other", LIMITS.smallRequestBytesMax + 1), { code: "overloaded" });
+      await send("other", LIMITS.smallRequestBytesMax);
+    } finally {
+      written.resolve();
+    }
+    await Promise.all(waiting);
+  },
+);
