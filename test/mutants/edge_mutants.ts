@@ -25,10 +25,15 @@ export const EDGE_MUTANTS: readonly Mutant[] = [
   never("a varint may pass 32 bits", "test/bytes", READER, "shift === 28 && byte > 15"),
   never("a varlong may pass 64 bits", "test/bytes", READER, "shift === 63 && byte > 1"),
   never("CBOR may be nested without end", "test/cbor", CBOR, "depthLeft <= 0"),
-  never("a batch may have any magic", "test/records", BATCH, "left > 16 && view.getInt8(16) !== MAGIC"),
+  never(
+    "a batch may have any magic",
+    "test/records/record_batch.test.ts",
+    BATCH,
+    "left > 16 && view.getInt8(16) !== MAGIC",
+  ),
   never(
     "a batch's count need not fit its offsets",
-    "test/records",
+    "test/records/validate_batch.test.ts",
     PRODUCED,
     "recordCount !== batch.lastOffsetDelta + 1",
   ),
