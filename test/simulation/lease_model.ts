@@ -16,10 +16,13 @@ export class LeaseModel {
   /** Records whose worker has done them and said so, whether it was heard or not. */
   #worked = new Set<number>();
   #generations = new Set<number>();
+  /** Below it an offset may have been given out, lost, and used again: the group takes the new record for the old one. */
+  #reusedBelow = 0;
 
   /** A start that may have lost what was not synced. */
   forget(): void {
     this.epoch += 1;
+    for (const offset of this.#told.keys()) this.#reusedBelow = Math.max(this.#reusedBelow, offset + 1);
     this.#stored = new Set();
     this.#told = new Map();
     this.#acknowledged = new Map();
@@ -28,7 +31,7 @@ export class LeaseModel {
   }
 
   store(offset: number, epoch: number): void {
-    if (epoch === this.epoch) this.#stored.add(offset);
+    if (epoch === this.epoch && offset >= this.#reusedBelow) this.#stored.add(offset);
   }
 
   /** Records that no worker has done. */
@@ -64,7 +67,7 @@ export class LeaseModel {
   #check(offset: number): void {
     const done = this.#acknowledged.get(offset);
     const told = this.#told.get(offset);
-    if (done === undefined || told === undefined || told <= done) return;
+    if (done === undefined || told === undefined || told <= done || offset < this.#reusedBelow) return;
     throw new Violation(
       "lease",
       `record ${offset} was acknowledged with lease ${done}, and given out again as ${told}`,
