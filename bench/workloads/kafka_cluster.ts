@@ -4,8 +4,10 @@
  * is taken as it comes, which has it in the memory of all that are in sync, and with `flush.messages=1`. Needs Java, Maven,
  * Python with pip. The smoke size needs none of them: our nodes alone, by frames.
  *
- * At 100 B that client needs more processor time than the brokers. `client_alone` is its speed against librdkafka's mock
- * broker, and the rows with `frames` have a client that costs nearly nothing.
+ * The client and all nodes share this machine's cores and one disk. `client_alone` is the client's speed against librdkafka's
+ * mock broker. It sends batches of 1 MB, so that Kafka syncs seldom. The rows with `frames` have batches of 100 kB, from a
+ * client that costs nearly nothing. With `flush.messages=1` Kafka may not keep up with the rate at which latency is
+ * measured: its figure is then the age of a backlog.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Figure, Target } from "../figure.ts";

@@ -129,3 +129,9 @@ test("a leader changes no voters while its node's metadata may be old", async ()
   await pass(900);
   assert.equal(replica.members!.voters.length, 1);
 });
+
+test("an append that names another epoch is refused, also by a leader", async () => {
+  const { replica, elect } = await replicaAmong([1, 2, 3]);
+  await elect();
+  assert.throws(() => replica.append([batchOf(1)], { epoch: 0 }), /is in epoch 1; the append is of epoch 0/);
+});

@@ -147,4 +147,5 @@ test("a log that has become long is replaced by a snapshot, after which no chang
     void read.push(...records.map(({ type, name }) => name ?? type))
   );
   assert.deepEqual(read, ["snapshot", "two", "three"]);
+  assert.deepEqual(names.slice(many.length), ["one", "two", "three"], "the writer applies nothing twice");
 });

@@ -62,7 +62,7 @@ export const EDGE_MUTANTS: readonly Mutant[] = [
   ),
   never(
     "an old coordinator is not fenced",
-    "test/cluster/internal_log.test.ts",
+    "test/cluster/group_driver.test.ts",
     "src/cluster/local_replica.ts",
     "expected !== undefined && expected !== epoch",
   ),
