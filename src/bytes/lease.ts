@@ -15,8 +15,8 @@
  *   batch, a failed write, a log that fails, a request of any other kind: never released, and the collector has the
  *   memory, as before.
  * - Each read of the tail cache holds what it gives out. Kafka's fetch releases it when its answer has been sent, to
- *   the last byte, a native one and an HTTP stream when the records are copied. What was read from a segment goes
- *   back to the allocator then, as a large batch that the broker built itself does when it is stored: a late view of either is empty.
+ *   the last byte, native frames, gRPC and HTTP streams when the records are copied. What was read from a segment
+ *   goes back to the allocator then, as a large batch that the broker built itself does when it is stored: a late view of either is empty.
  * - Between nodes: a leader releases what it has read for a follower when the connection has taken it, and a follower
  *   lends Raft's frame to its log as a produce handler does.
  * - Chunks go back by `Connection.recycle`: Bun's memory to its allocator at once (a late view is empty then, not

@@ -184,7 +184,8 @@ export class GrpcCall implements StreamReceiver, CallContext {
   async send(framed: Uint8Array): Promise<boolean> {
     if (this.isOver) return false;
     this.respond();
-    this.#sendingBytes = framed.length;
+    // Twice: only the collector frees messages, and it lets as much garbage lie as there is live data.
+    this.#sendingBytes = 2 * framed.length;
     this.#sendingSinceMs = this.clock.monotonicMs();
     this.#count();
     const isSent = await this.#stream.send(framed);

@@ -49,6 +49,8 @@ export class RecordMessages {
   /** The topic that was read first: one that was made again under the name is another. */
   #topicId: string | undefined;
   #batches: readonly RecordBatch[] = [];
+  /** All batches of the last read, whose memory is held. */
+  #page: readonly RecordBatch[] = [];
   #cursor: RecordCursor | null = null;
   /** Behind the batch that the cursor is in. */
   #batchEnd: Offset = 0;
@@ -110,7 +112,15 @@ export class RecordMessages {
     else this.#position = Math.max(this.#position as Offset, batch.endOffset);
   }
 
+  #dropPage(): void {
+    // A call may end while one of them is being opened.
+    if (!this.#call.isOver) { for (const { lease } of this.#page) lease?.release(); }
+    this.#page = this.#batches = [];
+    this.#cursor = null;
+  }
+
   async #read(): Promise<void> {
+    this.#dropPage();
     this.#call.hold(0, () => {});
     if (this.#isBegun) await this.#untilQuotaAllows();
     if (!this.#isBehind) {
@@ -182,7 +192,7 @@ export class RecordMessages {
     this.#position = fetched.offset;
     if (batches.length === 0) this.#checkNothing();
     this.#isBehind = (batches.at(-1)?.endOffset ?? Infinity) < fetched.highWatermark;
-    this.#batches = batches;
+    this.#page = this.#batches = batches;
     this.#hold(batches, 0);
   }
 
@@ -195,10 +205,7 @@ export class RecordMessages {
 
   #hold(batches: readonly RecordBatch[], openedBytes: number): void {
     const bytes = batches.reduce((sum, batch) => sum + batch.sizeBytes, openedBytes);
-    this.#call.hold(HELD_PER_BYTE * bytes, () => {
-      this.#batches = [];
-      this.#cursor = null;
-    });
+    this.#call.hold(HELD_PER_BYTE * bytes, () => this.#dropPage());
   }
 
   #damaged(fault: string): SentinelError {

@@ -133,6 +133,13 @@ export class NativeSession {
     }
   }
 
+  /** A large payload has a buffer of its own, which goes back to the allocator at once. */
+  noteSent([, payload]: readonly Uint8Array[]): void {
+    if (payload !== undefined && payload.length > LIMITS.smallRequestBytesMax) {
+      (payload.buffer as ArrayBuffer).transfer(0);
+    }
+  }
+
   /** Ends every wait: they answer with what is there, now and from now on. */
   endWaits(): void {
     this.#isEnded = true;

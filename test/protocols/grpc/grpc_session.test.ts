@@ -300,7 +300,7 @@ test("A reader that takes nothing costs some records, and gets all records when 
   ok(memory.heldBytes > 900_000, `${memory.heldBytes} bytes are held`);
   clock.advance(1_001);
   session.checkTime(clock.monotonicMs());
-  ok(memory.heldBytes < 50_000, `${memory.heldBytes} bytes are held`);
+  ok(memory.heldBytes < 100_000, `${memory.heldBytes} bytes are held`);
   await send(frame("windowUpdate", 0, 1, uint32(2_000_000)), frame("windowUpdate", 0, 0, uint32(2_000_000)));
   await answers();
   deepEqual(messages(RECORD).map(({ offset, value }) => [offset, value[0]]), records.map((_, at) => [BigInt(at), at]));
