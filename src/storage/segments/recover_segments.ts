@@ -94,6 +94,8 @@ export async function recoverSegments(
   await finishReset(location);
   const compactionCheckpoint = await CompactionCheckpointFiles.load(disk, directory, location.identity);
   const segments = await scanDirectory(disk, directory, compactionCheckpoint);
+  // A kill may have ended a reset before its last sync. A power loss would then have the next start empty the log again.
+  if (segments[0]?.sizeBytes === 0 && segments[0].baseOffset > 0) await disk.syncDirectory(directory);
   const { file: recoveryPointFile, point } = await RecoveryPointFile.open(disk, directory, location.identity);
   const producers = new ProducerStates(producerBudget);
   try {

@@ -294,7 +294,10 @@ export class SegmentStorage implements LogStorage {
             await this.#storeProducers(checkpointOffset, producers);
           }
           // Nothing of the active segment is left: it goes, too, when there is another one.
-          if (isEmptied) await unlessFull(() => this.#roll());
+          if (isEmptied) {
+            await this.#takeBackCleanMark();
+            await unlessFull(() => this.#roll());
+          }
           await this.#beginAt(startOffset, checkpointOffset);
         });
         this.assertContiguous();

@@ -17,6 +17,8 @@ const SEEDS = {
   "a new leader shows a log start only when a majority has it": 9_460,
   "a cut in a tree goes on when the disk has room again": 12_818,
   "votes go into a file whose name is durable": 13_559,
+  "a trim takes the clean mark back before it begins a segment": 13_505,
+  "a reset that a kill has ended is not done again after a power loss": 13_622,
 };
 
 for (const [title, seed] of Object.entries(SEEDS)) {
