@@ -28,15 +28,17 @@ export const CLUSTER = "kafka-cluster";
 /** The literal name that stands for every name; the host that stands for every address. */
 export const ANY_NAME = "*";
 
-export const aclRuleSchema = z.strictObject({
-  permission: z.enum(["allow", "deny"]).default("allow"),
-  operation: z.enum([...OPERATIONS, "all"]),
-  resource: z.enum(RESOURCES),
-  pattern: z.enum(["literal", "prefixed"]).default("literal").describe(
-    "literal: this name only, and * for any; prefixed: every name that begins so",
-  ),
-  name: z.string().min(1).max(LIMITS.groupNameBytesMax),
-});
+export const aclRuleSchema = z.lazy(() =>
+  z.strictObject({
+    permission: z.enum(["allow", "deny"]).default("allow"),
+    operation: z.enum([...OPERATIONS, "all"]),
+    resource: z.enum(RESOURCES),
+    pattern: z.enum(["literal", "prefixed"]).default("literal").describe(
+      "literal: this name only, and * for any; prefixed: every name that begins so",
+    ),
+    name: z.string().min(1).max(LIMITS.groupNameBytesMax),
+  })
+);
 
 export type AclRule = Readonly<z.output<typeof aclRuleSchema>>;
 
@@ -69,9 +71,11 @@ const aclShape = {
 };
 
 /** Rules that could never hold are refused: a deny without an effect would be a trap. */
-export const aclSchema = aclRuleSchema.extend({ ...aclShape, host: aclShape.host.default(ANY_NAME) }).refine(
-  ({ resource, name }) => resource !== "cluster" || name === CLUSTER,
-  { path: ["name"], error: `must be ${CLUSTER}, the only name of the cluster` },
+export const aclSchema = z.lazy(() =>
+  aclRuleSchema.unwrap().extend({ ...aclShape, host: aclShape.host.default(ANY_NAME) }).refine(
+    ({ resource, name }) => resource !== "cluster" || name === CLUSTER,
+    { path: ["name"], error: `must be ${CLUSTER}, the only name of the cluster` },
+  )
 );
 
 export type Acl = Readonly<z.output<typeof aclSchema>>;
@@ -79,14 +83,16 @@ export type Acl = Readonly<z.output<typeof aclSchema>>;
 export const aclsSchema = z.array(aclSchema).min(1).max(LIMITS.aclChangesMax);
 
 /** Members that are left out match every ACL. */
-export const aclFilterSchema = z.strictObject({
-  principal: z.string(),
-  host: z.string(),
-  permission: aclRuleSchema.shape.permission.unwrap(),
-  operation: aclShape.operation,
-  resource: aclShape.resource,
-  pattern: z.enum(["literal", "prefixed", "match"]).describe("match: all patterns that hold for the name"),
-  name: z.string(),
-}).partial();
+export const aclFilterSchema = z.lazy(() =>
+  z.strictObject({
+    principal: z.string(),
+    host: z.string(),
+    permission: aclRuleSchema.unwrap().shape.permission.unwrap(),
+    operation: aclShape.operation,
+    resource: aclShape.resource,
+    pattern: z.enum(["literal", "prefixed", "match"]).describe("match: all patterns that hold for the name"),
+    name: z.string(),
+  }).partial()
+);
 
 export type AclFilter = Readonly<z.output<typeof aclFilterSchema>>;

@@ -18,7 +18,7 @@ function areBytesWhole(limits: { readonly [Key in QuotaKey]?: number | null }): 
 
 const WHOLE_BYTES = "Bytes a second are a whole number";
 const limitsSchema = z.partialRecord(quotaKey, rate).refine(areBytesWhole, WHOLE_BYTES);
-const limitChangesSchema = z.partialRecord(quotaKey, rate.nullable()).refine(areBytesWhole, WHOLE_BYTES);
+const limitChangesSchema = z.lazy(() => z.partialRecord(quotaKey, rate.nullable()).refine(areBytesWhole, WHOLE_BYTES));
 
 /** Null stands for everybody who has no quota by name, each of whom gets as much. */
 const entityName = z.string().min(1).max(LIMITS.userNameCharsMax).nullable().optional();
@@ -31,12 +31,16 @@ function hasEntity({ user, clientId }: QuotaEntity): boolean {
 
 const NO_ENTITY = "A quota is for a user, a client id, or both";
 
-export const quotaSchema = z.strictObject({ ...entityShape, limits: limitsSchema })
-  .refine(hasEntity, NO_ENTITY);
+export const quotaSchema = z.lazy(() =>
+  z.strictObject({ ...entityShape, limits: limitsSchema })
+    .refine(hasEntity, NO_ENTITY)
+);
 
 /** Limits that are null are taken back; those that are not named stay. */
-export const quotaChangeSchema = z.strictObject({ ...entityShape, limits: limitChangesSchema })
-  .refine(hasEntity, NO_ENTITY);
+export const quotaChangeSchema = z.lazy(() =>
+  z.strictObject({ ...entityShape, limits: limitChangesSchema })
+    .refine(hasEntity, NO_ENTITY)
+);
 
 export const quotaChangesSchema = z.array(quotaChangeSchema).min(1).max(LIMITS.quotaChangesMax);
 

@@ -268,7 +268,8 @@ export interface Settings extends z.output<typeof SETTINGS> {}
 
 /** The defaults, with what is `given` in their place: for a broker inside another program. */
 export function settingsWith(given: Partial<Settings>): Settings {
-  return { ...DEFAULTS, ...given };
+  defaults ??= SETTINGS.parse({}, { jitless: true });
+  return { ...defaults, ...given };
 }
 
-const DEFAULTS: Settings = SETTINGS.parse({});
+let defaults: Settings | undefined;

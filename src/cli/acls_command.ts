@@ -15,14 +15,15 @@ import {
 import { flag, text } from "./flags.ts";
 import { ruleFlags, rulesOf, ruleText } from "./rule_flags.ts";
 
-const aclsFlags = z.object({
-  ...clientFlags,
-  ...ruleFlags("add, remove:"),
-  from: flag(text().optional(), {
-    valueName: "ADDRESS",
-    help: "add, remove: only for connections from this IP address",
-  }),
-});
+const aclsFlags = () =>
+  z.object({
+    ...clientFlags,
+    ...ruleFlags("add, remove:"),
+    from: flag(text().optional(), {
+      valueName: "ADDRESS",
+      help: "add, remove: only for connections from this IP address",
+    }),
+  });
 
 const NOTES = `
   sentinel acls add app -read 'orders*' -group report    what user app may do; '*' for every user
@@ -36,10 +37,10 @@ The administrator may always do everything. Tokens have rules of their own: see 
 
 export const aclsCommand: Command = { name: "acls", summary: "Say what users may do", run };
 
-type AclsFlags = z.output<typeof aclsFlags>;
+type AclsFlags = z.output<ReturnType<typeof aclsFlags>>;
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "acls", aclsFlags, args, NOTES);
+  const read = await readFlags(context, "acls", aclsFlags(), args, NOTES);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [action = "list", user, ...more] = positionals;

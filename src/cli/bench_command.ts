@@ -8,23 +8,24 @@ import { choice, flag, integer, text } from "./flags.ts";
 import { PartitionReader } from "../client/partition_reader.ts";
 import { ProgressLine } from "./progress_line.ts";
 
-const benchFlags = z.object({
-  ...clientFlags,
-  topic: flag(text().default("bench"), { valueName: "TOPIC", help: "where the records go, partition 0" }),
-  records: flag(integer(1, 1_000_000_000).default(100_000), { valueName: "N", help: "how many records" }),
-  recordBytes: flag(integer(0, 1_000_000).default(100), { valueName: "N", help: "bytes of each value" }),
-  batchRecords: flag(integer(1, LIMITS.produceRecordsMax).default(1_000), {
-    valueName: "N",
-    help: "records of one request",
-  }),
-  inFlight: flag(integer(1, LIMITS.connectionRequestsInWorkMax).default(8), {
-    valueName: "N",
-    help: "requests under way at once",
-  }),
-  acks: flag(choice(["all", "leader", "none"]).default("all"), { valueName: "WHO", help: "all, leader or none" }),
-});
+const benchFlags = () =>
+  z.object({
+    ...clientFlags,
+    topic: flag(text().default("bench"), { valueName: "TOPIC", help: "where the records go, partition 0" }),
+    records: flag(integer(1, 1_000_000_000).default(100_000), { valueName: "N", help: "how many records" }),
+    recordBytes: flag(integer(0, 1_000_000).default(100), { valueName: "N", help: "bytes of each value" }),
+    batchRecords: flag(integer(1, LIMITS.produceRecordsMax).default(1_000), {
+      valueName: "N",
+      help: "records of one request",
+    }),
+    inFlight: flag(integer(1, LIMITS.connectionRequestsInWorkMax).default(8), {
+      valueName: "N",
+      help: "requests under way at once",
+    }),
+    acks: flag(choice(["all", "leader", "none"]).default("all"), { valueName: "WHO", help: "all, leader or none" }),
+  });
 
-type BenchFlags = z.output<typeof benchFlags>;
+type BenchFlags = z.output<ReturnType<typeof benchFlags>>;
 
 export const benchCommand: Command = { name: "bench", summary: "Measure produce, consume or end-to-end", run };
 
@@ -35,7 +36,7 @@ const WORKLOADS = {
 } as const;
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "bench produce|consume|end-to-end", benchFlags, args);
+  const read = await readFlags(context, "bench produce|consume|end-to-end", benchFlags(), args);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const workload = positionals[0] ?? "";

@@ -18,14 +18,18 @@ import {
 } from "./command.ts";
 import { flag, text, trueOrFalse } from "./flags.ts";
 
-const clusterFlags = z.object({
-  ...clientFlags,
-  dryRun: flag(trueOrFalse().default(false), { help: "balance: only show what would move" }),
-  data: flag(text().min(1).default("./data"), { valueName: "DIR", help: "recover: the directory of the stopped node" }),
-  unsafe: flag(trueOrFalse().default(false), { help: "recover: do it, although acknowledged records may be lost" }),
-});
+const clusterFlags = () =>
+  z.object({
+    ...clientFlags,
+    dryRun: flag(trueOrFalse().default(false), { help: "balance: only show what would move" }),
+    data: flag(text().min(1).default("./data"), {
+      valueName: "DIR",
+      help: "recover: the directory of the stopped node",
+    }),
+    unsafe: flag(trueOrFalse().default(false), { help: "recover: do it, although acknowledged records may be lost" }),
+  });
 
-type ClusterFlags = z.output<typeof clusterFlags>;
+type ClusterFlags = z.output<ReturnType<typeof clusterFlags>>;
 
 const NOTES = `
   sentinel cluster status             the nodes, and the partitions whose replicas are not all there
@@ -57,7 +61,7 @@ const ACTIONS = new Map<string, Action>([
 export const clusterCommand: Command = { name: "cluster", summary: "Show nodes, remove one, spread partitions", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "cluster", clusterFlags, args, NOTES);
+  const read = await readFlags(context, "cluster", clusterFlags(), args, NOTES);
   if (typeof read === "number") return read;
   const [name = "status", ...nodes] = read.positionals;
   const action = ACTIONS.get(name);

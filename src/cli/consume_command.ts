@@ -21,31 +21,32 @@ import {
 import { ConsumedRecords } from "./consumed_records.ts";
 import { flag, integer, text, trueOrFalse } from "./flags.ts";
 
-const consumeFlags = z.object({
-  ...clientFlags,
-  topic: topicFlag,
-  partition: flag(partitionNumber.optional(), { valueName: "N", help: "the partition; without it, all of them" }),
-  offset: flag(text().default("earliest"), {
-    valueName: "WHERE",
-    help: "an offset, earliest, latest, or @MS: the first record at or after a time",
-  }),
-  fromBeginning: flag(trueOrFalse().default(false), { help: "read from the first record, whatever -offset says" }),
-  maxMessages: flag(integer(1, Number.MAX_SAFE_INTEGER).optional(), {
-    valueName: "N",
-    help: "stop after so many; default 100, with -follow, -raw or -json no bound",
-  }),
-  follow: flag(trueOrFalse().default(false), {
-    help: "wait for new records in place of ending at the log's end; also while the broker is restarted",
-  }),
-  json: flag(trueOrFalse().default(false), { help: "each record as the HTTP API has it, one line of JSON" }),
-  raw: flag(trueOrFalse().default(false), { help: "values only, each with a line feed" }),
-  group: flag(text().optional(), {
-    valueName: "GROUP",
-    help: "read as a member of a group, from where it has committed, and commit what was printed",
-  }),
-});
+const consumeFlags = () =>
+  z.object({
+    ...clientFlags,
+    topic: topicFlag,
+    partition: flag(partitionNumber.optional(), { valueName: "N", help: "the partition; without it, all of them" }),
+    offset: flag(text().default("earliest"), {
+      valueName: "WHERE",
+      help: "an offset, earliest, latest, or @MS: the first record at or after a time",
+    }),
+    fromBeginning: flag(trueOrFalse().default(false), { help: "read from the first record, whatever -offset says" }),
+    maxMessages: flag(integer(1, Number.MAX_SAFE_INTEGER).optional(), {
+      valueName: "N",
+      help: "stop after so many; default 100, with -follow, -raw or -json no bound",
+    }),
+    follow: flag(trueOrFalse().default(false), {
+      help: "wait for new records in place of ending at the log's end; also while the broker is restarted",
+    }),
+    json: flag(trueOrFalse().default(false), { help: "each record as the HTTP API has it, one line of JSON" }),
+    raw: flag(trueOrFalse().default(false), { help: "values only, each with a line feed" }),
+    group: flag(text().optional(), {
+      valueName: "GROUP",
+      help: "read as a member of a group, from where it has committed, and commit what was printed",
+    }),
+  });
 
-type ConsumeFlags = z.output<typeof consumeFlags>;
+type ConsumeFlags = z.output<ReturnType<typeof consumeFlags>>;
 
 const NOTES = `
 With -follow, partitions that are added are read too, and when the broker is restarted, consume waits for it and goes on.
@@ -61,7 +62,7 @@ const LOOK_MS = 1_000;
 export const consumeCommand: Command = { name: "consume", summary: "Read messages from a topic", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "consume", consumeFlags, args, NOTES);
+  const read = await readFlags(context, "consume", consumeFlags(), args, NOTES);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   if (values.topic === "") return await refuse(context, TOPIC_REQUIRED);

@@ -19,18 +19,19 @@ import { flag, text, trueOrFalse } from "./flags.ts";
 import { isoTime } from "./iso_time.ts";
 import { readSmallFile } from "./file_chunks.ts";
 
-const demoFlags = z.object({
-  ...clientFlags,
-  data: flag(text().default("./sample_data"), {
-    valueName: "DIR",
-    environment: "SENTINEL_DEMO_DATA_DIR",
-    help: "where predictions_*.csv are",
-  }),
-  topic: flag(text().default("bus-predictions"), { valueName: "TOPIC", help: "where the records go, partition 0" }),
-  full: flag(trueOrFalse().default(false), { help: "100 records, 50 ms apart, in place of 10, 200 ms apart" }),
-});
+const demoFlags = () =>
+  z.object({
+    ...clientFlags,
+    data: flag(text().default("./sample_data"), {
+      valueName: "DIR",
+      environment: "SENTINEL_DEMO_DATA_DIR",
+      help: "where predictions_*.csv are",
+    }),
+    topic: flag(text().default("bus-predictions"), { valueName: "TOPIC", help: "where the records go, partition 0" }),
+    full: flag(trueOrFalse().default(false), { help: "100 records, 50 ms apart, in place of 10, 200 ms apart" }),
+  });
 
-type DemoFlags = z.output<typeof demoFlags>;
+type DemoFlags = z.output<ReturnType<typeof demoFlags>>;
 
 const RULE = "=".repeat(60);
 /** The reference takes so many rows of a file; `--full` needs more of each to reach its 100 records. */
@@ -41,7 +42,7 @@ const FILE_BYTES_MAX = 16 * 1024 * 1024;
 export const demoCommand: Command = { name: "demo", summary: "Replay sample data (bus arrivals) into a topic", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "demo", demoFlags, args);
+  const read = await readFlags(context, "demo", demoFlags(), args);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   if (positionals.length > 0) return await refuse(context, `Error: unexpected argument ${positionals[0]}`);

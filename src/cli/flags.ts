@@ -94,7 +94,8 @@ export function settleFlags<Schema extends z.ZodObject>(
     const value = given.flags.get(key) ?? splitList(fromEnvironment, details) ?? config[nameOf(key)];
     if (value !== undefined) raw[key] = value;
   }
-  const parsed = schema.safeParse(raw);
+  // To compile a parser takes longer than to read the flags once.
+  const parsed = schema.safeParse(raw, { jitless: true });
   if (parsed.success) return { kind: "values", values: parsed.data };
   const issue = parsed.error.issues[0]!;
   return { kind: "fault", message: `-${nameOf(String(issue.path[0]))}: ${issue.message}` };

@@ -17,23 +17,24 @@ import {
 import { choice, flag, integer, text, trueOrFalse } from "./flags.ts";
 import { type RecordForm, writeRecord } from "./record_lines.ts";
 
-const getFlags = z.object({
-  ...clientFlags,
-  topic: topicFlag,
-  key: flag(text().optional(), { valueName: "KEY", help: "the key (required)" }),
-  keyEncoding: flag(choice(["text", "base64url"]).default("text"), {
-    valueName: "FORM",
-    help: "text, or base64url for a key of any bytes",
-  }),
-  partition: flag(integer(0, LIMITS.topicPartitionsMax - 1).optional(), {
-    valueName: "N",
-    help: "where to look; without it, where the broker's partitioner puts the key",
-  }),
-  json: flag(trueOrFalse().default(false), { help: "the record as the HTTP API has it, one line of JSON" }),
-  raw: flag(trueOrFalse().default(false), { help: "the value only, with a line feed" }),
-});
+const getFlags = () =>
+  z.object({
+    ...clientFlags,
+    topic: topicFlag,
+    key: flag(text().optional(), { valueName: "KEY", help: "the key (required)" }),
+    keyEncoding: flag(choice(["text", "base64url"]).default("text"), {
+      valueName: "FORM",
+      help: "text, or base64url for a key of any bytes",
+    }),
+    partition: flag(integer(0, LIMITS.topicPartitionsMax - 1).optional(), {
+      valueName: "N",
+      help: "where to look; without it, where the broker's partitioner puts the key",
+    }),
+    json: flag(trueOrFalse().default(false), { help: "the record as the HTTP API has it, one line of JSON" }),
+    raw: flag(trueOrFalse().default(false), { help: "the value only, with a line feed" }),
+  });
 
-type GetFlags = z.output<typeof getFlags>;
+type GetFlags = z.output<ReturnType<typeof getFlags>>;
 
 const TIMEOUT_MS = 30_000;
 
@@ -41,7 +42,7 @@ export const getCommand: Command = { name: "get", summary: "Get the newest recor
 
 /** `get -topic T -key K`, or shorter `get T K`. */
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "get", getFlags, args);
+  const read = await readFlags(context, "get", getFlags(), args);
   if (typeof read === "number") return read;
   const rest = [...read.positionals];
   const topic = read.values.topic === "" ? rest.shift() ?? "" : read.values.topic;

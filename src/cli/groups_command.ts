@@ -11,24 +11,25 @@ import { isoTime } from "./iso_time.ts";
 import { writeTable } from "./table.ts";
 import { parseStart, resolveStart, type Start } from "../client/start_offset.ts";
 
-const groupsFlags = z.object({
-  ...clientFlags,
-  topic: flag(text().optional(), {
-    valueName: "TOPIC",
-    environment: "SENTINEL_GROUP_TOPIC",
-    help: "reset: the topic whose offsets are set; dead-letters, retry: only this topic",
-  }),
-  partition: flag(partitionNumber.optional(), {
-    valueName: "N",
-    environment: "SENTINEL_GROUP_PARTITION",
-    help: "reset: only this partition",
-  }),
-  to: flag(text().optional(), {
-    valueName: "WHERE",
-    help: "reset: an offset, earliest, latest, or @MS: the first record at or after a time",
-  }),
-  dryRun: flag(trueOrFalse().default(false), { help: "reset: show what would be set, and set nothing" }),
-});
+const groupsFlags = () =>
+  z.object({
+    ...clientFlags,
+    topic: flag(text().optional(), {
+      valueName: "TOPIC",
+      environment: "SENTINEL_GROUP_TOPIC",
+      help: "reset: the topic whose offsets are set; dead-letters, retry: only this topic",
+    }),
+    partition: flag(partitionNumber.optional(), {
+      valueName: "N",
+      environment: "SENTINEL_GROUP_PARTITION",
+      help: "reset: only this partition",
+    }),
+    to: flag(text().optional(), {
+      valueName: "WHERE",
+      help: "reset: an offset, earliest, latest, or @MS: the first record at or after a time",
+    }),
+    dryRun: flag(trueOrFalse().default(false), { help: "reset: show what would be set, and set nothing" }),
+  });
 
 const NOTES = `
   sentinel groups list                the groups
@@ -38,7 +39,7 @@ const NOTES = `
   sentinel groups dead-letters GROUP  records that its workers over HTTP could not do
   sentinel groups retry GROUP         appends these records to their topics again`;
 
-type GroupsFlags = z.output<typeof groupsFlags>;
+type GroupsFlags = z.output<ReturnType<typeof groupsFlags>>;
 
 const ACTIONS = ["list", "describe", "reset", "delete", "dead-letters", "retry"] as const;
 type Action = typeof ACTIONS[number];
@@ -54,7 +55,7 @@ interface Request {
 }
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "groups", groupsFlags, args, NOTES);
+  const read = await readFlags(context, "groups", groupsFlags(), args, NOTES);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [word = "list", group, ...more] = positionals;

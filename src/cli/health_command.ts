@@ -7,17 +7,18 @@ import { readClientTls } from "./client_tls.ts";
 import { type Command, type CommandContext, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
 import { flag, text } from "./flags.ts";
 
-const healthFlags = z.object({
-  http: flag(text().default("localhost:8080"), {
-    valueName: "HOST:PORT",
-    environment: "SENTINEL_HTTP",
-    help: "the address of the HTTP API",
-  }),
-  tls: clientFlags.tls,
-  tlsCa: clientFlags.tlsCa,
-  tlsCert: clientFlags.tlsCert,
-  tlsKey: clientFlags.tlsKey,
-});
+const healthFlags = () =>
+  z.object({
+    http: flag(text().default("localhost:8080"), {
+      valueName: "HOST:PORT",
+      environment: "SENTINEL_HTTP",
+      help: "the address of the HTTP API",
+    }),
+    tls: clientFlags.tls,
+    tlsCa: clientFlags.tlsCa,
+    tlsCert: clientFlags.tlsCert,
+    tlsKey: clientFlags.tlsKey,
+  });
 
 const NOTES = `
 Exit code 0 when the broker takes work, 1 when it starts, stops or does not answer: for health checks of containers.`;
@@ -28,7 +29,7 @@ const ANSWER_BYTES_MAX = 64 * 1024;
 export const healthCommand: Command = { name: "health", summary: "Ask whether a broker is ready", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "health", healthFlags, args, NOTES);
+  const read = await readFlags(context, "health", healthFlags(), args, NOTES);
   if (typeof read === "number") return read;
   const address = parseAddress(read.values.http);
   if (address === null) return await refuse(context, `Error: -http ${read.values.http} is not host:port`);

@@ -26,38 +26,39 @@ import { exitCodeOf, type StopSignal } from "./stop_signals.ts";
 
 const COUNT_MAX = 1_000_000_000;
 
-const produceFlags = z.object({
-  ...clientFlags,
-  topic: topicFlag,
-  message: flag(text().optional(), {
-    valueName: "TEXT",
-    help: "the record's value; without it, each line of stdin is a record",
-  }),
-  key: flag(text().optional(), { valueName: "TEXT", help: "the key; equal keys go to the same partition" }),
-  partition: flag(partitionNumber.default(-1), {
-    valueName: "N",
-    help: "the partition; -1: by key, or each request its own. Only one partition keeps the order of a whole file",
-  }),
-  count: flag(integer(1, COUNT_MAX).default(1), { valueName: "N", help: "send TEXT-0 … TEXT-(N-1)" }),
-  file: flag(text().optional(), { valueName: "FILE", help: "read lines from a file in place of stdin" }),
-  header: flag(textList(), { valueName: "K=V", isList: true, help: "a header, any number of times" }),
-  json: flag(trueOrFalse().default(false), {
-    help: "each line is a record as the HTTP API has it, in JSON; blank lines are left out",
-  }),
-  acks: flag(choice(["all", "leader", "none"]).default("all"), { valueName: "WHO", help: "all, leader or none" }),
-});
+const produceFlags = () =>
+  z.object({
+    ...clientFlags,
+    topic: topicFlag,
+    message: flag(text().optional(), {
+      valueName: "TEXT",
+      help: "the record's value; without it, each line of stdin is a record",
+    }),
+    key: flag(text().optional(), { valueName: "TEXT", help: "the key; equal keys go to the same partition" }),
+    partition: flag(partitionNumber.default(-1), {
+      valueName: "N",
+      help: "the partition; -1: by key, or each request its own. Only one partition keeps the order of a whole file",
+    }),
+    count: flag(integer(1, COUNT_MAX).default(1), { valueName: "N", help: "send TEXT-0 … TEXT-(N-1)" }),
+    file: flag(text().optional(), { valueName: "FILE", help: "read lines from a file in place of stdin" }),
+    header: flag(textList(), { valueName: "K=V", isList: true, help: "a header, any number of times" }),
+    json: flag(trueOrFalse().default(false), {
+      help: "each line is a record as the HTTP API has it, in JSON; blank lines are left out",
+    }),
+    acks: flag(choice(["all", "leader", "none"]).default("all"), { valueName: "WHO", help: "all, leader or none" }),
+  });
 
 const NOTES = `
 Lines are stored in order up to the first one that is refused, and none behind it; the error names the line to go on from.
 When the broker is restarted, produce waits for it and goes on: each line is stored once. With -acks none, lines may be
 missing or there twice.`;
 
-type ProduceFlags = z.output<typeof produceFlags>;
+type ProduceFlags = z.output<ReturnType<typeof produceFlags>>;
 
 export const produceCommand: Command = { name: "produce", summary: "Send messages to a topic", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "produce", produceFlags, args, NOTES);
+  const read = await readFlags(context, "produce", produceFlags(), args, NOTES);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const { topic, message, count, file } = values;

@@ -7,25 +7,26 @@ import { flag, integer, text } from "./flags.ts";
 
 const BYTES_MAX = Number.MAX_SAFE_INTEGER;
 
-const quotasFlags = z.object({
-  ...clientFlags,
-  clientId: flag(text().optional(), {
-    valueName: "ID",
-    help: "set, remove: only for clients that call themselves so; '*' for each client id",
-  }),
-  producerByteRate: flag(integer(1, BYTES_MAX).optional(), {
-    valueName: "BYTES",
-    help: "set: how many bytes a second it may send",
-  }),
-  consumerByteRate: flag(integer(1, BYTES_MAX).optional(), {
-    valueName: "BYTES",
-    help: "set: how many bytes a second it may fetch",
-  }),
-  requestPercentage: flag(z.coerce.number().positive().optional(), {
-    valueName: "PERCENT",
-    help: "set: how much of a node's time its requests may take",
-  }),
-});
+const quotasFlags = () =>
+  z.object({
+    ...clientFlags,
+    clientId: flag(text().optional(), {
+      valueName: "ID",
+      help: "set, remove: only for clients that call themselves so; '*' for each client id",
+    }),
+    producerByteRate: flag(integer(1, BYTES_MAX).optional(), {
+      valueName: "BYTES",
+      help: "set: how many bytes a second it may send",
+    }),
+    consumerByteRate: flag(integer(1, BYTES_MAX).optional(), {
+      valueName: "BYTES",
+      help: "set: how many bytes a second it may fetch",
+    }),
+    requestPercentage: flag(z.coerce.number().positive().optional(), {
+      valueName: "PERCENT",
+      help: "set: how much of a node's time its requests may take",
+    }),
+  });
 
 const NOTES = `
   sentinel quotas set app -producer-byte-rate 1000000     for all connections of user app together, on each node
@@ -38,10 +39,10 @@ The most exact quota counts: user with client id, then user, then client id. The
 
 export const quotasCommand: Command = { name: "quotas", summary: "Limit how much clients may send and fetch", run };
 
-type QuotasFlags = z.output<typeof quotasFlags>;
+type QuotasFlags = z.output<ReturnType<typeof quotasFlags>>;
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "quotas", quotasFlags, args, NOTES);
+  const read = await readFlags(context, "quotas", quotasFlags(), args, NOTES);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [action = "list", user, ...more] = positionals;

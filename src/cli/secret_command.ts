@@ -6,13 +6,14 @@ import { readSecretFile } from "../server/read_secret_file.ts";
 import { type Command, type CommandContext, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
 import { flag, text, trueOrFalse } from "./flags.ts";
 
-const secretFlags = z.object({
-  secretFile: flag(text().optional(), {
-    valueName: "FILE",
-    help: "password, -public-key: the secret that it belongs to",
-  }),
-  publicKey: flag(trueOrFalse().default(false), { help: "print what the metadata API checks signatures with" }),
-});
+const secretFlags = () =>
+  z.object({
+    secretFile: flag(text().optional(), {
+      valueName: "FILE",
+      help: "password, -public-key: the secret that it belongs to",
+    }),
+    publicKey: flag(trueOrFalse().default(false), { help: "print what the metadata API checks signatures with" }),
+  });
 
 const NOTES = `
   sentinel secret > FILE              a new secret; umask 077 before it keeps the file from others
@@ -24,7 +25,7 @@ Add a second line to the file to change the secret without a stop: the first lin
 export const secretCommand: Command = { name: "secret", summary: "Make the secret that protects a broker", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "secret", secretFlags, args, NOTES);
+  const read = await readFlags(context, "secret", secretFlags(), args, NOTES);
   if (typeof read === "number") return read;
   const [word, ...more] = read.positionals;
   const { secretFile, publicKey } = read.values;

@@ -18,32 +18,33 @@ import { onEverything, ruleFlags, rulesOf, ruleText } from "./rule_flags.ts";
 const DAY_MS = 86_400_000;
 const DAYS_MAX = 36_500;
 
-const tokensFlags = z.object({
-  ...clientFlags,
-  name: flag(text().min(1, { error: "is empty" }).default("unnamed"), {
-    valueName: "NAME",
-    environment: "SENTINEL_TOKEN_NAME",
-    help: "create: what people know it by",
-  }),
-  ...ruleFlags("create:"),
-  admin: flag(trueOrFalse().default(false), { help: "create: may do everything" }),
-  days: flag(integer(1, DAYS_MAX).optional(), {
-    valueName: "N",
-    help: "create: how long it is good; without it for ever",
-  }),
-});
+const tokensFlags = () =>
+  z.object({
+    ...clientFlags,
+    name: flag(text().min(1, { error: "is empty" }).default("unnamed"), {
+      valueName: "NAME",
+      environment: "SENTINEL_TOKEN_NAME",
+      help: "create: what people know it by",
+    }),
+    ...ruleFlags("create:"),
+    admin: flag(trueOrFalse().default(false), { help: "create: may do everything" }),
+    days: flag(integer(1, DAYS_MAX).optional(), {
+      valueName: "N",
+      help: "create: how long it is good; without it for ever",
+    }),
+  });
 
 const NOTES = `
   sentinel tokens create -write 'orders*' -days 90    prints the token, this once
   sentinel tokens list                                ids, names, rights and ends
   sentinel tokens revoke ID                           it is refused from the next request on`;
 
-type TokensFlags = z.output<typeof tokensFlags>;
+type TokensFlags = z.output<ReturnType<typeof tokensFlags>>;
 
 export const tokensCommand: Command = { name: "tokens", summary: "Make, list or revoke tokens for HTTP", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "tokens", tokensFlags, args, NOTES);
+  const read = await readFlags(context, "tokens", tokensFlags(), args, NOTES);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [action = "list", id, ...more] = positionals;

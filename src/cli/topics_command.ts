@@ -8,28 +8,32 @@ import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlag
 import { flag, integer, text, textList, trueOrFalse } from "./flags.ts";
 import { isLoopbackHost } from "../server/listen_rules.ts";
 
-const topicsFlags = z.object({
-  ...clientFlags,
-  list: flag(trueOrFalse().default(false), { help: "list the topics; the same as: topics list" }),
-  describe: flag(text().optional(), { valueName: "TOPIC", help: "show one topic; the same as: topics describe TOPIC" }),
-  partitions: flag(integer(1, LIMITS.topicPartitionsMax).optional(), {
-    valueName: "N",
-    // The variables without more words are the server's, and must not alter a topic by accident.
-    environment: "SENTINEL_TOPIC_PARTITIONS",
-    help: "create, alter: how many partitions",
-  }),
-  replicas: flag(integer(-1, 32_767).optional(), {
-    valueName: "N",
-    environment: "SENTINEL_TOPIC_REPLICAS",
-    help: "create: copies of each partition",
-  }),
-  config: flag(textList(), {
-    valueName: "K=V",
-    isList: true,
-    environment: "SENTINEL_TOPIC_CONFIG",
-    help: "create, alter: a setting, any number of times; K= returns to the default",
-  }),
-});
+const topicsFlags = () =>
+  z.object({
+    ...clientFlags,
+    list: flag(trueOrFalse().default(false), { help: "list the topics; the same as: topics list" }),
+    describe: flag(text().optional(), {
+      valueName: "TOPIC",
+      help: "show one topic; the same as: topics describe TOPIC",
+    }),
+    partitions: flag(integer(1, LIMITS.topicPartitionsMax).optional(), {
+      valueName: "N",
+      // The variables without more words are the server's, and must not alter a topic by accident.
+      environment: "SENTINEL_TOPIC_PARTITIONS",
+      help: "create, alter: how many partitions",
+    }),
+    replicas: flag(integer(-1, 32_767).optional(), {
+      valueName: "N",
+      environment: "SENTINEL_TOPIC_REPLICAS",
+      help: "create: copies of each partition",
+    }),
+    config: flag(textList(), {
+      valueName: "K=V",
+      isList: true,
+      environment: "SENTINEL_TOPIC_CONFIG",
+      help: "create, alter: a setting, any number of times; K= returns to the default",
+    }),
+  });
 
 const NOTES = `
   sentinel topics                     the brokers
@@ -39,7 +43,7 @@ const NOTES = `
   sentinel topics alter TOPIC         with -partitions, -config
   sentinel topics delete TOPIC        the topic and its records`;
 
-type TopicsFlags = z.output<typeof topicsFlags>;
+type TopicsFlags = z.output<ReturnType<typeof topicsFlags>>;
 type Action = "brokers" | "list" | "describe" | "create" | "alter" | "delete";
 
 const ACTIONS: ReadonlySet<string> = new Set<Action>(["list", "describe", "create", "alter", "delete"]);
@@ -47,7 +51,7 @@ const ACTIONS: ReadonlySet<string> = new Set<Action>(["list", "describe", "creat
 export const topicsCommand: Command = { name: "topics", summary: "List or manage topics", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "topics", topicsFlags, args, NOTES);
+  const read = await readFlags(context, "topics", topicsFlags(), args, NOTES);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [word, topic, ...more] = positionals;

@@ -7,13 +7,14 @@ import { readLine } from "./credentials.ts";
 import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
 import { flag, text } from "./flags.ts";
 
-const usersFlags = z.object({
-  ...clientFlags,
-  newPasswordFile: flag(text().optional(), {
-    valueName: "FILE",
-    help: "add: the file with the new user's password; default: standard input",
-  }),
-});
+const usersFlags = () =>
+  z.object({
+    ...clientFlags,
+    newPasswordFile: flag(text().optional(), {
+      valueName: "FILE",
+      help: "add: the file with the new user's password; default: standard input",
+    }),
+  });
 
 const NOTES = `
   sentinel users add NAME < FILE      a user for Kafka clients, by SCRAM or PLAIN; again: another password
@@ -23,7 +24,7 @@ const NOTES = `
 export const usersCommand: Command = { name: "users", summary: "Add, list or remove users for Kafka clients", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "users", usersFlags, args, NOTES);
+  const read = await readFlags(context, "users", usersFlags(), args, NOTES);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [action = "list", name, ...more] = positionals;

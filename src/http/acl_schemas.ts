@@ -8,11 +8,13 @@ export const createAclsBodySchema = z.strictObject({ acls: aclsSchema });
 /** Each parameter is one that the ACL must have. */
 export const aclQuerySchema = aclFilterSchema;
 
-export const aclListSchema = z.object({
-  acls: z.array(namedAclSchema),
-  usersNeedAcls: z.boolean().describe(
-    "Whether users may do only what ACLs allow: so it is since the first one was made",
-  ),
-});
+export const aclListSchema = z.lazy(() =>
+  z.object({
+    acls: z.array(namedAclSchema),
+    usersNeedAcls: z.boolean().describe(
+      "Whether users may do only what ACLs allow: so it is since the first one was made",
+    ),
+  })
+);
 
 export const deletedAclsSchema = z.object({ acls: z.array(namedAclSchema) });

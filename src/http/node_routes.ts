@@ -8,32 +8,36 @@ import { integerText } from "./schemas.ts";
 const count = z.number().int().min(0);
 const perSecond = z.array(z.number());
 
-export const nodeQuerySchema = z.strictObject({
-  after: integerText(0, Number.MAX_SAFE_INTEGER).default(0).describe(
-    "Only steps of the history after this time, in milliseconds since 1970",
-  ),
-});
+export const nodeQuerySchema = z.lazy(() =>
+  z.strictObject({
+    after: integerText(0, Number.MAX_SAFE_INTEGER).default(0).describe(
+      "Only steps of the history after this time, in milliseconds since 1970",
+    ),
+  })
+);
 
-export const nodeSchema = z.object({
-  id: z.number().int(),
-  version: z.string(),
-  runtime: z.string(),
-  startedAt: count.describe("Milliseconds since 1970"),
-  connections: count,
-  memoryBytes: count.nullable(),
-  eventLoopDelayMs: z.number().nullable().describe("The longest of the last ten seconds"),
-  disk: z.object({ path: z.string(), totalBytes: count.nullable(), usableBytes: count.nullable() }),
-  dashboardWrite: z.boolean().describe("Whether the dashboard offers to change things"),
-  history: z.object({
-    times: z.array(count),
-    recordsIn: perSecond,
-    recordsOut: perSecond,
-    bytesIn: perSecond,
-    bytesOut: perSecond,
-    errors: perSecond,
-    produceMs: z.array(z.number().nullable()).describe("Time in which 99 of 100 produce requests were answered"),
-  }).describe("A value for each step, rates are per second"),
-});
+export const nodeSchema = z.lazy(() =>
+  z.object({
+    id: z.number().int(),
+    version: z.string(),
+    runtime: z.string(),
+    startedAt: count.describe("Milliseconds since 1970"),
+    connections: count,
+    memoryBytes: count.nullable(),
+    eventLoopDelayMs: z.number().nullable().describe("The longest of the last ten seconds"),
+    disk: z.object({ path: z.string(), totalBytes: count.nullable(), usableBytes: count.nullable() }),
+    dashboardWrite: z.boolean().describe("Whether the dashboard offers to change things"),
+    history: z.object({
+      times: z.array(count),
+      recordsIn: perSecond,
+      recordsOut: perSecond,
+      bytesIn: perSecond,
+      bytesOut: perSecond,
+      errors: perSecond,
+      produceMs: z.array(z.number().nullable()).describe("Time in which 99 of 100 produce requests were answered"),
+    }).describe("A value for each step, rates are per second"),
+  })
+);
 
 const readQuery = queryReader(nodeQuerySchema);
 

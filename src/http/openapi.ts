@@ -75,7 +75,8 @@ function pathParameters(route: Route): Json[] {
 /** What a parameter's text stands for: an integer has its bounds, though a URL holds only text. */
 function queryParameters(route: Route): Json[] {
   if (route.query === undefined) return [];
-  return Object.entries(route.query.shape).map(([name, schema]) => ({
+  const { shape } = route.query instanceof z.ZodLazy ? route.query.unwrap() : route.query;
+  return Object.entries(shape).map(([name, schema]) => ({
     name,
     in: "query",
     required: false,

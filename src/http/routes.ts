@@ -44,7 +44,7 @@ export interface Route {
   /** Names the operation in the OpenAPI document. */
   readonly operationId: string;
   readonly summary: string;
-  readonly query?: z.ZodObject;
+  readonly query?: z.ZodObject | z.ZodLazy<z.ZodObject>;
   /** A JSON or CBOR body, or `any`: bytes of whatever type. */
   readonly body?: z.ZodType | "any";
   readonly bodyOptional?: boolean;

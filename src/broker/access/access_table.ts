@@ -17,14 +17,16 @@ export interface UserEntry {
   readonly credentials: ReadonlyMap<ScramMechanism, ScramCredential>;
 }
 
-const tokenRecordSchema = z.object({
-  id: z.string(),
-  name: z.string(),
-  hash: z.string(),
-  rules: aclRulesSchema,
-  createdMs: z.number(),
-  expiresMs: z.number().nullable(),
-});
+const tokenRecordSchema = z.lazy(() =>
+  z.object({
+    id: z.string(),
+    name: z.string(),
+    hash: z.string(),
+    rules: aclRulesSchema,
+    createdMs: z.number(),
+    expiresMs: z.number().nullable(),
+  })
+);
 
 const base64 = z.string().transform((text, context): Uint8Array => {
   const bytes = decodeBase64(text);
@@ -33,16 +35,18 @@ const base64 = z.string().transform((text, context): Uint8Array => {
   return z.NEVER;
 });
 
-const userRecordSchema = z.object({
-  name: z.string(),
-  credentials: z.array(z.object({
-    mechanism: z.enum(SCRAM_MECHANISMS as [ScramMechanism]),
-    iterations: z.number(),
-    salt: base64,
-    storedKey: base64,
-    serverKey: base64,
-  })),
-});
+const userRecordSchema = z.lazy(() =>
+  z.object({
+    name: z.string(),
+    credentials: z.array(z.object({
+      mechanism: z.enum(SCRAM_MECHANISMS as [ScramMechanism]),
+      iterations: z.number(),
+      salt: base64,
+      storedKey: base64,
+      serverKey: base64,
+    })),
+  })
+);
 
 export function tokenRecord({ id, name, hash, rules, createdMs, expiresMs }: TokenEntry): MetadataRecord {
   return { type: "token", id, name, hash, rules, createdMs, expiresMs };

@@ -47,47 +47,57 @@ const version = z.literal(PROTOCOL_VERSION, {
 const id = text.min(1, { error: "is empty" }).max(100, { error: "is longer than 100 characters" });
 const nodeId = integer(0, INT32_MAX);
 
-const greeting = z.object({
-  version,
-  clusterId: id,
-  nodeId,
-  directoryId: id,
-  /** Drawn at each start: tells a process from a copy of its data directory. */
-  runId: id,
-});
+const greeting = z.lazy(() =>
+  z.object({
+    version,
+    clusterId: id,
+    nodeId,
+    directoryId: id,
+    /** Drawn at each start: tells a process from a copy of its data directory. */
+    runId: id,
+  })
+);
 
-export const helloMessage = greeting.extend({
-  /** What the connection is for. */
-  line: z.enum(["raft", "calls"], { error: wrong('"raft" or "calls"') }),
-});
+export const helloMessage = z.lazy(() =>
+  greeting.unwrap().extend({
+    /** What the connection is for. */
+    line: z.enum(["raft", "calls"], { error: wrong('"raft" or "calls"') }),
+  })
+);
 
 export const welcomeMessage = greeting;
 
-export const refusalMessage = z.object({
-  reason: text,
-  /** The greeting node is not in the cluster any more. */
-  isRemoved: z.boolean().optional(),
-});
+export const refusalMessage = z.lazy(() =>
+  z.object({
+    reason: text,
+    /** The greeting node is not in the cluster any more. */
+    isRemoved: z.boolean().optional(),
+  })
+);
 
 const address = z.object({ host: text, port: integer(0, 65_535) });
 
-const founder = z.object({
-  id: nodeId,
-  address,
-  directoryId: id,
-});
+const founder = z.lazy(() =>
+  z.object({
+    id: nodeId,
+    address,
+    directoryId: id,
+  })
+);
 
-export const identityMessage = z.object({
-  version,
-  directoryId: id,
-  runId: id,
-  list: text,
-  founding: z.object({
-    clusterId: id,
-    founders: z.array(founder, { error: wrong("a list of nodes") })
-      .max(LIMITS.foundersMax, { error: `has more than ${LIMITS.foundersMax} entries` }),
-  }).nullable(),
-});
+export const identityMessage = z.lazy(() =>
+  z.object({
+    version,
+    directoryId: id,
+    runId: id,
+    list: text,
+    founding: z.object({
+      clusterId: id,
+      founders: z.array(founder, { error: wrong("a list of nodes") })
+        .max(LIMITS.foundersMax, { error: `has more than ${LIMITS.foundersMax} entries` }),
+    }).nullable(),
+  })
+);
 
 export const joinMessage = z.object({ version, directoryId: id, address });
 

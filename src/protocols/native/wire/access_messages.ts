@@ -15,13 +15,15 @@ export const authenticateReply = z.object({ message: byteString });
 
 /** `expiresMs` null: the token has no end. */
 export const createTokenRequest = z.object({ name: text, rules: aclRulesSchema, expiresMs: time.nullable() });
-const tokenDescription = z.object({
-  id: text,
-  name: text,
-  rules: z.array(aclRuleSchema),
-  createdMs: time,
-  expiresMs: time.nullable(),
-});
+const tokenDescription = z.lazy(() =>
+  z.object({
+    id: text,
+    name: text,
+    rules: z.array(aclRuleSchema),
+    createdMs: time,
+    expiresMs: time.nullable(),
+  })
+);
 export const createTokenReply = z.object({ token: text, description: tokenDescription });
 
 export const listTokensRequest = z.object({});
@@ -29,23 +31,27 @@ export const listTokensReply = z.object({ tokens: z.array(tokenDescription) });
 
 export const revokeTokenRequest = z.object({ id: text });
 
-export const setPasswordsRequest = z.object({
-  user: text,
-  passwords: z.array(z.object({
-    mechanism: scramMechanism,
-    iterations: integer(1, LIMITS.scramIterationsMax),
-    salt: byteString,
-    saltedPassword: byteString,
-  })).max(SCRAM_MECHANISMS.length),
-});
+export const setPasswordsRequest = z.lazy(() =>
+  z.object({
+    user: text,
+    passwords: z.array(z.object({
+      mechanism: scramMechanism,
+      iterations: integer(1, LIMITS.scramIterationsMax),
+      salt: byteString,
+      saltedPassword: byteString,
+    })).max(SCRAM_MECHANISMS.length),
+  })
+);
 
 export const listUsersRequest = z.object({});
-export const listUsersReply = z.object({
-  users: z.array(z.object({
-    name: text,
-    credentials: z.array(z.object({ mechanism: scramMechanism, iterations: time })),
-  })),
-});
+export const listUsersReply = z.lazy(() =>
+  z.object({
+    users: z.array(z.object({
+      name: text,
+      credentials: z.array(z.object({ mechanism: scramMechanism, iterations: time })),
+    })),
+  })
+);
 
 export const removeUserRequest = z.object({ user: text });
 
@@ -53,10 +59,12 @@ export const createAclsRequest = z.object({ acls: aclsSchema });
 
 export const listAclsRequest = z.object({ filter: aclFilterSchema.default({}) });
 /** `usersNeedAcls`: whether users may do only what ACLs allow, which is so since the first one was made. */
-export const listAclsReply = z.object({ acls: z.array(aclSchema), usersNeedAcls: z.boolean() });
+export const listAclsReply = z.lazy(() => z.object({ acls: z.array(aclSchema), usersNeedAcls: z.boolean() }));
 
 /** One ACL that several filters find is in the reply once. */
-export const deleteAclsRequest = z.object({ filters: z.array(aclFilterSchema).min(1).max(LIMITS.aclChangesMax) });
+export const deleteAclsRequest = z.lazy(() =>
+  z.object({ filters: z.array(aclFilterSchema).min(1).max(LIMITS.aclChangesMax) })
+);
 export const deleteAclsReply = z.object({ acls: z.array(aclSchema) });
 
 export const alterQuotasRequest = z.object({ changes: quotaChangesSchema });

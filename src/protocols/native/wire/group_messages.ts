@@ -21,45 +21,51 @@ const topicPartition = z.object({ topic: readTopic, partition: partitionIndex })
 const topicPartitions = z.array(topicPartition, { error: wrong("a list of partitions") })
   .max(LIMITS.brokerPartitionsMax, { error: `has more than ${LIMITS.brokerPartitionsMax} entries` });
 
-export const joinGroupRequest = z.object({
-  group,
-  /** The id that an earlier join gave; a newcomer has none. */
-  memberId: memberId.default(""),
-  instanceId: text.nullable().default(null),
-  topics: z.array(readTopic, { error: wrong("a list of topics") }).min(1, { error: "is empty" }).max(1_000, {
-    error: "has more than 1000 names",
-  }),
-  sessionTimeoutMs: integer(1, INT32_MAX).default(SESSION_MS_DEFAULT),
-  rebalanceTimeoutMs: integer(1, INT32_MAX).default(REBALANCE_MS_DEFAULT),
-});
+export const joinGroupRequest = z.lazy(() =>
+  z.object({
+    group,
+    /** The id that an earlier join gave; a newcomer has none. */
+    memberId: memberId.default(""),
+    instanceId: text.nullable().default(null),
+    topics: z.array(readTopic, { error: wrong("a list of topics") }).min(1, { error: "is empty" }).max(1_000, {
+      error: "has more than 1000 names",
+    }),
+    sessionTimeoutMs: integer(1, INT32_MAX).default(SESSION_MS_DEFAULT),
+    rebalanceTimeoutMs: integer(1, INT32_MAX).default(REBALANCE_MS_DEFAULT),
+  })
+);
 
-export const syncGroupRequest = z.object({
-  group,
-  memberId,
-  generation: int32,
-  /** From the leader. */
-  assignments: z.array(z.object({ memberId, partitions: topicPartitions }), { error: wrong("a list of assignments") })
-    .max(LIMITS.groupMembersMax, { error: `has more than ${LIMITS.groupMembersMax} entries` }).default([]),
-});
+export const syncGroupRequest = z.lazy(() =>
+  z.object({
+    group,
+    memberId,
+    generation: int32,
+    /** From the leader. */
+    assignments: z.array(z.object({ memberId, partitions: topicPartitions }), { error: wrong("a list of assignments") })
+      .max(LIMITS.groupMembersMax, { error: `has more than ${LIMITS.groupMembersMax} entries` }).default([]),
+  })
+);
 
 export const groupHeartbeatRequest = z.object({ group, memberId, generation: int32 });
 
 export const leaveGroupRequest = z.object({ group, memberId });
 
 /** Without a member: an administrator's, which only a group without members takes. */
-export const commitOffsetsRequest = z.object({
-  group,
-  memberId: memberId.default(""),
-  generation: int32.default(-1),
-  offsets: z.array(
-    topicPartition.extend({
-      offset: count,
-      leaderEpoch: int32.default(-1),
-      metadata: text.default(""),
-    }),
-    { error: wrong("a list of offsets") },
-  ).max(LIMITS.brokerPartitionsMax, { error: `has more than ${LIMITS.brokerPartitionsMax} entries` }),
-});
+export const commitOffsetsRequest = z.lazy(() =>
+  z.object({
+    group,
+    memberId: memberId.default(""),
+    generation: int32.default(-1),
+    offsets: z.array(
+      topicPartition.extend({
+        offset: count,
+        leaderEpoch: int32.default(-1),
+        metadata: text.default(""),
+      }),
+      { error: wrong("a list of offsets") },
+    ).max(LIMITS.brokerPartitionsMax, { error: `has more than ${LIMITS.brokerPartitionsMax} entries` }),
+  })
+);
 
 export const committedOffsetsRequest = z.object({ group, partitions: topicPartitions.optional() });
 
@@ -71,61 +77,71 @@ export const retryDeadLettersRequest = z.object({ group, topic: readTopic });
 
 // -- Replies ----------------------------------------------------------------------------------------------------------
 
-export const joinGroupReply = z.object({
-  memberId,
-  generation: count,
-  leader: text,
-  protocol: text,
-  members: z.array(z.object({ memberId, topics: z.array(text) })),
-});
+export const joinGroupReply = z.lazy(() =>
+  z.object({
+    memberId,
+    generation: count,
+    leader: text,
+    protocol: text,
+    members: z.array(z.object({ memberId, topics: z.array(text) })),
+  })
+);
 
 export const syncGroupReply = z.object({ partitions: z.array(topicPartition) });
 
-export const commitOffsetsReply = z.object({ offsets: z.array(topicPartition.extend({ error: text.optional() })) });
+export const commitOffsetsReply = z.lazy(() =>
+  z.object({ offsets: z.array(topicPartition.extend({ error: text.optional() })) })
+);
 
-export const committedOffsetsReply = z.object({
-  offsets: z.array(topicPartition.extend({
-    offset: count,
-    leaderEpoch: int32,
-    metadata: text,
-    /** When the offset last changed, in milliseconds since 1970; older brokers do not say it. */
-    advancedMs: count.optional(),
-  })),
-});
+export const committedOffsetsReply = z.lazy(() =>
+  z.object({
+    offsets: z.array(topicPartition.extend({
+      offset: count,
+      leaderEpoch: int32,
+      metadata: text,
+      /** When the offset last changed, in milliseconds since 1970; older brokers do not say it. */
+      advancedMs: count.optional(),
+    })),
+  })
+);
 
-export const listGroupsReply = z.object({
-  groups: z.array(z.object({ group: text, state: text, protocolType: text })),
-});
+export const listGroupsReply = z.lazy(() =>
+  z.object({
+    groups: z.array(z.object({ group: text, state: text, protocolType: text })),
+  })
+);
 
-export const describeGroupReply = z.object({
-  group: text,
-  state: text,
-  generation: count,
-  protocolType: text,
-  protocol: text,
-  leader: text.nullable(),
-  members: z.array(
-    z.object({
-      memberId,
-      instanceId: text.nullable(),
-      clientId: text,
-      clientHost: text,
-      partitions: z.array(topicPartition),
-    }),
-  ),
-  /** Records that workers have over HTTP, or had and did not acknowledge. An older broker has none. */
-  leases: z.array(
-    topicPartition.extend({
-      generation: count,
-      first: count,
-      last: count,
-      records: count,
-      attempt: count,
-      state: text,
-      untilMs: count,
-    }),
-  ).default([]),
-});
+export const describeGroupReply = z.lazy(() =>
+  z.object({
+    group: text,
+    state: text,
+    generation: count,
+    protocolType: text,
+    protocol: text,
+    leader: text.nullable(),
+    members: z.array(
+      z.object({
+        memberId,
+        instanceId: text.nullable(),
+        clientId: text,
+        clientHost: text,
+        partitions: z.array(topicPartition),
+      }),
+    ),
+    /** Records that workers have over HTTP, or had and did not acknowledge. An older broker has none. */
+    leases: z.array(
+      topicPartition.extend({
+        generation: count,
+        first: count,
+        last: count,
+        records: count,
+        attempt: count,
+        state: text,
+        untilMs: count,
+      }),
+    ).default([]),
+  })
+);
 
 export const retryDeadLettersReply = z.object({ records: count });
 

@@ -7,80 +7,92 @@ const count = integer(0, Number.MAX_SAFE_INTEGER);
 const int32 = integer(-2_147_483_648, 2_147_483_647);
 const nodeIds = z.array(int32, { error: wrong("a list of node ids") });
 
-export const helloReply = z.object({
-  version: count,
-  broker: text,
-  nodeId: int32,
-  /** Empty until the client has signed in, where it must. */
-  clusterId: text,
-  /** Whether the client must sign in before anything else. */
-  asksCredentials: z.boolean().default(false),
-  limits: z.object({ frameBytesMax: count, recordsMax: count }),
-});
+export const helloReply = z.lazy(() =>
+  z.object({
+    version: count,
+    broker: text,
+    nodeId: int32,
+    /** Empty until the client has signed in, where it must. */
+    clusterId: text,
+    /** Whether the client must sign in before anything else. */
+    asksCredentials: z.boolean().default(false),
+    limits: z.object({ frameBytesMax: count, recordsMax: count }),
+  })
+);
 
 /** Empty when acks were "none". */
-export const produceReply = z.object({
-  acks: z.array(z.object({ partition: int32, first: count, count })).default([]),
-  durability: z.enum(["memory", "os", "interval", "fsync", "quorum-fsync"]).optional(),
-});
+export const produceReply = z.lazy(() =>
+  z.object({
+    acks: z.array(z.object({ partition: int32, first: count, count })).default([]),
+    durability: z.enum(["memory", "os", "interval", "fsync", "quorum-fsync"]).optional(),
+  })
+);
 
 /** `records` are maps of the record form with `offset`; `storedRecordFromCbor` reads one. */
-export const fetchReply = z.object({
-  records: uncheckedList,
-  next: count,
-  topicId: text.optional(),
-  highWatermark: count,
-  logStart: count,
-});
+export const fetchReply = z.lazy(() =>
+  z.object({
+    records: uncheckedList,
+    next: count,
+    topicId: text.optional(),
+    highWatermark: count,
+    logStart: count,
+  })
+);
 
 /** `record`: as in a fetch; null: there is none with this key among those below `highWatermark`. */
 export const getByKeyReply = z.object({ partition: int32, highWatermark: count, record: z.unknown() });
 
 const partitionMetadata = z.object({ partition: int32, leader: int32, epoch: int32, replicas: nodeIds, isr: nodeIds });
 
-const brokers = z.array(z.object({ id: int32, host: text, port: int32, http: text.nullable() }));
+const brokers = z.lazy(() => z.array(z.object({ id: int32, host: text, port: int32, http: text.nullable() })));
 
-export const metadataReply = z.object({
-  clusterId: text,
-  controller: int32,
-  brokers,
-  /** Nodes that the one that answers cannot reach. */
-  down: brokers.default([]),
-  topics: z.array(z.object({ name: text, partitions: z.array(partitionMetadata), error: text.optional() })),
-});
+export const metadataReply = z.lazy(() =>
+  z.object({
+    clusterId: text,
+    controller: int32,
+    brokers,
+    /** Nodes that the one that answers cannot reach. */
+    down: brokers.default([]),
+    topics: z.array(z.object({ name: text, partitions: z.array(partitionMetadata), error: text.optional() })),
+  })
+);
 
 export const offsetsReply = z.object({ offset: count, timestamp: integer(-1, Number.MAX_SAFE_INTEGER) });
 
 export const createTopicReply = z.object({ name: text, partitions: count });
 
-export const describeTopicReply = z.object({
-  name: text,
-  topicId: text,
-  config: z.record(z.string(), text),
-  partitions: z.array(
-    partitionMetadata.extend({
-      start: count,
-      end: count,
-      highWatermark: count,
-      bytes: count,
-      offline: text.optional(),
-      damaged: text.optional(),
-    }),
-  ),
-});
+export const describeTopicReply = z.lazy(() =>
+  z.object({
+    name: text,
+    topicId: text,
+    config: z.record(z.string(), text),
+    partitions: z.array(
+      partitionMetadata.extend({
+        start: count,
+        end: count,
+        highWatermark: count,
+        bytes: count,
+        offline: text.optional(),
+        damaged: text.optional(),
+      }),
+    ),
+  })
+);
 
 export const allocateProducerIdReply = z.object({ producerId: count });
 
 export const emptyReply = z.object({});
 
-export const errorReply = z.object({
-  code: text,
-  message: text,
-  kafkaError: int32.nullable(),
-  retryable: z.boolean(),
-  errors: z.array(z.object({ pointer: text, detail: text })).optional(),
-  facts: z.record(z.string(), z.union([z.number(), z.string()])).optional(),
-});
+export const errorReply = z.lazy(() =>
+  z.object({
+    code: text,
+    message: text,
+    kafkaError: int32.nullable(),
+    retryable: z.boolean(),
+    errors: z.array(z.object({ pointer: text, detail: text })).optional(),
+    facts: z.record(z.string(), z.union([z.number(), z.string()])).optional(),
+  })
+);
 
 export type HelloReply = z.output<typeof helloReply>;
 /** As it is sent: a field with its default value may be left out. */

@@ -15,23 +15,27 @@ import {
   wrong,
 } from "./fields.ts";
 
-export const helloRequest = z.object({
-  versions: z.array(integer(0, 65_535), { error: wrong("a list of versions") }).max(100, {
-    error: "has more than 100 entries",
-  }),
-  client: text.max(255, { error: "is longer than 255 characters" }),
-  token: text.optional(),
-});
+export const helloRequest = z.lazy(() =>
+  z.object({
+    versions: z.array(integer(0, 65_535), { error: wrong("a list of versions") }).max(100, {
+      error: "has more than 100 entries",
+    }),
+    client: text.max(255, { error: "is longer than 255 characters" }),
+    token: text.optional(),
+  })
+);
 
 /**
  * The producer of `records`: `sequences` are pairs of a partition and the sequence of its next record; 0 where there is
  * none.
  */
-const recordsProducer = z.object({
-  id: integer(0, Number.MAX_SAFE_INTEGER),
-  sequences: z.array(z.tuple([partitionIndex, integer(0, 2_147_483_647)]), { error: wrong("a list of pairs") })
-    .max(LIMITS.topicPartitionsMax, { error: `has more than ${LIMITS.topicPartitionsMax} entries` }),
-});
+const recordsProducer = z.lazy(() =>
+  z.object({
+    id: integer(0, Number.MAX_SAFE_INTEGER),
+    sequences: z.array(z.tuple([partitionIndex, integer(0, 2_147_483_647)]), { error: wrong("a list of pairs") })
+      .max(LIMITS.topicPartitionsMax, { error: `has more than ${LIMITS.topicPartitionsMax} entries` }),
+  })
+);
 
 /** `records`: maps of the record form, each checked by `recordFromCbor`. Exactly one of `records` and `batch`. */
 export const produceRequest = z.object({
@@ -55,36 +59,44 @@ export const fetchRequest = z.object({
 });
 
 /** The key's bytes; without a partition the broker's partitioner names it. */
-export const getByKeyRequest = z.object({
-  topic: topicName,
-  key: byteString,
-  partition: partitionIndex.optional(),
-  waitMs: integer(0, LIMITS.fetchWaitMsMax).default(LIMITS.keyLookupWaitMsDefault),
-});
+export const getByKeyRequest = z.lazy(() =>
+  z.object({
+    topic: topicName,
+    key: byteString,
+    partition: partitionIndex.optional(),
+    waitMs: integer(0, LIMITS.fetchWaitMsMax).default(LIMITS.keyLookupWaitMsDefault),
+  })
+);
 
-export const metadataRequest = z.object({
-  topics: z.array(topicName, { error: wrong("a list of names") }).max(LIMITS.topicsMax, {
-    error: `has more than ${LIMITS.topicsMax} names`,
-  }).optional(),
-});
+export const metadataRequest = z.lazy(() =>
+  z.object({
+    topics: z.array(topicName, { error: wrong("a list of names") }).max(LIMITS.topicsMax, {
+      error: `has more than ${LIMITS.topicsMax} names`,
+    }).optional(),
+  })
+);
 
 export const offsetsRequest = z.object({ topic: topicName, partition: partitionIndex, at: timePoint });
 
-export const createTopicRequest = z.object({
-  topic: topicName,
-  partitions: partitionsCount.optional(),
-  replicas: replicasCount.optional(),
-  config: z.record(z.string(), text, { error: wrong("a map of settings") }).optional(),
-});
+export const createTopicRequest = z.lazy(() =>
+  z.object({
+    topic: topicName,
+    partitions: partitionsCount.optional(),
+    replicas: replicasCount.optional(),
+    config: z.record(z.string(), text, { error: wrong("a map of settings") }).optional(),
+  })
+);
 
 export const deleteTopicRequest = z.object({ topic: topicName });
 
 /** A setting that is null returns to its default. */
-export const alterTopicRequest = z.object({
-  topic: topicName,
-  partitions: partitionsCount.optional(),
-  config: z.record(z.string(), text.nullable(), { error: wrong("a map of settings") }).optional(),
-});
+export const alterTopicRequest = z.lazy(() =>
+  z.object({
+    topic: topicName,
+    partitions: partitionsCount.optional(),
+    config: z.record(z.string(), text.nullable(), { error: wrong("a map of settings") }).optional(),
+  })
+);
 
 export const describeTopicRequest = z.object({ topic: topicName });
 
