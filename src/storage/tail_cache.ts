@@ -9,6 +9,10 @@ import { RecordBatch } from "../records/record_batch.ts";
 
 /** A batch that is a smaller part of its buffer is copied: a view would keep the whole buffer for it. */
 const SHARE_MIN = 0.2;
+/** A batch up to this size is always copied: the request's objects that a view keeps alive are larger than it is. */
+const SMALL_BYTES_MAX = 1_000;
+/** What the objects of such a copy take beside its bytes. */
+export const SMALL_BATCH_OVERHEAD_BYTES = 256;
 
 /**
  * A batch with the memory that goes with it. A buffer counts whole, once for batches of it that follow each other (those
@@ -33,17 +37,20 @@ export class TailCacheBudget {
 
   noteAppend(cache: TailCache, bytes: number): void {
     this.usedBytes += bytes;
-    if (cache !== this.#newest) this.#caches.delete(cache);
-    this.#caches.add(this.#newest = cache);
+    if (cache !== this.#newest) {
+      this.#caches.delete(cache);
+      this.#caches.add(this.#newest = cache);
+    }
     if (this.usedBytes <= this.bytesMax) return;
     for (const oldest of this.#caches) {
       if (this.usedBytes <= this.bytesMax) break;
       oldest.evict(this.usedBytes - this.bytesMax);
-      if (oldest.isEmpty) this.#caches.delete(oldest);
+      if (oldest.isEmpty) this.forget(oldest);
     }
   }
 
   forget(cache: TailCache): void {
+    if (cache === this.#newest) this.#newest = null;
     this.#caches.delete(cache);
   }
 }
@@ -75,10 +82,13 @@ export class TailCache {
   append(batch: RecordBatch, unsentOffset: Offset = Infinity): void {
     const { bytes } = batch;
     const before = this.isEmpty ? undefined : this.#batches.at(-1);
-    let heldBytes = bytes.buffer.byteLength;
+    const isSmall = bytes.length <= SMALL_BYTES_MAX;
+    let heldBytes = isSmall ? bytes.length + SMALL_BATCH_OVERHEAD_BYTES : bytes.buffer.byteLength;
     let addedBytes = heldBytes;
     let kept = batch;
-    if (before !== undefined && before.batch.bytes.buffer === bytes.buffer) {
+    if (isSmall) {
+      kept = new RecordBatch(new Uint8Array(bytes));
+    } else if (before !== undefined && before.batch.bytes.buffer === bytes.buffer) {
       before.heldBytes = addedBytes = 0;
     } else if (bytes.length < heldBytes * SHARE_MIN) {
       kept = new RecordBatch(bytes.slice());
@@ -137,7 +147,7 @@ export class TailCache {
     let first = this.#first;
     for (; freed < bytes && first < this.#batches.length; first += 1) {
       const { batch, heldBytes } = this.#batches[first]!;
-      if (batch.endOffset > upTo) break;
+      if (upTo !== Infinity && batch.endOffset > upTo) break;
       freed += heldBytes;
     }
     this.#dropTo(first, freed);

@@ -3,10 +3,10 @@ import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
 import { Lease } from "../../src/bytes/lease.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
-import { TailCache, TailCacheBudget } from "../../src/storage/tail_cache.ts";
+import { SMALL_BATCH_OVERHEAD_BYTES, TailCache, TailCacheBudget } from "../../src/storage/tail_cache.ts";
 import { batchOf } from "./log_fixture.ts";
 
-const at = (offset: number, valueBytes = 20): RecordBatch => {
+const at = (offset: number, valueBytes = 1_000): RecordBatch => {
   const batch = batchOf(offset, { valueBytes });
   batch.stamp(offset, 0);
   return batch;
@@ -25,7 +25,7 @@ test("a cache holds the newest batches up to its bound and answers only for what
   assert.deepEqual(cache.read(295, 2 * sizeBytes, 300)!.map((batch) => batch.baseOffset), [295, 296]);
   assert.deepEqual(cache.read(298, 1_000, 299)!.map((batch) => batch.baseOffset), [298]);
   cache.truncateFrom(297);
-  assert.deepEqual(cache.read(295, 1_000, 300)!.length, 2);
+  assert.deepEqual(cache.read(295, Infinity, 300)!.length, 2);
   cache.clear();
   assert.equal(budget.usedBytes, 0);
   assert.equal(cache.read(299, 1, 300), null);
@@ -154,4 +154,20 @@ test("memory of a batch is not used again before its reader releases it", () => 
   read[0]!.lease!.release();
   assert.equal(seen.hasEnded(), true);
   assert.equal(unseen.isOver(), true);
+});
+
+test("a small batch counts with its objects, and holds no memory of its request", () => {
+  const budget = new TailCacheBudget();
+  const batch = at(0, 1);
+  let isOver = false;
+  const lease = new Lease(() => isOver = true);
+  batch.lieIn(lease);
+  const cache = new TailCache(budget);
+  cache.append(batch);
+  lease.release();
+  lease.release();
+  assert.ok(isOver);
+  batch.bytes.fill(0);
+  assert.deepEqual(cache.read(0, 1, 1)![0]!.bytes, at(0, 1).bytes);
+  assert.equal(budget.usedBytes, batch.sizeBytes + SMALL_BATCH_OVERHEAD_BYTES);
 });

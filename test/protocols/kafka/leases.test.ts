@@ -13,6 +13,9 @@ import { requestFrame } from "./request_frame.ts";
 
 const TOPIC = "leases";
 
+/** The tail cache copies smaller batches, and holds no memory for them. */
+const UNCOPIED_BYTES = 1_000;
+
 function produceBody(records: Uint8Array, acks = -1): Uint8Array {
   const topicData = [{ name: TOPIC, partitionData: [{ index: 0, records }] }];
   return requestFrame(produceApi, 9, { acks, timeoutMs: 1_000, topicData }).subarray(4);
@@ -49,7 +52,7 @@ async function passBy({ session }: KafkaFixture): Promise<void> {
 test("a produced batch's memory is held until it is answered, written and out of the tail cache", async () => {
   await using kafka = await openWithTopic("log");
   const lent = lend();
-  await kafka.session.handle(produceBody(batchOf(["a"])), lent.lease);
+  await kafka.session.handle(produceBody(batchOf(["a".repeat(UNCOPIED_BYTES)])), lent.lease);
   equal(lent.hasEnded, false);
   await passBy(kafka);
   equal(lent.hasEnded, true);
@@ -93,7 +96,7 @@ test("memory of a batch that is not written yet is held, though its request was 
     if (operation === "write" && path.includes(`/${TOPIC}-0/`)) await opened;
   };
   const lent = lend();
-  await kafka.session.handle(produceBody(batchOf(["a"]), 0), lent.lease);
+  await kafka.session.handle(produceBody(batchOf(["a".repeat(UNCOPIED_BYTES)]), 0), lent.lease);
   for (let part = 0; part < 3; part += 1) await kafka.session.handle(produceBody(batchOf(["x".repeat(900_000)]), 0));
   equal(lent.hasEnded, false);
   open();
@@ -109,7 +112,7 @@ test("a batch that is still waited for is held, though its request was answered 
     if (operation === "sync" && path.includes(`/${TOPIC}-0/`) && path.endsWith(".log")) await opened;
   };
   const lent = lend();
-  const answered = kafka.session.handle(produceBody(batchOf(["a"])), lent.lease);
+  const answered = kafka.session.handle(produceBody(batchOf(["a".repeat(UNCOPIED_BYTES)])), lent.lease);
   for (let part = 0; part < 3; part += 1) await kafka.session.handle(produceBody(batchOf(["x".repeat(900_000)]), 0));
   kafka.clock.advance(LIMITS.kafkaProduceTimeoutMsMin);
   await answered;
@@ -123,7 +126,7 @@ test("a batch that is still waited for is held, though its request was answered 
 test("a tree gives the memory back as the segment log does", async () => {
   await using kafka = await openWithTopic("lsm");
   const lent = lend();
-  await kafka.session.handle(produceBody(batchOf(["a"])), lent.lease);
+  await kafka.session.handle(produceBody(batchOf(["a".repeat(UNCOPIED_BYTES)])), lent.lease);
   equal(lent.hasEnded, false);
   await passBy(kafka);
   equal(lent.hasEnded, true);
@@ -132,7 +135,7 @@ test("a tree gives the memory back as the segment log does", async () => {
 test("a batch that is refused never gives its memory back", async () => {
   await using kafka = await openWithTopic("log");
   const damaged = lend();
-  const bytes = batchOf(["b"]);
+  const bytes = batchOf(["b".repeat(UNCOPIED_BYTES)]);
   bytes[bytes.length - 1]! ^= 1;
   await kafka.session.handle(produceBody(bytes), damaged.lease);
   await passBy(kafka);
@@ -141,7 +144,7 @@ test("a batch that is refused never gives its memory back", async () => {
 
 test("a request of another kind never gives its memory back", async () => {
   await using kafka = await openWithTopic("log");
-  await kafka.session.handle(produceBody(batchOf(["a"])));
+  await kafka.session.handle(produceBody(batchOf(["a".repeat(UNCOPIED_BYTES)])));
   const lent = lend();
   const reply = await kafka.session.handle(fetchBody(0), lent.lease);
   kafka.session.noteSent(reply!);
