@@ -1,4 +1,4 @@
-import { readInt64 } from "./int64.ts";
+import { bigInt64At, float64At, int16At, int32At, int64At } from "./big_endian.ts";
 import { decodeUtf8 } from "./utf8.ts";
 
 const TWO_POW_32 = 4_294_967_296;
@@ -18,11 +18,9 @@ export class ByteReader {
   at: number;
   /** What was wrong first, or null. */
   fault: string | null = null;
-  readonly #view: DataView;
 
   constructor(bytes: Uint8Array, start = 0, end: number = bytes.length) {
     this.bytes = bytes;
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     this.at = start;
     this.end = Math.min(end, bytes.length);
   }
@@ -43,44 +41,41 @@ export class ByteReader {
   }
 
   int8(): number {
-    const at = this.#take(1);
-    return at < 0 ? 0 : this.#view.getInt8(at);
+    return this.uint8() << 24 >> 24;
   }
 
   uint16(): number {
-    const at = this.#take(2);
-    return at < 0 ? 0 : this.#view.getUint16(at);
+    return this.int16() & 0xffff;
   }
 
   int16(): number {
     const at = this.#take(2);
-    return at < 0 ? 0 : this.#view.getInt16(at);
+    return at < 0 ? 0 : int16At(this.bytes, at);
   }
 
   uint32(): number {
-    const at = this.#take(4);
-    return at < 0 ? 0 : this.#view.getUint32(at);
+    return this.int32() >>> 0;
   }
 
   int32(): number {
     const at = this.#take(4);
-    return at < 0 ? 0 : this.#view.getInt32(at);
+    return at < 0 ? 0 : int32At(this.bytes, at);
   }
 
   /** Exact within ±2^53, else the nearest double. */
   int64(): number {
     const at = this.#take(8);
-    return at < 0 ? 0 : readInt64(this.#view, at);
+    return at < 0 ? 0 : int64At(this.bytes, at);
   }
 
   bigInt64(): bigint {
     const at = this.#take(8);
-    return at < 0 ? 0n : this.#view.getBigInt64(at);
+    return at < 0 ? 0n : bigInt64At(this.bytes, at);
   }
 
   float64(): number {
     const at = this.#take(8);
-    return at < 0 ? 0 : this.#view.getFloat64(at);
+    return at < 0 ? 0 : float64At(this.bytes, at);
   }
 
   /** At most five bytes, in [0, 2^32). */

@@ -1,4 +1,4 @@
-import { writeInt64 } from "./int64.ts";
+import { putInt64 } from "./big_endian.ts";
 import { utf8Bytes, writeUtf8 } from "./utf8.ts";
 import { writeUnsignedVarint, writeVarint, writeVarlong } from "./varint.ts";
 
@@ -58,7 +58,7 @@ export class ByteWriter {
   /** A safe integer. */
   int64(value: number): void {
     const at = this.#reserve(8);
-    writeInt64(this.#view, at, value);
+    putInt64(this.#bytes, at, value);
   }
 
   bigInt64(value: bigint): void {

@@ -16,7 +16,8 @@
  *   memory, as before.
  * - Each read of the tail cache holds what it gives out. Kafka's fetch releases it when its answer has been sent, to
  *   the last byte, native frames, gRPC and HTTP streams when the records are copied. What was read from a segment
- *   goes back to the allocator then, as a large batch that the broker built itself does when it is stored: a late view of either is empty.
+ *   goes back to the allocator then: a late view of it is empty. A large batch that the broker builds lies in a buffer
+ *   of the pool, as a frame does.
  * - Between nodes: a leader releases what it has read for a follower when the connection has taken it, and a follower
  *   lends Raft's frame to its log as a produce handler does.
  * - Chunks go back by `Connection.recycle`: Bun's memory to its allocator at once (a late view is empty then, not

@@ -8,6 +8,7 @@
  */
 import { assert } from "../base/assert.ts";
 import { LIMITS } from "../base/limits.ts";
+import { float32At, float64At, int16At } from "../bytes/big_endian.ts";
 import { concatBytes } from "../bytes/concat.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 
@@ -21,7 +22,6 @@ export interface DecodeCborOptions {
   readonly itemsMax?: number;
 }
 
-const TWO_POW_32 = 4_294_967_296;
 const BYTES = 2;
 const TEXT = 3;
 const INDEFINITE = 31;
@@ -29,6 +29,11 @@ const BREAK = 0xff;
 /** Texts up to this length may be remembered, in so many places (a power of two). */
 const KNOWN_BYTES = 24;
 const KNOWN_TEXTS = 64;
+/** A shorter input repeats too few values to be worth a table. */
+const REPEATING_BYTES_MIN = 512;
+type KnownTexts = (string | undefined)[];
+/** All requests have the same few keys. The runtime would look each new string up before it can name a member. */
+const KNOWN_KEYS: KnownTexts = Array.from({ length: KNOWN_TEXTS });
 /** An argument that stands for "until the break". */
 const UNTIL_BREAK = -1;
 
@@ -41,7 +46,7 @@ export function decodeCbor(
   bytes: Uint8Array,
   options: DecodeCborOptions,
 ): { readonly value: CborValue } | { readonly fault: string } {
-  assert(options.depthMax <= LIMITS.bodyDepthMax, `A depth of ${options.depthMax} may end the stack`);
+  assert(options.depthMax <= LIMITS.bodyDepthMax, () => `A depth of ${options.depthMax} may end the stack`);
   const decoder = new Decoder(bytes, options.itemsMax ?? LIMITS.bodyItemsMax);
   const value = decoder.item(options.depthMax);
   if (decoder.fault === null && decoder.at !== bytes.length) {
@@ -60,17 +65,16 @@ export function isCborFault(
 /** Like `ByteReader`, it keeps the first fault and does nothing more after it: every loop looks at `fault`. */
 class Decoder {
   readonly bytes: Uint8Array;
-  readonly #view: DataView;
   at = 0;
   fault: string | null = null;
   #itemsLeft: number;
-  /** Short texts of this input that were decoded before, by a small hash. */
-  readonly #known: (string | undefined)[] = [];
+  /** Short texts of this input that were decoded before, by a small hash. Values may be secret: none outlasts its input. */
+  readonly #knownValues: KnownTexts | null;
 
   constructor(bytes: Uint8Array, itemsMax: number) {
     this.bytes = bytes;
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     this.#itemsLeft = itemsMax;
+    this.#knownValues = bytes.length < REPEATING_BYTES_MIN ? null : [];
   }
 
   fail(fault: string): null {
@@ -89,7 +93,7 @@ class Decoder {
     const argument = this.#argument(initial);
     if (this.fault !== null) return null;
     if (major === BYTES) return argument === UNTIL_BREAK ? concatBytes(this.#chunks(BYTES)) : this.#take(argument);
-    if (major === TEXT) return this.#text(argument);
+    if (major === TEXT) return this.#text(argument, this.#knownValues);
     if (major === 4) return this.#array(argument, depthLeft);
     if (major === 5) return this.#map(argument, depthLeft);
     if (argument === UNTIL_BREAK) return this.fail("An integer has no indefinite length");
@@ -118,10 +122,9 @@ class Decoder {
     else if (width > left) this.fail("The input ends early");
     if (this.fault !== null) return 0;
     this.at = at + width;
-    if (width === 1) return this.bytes[at]!;
-    if (width === 2) return this.#view.getUint16(at);
-    if (width === 4) return this.#view.getUint32(at);
-    return this.#view.getUint32(at) * TWO_POW_32 + this.#view.getUint32(at + 4);
+    let argument = 0;
+    for (let next = at; next < this.at; next++) argument = argument * 256 + this.bytes[next]!;
+    return argument;
   }
 
   #take(length: number): Uint8Array {
@@ -134,10 +137,10 @@ class Decoder {
     return this.bytes.subarray(at, at + length);
   }
 
-  #text(argument: number): string {
+  #text(argument: number, texts: KnownTexts | null): string {
     if (argument === UNTIL_BREAK) {
       let text = "";
-      for (const chunk of this.#chunks(TEXT)) text += this.#decodeText(chunk, 0, chunk.length);
+      for (const chunk of this.#chunks(TEXT)) text += this.#decodeText(chunk, 0, chunk.length, null);
       return text;
     }
     const at = this.at;
@@ -146,21 +149,21 @@ class Decoder {
       return "";
     }
     this.at = at + argument;
-    return this.#decodeText(this.bytes, at, this.at);
+    return this.#decodeText(this.bytes, at, this.at, texts);
   }
 
-  #decodeText(bytes: Uint8Array, start: number, end: number): string {
+  #decodeText(bytes: Uint8Array, start: number, end: number, texts: KnownTexts | null): string {
     const length = end - start;
     // Without this, the same few names (`value`, `headers`, a trace id's) are put together again for every record.
-    const slot = length > 1 && length <= KNOWN_BYTES
+    const slot = texts !== null && length > 1 && length <= KNOWN_BYTES
       ? (length * 31 + bytes[start]! * 7 + bytes[end - 1]!) & (KNOWN_TEXTS - 1)
       : -1;
-    const known = slot < 0 ? undefined : this.#known[slot];
+    const known = slot < 0 ? undefined : texts![slot];
     if (known !== undefined && isAsciiText(known, bytes, start, end)) return known;
     const text = decodeUtf8(bytes, start, end);
     if (text === null) this.fail("A text string is not UTF-8");
     // Only ASCII has as many bytes as characters; another text could be taken for bytes that are not UTF-8.
-    else if (slot >= 0 && text.length === length) this.#known[slot] = text;
+    else if (slot >= 0 && text.length === length) texts![slot] = text;
     return text ?? "";
   }
 
@@ -223,7 +226,7 @@ class Decoder {
     }
     this.at++;
     const argument = this.#argument(initial);
-    return this.fault === null ? this.#text(argument) : "";
+    return this.fault === null ? this.#text(argument, KNOWN_KEYS) : "";
   }
 
   /** Whether a container may open here: not too deep, and with no more items than bytes could hold. */
@@ -258,11 +261,10 @@ class Decoder {
     const at = this.at;
     if (width > this.bytes.length - at) return this.fail("The input ends early");
     this.at = at + width;
-    const value = width === 8
-      ? this.#view.getFloat64(at)
-      : width === 4
-      ? this.#view.getFloat32(at)
-      : halfFloat(this.#view.getUint16(at));
+    const { bytes } = this;
+    const value = width === 2
+      ? halfFloat(int16At(bytes, at) & 0xffff)
+      : (width === 4 ? float32At : float64At)(bytes, at);
     return Number.isFinite(value) ? value : this.fail("A float is not finite");
   }
 }

@@ -5,8 +5,9 @@
 import { assert } from "../base/assert.ts";
 import type { Epoch, Offset, TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
+import type { BufferPool } from "../bytes/buffer_pool.ts";
 import { crc32c } from "../bytes/crc32c.ts";
-import { writeInt64 } from "../bytes/int64.ts";
+import { putInt16, putInt32, putInt64 } from "../bytes/big_endian.ts";
 import { utf8Bytes, writeUtf8 } from "../bytes/utf8.ts";
 import { varintBytes, varlongBytes, writeVarint, writeVarlong } from "../bytes/varint.ts";
 import type { RecordInput } from "./record.ts";
@@ -34,6 +35,8 @@ export interface BuildBatchOptions {
   readonly isTransactional?: boolean;
   /** A control batch has exactly one record. */
   readonly isControl?: boolean;
+  /** Where a large batch gets its memory. Its lease is then held once for the batch and once for the caller. */
+  readonly buffers?: BufferPool | undefined;
 }
 
 /** Records that one batch after another holds, or which record is too large for any. */
@@ -56,7 +59,8 @@ export function buildRecordBatch(records: readonly RecordInput[], options: Build
     const record = records[index]!;
     sizeBytes += recordBytes(record, index, (record.timestamp ?? options.nowMs) - baseTimestamp);
   }
-  const bytes = new Uint8Array(sizeBytes);
+  const pooled = options.buffers?.take(sizeBytes, sizeBytes);
+  const bytes = pooled?.bytes.subarray(0, sizeBytes) ?? new Uint8Array(sizeBytes);
   let at = BATCH_HEADER_BYTES;
   let maxTimestamp = baseTimestamp;
   for (let index = 0; index < records.length; index++) {
@@ -67,7 +71,9 @@ export function buildRecordBatch(records: readonly RecordInput[], options: Build
   }
   assert(at === sizeBytes, () => `A batch of ${at} bytes was computed to have ${sizeBytes}`);
   writeHeader(bytes, options, records.length, baseTimestamp, maxTimestamp);
-  return new RecordBatch(bytes);
+  const batch = new RecordBatch(bytes);
+  batch.lieIn(pooled?.lease ?? null);
+  return batch;
 }
 
 /**
@@ -160,20 +166,21 @@ function writeHeader(
   baseTimestamp: TimestampMs,
   maxTimestamp: TimestampMs,
 ): void {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  writeInt64(view, 0, options.baseOffset ?? 0);
-  view.setInt32(8, bytes.length - BATCH_LENGTH_END);
-  view.setInt32(12, options.leaderEpoch ?? -1);
-  view.setInt8(16, MAGIC);
+  putInt64(bytes, 0, options.baseOffset ?? 0);
+  putInt32(bytes, 8, bytes.length - BATCH_LENGTH_END);
+  putInt32(bytes, 12, options.leaderEpoch ?? -1);
+  bytes[16] = MAGIC;
   const transactional = options.isTransactional === true ? TRANSACTIONAL_BIT : 0;
   const control = options.isControl === true ? CONTROL_BIT : 0;
-  view.setInt16(21, transactional | control);
-  view.setInt32(23, recordCount - 1);
-  writeInt64(view, 27, baseTimestamp);
-  writeInt64(view, 35, maxTimestamp);
-  view.setBigInt64(43, options.producerId ?? -1n);
-  view.setInt16(51, options.producerEpoch ?? -1);
-  view.setInt32(53, options.baseSequence ?? -1);
-  view.setInt32(57, recordCount);
-  view.setUint32(17, crc32c(bytes, CRC_START));
+  putInt16(bytes, 21, transactional | control);
+  putInt32(bytes, 23, recordCount - 1);
+  putInt64(bytes, 27, baseTimestamp);
+  putInt64(bytes, 35, maxTimestamp);
+  const { producerId } = options;
+  putInt32(bytes, 43, producerId === undefined ? -1 : Number(producerId >> 32n));
+  putInt32(bytes, 47, producerId === undefined ? -1 : Number(BigInt.asIntN(32, producerId)));
+  putInt16(bytes, 51, options.producerEpoch ?? -1);
+  putInt32(bytes, 53, options.baseSequence ?? -1);
+  putInt32(bytes, 57, recordCount);
+  putInt32(bytes, 17, crc32c(bytes, CRC_START));
 }

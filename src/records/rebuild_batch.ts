@@ -4,7 +4,7 @@
  */
 import type { Epoch, Offset, ProducerId, TimestampMs } from "../base/ids.ts";
 import { crc32c } from "../bytes/crc32c.ts";
-import { writeInt64 } from "../bytes/int64.ts";
+import { putInt64 } from "../bytes/big_endian.ts";
 import { varintBytes, varlongBytes, writeVarint, writeVarlong } from "../bytes/varint.ts";
 import { BATCH_HEADER_BYTES, BATCH_LENGTH_END, RecordBatch } from "./record_batch.ts";
 import type { RecordCursor } from "./record_cursor.ts";
@@ -36,9 +36,9 @@ export function rebuiltBatch(batch: RecordBatch, content: RebuiltContent): Recor
   view.setInt32(8, bytes.length - BATCH_LENGTH_END);
   if (content.deleteHorizonMs !== undefined) {
     view.setInt16(21, batch.attributes | DELETE_HORIZON_BIT);
-    writeInt64(view, 27, content.deleteHorizonMs);
+    putInt64(bytes, 27, content.deleteHorizonMs);
   }
-  writeInt64(view, 35, content.maxTimestamp);
+  putInt64(bytes, 35, content.maxTimestamp);
   view.setInt32(57, content.recordCount);
   view.setUint32(17, crc32c(bytes, CRC_START));
   return new RecordBatch(bytes);
@@ -50,7 +50,7 @@ export function emptyBatch(batch: RecordBatch): RecordBatch {
   const view = new DataView(bytes.buffer);
   view.setInt32(8, BATCH_HEADER_BYTES - BATCH_LENGTH_END);
   view.setInt16(21, batch.attributes & ~(CODEC_MASK | DELETE_HORIZON_BIT));
-  writeInt64(view, 27, TIMESTAMP_NONE);
+  putInt64(bytes, 27, TIMESTAMP_NONE);
   view.setInt32(57, 0);
   view.setUint32(17, crc32c(bytes, CRC_START));
   return new RecordBatch(bytes);
@@ -74,8 +74,8 @@ export function batchOfNothing(
   view.setInt32(8, BATCH_HEADER_BYTES - BATCH_LENGTH_END);
   view.setInt8(16, MAGIC);
   view.setInt32(23, place.endOffset - place.baseOffset - 1);
-  writeInt64(view, 27, TIMESTAMP_NONE);
-  writeInt64(view, 35, maxTimestamp);
+  putInt64(bytes, 27, TIMESTAMP_NONE);
+  putInt64(bytes, 35, maxTimestamp);
   view.setBigInt64(43, producer?.producerId ?? -1n);
   view.setInt16(51, producer?.epoch ?? -1);
   view.setInt32(53, producer?.firstSequence ?? -1);

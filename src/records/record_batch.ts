@@ -22,7 +22,7 @@
 import type { Epoch, Offset, TimestampMs } from "../base/ids.ts";
 import { crc32c } from "../bytes/crc32c.ts";
 import type { Lease } from "../bytes/lease.ts";
-import { readInt64, writeInt64 } from "../bytes/int64.ts";
+import { bigInt64At, byteAt, int16At, int32At, int64At, putInt16, putInt32, putInt64 } from "../bytes/big_endian.ts";
 import type { Codec } from "../platform/compression.ts";
 
 /** Bytes of the header; also of the smallest batch. */
@@ -51,13 +51,11 @@ export type BatchFault =
  */
 export class RecordBatch {
   readonly bytes: Uint8Array;
-  readonly #view: DataView;
   #lease: Lease | null = null;
 
   /** `bytes`: exactly one batch, whose length field agrees. */
   constructor(bytes: Uint8Array) {
     this.bytes = bytes;
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
   get sizeBytes(): number {
@@ -81,7 +79,7 @@ export class RecordBatch {
 
   /** NaN-free only for offsets below 2^53; `parseRecordBatch` refuses others. */
   get baseOffset(): Offset {
-    return readInt64(this.#view, 0);
+    return int64At(this.bytes, 0);
   }
 
   get lastOffset(): Offset {
@@ -94,19 +92,19 @@ export class RecordBatch {
   }
 
   get leaderEpoch(): Epoch {
-    return this.#view.getInt32(12);
+    return int32At(this.bytes, 12);
   }
 
   get magic(): number {
-    return this.#view.getInt8(16);
+    return byteAt(this.bytes, 16);
   }
 
   get crc(): number {
-    return this.#view.getUint32(17);
+    return int32At(this.bytes, 17) >>> 0;
   }
 
   get attributes(): number {
-    return this.#view.getInt16(21);
+    return int16At(this.bytes, 21);
   }
 
   /** Null for the numbers 5–7, which no codec has. */
@@ -132,37 +130,37 @@ export class RecordBatch {
   }
 
   get lastOffsetDelta(): number {
-    return this.#view.getInt32(23);
+    return int32At(this.bytes, 23);
   }
 
   get baseTimestamp(): TimestampMs {
-    return readInt64(this.#view, 27);
+    return int64At(this.bytes, 27);
   }
 
   get maxTimestamp(): TimestampMs {
-    return readInt64(this.#view, 35);
+    return int64At(this.bytes, 35);
   }
 
   /** May be beyond 2^53 in bytes that were not validated, hence a BigInt; −1n is none. */
   get producerId(): bigint {
-    return this.#view.getBigInt64(43);
+    return bigInt64At(this.bytes, 43);
   }
 
   /** Whether an idempotent or transactional producer sent it; cheaper than the id. */
   get hasProducerId(): boolean {
-    return this.#view.getInt32(43) >= 0;
+    return int32At(this.bytes, 43) >= 0;
   }
 
   get producerEpoch(): number {
-    return this.#view.getInt16(51);
+    return int16At(this.bytes, 51);
   }
 
   get baseSequence(): number {
-    return this.#view.getInt32(53);
+    return int32At(this.bytes, 53);
   }
 
   get recordCount(): number {
-    return this.#view.getInt32(57);
+    return int32At(this.bytes, 57);
   }
 
   /** The records' bytes, plain or compressed. */
@@ -177,16 +175,16 @@ export class RecordBatch {
 
   /** Writes what the broker assigns. Neither field is under the checksum, so nothing else changes. */
   stamp(baseOffset: Offset, leaderEpoch: Epoch): void {
-    writeInt64(this.#view, 0, baseOffset);
-    this.#view.setInt32(12, leaderEpoch);
+    putInt64(this.bytes, 0, baseOffset);
+    putInt32(this.bytes, 12, leaderEpoch);
   }
 
   /** Sets the largest timestamp, and for `message.timestamp.type=LogAppendTime` its kind; the checksum follows. */
   stampMaxTimestamp(maxTimestamp: TimestampMs, logAppendTime: boolean): void {
-    writeInt64(this.#view, 35, maxTimestamp);
+    putInt64(this.bytes, 35, maxTimestamp);
     const attributes = this.attributes;
-    this.#view.setInt16(21, logAppendTime ? attributes | TIMESTAMP_TYPE_BIT : attributes & ~TIMESTAMP_TYPE_BIT);
-    this.#view.setUint32(17, crc32c(this.bytes, CRC_START));
+    putInt16(this.bytes, 21, logAppendTime ? attributes | TIMESTAMP_TYPE_BIT : attributes & ~TIMESTAMP_TYPE_BIT);
+    putInt32(this.bytes, 17, crc32c(this.bytes, CRC_START));
   }
 }
 
@@ -204,8 +202,7 @@ export function parseRecordBatch(
 ): RecordBatch | BatchFault {
   const left = bytes.length - at;
   if (left < BATCH_LENGTH_END) return { fault: "short", detail: `${left} bytes are no batch header` };
-  const view = new DataView(bytes.buffer, bytes.byteOffset + at, left);
-  const batchLength = view.getInt32(8);
+  const batchLength = int32At(bytes, at + 8);
   if (batchLength < BATCH_HEADER_BYTES - BATCH_LENGTH_END) {
     return { fault: "length", detail: `batch length ${batchLength} is below 49` };
   }
@@ -213,11 +210,11 @@ export function parseRecordBatch(
   if (sizeBytes > options.batchBytesMax) {
     return { fault: "length", detail: `batch of ${sizeBytes} bytes is above the limit of ${options.batchBytesMax}` };
   }
-  if (left > 16 && view.getInt8(16) !== MAGIC) {
-    return { fault: "magic", detail: `magic ${view.getInt8(16)} is not ${MAGIC}` };
+  if (left > 16 && bytes[at + 16] !== MAGIC) {
+    return { fault: "magic", detail: `magic ${bytes[at + 16]} is not ${MAGIC}` };
   }
   if (sizeBytes > left) return { fault: "short", detail: `${left} of ${sizeBytes} bytes of a batch` };
-  const batch = new RecordBatch(bytes.subarray(at, at + sizeBytes));
+  const batch = new RecordBatch(sizeBytes === bytes.length ? bytes : bytes.subarray(at, at + sizeBytes));
   const baseOffset = batch.baseOffset;
   const lastOffsetDelta = batch.lastOffsetDelta;
   if (!(baseOffset >= 0 && lastOffsetDelta >= 0 && baseOffset + lastOffsetDelta < Number.MAX_SAFE_INTEGER)) {

@@ -82,7 +82,7 @@ export function refuseHeader(batch: RecordBatch, options: ValidateBatchOptions):
     return invalid(`The record count is ${recordCount}, the last offset delta ${batch.lastOffsetDelta}`);
   }
   if (batch.isControl) return invalid("A control batch comes from the broker only");
-  const hasProducer = batch.producerId >= 0n;
+  const hasProducer = batch.hasProducerId;
   if (hasProducer && batch.baseSequence < 0) {
     return invalid(`Producer ${batch.producerId} sent the base sequence ${batch.baseSequence}`);
   }

@@ -385,7 +385,7 @@ export class BinaryConnection {
     try {
       while (this.#replies.length > 0) {
         const replies = this.#replies.splice(0);
-        for (const group of groupSlices(replies.flatMap((reply) => reply.slices), WRITE_BYTES_MAX)) {
+        for (const group of writesOf(replies)) {
           this.#writeStartMs = this.#options.clock.monotonicMs();
           await this.#connection.write(group);
         }
@@ -425,6 +425,13 @@ export class BinaryConnection {
     this.finish();
     this.#resolveClosed();
   }
+}
+
+/** The slices of each write. Most replies are alone and small. */
+function writesOf(replies: readonly QueuedReply[]): Iterable<readonly Uint8Array[]> {
+  const { slices, heldBytes } = replies[0]!;
+  if (replies.length === 1 && heldBytes <= WRITE_BYTES_MAX) return [slices];
+  return groupSlices(replies.flatMap((reply) => reply.slices), WRITE_BYTES_MAX);
 }
 
 /** The slices in order, in groups of at most `bytesMax`; a longer slice is cut. */

@@ -13,7 +13,7 @@
  */
 import type { Epoch, Offset, ReplicaId } from "../base/ids.ts";
 import { crc32c } from "../bytes/crc32c.ts";
-import { readInt64, writeInt64 } from "../bytes/int64.ts";
+import { int64At, putInt64 } from "../bytes/big_endian.ts";
 import { decodeProducerSnapshot, encodeProducerSnapshot } from "./producer_snapshot.ts";
 import type { ProducerState } from "./producer_states.ts";
 
@@ -42,12 +42,12 @@ export function encodeLogSnapshot({ startOffset, epoch, voters, producers }: Log
   const bytes = new Uint8Array(producersAt + producerBytes.length);
   const view = new DataView(bytes.buffer);
   bytes[0] = VERSION;
-  writeInt64(view, 5, startOffset);
+  putInt64(bytes, 5, startOffset);
   view.setInt32(13, epoch);
   view.setUint16(17, voters.length);
   for (const [at, { node, incarnation }] of voters.entries()) {
     view.setInt32(HEADER_BYTES + at * VOTER_BYTES, node);
-    writeInt64(view, HEADER_BYTES + at * VOTER_BYTES + 4, incarnation);
+    putInt64(bytes, HEADER_BYTES + at * VOTER_BYTES + 4, incarnation);
   }
   bytes.set(producerBytes, producersAt);
   view.setUint32(1, crc32c(bytes, CRC_START));
@@ -59,14 +59,14 @@ export function decodeLogSnapshot(bytes: Uint8Array): LogSnapshot | null {
   if (bytes.length < HEADER_BYTES || bytes[0] !== VERSION) return null;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (view.getUint32(1) !== crc32c(bytes, CRC_START)) return null;
-  const startOffset = readInt64(view, 5);
+  const startOffset = int64At(bytes, 5);
   const epoch = view.getInt32(13);
   if (!(startOffset >= 0 && Number.isSafeInteger(startOffset) && epoch >= 0)) return null;
   const producersAt = HEADER_BYTES + view.getUint16(17) * VOTER_BYTES;
   if (producersAt > bytes.length) return null;
   const voters: ReplicaId[] = [];
   for (let at = HEADER_BYTES; at < producersAt; at += VOTER_BYTES) {
-    voters.push({ node: view.getInt32(at), incarnation: readInt64(view, at + 4) });
+    voters.push({ node: view.getInt32(at), incarnation: int64At(bytes, at + 4) });
   }
   const producers = decodeProducerSnapshot(bytes.subarray(producersAt), startOffset);
   return producers === null ? null : { startOffset, epoch, voters, producers };

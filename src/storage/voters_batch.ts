@@ -4,7 +4,7 @@
  */
 import { formatUuid, parseUuid, type ReplicaId, type TimestampMs } from "../base/ids.ts";
 import { ByteReader } from "../bytes/byte_reader.ts";
-import { readInt64, writeInt64 } from "../bytes/int64.ts";
+import { int64At, putInt64 } from "../bytes/big_endian.ts";
 import { buildRecordBatch } from "../records/build_batch.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import { RecordCursor } from "../records/record_cursor.ts";
@@ -16,7 +16,7 @@ export function buildVotersBatch(voters: readonly ReplicaId[], nowMs: TimestampM
     version: 0,
     voters: voters.map(({ node, incarnation }) => {
       const directoryId = new Uint8Array(16);
-      writeInt64(new DataView(directoryId.buffer), 8, incarnation);
+      putInt64(directoryId, 8, incarnation);
       const kRaftVersionFeature = { minSupportedVersion: 0, maxSupportedVersion: 1 };
       return { voterId: node, voterDirectoryId: formatUuid(directoryId), endpoints: [], kRaftVersionFeature };
     }),
@@ -38,6 +38,6 @@ export function votersOf(batch: RecordBatch): readonly ReplicaId[] | null {
   if (reader.fault !== null || isSchemaFault(value)) return null;
   return value.voters.map(({ voterId, voterDirectoryId }) => {
     const directoryId = parseUuid(voterDirectoryId) ?? new Uint8Array(16);
-    return { node: voterId, incarnation: readInt64(new DataView(directoryId.buffer), 8) };
+    return { node: voterId, incarnation: int64At(directoryId, 8) };
   });
 }

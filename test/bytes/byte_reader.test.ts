@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ByteReader } from "../../src/bytes/byte_reader.ts";
 import { ByteWriter } from "../../src/bytes/byte_writer.ts";
-import { readInt64, writeInt64 } from "../../src/bytes/int64.ts";
+import { int64At, putInt64 } from "../../src/bytes/big_endian.ts";
 import { unsignedVarintBytes, varintBytes, varlongBytes } from "../../src/bytes/varint.ts";
 import { SeededRandom } from "../seeded_random.ts";
 
@@ -29,16 +29,17 @@ function slowVarlong(value: bigint): number[] {
   return [...bytes, Number(rest)];
 }
 
-test("writeInt64() and readInt64() agree with BigInt for both signs", () => {
-  const view = new DataView(new ArrayBuffer(8));
+test("putInt64() and int64At() agree with BigInt for both signs", () => {
+  const bytes = new Uint8Array(8);
+  const view = new DataView(bytes.buffer);
   for (const value of integers(new SeededRandom(9), 53)) {
     if (!Number.isSafeInteger(value)) continue;
-    writeInt64(view, 0, value);
+    putInt64(bytes, 0, value);
     assert.equal(view.getBigInt64(0), BigInt(value));
-    assert.equal(readInt64(view, 0), value);
+    assert.equal(int64At(bytes, 0), value);
   }
   view.setBigInt64(0, -(2n ** 63n));
-  assert.equal(readInt64(view, 0), -(2 ** 63));
+  assert.equal(int64At(bytes, 0), -(2 ** 63));
 });
 
 test("varint() round-trips every int32 edge in the bytes of the definition", () => {
@@ -202,4 +203,11 @@ test("ByteReader never throws, whatever it is asked of whatever bytes", () => {
       assert.ok(reader.at >= before && reader.at <= reader.end);
     }
   }
+});
+
+test("memory that was given back is not read as zeros", () => {
+  const bytes = new Uint8Array(8);
+  assert.throws(() => int64At(bytes, 1), /beyond the end/);
+  bytes.buffer.transfer(0);
+  assert.throws(() => int64At(bytes, 0), /beyond the end/);
 });

@@ -29,7 +29,7 @@ export const EDGE_MUTANTS: readonly Mutant[] = [
     "a batch may have any magic",
     "test/records/record_batch.test.ts",
     BATCH,
-    "left > 16 && view.getInt8(16) !== MAGIC",
+    "left > 16 && bytes[at + 16] !== MAGIC",
   ),
   never(
     "a batch's count need not fit its offsets",

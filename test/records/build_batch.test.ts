@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { BufferPool } from "../../src/bytes/buffer_pool.ts";
 import { buildRecordBatch, cutIntoBatches } from "../../src/records/build_batch.ts";
 import { isRecordsFault, readRecords } from "../../src/records/read_records.ts";
 import type { RecordInput } from "../../src/records/record.ts";
@@ -119,4 +120,17 @@ test("cutIntoBatches() takes a record at the limit, and names one that is a byte
   assert.ok("batches" in two && two.batches.length === 2);
   assert.deepEqual(cutIntoBatches([], { batchBytesMax: 100, nowMs: NOW }), { batches: [] });
   assert.equal(BATCH_HEADER_BYTES, 61);
+});
+
+test("a batch in a buffer that is used again has no byte of the one before", () => {
+  const random = new SeededRandom(4);
+  const records = Array.from({ length: 500 }, () => randomRecord(random));
+  const buffers = new BufferPool({ spoils: true });
+  const first = buildRecordBatch(records, { nowMs: NOW, buffers });
+  first.lease!.release();
+  assert.equal(buffers.freeBytes, 0);
+  first.lease!.release();
+  const second = buildRecordBatch(records, { nowMs: NOW, buffers });
+  assert.equal(second.bytes.buffer, first.bytes.buffer);
+  assert.deepEqual(second.bytes, buildRecordBatch(records, { nowMs: NOW }).bytes);
 });

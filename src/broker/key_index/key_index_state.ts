@@ -10,7 +10,7 @@
  * alone would agree.
  */
 import type { Offset } from "../../base/ids.ts";
-import { readInt64, writeInt64 } from "../../bytes/int64.ts";
+import { int64At, putInt64 } from "../../bytes/big_endian.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 
 export interface AppliedBatch {
@@ -35,8 +35,8 @@ export function encodeKeyIndexState({ appliedOffset, lastBatch }: KeyIndexState)
   const bytes = new Uint8Array(STATE_BYTES);
   const view = new DataView(bytes.buffer);
   bytes[0] = VERSION;
-  writeInt64(view, 1, appliedOffset);
-  writeInt64(view, 9, lastBatch?.baseOffset ?? NO_BATCH);
+  putInt64(bytes, 1, appliedOffset);
+  putInt64(bytes, 9, lastBatch?.baseOffset ?? NO_BATCH);
   view.setUint32(17, lastBatch?.crc ?? 0);
   return bytes;
 }
@@ -45,8 +45,8 @@ export function encodeKeyIndexState({ appliedOffset, lastBatch }: KeyIndexState)
 export function decodeKeyIndexState(bytes: Uint8Array): KeyIndexState | null {
   if (bytes.length !== STATE_BYTES || bytes[0] !== VERSION) return null;
   const view = new DataView(bytes.buffer, bytes.byteOffset, STATE_BYTES);
-  const appliedOffset = readInt64(view, 1);
-  const baseOffset = readInt64(view, 9);
+  const appliedOffset = int64At(bytes, 1);
+  const baseOffset = int64At(bytes, 9);
   if (!Number.isSafeInteger(appliedOffset) || appliedOffset < 0) return null;
   if (!Number.isSafeInteger(baseOffset) || baseOffset < NO_BATCH) return null;
   return { appliedOffset, lastBatch: baseOffset === NO_BATCH ? null : { baseOffset, crc: view.getUint32(17) } };

@@ -2,7 +2,7 @@
 import { SentinelError } from "../../base/errors.ts";
 import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
-import { readInt64, writeInt64 } from "../../bytes/int64.ts";
+import { int64At, putInt64 } from "../../bytes/big_endian.ts";
 import type { KeyValueStore } from "../../storage/key_value_store.ts";
 import type { PartitionKeys } from "../../storage/tree/partition_keys.ts";
 import { WriteBatch } from "../../storage/write_batch.ts";
@@ -16,7 +16,6 @@ export class KeyIndexChanges {
   readonly batch = new WriteBatch();
   readonly #keys: PartitionKeys;
   readonly #value = new Uint8Array(OFFSET_BYTES);
-  readonly #view = new DataView(this.#value.buffer);
 
   constructor(keys: PartitionKeys) {
     this.#keys = keys;
@@ -33,7 +32,7 @@ export class KeyIndexChanges {
       this.batch.delete(entry);
       return;
     }
-    writeInt64(this.#view, 0, offset);
+    putInt64(this.#value, 0, offset);
     this.batch.put(entry, this.#value);
   }
 }
@@ -110,5 +109,5 @@ function offsetOf(value: Uint8Array): Offset {
   if (value.length !== OFFSET_BYTES) {
     throw new SentinelError("storage_error", `An entry of the index of keys has ${value.length} bytes`);
   }
-  return readInt64(new DataView(value.buffer, value.byteOffset, OFFSET_BYTES), 0);
+  return int64At(value, 0);
 }

@@ -134,7 +134,8 @@ export class NativeSession {
   }
 
   /** A large payload has a buffer of its own, which goes back to the allocator at once. */
-  noteSent([, payload]: readonly Uint8Array[]): void {
+  noteSent(reply: readonly Uint8Array[]): void {
+    const payload = reply[1];
     if (payload !== undefined && payload.length > LIMITS.smallRequestBytesMax) {
       (payload.buffer as ArrayBuffer).transfer(0);
     }

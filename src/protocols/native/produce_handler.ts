@@ -92,7 +92,7 @@ function answerNothing(outcome: Promise<unknown>): Payload {
 function acknowledge(acks: readonly ProduceAck[]): Payload {
   return {
     acks: acks.map(({ partition, first, count }) => ({ partition, first, count })),
-    ...(acks.length === 0 ? {} : { durability: acks[0]!.durability }),
+    durability: acks[0]?.durability,
   };
 }
 

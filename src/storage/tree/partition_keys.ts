@@ -14,7 +14,7 @@
  * A batch's last offset, not the first: the batch that holds an offset is then the first at or after it.
  */
 import type { Offset, PartitionId, TimestampMs } from "../../base/ids.ts";
-import { readInt64, writeInt64 } from "../../bytes/int64.ts";
+import { int64At, putInt64 } from "../../bytes/big_endian.ts";
 import type { KeyRange } from "../key_value_store.ts";
 
 /** Numbers that reach the disk. */
@@ -102,17 +102,15 @@ export class PartitionKeys {
 
   /** The numbers behind a key's kind. */
   static numbersOf(key: Uint8Array): number[] {
-    const view = new DataView(key.buffer, key.byteOffset, key.byteLength);
     const count = Math.floor((key.length - PREFIX_BYTES) / 8);
-    return Array.from({ length: count }, (_, at) => readInt64(view, PREFIX_BYTES + 8 * at));
+    return Array.from({ length: count }, (_, at) => int64At(key, PREFIX_BYTES + 8 * at));
   }
 
   #key(kind: number, ...numbers: readonly number[]): Uint8Array {
     const key = new Uint8Array(PREFIX_BYTES + 8 * numbers.length);
     key.set(this.#prefix);
     key[KIND_AT] = kind;
-    const view = new DataView(key.buffer);
-    for (const [at, number] of numbers.entries()) writeInt64(view, PREFIX_BYTES + 8 * at, number);
+    for (const [at, number] of numbers.entries()) putInt64(key, PREFIX_BYTES + 8 * at, number);
     return key;
   }
 }

@@ -15,7 +15,7 @@
  * Version 1 has startOffset, endOffset, sizeBytes and the epochs: of a log without segments, index by time or compaction.
  */
 import type { Offset } from "../../base/ids.ts";
-import { readInt64, writeInt64 } from "../../bytes/int64.ts";
+import { int64At, putInt64 } from "../../bytes/big_endian.ts";
 import { decodeLeaderEpochs, encodeLeaderEpochs, type LeaderEpochs } from "../leader_epochs.ts";
 import { decodeTreeSegment, emptySegment, encodeTreeSegment, SEGMENT_RECORD_BYTES } from "./tree_segment.ts";
 import type { TreeSegment } from "./tree_segment.ts";
@@ -47,11 +47,10 @@ export interface StoredState extends PartitionState {
 export function encodePartitionState(state: PartitionState): Uint8Array {
   const epochs = encodeLeaderEpochs(state.epochs);
   const bytes = new Uint8Array(FIXED_BYTES + epochs.length);
-  const view = new DataView(bytes.buffer);
   bytes[0] = VERSION;
   const { startOffset, endOffset, compactedOffset, rewrittenEnd, removedTo, active } = state;
   const offsets = [startOffset, endOffset, compactedOffset, rewrittenEnd, removedTo, active.baseOffset];
-  for (const [at, offset] of offsets.entries()) writeInt64(view, 1 + 8 * at, offset);
+  for (const [at, offset] of offsets.entries()) putInt64(bytes, 1 + 8 * at, offset);
   bytes.set(encodeTreeSegment(active), SEGMENT_AT + 8);
   bytes.set(epochs, FIXED_BYTES);
   return bytes;
@@ -61,8 +60,7 @@ export function encodePartitionState(state: PartitionState): Uint8Array {
 export function decodePartitionState(bytes: Uint8Array): StoredState | null {
   if (bytes[0] === 1) return decodeVersion1(bytes);
   if (bytes.length < FIXED_BYTES || bytes[0] !== VERSION) return null;
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const offsets = [1, 9, 17, 25, 33, SEGMENT_AT].map((at) => readInt64(view, at));
+  const offsets = [1, 9, 17, 25, 33, SEGMENT_AT].map((at) => int64At(bytes, at));
   const [startOffset, endOffset, compactedOffset, rewrittenEnd, removedTo, baseOffset] = offsets as [
     number,
     number,
@@ -85,8 +83,7 @@ export function decodePartitionState(bytes: Uint8Array): StoredState | null {
 
 function decodeVersion1(bytes: Uint8Array): StoredState | null {
   if (bytes.length < VERSION_1_FIXED_BYTES) return null;
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const [startOffset, endOffset] = [1, 9].map((at) => readInt64(view, at)) as [number, number];
+  const [startOffset, endOffset] = [1, 9].map((at) => int64At(bytes, at)) as [number, number];
   const epochs = decodeLeaderEpochs(bytes.subarray(VERSION_1_FIXED_BYTES));
   const isValid = epochs !== null && startOffset >= 0 && startOffset <= endOffset && Number.isSafeInteger(endOffset);
   if (!isValid) return null;

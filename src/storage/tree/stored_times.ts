@@ -7,7 +7,7 @@
  */
 import type { Offset, TimestampMs } from "../../base/ids.ts";
 import { SentinelError } from "../../base/errors.ts";
-import { readInt64, writeInt64 } from "../../bytes/int64.ts";
+import { int64At, putInt64 } from "../../bytes/big_endian.ts";
 import type { KeyValueStore } from "../key_value_store.ts";
 import { PartitionKeys } from "./partition_keys.ts";
 
@@ -84,13 +84,13 @@ export class StoredTimes {
 
 export function encodeTimeEntry(lastOffset: Offset): Uint8Array {
   const bytes = new Uint8Array(ENTRY_BYTES);
-  writeInt64(new DataView(bytes.buffer), 0, lastOffset);
+  putInt64(bytes, 0, lastOffset);
   return bytes;
 }
 
 /** Null: these bytes are no entry. */
 export function decodeTimeEntry(bytes: Uint8Array): Offset | null {
   if (bytes.length !== ENTRY_BYTES) return null;
-  const lastOffset = readInt64(new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength), 0);
+  const lastOffset = int64At(bytes, 0);
   return lastOffset >= 0 && Number.isSafeInteger(lastOffset) ? lastOffset : null;
 }

@@ -6,7 +6,7 @@
  * Layout (big-endian) under the segment's base offset: endOffset i64, sizeBytes i64, firstTimestamp i64, maxTimestamp i64.
  */
 import type { Offset, TimestampMs } from "../../base/ids.ts";
-import { readInt64, writeInt64 } from "../../bytes/int64.ts";
+import { int64At, putInt64 } from "../../bytes/big_endian.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 
 export const SEGMENT_RECORD_BYTES = 32;
@@ -49,9 +49,8 @@ function newer(one: TimestampMs, other: TimestampMs): TimestampMs {
 
 export function encodeTreeSegment({ endOffset, sizeBytes, firstTimestamp, maxTimestamp }: TreeSegment): Uint8Array {
   const bytes = new Uint8Array(SEGMENT_RECORD_BYTES);
-  const view = new DataView(bytes.buffer);
   for (const [at, number] of [endOffset, sizeBytes, firstTimestamp, maxTimestamp].entries()) {
-    writeInt64(view, 8 * at, number);
+    putInt64(bytes, 8 * at, number);
   }
   return bytes;
 }
@@ -59,8 +58,7 @@ export function encodeTreeSegment({ endOffset, sizeBytes, firstTimestamp, maxTim
 /** Null: these bytes are no such record. */
 export function decodeTreeSegment(baseOffset: Offset, bytes: Uint8Array): TreeSegment | null {
   if (bytes.length !== SEGMENT_RECORD_BYTES) return null;
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const [endOffset, sizeBytes, firstTimestamp, maxTimestamp] = [0, 8, 16, 24].map((at) => readInt64(view, at)) as [
+  const [endOffset, sizeBytes, firstTimestamp, maxTimestamp] = [0, 8, 16, 24].map((at) => int64At(bytes, at)) as [
     number,
     number,
     number,

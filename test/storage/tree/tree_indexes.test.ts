@@ -1,7 +1,7 @@
 /** What a log in a store keeps beside its batches, so that it need not read them: segments, times, producers. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { writeInt64 } from "../../../src/bytes/int64.ts";
+import { putInt64 } from "../../../src/bytes/big_endian.ts";
 import { encodeLeaderEpochs, LeaderEpochs } from "../../../src/storage/leader_epochs.ts";
 import { PartitionKeys } from "../../../src/storage/tree/partition_keys.ts";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
@@ -110,8 +110,7 @@ test("a tree of the first form, without segments and times, opens and is brought
   const epochs = encodeLeaderEpochs(new LeaderEpochs([{ epoch: 1, startOffset: 5 }, { epoch: 3, startOffset: 60 }]));
   const state = new Uint8Array(25 + epochs.length);
   state[0] = 1;
-  const view = new DataView(state.buffer);
-  for (const [at, number] of [5, 100, 4_711].entries()) writeInt64(view, 1 + 8 * at, number);
+  for (const [at, number] of [5, 100, 4_711].entries()) putInt64(state, 1 + 8 * at, number);
   state.set(epochs, 25);
   store.put(keys.state, state);
   store.put(keys.allProducers.from!, new Uint8Array(18));

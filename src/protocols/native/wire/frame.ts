@@ -12,6 +12,7 @@
  */
 import { assert } from "../../../base/assert.ts";
 import { LIMITS } from "../../../base/limits.ts";
+import { int32At, putInt16, putInt32 } from "../../../bytes/big_endian.ts";
 
 /** Bytes of the length field. */
 export const FRAME_LENGTH_BYTES = 4;
@@ -20,9 +21,6 @@ export const BODY_HEADER_BYTES = 6;
 const HEAD_BYTES = FRAME_LENGTH_BYTES + BODY_HEADER_BYTES;
 /** Payloads up to this are copied behind their header: one slice costs a socket less than two. */
 const COPIED_PAYLOAD_BYTES = 4_096;
-/** Heads are written here and copied: to ask a small array for its buffer makes the runtime move it. */
-const HEAD = new Uint8Array(HEAD_BYTES);
-const HEAD_VIEW = new DataView(HEAD.buffer);
 
 /** The body of a native frame, taken apart. `payload` is a view. */
 export interface Frame {
@@ -41,7 +39,7 @@ export function readFrame(body: Uint8Array): Frame {
   assert(body.length >= BODY_HEADER_BYTES, () => `A body of ${body.length} bytes is below ${BODY_HEADER_BYTES}`);
   return {
     type: frameType(body),
-    correlationId: ((body[2]! << 24) | (body[3]! << 16) | (body[4]! << 8) | body[5]!) >>> 0,
+    correlationId: int32At(body, 2) >>> 0,
     payload: body.subarray(BODY_HEADER_BYTES),
   };
 }
@@ -64,9 +62,8 @@ export function encodeFrameHead(
   const length = BODY_HEADER_BYTES + payloadBytes;
   assert(length <= LIMITS.frameBytesMax, () => `A frame of ${length} bytes is above ${LIMITS.frameBytesMax}`);
   const bytes = new Uint8Array(HEAD_BYTES + roomBytes);
-  HEAD_VIEW.setUint32(0, length);
-  HEAD_VIEW.setUint16(4, type);
-  HEAD_VIEW.setUint32(6, correlationId);
-  bytes.set(HEAD);
+  putInt32(bytes, 0, length);
+  putInt16(bytes, 4, type);
+  putInt32(bytes, 6, correlationId);
   return bytes;
 }

@@ -1,4 +1,5 @@
 import { assert } from "../../../base/assert.ts";
+import { int32At } from "../../../bytes/big_endian.ts";
 import type { BufferPool } from "../../../bytes/buffer_pool.ts";
 import type { Lease } from "../../../bytes/lease.ts";
 import { BODY_HEADER_BYTES, FRAME_LENGTH_BYTES } from "./frame.ts";
@@ -91,8 +92,7 @@ export class FrameDecoder {
       }
       this.#lengthBytes[this.#lengthFilled++] = this.#chunk[this.#at++]!;
     }
-    const [a, b, c, d] = this.#lengthBytes as unknown as [number, number, number, number];
-    const length = ((a << 24) | (b << 16) | (c << 8) | d) >>> 0;
+    const length = int32At(this.#lengthBytes, 0) >>> 0;
     if (length < BODY_HEADER_BYTES) {
       this.#fail(`a frame of ${length} bytes is below ${BODY_HEADER_BYTES}`);
     } else if (length > this.#bodyBytesMax) {

@@ -38,14 +38,16 @@ const recordsProducer = z.lazy(() =>
 );
 
 /** `records`: maps of the record form, each checked by `recordFromCbor`. Exactly one of `records` and `batch`. */
-export const produceRequest = z.object({
-  topic: topicName,
-  partition: partitionIndex.optional(),
-  acks: z.enum(["all", "leader", "none"], { error: wrong('"all", "leader" or "none"') }).default("all"),
-  records: uncheckedList.optional(),
-  batch: byteString.optional(),
-  producer: recordsProducer.optional(),
-});
+export const produceRequest = z.lazy(() =>
+  z.compile(z.object({
+    topic: topicName,
+    partition: partitionIndex.optional(),
+    acks: z.enum(["all", "leader", "none"], { error: wrong('"all", "leader" or "none"') }).default("all"),
+    records: uncheckedList.optional(),
+    batch: byteString.optional(),
+    producer: recordsProducer.unwrap().optional(),
+  }))
+);
 
 export const fetchRequest = z.object({
   topic: topicName,
