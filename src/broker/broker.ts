@@ -7,6 +7,7 @@
 import { asSentinelError, PlatformError, SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
+import { BufferPool } from "../bytes/buffer_pool.ts";
 import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../base/ids.ts";
 import type { ClusterMember } from "../cluster/cluster_member.ts";
 import type { MetadataLog } from "../cluster/metadata_log.ts";
@@ -97,6 +98,8 @@ export class Broker implements BrokerApi {
   readonly routed: BrokerApi;
   /** Whom this node's coordinators ask. By itself a broker reaches only the partitions that it leads. */
   leaders: Leaders;
+  /** For frames that arrive, and for batches that the broker builds. */
+  readonly buffers: BufferPool;
   readonly #platform: Platform;
   readonly #settings: Settings;
   readonly #hooks: BrokerHooks;
@@ -148,7 +151,8 @@ export class Broker implements BrokerApi {
     const { counters, stepTimes } = this;
     const onError = (error: SentinelError): void => this.#onError(error);
     const shared = { topics, clock, compression, counters };
-    const producing = new Producing({ ...shared, autoCreate, inMemory, partitioner, stepTimes });
+    const buffers = this.buffers = new BufferPool({ spoils: platform.network.spoilsMemory ?? false });
+    const producing = new Producing({ ...shared, buffers, autoCreate, inMemory, partitioner, stepTimes });
     this.#producing = producing;
     this.leaders = {
       allocateProducerId: () => producerIds.next(),
@@ -267,36 +271,30 @@ export class Broker implements BrokerApi {
     this.#member?.view.setOwn(node);
   }
 
-  async produceRecords(
+  produceRecords(
     topic: string,
     records: readonly RoutedRecord[],
     options: ProduceOptions,
   ): Promise<ProduceOutcome[]> {
-    this.#assertRunning();
-    assertNotInternal(topic);
-    return await this.#timed(this.#producing.produceRecords(topic, records, options));
+    return this.#produce(topic, () => this.#producing.produceRecords(topic, records, options));
   }
 
-  async produceOnce(
+  produceOnce(
     topic: string,
     key: string,
     records: readonly RoutedRecord[],
     options: ProduceOptions,
   ): Promise<KeyedOutcome> {
-    this.#assertRunning();
-    assertNotInternal(topic);
-    return await this.#timed(this.#keyed.produce(topic, key, records, options));
+    return this.#produce(topic, () => this.#keyed.produce(topic, key, records, options));
   }
 
-  async produceBatch(
+  produceBatch(
     topic: string,
     partition: PartitionId | null,
     batch: RecordBatch,
     options: ProduceOptions,
   ): Promise<ProduceAck> {
-    this.#assertRunning();
-    assertNotInternal(topic);
-    return await this.#timed(this.#producing.produceBatch(topic, partition, batch, options));
+    return this.#produce(topic, () => this.#producing.produceBatch(topic, partition, batch, options));
   }
 
   async allocateProducerId(): Promise<ProducerId> {
@@ -575,21 +573,27 @@ export class Broker implements BrokerApi {
     make();
   }
 
-  /** A produce, which counts into the latency when it went well. */
-  async #timed<Result>(produce: Promise<Result>): Promise<Result> {
+  /** Runs `produce`, and counts its time or its failure. */
+  async #produce<Result>(topic: string, produce: () => Promise<Result>): Promise<Result> {
+    this.#assertRunning();
+    assertNotInternal(topic);
     const { clock } = this.#platform;
     const startedMs = clock.monotonicMs();
-    const result = await this.#counted(produce);
-    this.produceLatency.record(clock.monotonicMs() - startedMs);
-    return result;
+    try {
+      const result = await produce();
+      this.produceLatency.record(clock.monotonicMs() - startedMs);
+      return result;
+    } catch (thrown) {
+      this.#countAndThrow(thrown);
+    }
   }
 
-  async #counted<Result>(work: Promise<Result>): Promise<Result> {
-    try {
-      return await work;
-    } catch (thrown) {
-      this.counters.errors += 1;
-      throw thrown instanceof PlatformError ? asSentinelError(thrown) : thrown;
-    }
+  #counted<Result>(work: Promise<Result>): Promise<Result> {
+    return work.catch((thrown) => this.#countAndThrow(thrown));
+  }
+
+  #countAndThrow(thrown: unknown): never {
+    this.counters.errors += 1;
+    throw thrown instanceof PlatformError ? asSentinelError(thrown) : thrown;
   }
 }

@@ -231,7 +231,11 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
         elsewhere.push(run);
         continue;
       }
-      const batches = buildRun(cuts[at]!, topic.settings, nowMs, { producerId, epoch, firstSequence: runs[at]![1] });
+      const batches = buildRun(cuts[at]!, topic.settings, { nowMs }, {
+        producerId,
+        epoch,
+        firstSequence: runs[at]![1],
+      });
       appends.push(this.#options.producing.appendRun(topic, run, batches, options));
     }
     if (elsewhere.length > 0) appends.push(this.#appendElsewhere(attempt, intent, elsewhere));

@@ -4,7 +4,7 @@ import type { FieldFault } from "../../base/errors.ts";
 import { partitionName } from "../../base/ids.ts";
 import type { PartitionId, ProducerId, TimestampMs } from "../../base/ids.ts";
 import { Lease } from "../../bytes/lease.ts";
-import { buildRecordBatch, cutIntoBatches } from "../../records/build_batch.ts";
+import { type BuildBatchOptions, buildRecordBatch, cutIntoBatches } from "../../records/build_batch.ts";
 import type { RecordInput } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { sequenceAfter } from "../../storage/producer_states.ts";
@@ -45,7 +45,7 @@ export function cutRun(run: Run, settings: TopicSettings, nowMs: TimestampMs): r
 export function buildRun(
   cuts: readonly (readonly RecordInput[])[],
   settings: TopicSettings,
-  nowMs: TimestampMs,
+  { nowMs, buffers }: Pick<BuildBatchOptions, "nowMs" | "buffers">,
   producer?: { readonly producerId: ProducerId; readonly epoch: number; readonly firstSequence: number },
 ): RecordBatch[] {
   let count = 0;
@@ -56,14 +56,14 @@ export function buildRun(
       baseSequence: sequenceAfter(producer.firstSequence, count),
     };
     count += records.length;
-    const batch = buildRecordBatch(records, { nowMs, ...sequenced });
+    const batch = buildRecordBatch(records, { nowMs, buffers, ...sequenced });
     if (settings.timestampType === "LogAppendTime") batch.stampMaxTimestamp(nowMs, true);
-    if (batch.sizeBytes >= LENT_BYTES_MIN) lieInMemoryOfItsOwn(batch);
+    if (batch.lease === null && batch.sizeBytes >= LENT_BYTES_MIN) lieInMemoryOfItsOwn(batch);
     return batch;
   });
 }
 
-/** A built batch goes back to the allocator when its last hold is released. The caller that appends it has one hold. */
+/** A large batch outside the pool goes back to the allocator with its last hold. The caller has one hold. */
 function lieInMemoryOfItsOwn(batch: RecordBatch): void {
   const { buffer } = batch.bytes;
   if (buffer instanceof ArrayBuffer) batch.lieIn(new Lease(() => void buffer.transfer(0)));
@@ -85,7 +85,8 @@ function assertTimestamps(run: Run, settings: TopicSettings, nowMs: TimestampMs)
   const latest = nowMs + settings.timestampAfterMsMax;
   const earliest = Math.max(0, nowMs - settings.timestampBeforeMsMax);
   const errors: FieldFault[] = [];
-  for (const [at, { timestamp }] of run.records.entries()) {
+  for (let at = 0; at < run.records.length; at++) {
+    const { timestamp } = run.records[at]!;
     if (timestamp === undefined || timestamp === TIMESTAMP_NONE || (timestamp <= latest && timestamp >= earliest)) {
       continue;
     }

@@ -3,6 +3,7 @@ import { SentinelError } from "../../base/errors.ts";
 import { partitionName } from "../../base/ids.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
+import type { BufferPool } from "../../bytes/buffer_pool.ts";
 import { confirmedRefusal, type Replica, type ReplicaAppend } from "../../cluster/replica.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
@@ -31,6 +32,7 @@ export interface ProducerOptions {
   readonly topics: Topics;
   readonly clock: Clock;
   readonly compression: Compression;
+  readonly buffers: BufferPool;
   readonly autoCreate: boolean;
   /** The durability to report when there is no disk, and so no sync. */
   readonly inMemory: boolean;
@@ -73,9 +75,15 @@ export class Producing {
     const partitionCount = known?.entry.partitions ?? this.#options.topics.partitionsDefault;
     const runs = this.route(name, records, partitionCount);
     // Everything is checked before a topic is made or a byte written.
+    const { buffers } = this.#options;
     const built = runs.map((run) => ({
       run,
-      batches: buildRun(cutRun(run, settings, nowMs), settings, nowMs, sequenced(options.producer, run.partition)),
+      batches: buildRun(
+        cutRun(run, settings, nowMs),
+        settings,
+        { nowMs, buffers },
+        sequenced(options.producer, run.partition),
+      ),
     }));
     const outcomes = await this.#turns.run(
       name,
@@ -140,7 +148,8 @@ export class Producing {
     return { chosen, settings, check, isChecked };
   }
 
-  async produceBatch(
+  /** Throws at once for what `checkBatch` refuses. */
+  produceBatch(
     name: string,
     partition: PartitionId | null,
     batch: RecordBatch,
@@ -156,7 +165,7 @@ export class Producing {
       return grownBytes > 0 ? appended.then((ack) => ({ ...ack, grownBytes })) : appended;
     };
     const converts = mustBeConverted(batch, settings);
-    return await this.#turns.run(name, (topic) => {
+    return this.#turns.run(name, (topic) => {
       if (isChecked && !converts && !this.#lanes.isBusy(inPartition)) return append(batch, topic);
       return this.#lanes.run(inPartition, async () => {
         // Decompressed records are not kept while the batch waits: no budget counts that memory.
@@ -182,7 +191,8 @@ export class Producing {
       { topic: string; partition: PartitionId; records: RecordInput[]; indexes: number[] }
     >();
     let sticky: PartitionId | null = null;
-    for (const [index, { record, partition }] of records.entries()) {
+    for (let index = 0; index < records.length; index++) {
+      const { record, partition } = records[index]!;
       let chosen: PartitionId;
       if (partition !== undefined) {
         assertPartition(name, partition, partitionCount);
