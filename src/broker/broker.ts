@@ -238,7 +238,7 @@ export class Broker implements BrokerApi {
    */
   get isReady(): boolean {
     this.#isCurrent ||= this.#metadata.controller !== null && this.#topics.isSettled &&
-      (this.#member?.hasCaughtUp ?? true);
+      this.accounts.doubt === null && (this.#member?.hasCaughtUp ?? true);
     return this.#isReady && this.#isCurrent;
   }
 
@@ -568,6 +568,7 @@ export class Broker implements BrokerApi {
       onCall: (_, request) => this.#calls.answer(request),
       onJoin: (newcomer) => this.#changes.admit(newcomer),
     });
+    this.accounts.doubtUntil(() => this.#changes.catchUp());
     this.#memberKeeper.start();
     this.#nodeKeeper?.start();
     make();

@@ -117,7 +117,9 @@ export class LastingPipe implements Pipe {
         if (isTold) this.#hooks.onBack?.();
         return this.#next.resolve(pipe);
       } catch (thrown) {
-        if (!isConnectionLost(thrown)) return this.#next.reject(thrown);
+        // A node that has just started may not know its users yet.
+        const isPassing = isConnectionLost(thrown) || (thrown instanceof SentinelError && thrown.row.retryable);
+        if (!isPassing) return this.#next.reject(thrown);
         if (!isTold) this.#hooks.onLost?.(reason);
         isTold = true;
       }

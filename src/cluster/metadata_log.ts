@@ -239,6 +239,11 @@ export class MetadataLog {
     assertLeads(this.#partition);
   }
 
+  /** Resolves when a majority has said that this node is still the controller. Fails with `not_leader`. */
+  async confirmController(): Promise<void> {
+    await this.#partition.confirmLeadership?.();
+  }
+
   /**
    * Appends the changes as one batch, all or none. They are committed, and applied here, when it resolves. `not_leader` on
    * a node that is not the controller, and when it ceases to be it meanwhile: the changes may be committed then or not.

@@ -122,7 +122,13 @@ function contextFor(app: HttpAppContext, route: Route, { request, context }: Exc
   const authorization = request.headers.get("authorization");
   const certificateName = context.tls?.certificateName ?? null;
   if (route.isOpen === true && authorization === null && certificateName === null) return app;
-  return { ...app, broker: app.brokerFor({ authorization, certificateName, peer: context.peer }) };
+  try {
+    return { ...app, broker: app.brokerFor({ authorization, certificateName, peer: context.peer }) };
+  } catch (thrown) {
+    // A node that cannot judge credentials yet is alive all the same.
+    if (route.isOpen === true && asSentinelError(thrown).row.retryable) return app;
+    throw thrown;
+  }
 }
 
 /** What an answer of 401 says of the way in. */

@@ -10,7 +10,7 @@ import type { SentinelError } from "../base/errors.ts";
 import { addressOfPeer } from "../base/ip_address.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
-import { BufferPool } from "../bytes/buffer_pool.ts";
+import type { BufferPool } from "../bytes/buffer_pool.ts";
 import { setAsideText } from "../broker/topics/local_partitions.ts";
 import type { OpenReport } from "../broker/topics/topics.ts";
 import { bearerToken } from "../broker/access/bearer_token.ts";
@@ -254,7 +254,7 @@ class ServerParts implements Server {
     const plans = plannedListeners(this.#settings);
     const shared = {
       fetchSessions: new FetchSessions(this.#platform),
-      buffers: new BufferPool({ spoils: this.#platform.network.spoilsMemory ?? false }),
+      buffers: this.broker.buffers,
     };
     const listeners: NamedAddress[] = [];
     for (const plan of plans) {
@@ -318,10 +318,13 @@ class ServerParts implements Server {
     if (!gate.asks) return { broker: gate.anonymous };
     return {
       broker: gate.anonymous,
-      brokerFor: ({ authorization, certificateName, peer }) =>
-        authorization === null && certificateName !== null
+      brokerFor: ({ authorization, certificateName, peer }) => {
+        const { doubt } = this.broker.accounts;
+        if (doubt !== null) throw doubt;
+        return authorization === null && certificateName !== null
           ? gate.byCertificate(certificateName, addressOfPeer(peer))
-          : gate.byToken(bearerToken(authorization)),
+          : gate.byToken(bearerToken(authorization));
+      },
     };
   }
 

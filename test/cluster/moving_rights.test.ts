@@ -87,7 +87,9 @@ test("rules survive any order of making, removing, restarts and failovers, and h
 
 async function check(cluster: TestCluster, acls: readonly Acl[], quotas: readonly Quota[], when: string) {
   const newest = Math.max(...cluster.brokers.map(({ metadataOffset }) => metadataOffset));
-  await cluster.until(() => cluster.brokers.every(({ metadataOffset }) => metadataOffset >= newest));
+  await cluster.until(() =>
+    cluster.brokers.every(({ metadataOffset, accounts }) => metadataOffset >= newest && accounts.doubt === null)
+  );
   for (const broker of cluster.brokers) {
     const { access } = broker.routed;
     deepEqual(access.acls({}).acls.map(keyOf).toSorted(), acls.map(keyOf).toSorted(), when);

@@ -2,16 +2,14 @@
 import { deepEqual, equal, rejects } from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as pause } from "node:timers/promises";
 import { connectNative } from "../../src/client/native_client.ts";
 import { adminPasswords, makeSecret } from "../../src/sasl/secret_file.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
-import { HANG_MS_MAX } from "../hang_limit.ts";
 import { callGrpc, METHODS } from "../protocols/grpc/grpc_client.ts";
 import { deepTest } from "../test_size.ts";
 import { addressOf } from "./broker_process.ts";
-import { ClusterProcesses } from "./cluster_processes.ts";
+import { ClusterProcesses, retried } from "./cluster_processes.ts";
 import { ownKind } from "./sentinel_command.ts";
 
 type Metadata = Readonly<Record<string, string>>;
@@ -24,17 +22,6 @@ const produce = (address: string, value: number, metadata: Metadata) =>
     callGrpc(address, METHODS.Produce, { topic, records: [{ value: Uint8Array.of(value) }], acks: 2 }, metadata),
   );
 const consume = (address: string, metadata: Metadata) => callGrpc(address, METHODS.Consume, { topic }, metadata);
-
-/** News of a token take their time, and on a busy machine there may be an election at any moment. */
-async function retried<Result>(work: () => Promise<Result>): Promise<Result> {
-  for (const endMs = performance.now() + HANG_MS_MAX;; await pause(20)) {
-    try {
-      return await work();
-    } catch (thrown) {
-      if (performance.now() > endMs) throw thrown;
-    }
-  }
-}
 
 async function tokenFor(operation: "read" | "write", address: string, secret: string): Promise<Metadata> {
   const credentials = { user: "admin", password: (adminPasswords(secret) as readonly string[])[0]!, platform };

@@ -1,8 +1,10 @@
 /** The nodes of one cluster, each a process of its own on this machine. */
 import { mkdtemp } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
 import { currentPlatform } from "../adapters/current.ts";
 import { freeClusterPorts } from "../cluster/free_ports.ts";
+import { HANG_MS_MAX } from "../hang_limit.ts";
 import { type BrokerOptions, BrokerProcess } from "./broker_process.ts";
 import { PeerProxies } from "./peer_proxies.ts";
 import type { ProgramKind } from "./sentinel_command.ts";
@@ -144,5 +146,16 @@ export class ClusterProcesses implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.nodes.map(({ process }) => process[Symbol.asyncDispose]()));
     await this.#proxies?.[Symbol.asyncDispose]();
+  }
+}
+
+/** Tries until it works: news take their time, and on a busy machine there may be an election at any moment. */
+export async function retried<Result>(work: () => Promise<Result>): Promise<Result> {
+  for (const endMs = performance.now() + HANG_MS_MAX;; await pause(20)) {
+    try {
+      return await work();
+    } catch (thrown) {
+      if (performance.now() > endMs) throw thrown;
+    }
   }
 }

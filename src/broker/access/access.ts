@@ -80,6 +80,7 @@ export class Access implements AccessApi {
   readonly allowance: Allowance = UNLIMITED;
   /** Changes run one at a time: each looks at what the ones before have made. */
   readonly #mutex = new Mutex();
+  #doubt: SentinelError | null = null;
 
   constructor(options: AccessOptions) {
     this.#options = options;
@@ -104,8 +105,26 @@ export class Access implements AccessApi {
 
   // -- Signing in ---------------------------------------------------------------------------------------------------
 
-  /** The entry of a token as a caller sent it, also when it has expired. */
+  /** Why users and tokens can be neither let in nor turned away for good now, or null. Clients retry after it. */
+  get doubt(): SentinelError | null {
+    return this.#doubt;
+  }
+
+  /**
+   * A node of a cluster starts with what it knows to be committed. That may lack a deny rule, a removal or a new user, also
+   * one that it knew before a crash. So its tables count only when `catchUp` has said true.
+   */
+  doubtUntil(catchUp: () => Promise<boolean>): void {
+    if (!this.#options.asks) return;
+    this.#doubt = new SentinelError("not_leader", "This node has not yet heard from the controller who may do what");
+    void catchUp().then((hasCaughtUp) => {
+      if (hasCaughtUp) this.#doubt = null;
+    });
+  }
+
+  /** The entry of a token as a caller sent it, also when it has expired. Fails with `doubt`. */
   tokenOf(text: string): TokenEntry | undefined {
+    if (this.#doubt !== null) throw this.#doubt;
     return TOKEN.test(text) ? this.#table.tokenByHash(hashOf(text)) : undefined;
   }
 
@@ -119,7 +138,9 @@ export class Access implements AccessApi {
     return new SentinelError("unauthenticated", `Token ${entry.name} has expired at ${end}`);
   }
 
+  /** Fails with `doubt`. */
   userOf(name: string): UserEntry | undefined {
+    if (this.#doubt !== null) throw this.#doubt;
     return this.#table.users.get(name);
   }
 

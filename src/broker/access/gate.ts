@@ -109,7 +109,7 @@ export class Gate {
     return new Gate({ ...this.#options, broker }, this.#adminCredentials, this.#key);
   }
 
-  /** The broker for the owner of a token. Fails with `unauthenticated`. */
+  /** The broker for the owner of a token. Fails with `unauthenticated`, or with `Access.doubt`. */
   byToken(token: string): AuthorizedBroker {
     const { access } = this.#options;
     const entry = access.tokenOf(token);
@@ -154,7 +154,7 @@ export class Gate {
    */
   byCertificate(name: string, address: string): AuthorizedBroker {
     const { access } = this.#options;
-    return this.#viewOf(this.#userRights(name, address, () => null), access);
+    return this.#viewOf(this.#userRights(name, address, () => access.doubt), access);
   }
 
   /**

@@ -70,6 +70,18 @@ export class MetadataChanges {
     await this.#options.metadata.whenApplied(await this.change("appendBarrier", [], true));
   }
 
+  /** Asks until this node surely knows all changes from before its start. False: it has closed first. */
+  async catchUp(): Promise<boolean> {
+    const { calls, metadata } = this.#options;
+    for (; !calls.isClosed; await calls.pause()) {
+      if (metadata.controller === null) continue;
+      // A short wait: a controller that has fallen silent has a successor soon.
+      const { result } = calls.call(metadata.controller, "learnMetadata", [true], 2 * LIMITS.raftElectionMs);
+      if (await result.then(() => true, () => false)) return true;
+    }
+    return false;
+  }
+
   async #learn(): Promise<void> {
     const { calls, metadata: { controller } } = this.#options;
     if (controller === null || controller === calls.node) return;

@@ -62,7 +62,7 @@ export interface NodeServiceOptions {
   readonly topics: Topics;
   readonly producerIds: ProducerIds;
   readonly access: AccessApi;
-  readonly metadata: Pick<MetadataLog, "whenCurrent" | "appendBarrier">;
+  readonly metadata: Pick<MetadataLog, "whenCurrent" | "confirmController" | "appendBarrier">;
   readonly memberKeeper: MemberKeeper;
   /** Null: the broker is alone. */
   readonly nodes: ClusterNodes | null;
@@ -214,8 +214,9 @@ export class NodeService {
 
   // -- The controller -------------------------------------------------------------------------------------------------
 
-  /** Does nothing. Afterwards the calling node knows all earlier changes. */
-  async learnMetadata(): Promise<void> {
+  /** Does nothing. Afterwards the calling node knows all earlier changes. `isConfirmed`: no deposed controller answers. */
+  async learnMetadata(isConfirmed = false): Promise<void> {
+    if (isConfirmed) await this.#options.metadata.confirmController();
     await this.#options.metadata.whenCurrent();
   }
 

@@ -3,7 +3,7 @@
  * answers ILLEGAL_SASL_STATE, as it does to a client that has signed in already.
  */
 import { SentinelError } from "../../../base/errors.ts";
-import { defineHandler } from "../handler.ts";
+import { CloseConnection, defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { saslAuthenticateApi } from "../wire/messages/sasl_authenticate.ts";
 import { saslHandshakeApi } from "../wire/messages/sasl_handshake.ts";
@@ -32,6 +32,8 @@ export const saslAuthenticateHandler = defineHandler(saslAuthenticateApi, {
     try {
       return { errorCode: KAFKA_ERRORS.NONE, errorMessage: null, authBytes: await signIn.take(authBytes) };
     } catch (thrown) {
+      // Kafka's clients take every error code here for final. After a closed connection they try again.
+      if (thrown instanceof SentinelError && thrown.row.retryable) return new CloseConnection(thrown.message);
       if (!(thrown instanceof SentinelError) || thrown.code !== "unauthenticated") throw thrown;
       const errorMessage = `Authentication failed: ${thrown.message}`;
       return { errorCode: KAFKA_ERRORS.SASL_AUTHENTICATION_FAILED, errorMessage, authBytes: NOTHING };
