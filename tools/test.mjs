@@ -162,8 +162,8 @@ function clientsStep() {
 /** Each of the simulated worlds. Both runtimes must do the same. */
 function simulationSteps(size) {
   const seeds = size === "release"
-    ? { mixed: 1000, replicas: 2000, cluster: 1000, bucket: 300 }
-    : { mixed: 25, replicas: 100, cluster: 12, bucket: 2 };
+    ? { mixed: 1000, replicas: 2000, cluster: 1000, "cluster-access": 300, bucket: 300 }
+    : { mixed: 25, replicas: 100, cluster: 12, "cluster-access": 4, bucket: 2 };
   return Object.entries(seeds).map(([scenario, count]) => ({
     ...scriptStep("simulate", "--runtime", "both", "--scenario", scenario, "--seeds", String(count), "--no-shrink"),
     name: `simulate ${scenario}`,

@@ -49,6 +49,22 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     "if (this.#files.rowOf(entry, partition)?.isRemoved) return true;",
     "return true;",
   ]),
+  mutant("access: a node that starts goes by the rights that it has on its disk", "cluster-access", [
+    "src/broker/broker.ts",
+    "this.accounts.doubtUntil(() => this.#changes.catchUp());",
+    "",
+  ]),
+  mutant("access: an open connection keeps its first rules", "cluster-access", [
+    "src/broker/access/gate.ts",
+    "version !== access.rulesVersion",
+    "false",
+  ]),
+  mutant("a call that was passed on is passed on again", "cluster-moves", [
+    "src/broker/routing/node_calls.ts",
+    "return perform(service, method, args as never);",
+    `return begin(() => perform(service, method, args as never)).result
+      .catch(() => this.call(this.node % 3 + 1, method, args, 100).result);`,
+  ]),
   mutant("a vote is sent before it is stored", "replicas", [
     DRIVER,
     "void this.#storeVote(vote, send);",

@@ -24,6 +24,8 @@ export interface ClusterConfiguration extends HostsConfiguration {
   readonly groups: number;
   /** Of one more group, which they join and leave. */
   readonly groupMembers: number;
+  /** Users get rights and lose them. */
+  readonly hasUsers?: boolean;
 }
 
 /** What a named scenario fixes. `cluster` fixes nothing. */
@@ -31,6 +33,7 @@ export const CLUSTER_SCENARIOS: Readonly<Record<string, Partial<ClusterConfigura
   cluster: {},
   "cluster-five": { nodes: 5 },
   "cluster-moves": { faults: ["move", "move", "crash at an effect", "cut off"], faultEveryMs: 300 },
+  "cluster-access": { hasUsers: true, deleteOneIn: 0 },
   "cluster-calm": { faults: [] },
   "cluster-power": {
     ...{ faults: ["power", "power of all", "power of all"], faultEveryMs: 1_500, hasEarlyFaults: false, thinkMs: 40 },

@@ -8,6 +8,7 @@ import { DATA_PATH, Host } from "../hosts/host.ts";
 import { Violation } from "../observation.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
 import { SESSION_MS } from "./group_members.ts";
+import "./watch_calls.ts";
 import { watchedNodes } from "./watch_replicas.ts";
 
 const BINARY_PORT = 9092;
@@ -16,6 +17,7 @@ export class NodeHost extends Host<Broker> {
   /** The hosts that its `--cluster` names. */
   list: readonly string[];
   readonly #world: ClusterWorld;
+  #knownOffset = 0;
 
   constructor(world: ClusterWorld, name: string, list: readonly string[]) {
     super(world, name);
@@ -25,6 +27,11 @@ export class NodeHost extends Host<Broker> {
 
   get broker(): Broker | null {
     return this.running;
+  }
+
+  /** How far it was seen to know the metadata, in this process or an earlier one. */
+  get knownOffset(): number {
+    return this.#knownOffset = Math.max(this.#knownOffset, this.broker?.metadataOffset ?? 0);
   }
 
   get isLeading(): boolean {
@@ -54,7 +61,9 @@ export class NodeHost extends Host<Broker> {
     const { clusterId, nodeId } = cluster.directory;
     world.membership.note(this.name, clusterId, nodeId);
     watchedNodes.set(cluster.peers, world);
-    const { broker, report } = await world.openBroker(process.platform, settings, {
+    // The broker only asks whether there is a secret. It reads none.
+    const secret = world.configuration.hasUsers ? { secretFile: "secret" } : {};
+    const { broker, report } = await world.openBroker(process.platform, { ...settings, ...secret }, {
       cluster,
       onError: (error) => this.#onError(error),
     });

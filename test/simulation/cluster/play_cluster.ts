@@ -1,5 +1,6 @@
 /** The life of a cluster: it is founded, clients write and read while things go wrong, then everything must be well. */
 import { strikeHosts } from "../hosts/host_faults.ts";
+import { BarredUsers } from "./barred_users.ts";
 import { ClusterActor } from "./cluster_actor.ts";
 import { finishCluster } from "./cluster_finale.ts";
 import { CLUSTER_FAULTS } from "./cluster_faults.ts";
@@ -23,6 +24,11 @@ export async function playCluster(world: ClusterWorld): Promise<void> {
   const members = new GroupMembers(world);
   for (let at = 0; at < groupMembers; at += 1) world.begin(() => members.run(`member${at}`));
   if (deleteOneIn === 0) world.begin(() => callWithKeys(world, world.topics[0]!.partitions[0]!));
+  if (world.configuration.hasUsers) {
+    const users = new BarredUsers(world, world.topics[0]!.partitions[0]!);
+    world.begin(() => users.administer());
+    for (const host of world.hosts) world.begin(() => users.writeThrough(host));
+  }
   await world.endActorsAfter(durationMs, () => world.heal());
   await finishCluster(world, actors, committers);
 }
