@@ -48,13 +48,13 @@ def delete(topic):
 def produce(topic, bytes, seconds):
     failures = []
     producer = Producer({
-        **BASE,
         "acks": "all",
         "linger.ms": 5,
         "batch.size": 1_000_000,
         "queue.buffering.max.messages": 200_000,
         "delivery.report.only.error": True,
         "on_delivery": lambda error, _: failures.append(error),
+        **BASE,
     })
     value = (b"Sentinel 0123456789 abcdefghijklmnopqrstuvwxyz " * (bytes // 40 + 1))[:bytes]
     start = time.monotonic()

@@ -6,7 +6,8 @@
  *
  * The client and all nodes share this machine's cores and one disk. `client_alone` is the client's speed against librdkafka's
  * mock broker. It sends batches of 1 MB, so that Kafka syncs seldom. The rows with `frames` have batches of 100 kB, from a
- * client that costs nearly nothing. With `flush.messages=1` Kafka may not keep up with the rate at which latency is
+ * client that costs nearly nothing. Those with `16k` have batches of 16 KiB, the default of Kafka's Java client.
+ * With `flush.messages=1` Kafka may not keep up with the rate at which latency is
  * measured: its figure is then the age of a backlog.
  */
 import { setTimeout as pause } from "node:timers/promises";
@@ -64,11 +65,17 @@ async function measure(context: BenchContext, kafka: Side, ours: Side): Promise<
   const figures = [await memory("idle_mb", kafka.nodes, ours.nodes), await idle(kafka.nodes, ours.nodes)];
   const byFrames = (side: Side) =>
     withTopic(side, (_, topic) => produceFrames(context, side.nodes, topic, PRODUCE_SECONDS * 1_000));
-  for (const [bytes, client] of [[100, ""], [1_000, ""], [100, "_frames"]] as const) {
+  const loads: readonly [number, string, (side: Side) => Promise<number>][] = [
+    [100, "", (side) => produce(side, 100)],
+    [1_000, "", (side) => produce(side, 1_000)],
+    [100, "_16k", (side) => produce(side, 100, { "batch.size": 16_384 })],
+    [100, "_frames", byFrames],
+  ];
+  for (const [bytes, client, load] of loads) {
     context.progress(`produce ${bytes} B`);
     const [theirs, theirsSynced, found] = await measureInTurn(
       ROUNDS,
-      [kafka, synced, ours].map((side) => () => client === "" ? produce(side, bytes) : byFrames(side)),
+      [kafka, synced, ours].map((side) => () => load(side)),
     );
     const beside = (name: string, besideName: string, limits: readonly number[], atLeast: number): Figure => {
       const target: Target = { of: "ratio", atLeast };
@@ -114,10 +121,10 @@ async function measure(context: BenchContext, kafka: Side, ours: Side): Promise<
 }
 
 /** Records a second. */
-function produce(side: Side, bytes: number): Promise<number> {
+function produce(side: Side, bytes: number, client = {}): Promise<number> {
   return withTopic(side, async (port, topic) => {
     await touchMemory(TOUCHED_BYTES);
-    const found = await confluent(port, { do: "produce", topic, bytes, seconds: PRODUCE_SECONDS });
+    const found = await confluent(port, { do: "produce", topic, bytes, seconds: PRODUCE_SECONDS, client });
     return found["records"]! / found["seconds"]!;
   });
 }
