@@ -26,10 +26,32 @@ export interface HttpApp {
   readonly routes: readonly { readonly method: string; readonly path: string }[];
 }
 
-type Bindings = { Bindings: Exchange };
+type Bindings = { Bindings: { readonly app: HttpAppContext; readonly exchange: Exchange } };
 
 const EMPTY_KEY = /^\/v1\/topics\/[^/]+\/keys\/$/;
 const METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE"] as const;
+
+/** One for all apps: a test suite starts many brokers, and to compile the routes takes milliseconds. */
+const HONO = withRoutes();
+
+function withRoutes(): Hono<Bindings> {
+  const router = new RegExpRouter<[(...args: never[]) => unknown, unknown]>();
+  const hono = new Hono<Bindings>({ router: router as never, getPath: routePath });
+  for (const route of ROUTES) {
+    hono.on(route.method, route.path, (c) => {
+      if (route.method === "POST" && route.takesKey !== true) refuseKey(c.req.raw);
+      const { app, exchange } = c.env;
+      return answerRoute(contextFor(app, route, exchange), route, exchange, c.req.param());
+    });
+  }
+  hono.get("/openapi.json", (c) => answerJson(c.env.exchange, 200, openApiText()));
+  // Errors are answered in one place, below: Hono's own answers are not problem documents (RFC 9457).
+  hono.onError((error) => {
+    throw error;
+  });
+  hono.notFound((c) => missing(c.env.exchange, (method) => router.match(method, routePath(c.req.raw))[0].length > 0));
+  return hono;
+}
 
 /** The app for one listener. It holds no connection and no file; everything comes in through `options`. */
 export function createHttpApp(options: HttpAppOptions): HttpApp {
@@ -38,20 +60,6 @@ export function createHttpApp(options: HttpAppOptions): HttpApp {
   const app: HttpAppContext = { ...options, limits, admission: new Admission(limits), memory };
   const rules = new OriginRules(options);
   const nextRequestId = requestIds(options);
-  const router = new RegExpRouter<[(...args: never[]) => unknown, unknown]>();
-  const hono = new Hono<Bindings>({ router: router as never, getPath: routePath });
-  for (const route of ROUTES) {
-    hono.on(route.method, route.path, (c) => {
-      if (route.method === "POST" && route.takesKey !== true) refuseKey(c.req.raw);
-      return answerRoute(contextFor(app, route, c.env), route, c.env, c.req.param());
-    });
-  }
-  hono.get("/openapi.json", (c) => answerJson(c.env, 200, openApiText()));
-  // Errors are answered in one place, below: Hono's own answers are not problem documents (RFC 9457).
-  hono.onError((error) => {
-    throw error;
-  });
-  hono.notFound((c) => missing(c.env, (method) => router.match(method, routePath(c.req.raw))[0].length > 0));
 
   function handle(request: Request, context: RequestContext): Promise<Response> {
     const answered = answerSafely(nextRequestId(), request, context);
@@ -76,7 +84,7 @@ export function createHttpApp(options: HttpAppOptions): HttpApp {
       const refused = rules.refuse(request);
       if (refused !== null) throw refused;
       exchange = new Exchange(id, request, context, app.admission.enter());
-      const response = await hono.fetch(request, exchange);
+      const response = await HONO.fetch(request, { app, exchange });
       // Hono has dropped the body of a HEAD, whose length is to be told.
       const whole = exchange.isHead && exchange.body !== null
         ? new Response(asBody(exchange.body), response)
