@@ -13,15 +13,19 @@ import { LIMITS } from "../base/limits.ts";
 
 export const OPERATION_HEADER_BYTES = 8;
 const NO_VALUE = new Uint8Array(0);
-const FIRST_BYTES = 256;
+const FIRST_BYTES = 384;
 
 export class WriteBatch {
   /** Operations in it. */
   count = 0;
   /** Bytes of `bytes` that are used. */
   sizeBytes = 0;
-  #bytes: Uint8Array<ArrayBuffer> = new Uint8Array(FIRST_BYTES);
-  #view = new DataView(this.#bytes.buffer);
+  #bytes: Uint8Array<ArrayBuffer>;
+
+  /** `expectedBytes`: of large values. A good guess saves copies. */
+  constructor(expectedBytes = 0) {
+    this.#bytes = new Uint8Array(FIRST_BYTES + expectedBytes);
+  }
 
   /** The operations, as a view that the next change makes invalid. */
   get bytes(): Uint8Array {
@@ -57,8 +61,10 @@ export class WriteBatch {
     }
     if (end > this.#bytes.length) this.#grow(end);
     const at = this.sizeBytes;
-    this.#view.setUint32(at, key.length, true);
-    this.#view.setInt32(at + 4, valueBytes, true);
+    for (let byte = 0; byte < 4; byte++) {
+      this.#bytes[at + byte] = key.length >> 8 * byte;
+      this.#bytes[at + 4 + byte] = valueBytes >> 8 * byte;
+    }
     this.#bytes.set(key, at + OPERATION_HEADER_BYTES);
     this.#bytes.set(value, at + OPERATION_HEADER_BYTES + key.length);
     this.sizeBytes = end;
@@ -69,7 +75,6 @@ export class WriteBatch {
     const larger = new Uint8Array(Math.max(sizeBytes, 2 * this.#bytes.length));
     larger.set(this.#bytes.subarray(0, this.sizeBytes));
     this.#bytes = larger;
-    this.#view = new DataView(larger.buffer);
   }
 }
 

@@ -145,17 +145,23 @@ export class TreeStorage implements LogStorage {
 
   /** The log's state to store, including the pending change. */
   encode(changes: Partial<PartitionState> = {}): Uint8Array {
-    const { startOffset, compactedOffset, rewrittenEnd, parts: { active } } = this;
-    const known = { startOffset, compactedOffset, rewrittenEnd, active };
-    const own = { endOffset: this.#endOffset, removedTo: this.#removedTo, epochs: this.#epochs };
-    return encodePartitionState({ ...known, ...own, ...changes });
+    return encodePartitionState({
+      startOffset: this.startOffset,
+      endOffset: this.#endOffset,
+      compactedOffset: this.compactedOffset,
+      rewrittenEnd: this.rewrittenEnd,
+      removedTo: this.#removedTo,
+      active: this.parts.active,
+      epochs: this.#epochs,
+      ...changes,
+    });
   }
 
   // -- Writing ------------------------------------------------------------------------------------------------------
 
   write(batches: readonly RecordBatch[]): Promise<number> {
     return this.#mutex.run(async () => {
-      const write = new WriteBatch();
+      const write = new WriteBatch(batches[0]!.sizeBytes);
       const growth = new SegmentGrowth(this.parts, this.settings, this.keys);
       const epochs = this.#epochs.copy();
       let count = 0;
