@@ -1,4 +1,4 @@
-import { SentinelError } from "../../base/errors.ts";
+import { asSentinelError, PlatformError, SentinelError } from "../../base/errors.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { MaintenanceTask } from "./maintenance.ts";
 import type { Topic, Topics } from "../topics/topics.ts";
@@ -64,8 +64,8 @@ export class Retention implements MaintenanceTask {
       try {
         await replica.applyRetention(clock.nowMs());
       } catch (thrown) {
-        if (!(thrown instanceof SentinelError)) throw thrown;
-        onError(thrown);
+        if (!(thrown instanceof SentinelError || thrown instanceof PlatformError)) throw thrown;
+        onError(asSentinelError(thrown));
       }
     }
   }

@@ -1,5 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { PlatformError } from "../../../src/base/errors.ts";
+import { Retention } from "../../../src/broker/maintenance/retention.ts";
+import type { Topics } from "../../../src/broker/topics/topics.ts";
+import { ManualClock } from "../../manual_clock.ts";
 import { openBroker, produce } from "../broker_fixture.ts";
 
 test("a changed retention counts at once, without a tick of the clock", async () => {
@@ -12,4 +16,16 @@ test("a changed retention counts at once, without a tick of the clock", async ()
   await broker.alterTopic("orders", { config: { "retention.bytes": "250" } });
   while (start() === 0) await new Promise((resolve) => setImmediate(resolve));
   assert.ok(start() < 10, `everything up to ${start()} is gone`);
+});
+
+test("a read that the disk refuses is reported, and the next partition has its turn", async () => {
+  const failing = { applyRetention: () => Promise.reject(new PlatformError("io", "read", "a table")) };
+  const topics = { onChange: new Set(), values: () => [{ replicas: [failing, failing] }] } as unknown as Topics;
+  const clock = new ManualClock();
+  const codes: string[] = [];
+  const retention = new Retention({ topics, clock, everyMs: 1, onError: ({ code }) => codes.push(code) });
+  retention.start();
+  clock.advance(1);
+  await retention.ended;
+  assert.deepEqual(codes, ["storage_error", "storage_error"]);
 });
