@@ -100,10 +100,11 @@ export class SimulatedDisk implements Disk {
     effect: (fault: DiskFault | null) => Result,
   ): Promise<Result> {
     if (this.#isHalted) return await never();
+    let fault: DiskFault | null = null;
     try {
       const result = await this.#pace.perform(operation, bytes, () => {
         if (this.#isHalted) throw new PlatformError("closed", operation, path);
-        const fault = this.faults.take(operation, path);
+        fault = this.faults.take(operation, path);
         if (fault !== null && fault.effect === "none") throw faultError(fault, path);
         const done = effect(fault);
         if (fault !== null) throw faultError(fault, path);
@@ -113,6 +114,7 @@ export class SimulatedDisk implements Disk {
       return result;
     } catch (thrown) {
       if (this.#isDeaf) await this.#hearing();
+      if (fault !== null) this.faults.onTold?.(fault, path);
       throw thrown;
     }
   }

@@ -38,6 +38,8 @@ export class DiskFaults {
   readonly met = new Map<string, number>();
   /** Called for each operation that meets a fault. */
   onMet: ((fault: DiskFault, path: string) => void) | null = null;
+  /** Called when the process hears of that fault, which may be later. */
+  onTold: ((fault: DiskFault, path: string) => void) | null = null;
   /** Open files of the process; more fail with `too_many_open_files`. */
   openFilesMax = Infinity;
 

@@ -79,7 +79,10 @@ export class BrokerNode {
         world.scheduler.trace.note(world.scheduler.nowUs, `effect ${operation}`, number),
     });
     this.process = process;
-    process.disk.faults.onMet = (fault, path) => this.#noteFault(fault.operation, path);
+    process.disk.faults.onMet = (fault) => this.#noteFault(fault.operation);
+    process.disk.faults.onTold = ({ operation }, path) => {
+      if (operation === "sync" && path.endsWith(".log")) this.failedSyncs.add(path.split("/").at(-2)!);
+    };
     void world.guard(() => this.#boot(process));
   }
 
@@ -243,15 +246,12 @@ export class BrokerNode {
     probes.sometimes("a damaged log was told", report.offline.length > 0 && isDamaged);
   }
 
-  #noteFault(operation: string, path: string): void {
+  #noteFault(operation: string): void {
     const { probes } = this.#world;
     this.needsRestart = true;
     if (operation === "write") probes.sometimes("a failed write was met");
     if (operation === "read") probes.sometimes("a failed read was met");
-    if (operation !== "sync") return;
-    probes.sometimes("a failed sync was met");
-    const parts = path.split("/");
-    if (path.endsWith(".log")) this.failedSyncs.add(parts.at(-2)!);
+    if (operation === "sync") probes.sometimes("a failed sync was met");
   }
 }
 
