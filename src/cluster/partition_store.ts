@@ -200,8 +200,15 @@ export class PartitionStore {
   }
 
   /** Removes what the tree has of partitions `from` and up, to before `to`, of whichever engine. */
-  removeFromTree(topicId: string, from: PartitionId, to: PartitionId): Promise<void> {
-    return this.#inTree.remove(topicId, from, to);
+  async removeFromTree(
+    { topicId, engine }: Pick<PartitionPlace, "topicId" | "engine">,
+    from: PartitionId,
+    to: PartitionId,
+  ): Promise<void> {
+    // A tree that could not be opened still has the records. Without their rows no start would remove them.
+    const { failure } = this.#options.tree;
+    if (engine === "lsm" && failure !== null) throw failure;
+    await this.#inTree.remove(topicId, from, to);
   }
 
   /**

@@ -168,3 +168,28 @@ test("a call whose first batches are stored when the disk is full says how many"
   deepEqual([outcome.error.code, outcome.error.facts, end], ["storage_error", { first: 0, stored: 1 }, 1]);
   equal(await produce(broker, "orders", "next"), end);
 });
+
+test("a topic whose record may be stored keeps its files when it is asked for again", async () => {
+  await using opened = await openBroker(IN_DIRECTORIES);
+  const { broker, disk } = opened;
+  disk.failNext("sync", "io", { suffix: "__cluster_metadata-0/00000000000000000000.log" });
+  for (let time = 0; time < 2; time++) await rejects(broker.createTopic("orders"), { code: "storage_error" });
+  await broker.close();
+  await using again = await openBroker({ ...IN_DIRECTORIES, autoCreate: false }, disk);
+  deepEqual(again.report.offline, []);
+  equal(await produce(again.broker, "orders", "first"), 0);
+});
+
+test("a topic that is deleted while its tree cannot be opened is removed at the next start", async () => {
+  await using opened = await openBroker({ storageEngine: "lsm" });
+  const { broker, disk } = opened;
+  await produce(broker, "orders", "old");
+  await broker.close();
+  const heal = failWhile(disk, (_, path) => path.includes("/tree"));
+  await using without = await openBroker({}, disk);
+  await without.broker.deleteTopic("orders");
+  await without.broker.close();
+  heal();
+  await using again = await openBroker({}, disk);
+  deepEqual(again.report.setAside, []);
+});

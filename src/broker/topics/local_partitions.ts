@@ -115,6 +115,8 @@ export class LocalPartitions {
    * announces them. All of it happens or nothing: a full disk leaves no half topic.
    */
   async prepare(entry: TopicEntry, from: PartitionId, commit: () => Promise<void>): Promise<void> {
+    // The record of an earlier try may be stored. New files must not take the place of its files.
+    if (this.#options.metadata.failure !== null) throw this.#options.metadata.failure;
     const wanted = partitionsOf(entry, from);
     let added: readonly Replica[] = [];
     try {

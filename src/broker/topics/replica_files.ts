@@ -83,7 +83,7 @@ export class ReplicaFiles {
   async createAgain(entry: TopicEntry, partition: PartitionId): Promise<void> {
     const { state, store, random } = this.#options;
     await state.putRows([this.#newRow(entry, partition, newReplica(random))]);
-    if (entry.engine === "lsm") await store.removeFromTree(entry.topicId, partition, partition + 1);
+    if (entry.engine === "lsm") await store.removeFromTree(entry, partition, partition + 1);
     await this.create(entry, [partition]);
   }
 
@@ -99,7 +99,7 @@ export class ReplicaFiles {
       if (this.stopped !== null) throw this.stopped;
       // A node of a cluster may start with older metadata, and would take the missing files for a loss.
       if (member !== null) await state.putRows(rows.map((row) => ({ ...row, since, isRemoved: true })));
-      await store.removeFromTree(entry.topicId, from, to);
+      await store.removeFromTree(entry, from, to);
       // One failed removal must not stop the rest.
       const failures: unknown[] = [];
       await this.#each(partitions, async (partition) => {
