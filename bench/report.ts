@@ -95,6 +95,9 @@ export function markdownPage(results: readonly Result[], earlierPage = ""): stri
     "# Benchmarks",
     "",
     "Made by `npm run bench -- --table FILE` from a results file; how to read it stands at the top of `bench/main.ts`.",
+    "",
+    "The client of `kafka-peer` and `kafka-cluster` is librdkafka (confluent-kafka-python). Rows with `java` use Kafka's own",
+    "ProducerPerformance, and rows with `frames` send requests that lie ready.",
   ];
   for (const [heading, group] of groups) {
     const [head, ...rows] = alignedRows(group).map((row) => `| ${row.join(" | ")} |`);
