@@ -46,9 +46,21 @@ export async function openPage(command, url) {
     close: async () => {
       browser.kill("SIGKILL");
       await ended;
-      rmSync(profile, { recursive: true, force: true, maxRetries: 5 });
+      await removeProfile(profile);
     },
   });
+}
+
+/** The children of a killed browser write for a moment longer. The retries of `rmSync` do not list a folder again. */
+export async function removeProfile(profile) {
+  for (let triesLeft = 100;; triesLeft--) {
+    try {
+      return rmSync(profile, { recursive: true, force: true });
+    } catch (error) {
+      if (error.code !== "ENOTEMPTY" || triesLeft === 0) throw error;
+      await new Promise((resolve) => setTimeout(resolve, 100));
+    }
+  }
 }
 
 class Page {

@@ -1,7 +1,7 @@
 /** The page of docs/event-source.md in a real browser: Chromium, from another origin than the broker. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,6 +9,7 @@ import process from "node:process";
 import { ROOT } from "../../tools/paths.mjs";
 import { startBroker } from "../clients/broker_process.mjs";
 import { until } from "../clients/checks.mjs";
+import { removeProfile } from "./chromium.mjs";
 import { CannotRun, install } from "./suite.mjs";
 
 const TOLD = `
@@ -91,7 +92,7 @@ async function checkPage(chromium, runtime) {
   } finally {
     browser.kill("SIGKILL");
     await ended;
-    rmSync(profile, { recursive: true, force: true, maxRetries: 5 });
+    await removeProfile(profile);
     page.close();
     await broker.stop();
   }
