@@ -12,8 +12,6 @@ const FLAGS = [
   "--format=esm",
   // What is imported late is not loaded at the start.
   "--splitting",
-  // Code that runs only at the start is not worth compiling. adapters/bun/main.ts ends this policy.
-  "--compile-jit-policy=8",
   // A binary that is started in someone's project must not read that project's files.
   "--no-compile-autoload-dotenv",
   "--no-compile-autoload-bunfig",

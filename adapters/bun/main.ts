@@ -7,7 +7,5 @@ import { bunTerminal } from "./terminal.ts";
 
 // The clock's timers keep no process alive, and a command may wait for a broker that is gone.
 setInterval(() => {}, 2 ** 30);
-// The binary begins with a reluctant compiler (tools/compile.mjs). Work that lasts gets the normal one.
-setTimeout(() => Bun.unsafe.setJITPolicy?.(1), 150);
 const exitCode = await runCli(bunPlatform(), bunTerminal(), brokerParts(memoryDisk));
 process.exit(exitCode);
