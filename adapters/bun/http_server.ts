@@ -14,6 +14,7 @@ import { Deadlines } from "../node/deadlines.ts";
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "../node/errors.ts";
 import { bunClock } from "./clock.ts";
+import { TOGETHER_BYTES_MAX, turnEnd } from "./turn_end.ts";
 
 type Handler = (request: Request, context: RequestContext) => Response | Promise<Response>;
 
@@ -90,6 +91,7 @@ class BunRequestContext implements RequestContext {
     const bytes = await inTime(reading, this.#deadlines, bodyMsMax);
     this.isBodyRead = true;
     if (mayBeCutByBun && !this.isKeptOpen) this.#server.timeout(this.#request, idleSeconds(this.#options));
+    if (bytes.length <= TOGETHER_BYTES_MAX) await turnEnd();
     return bytes;
   }
 

@@ -10,6 +10,7 @@ import type { Connection, Listener, Network } from "../../src/platform/network.t
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "../node/errors.ts";
 import { gatherSlices } from "../node/gather.ts";
+import { TOGETHER_BYTES_MAX, turnEnd } from "./turn_end.ts";
 
 /** Loaded when it is needed: `node:tls` is a good part of a start. */
 const encrypted = () => import("../node/network.ts");
@@ -91,7 +92,7 @@ class BunConnection implements Connection {
           if (at < slice.length) await new Promise<void>((resolve, reject) => this.#drained = { resolve, reject });
         }
       }
-      if (bytes >= WRITTEN_BYTES_OF_A_TURN) await new Promise<void>((resolve) => void setImmediate(resolve));
+      if (bytes >= WRITTEN_BYTES_OF_A_TURN) await turnEnd();
     } finally {
       this.#writing = false;
     }
@@ -112,7 +113,8 @@ class BunConnection implements Connection {
     if (this.#reader !== null && bytes.length <= READ_BYTES_MAX) {
       const reader = this.#reader;
       this.#reader = null;
-      reader.resolve(bytes);
+      if (bytes.length > TOGETHER_BYTES_MAX) reader.resolve(bytes);
+      else void turnEnd().then(() => reader.resolve(bytes));
       return;
     }
     this.#chunks.push(bytes);
