@@ -23,7 +23,7 @@ export const LIMITS = {
 
   /** A native or Kafka frame: Kafka's socket.request.max.bytes. */
   frameBytesMax: 100 * MIB,
-  /** Before credentials are checked: Kafka's sasl.server.max.receive.size. */
+  /** Before credentials are checked: Kafka's sasl.server.max.receive.size. gRPC: what it may hold. */
   frameBytesBeforeHelloMax: 512 * KIB,
   /** Requests of one connection that are in work at once; more are not read from the socket. */
   connectionRequestsInWorkMax: 64,
@@ -33,10 +33,7 @@ export const LIMITS = {
   connectionReadBytesMax: 512 * KIB,
   /** Buffers for frames that nobody uses now and that are kept for the next ones: of all clients, and of all nodes. */
   receiveBuffersFreeBytesMax: 16 * MIB,
-  /**
-   * Bytes that all connections of the binary port hold together, reads of the log for their answers too; above it no
-   * socket is read.
-   */
+  /** What all connections of the binary port hold, with reads of the log for their answers. Above it no socket is read. */
   binaryBytesMax: 512 * MIB,
   /**
    * The part of it that answers may take, over HTTP too, until their clients have taken them: requests have the rest. Until
@@ -105,13 +102,13 @@ export const LIMITS = {
   /** The longest pause that a client is told: below the 30 s after which Kafka's clients give an answer up. */
   quotaPauseMsMax: 20_000,
 
-  /**
-   * gRPC: calls of one connection that are open or still worked on; its client holds the next ones back. What each may
-   * send unasked (`http2WindowBytes`) fits into `connectionBytesMax` together.
-   */
+  /** gRPC: calls of one connection that are open or still worked on; its client holds the next ones back. */
   grpcCallsMax: 256,
-  /** gRPC: one message, compressed or not. A record in it may be as large as its topic allows. */
+  /** gRPC: one message, compressed or not. Health and reflection are open to anybody, and need only a name or two. */
   grpcMessageBytesMax: 16 * MIB,
+  grpcOpenMessageBytesMax: 2 * KIB,
+  /** gRPC: messages of one call that are not answered yet. Only reflection takes several, and its clients wait for each. */
+  grpcWaitingMessagesMax: 64,
   /** HTTP/2: what a peer may send of a request before it is told to go on: the protocol's default. */
   http2WindowBytes: 65_535,
   /** HTTP/2: larger messages are let in by so much at once, as long as there is room. */
@@ -247,8 +244,9 @@ export const LIMITS = {
   produceWaitsMax: 10_000,
   /** Large batches that are opened or compressed at once before they are appended: each may take `decompressedBytesMax` twice. */
   produceConversionsMax: 4,
-  /** Memory of records that wait to be stored, in the whole broker. The last quarter is for small requests. */
+  /** What waits to be stored in the whole broker: bytes, and decoded records and headers. A quarter is for small requests. */
   brokerPendingBytesMax: 256 * MIB,
+  brokerPendingObjectsMax: 1_000_000,
   /** The newest part of each partition that is kept in memory, so that readers at the tail touch no file. */
   tailCacheBytesMax: 2 * MIB,
   /** The same for the whole broker. */

@@ -79,6 +79,7 @@ export class GrpcConnection {
         this.#isPinged = false;
         this.#session.receive(chunk);
         this.#connection.recycle(chunk);
+        if (this.#session.isStranger) this.#boundStranger();
         this.#write();
         while (this.#session.unsentBytes > LIMITS.http2UnsentBytesMax && !this.#isClosed) {
           await new Promise<void>((resolve) => this.#resumeReading = resolve);
@@ -126,6 +127,15 @@ export class GrpcConnection {
         this.#session.ping();
       }
       this.#session.checkTime(nowMs);
+    }
+  }
+
+  /** A stranger may stay, since a balancer watches our health for days. It must not take the memory of the others. */
+  #boundStranger(): void {
+    const bytesMax = this.#options.share.isCrowded ? LIMITS.crowdedSignInBytesMax : LIMITS.signInBytesMax;
+    const heldBytes = this.#requestBytes + this.#answerBytes + this.#writingBytes;
+    if (heldBytes > bytesMax) {
+      this.cut(`it held ${heldBytes} bytes without credentials; the limit is ${bytesMax}`, "warn");
     }
   }
 

@@ -1,6 +1,8 @@
 import { deepEqual, equal, match, ok } from "node:assert/strict";
 import { test } from "node:test";
+import { SentinelError } from "../../src/base/errors.ts";
 import { LIMITS } from "../../src/base/limits.ts";
+import type { RequestGate } from "../../src/broker/access/gate.ts";
 import { concatBytes } from "../../src/bytes/concat.ts";
 import { GrpcSession } from "../../src/protocols/grpc/grpc_session.ts";
 import { messageBytes } from "../../src/protocols/grpc/protobuf/write_message.ts";
@@ -20,17 +22,22 @@ const noSession = (): ProtocolSession => {
   throw new Error("No other protocol was spoken");
 };
 
-function serve(budget = new ByteBudget(new ManualClock(), LIMITS.binaryBytesMax)) {
+function serve(budget = new ByteBudget(new ManualClock(), LIMITS.binaryBytesMax), asksCredentials = false) {
   const connection = new FakeConnection();
   const clock = new ManualClock();
   const broker = new FakeBroker({ nowMs: () => clock.nowMs() });
   const lines: string[] = [];
+  const brokerFor: RequestGate["brokerFor"] = ({ authorization }) => {
+    if (authorization !== "good") throw new SentinelError("unauthenticated", "The token is wrong");
+    return broker;
+  };
+  const gate = asksCredentials ? { broker, brokerFor } : { broker };
   const served = new BinaryConnection(connection, {
     clock,
     budget,
     openNativeSession: noSession,
     openKafkaSession: noSession,
-    openGrpcSession: (hooks) => new GrpcSession({ broker, clock, compression: platform.compression, ...hooks }),
+    openGrpcSession: (hooks) => new GrpcSession({ ...gate, clock, compression: platform.compression, ...hooks }),
     log: (level, message) => lines.push(`${level} ${message}`),
   });
   const done = served.run();
@@ -165,5 +172,38 @@ test("A call that needs little is answered while others wait for memory", async 
     begin(1, "Consume", CONSUME);
     equal((await answers()).some((line) => line.startsWith("data")), bytes === 100);
     served.cut("the test is over");
+  }
+});
+
+/** Calls of the health service whose messages never end. */
+function unfinishedChecks(count: number): Uint8Array {
+  return concatBytes(
+    Array.from({ length: count }, (_, at) => 3 + 2 * at).flatMap((id) => [
+      headers(id, requestFields("/grpc.health.v1.Health/Check")),
+      frame("data", 0, id, framed(new Uint8Array(1_000)).subarray(0, 10)),
+    ]),
+  );
+}
+
+test("A connection without credentials may hold little, and less while memory is scarce", async () => {
+  for (
+    const [othersBytes, count, token, isCut] of [
+      [0, 100, "bad", false],
+      [0, 200, "bad", true],
+      [LIMITS.binaryBytesMax / 4, 2, "bad", false],
+      [LIMITS.binaryBytesMax / 4, 3, "bad", true],
+      [LIMITS.binaryBytesMax / 4, 200, "good", false],
+    ] as const
+  ) {
+    const { answers, begin, connection, done, lines, budget } = serve(undefined, true);
+    budget.change(othersBytes);
+    begin(1, "Produce", PRODUCE, [["authorization", token]]);
+    await answers();
+    connection.send(unfinishedChecks(count));
+    await answers();
+    equal(/without credentials/.test(lines.join()), isCut, `${count} calls`);
+    equal(budget.heldBytes === othersBytes, isCut);
+    connection.send(null);
+    await done;
   }
 });

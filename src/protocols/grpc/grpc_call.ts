@@ -6,12 +6,14 @@ import type { ReadMemory } from "../../broker/types.ts";
 import type { Cancel } from "../../platform/clock.ts";
 import type { HeaderField } from "./http2/hpack.ts";
 import type { Http2Stream, StreamReceiver } from "./http2/http2_stream.ts";
-import type { CallContext, GrpcMethod, GrpcServices } from "./grpc_method.ts";
+import { type CallContext, type GrpcMethod, type GrpcServices, isOpenPath } from "./grpc_method.ts";
 import { readTimeoutMs, statusFields, statusOf } from "./grpc_status.ts";
 import { type FramedMessage, isPrefixFault, MessageAssembler } from "./message_assembler.ts";
 
 /** What a call takes besides its messages. */
 const CALL_BYTES = 2_048;
+/** What a message that waits takes besides its bytes. */
+const WAITING_MESSAGE_BYTES = 512;
 /** A message that the peer has not taken for so long: the read-ahead is dropped. */
 const STALLED_MS = 1_000;
 const NOTHING_HELD = (): void => {};
@@ -24,6 +26,8 @@ const RESPONSE: readonly HeaderField[] = [
 /** The connection's other calls, and the memory that they share. */
 export interface CallHost {
   readonly readMemory: ReadMemory;
+  /** Whether all connections together hold as much as they may. */
+  readonly isMemoryFull: boolean;
   /** So many bytes more are held of requests and of answers, or less. */
   change(requestBytes: number, answerBytes: number): void;
   /** The call waits for more of a large message than it may get by itself. */
@@ -44,12 +48,15 @@ export class GrpcCall implements StreamReceiver, CallContext {
   readonly #stream: Http2Stream;
   readonly #host: CallHost;
   readonly #method: GrpcMethod;
+  readonly #messageBytesMax: number;
   readonly #assembler: MessageAssembler;
   readonly #cancelDeadline: Cancel;
   isOver = false;
   /** Messages are worked on one after another. */
   #work: Promise<void> = Promise.resolve();
   #messages = 0;
+  #answeredMessages = 0;
+  #waitingBytes = 0;
   #isWorking = false;
   #hasResponded = false;
   #wait: Cancelable | null = null;
@@ -78,7 +85,9 @@ export class GrpcCall implements StreamReceiver, CallContext {
     this.#stream = stream;
     this.#method = method;
     this.#host = host;
-    this.#assembler = new MessageAssembler(LIMITS.grpcMessageBytesMax);
+    const isOpen = isOpenPath(metadata.get(":path") ?? "");
+    this.#messageBytesMax = isOpen ? LIMITS.grpcOpenMessageBytesMax : LIMITS.grpcMessageBytesMax;
+    this.#assembler = new MessageAssembler(this.#messageBytesMax);
     this.#count();
     const timeoutMs = readTimeoutMs(metadata.get("grpc-timeout") ?? "");
     this.#cancelDeadline = timeoutMs === null ? () => {} : this.clock.after(
@@ -222,8 +231,15 @@ export class GrpcCall implements StreamReceiver, CallContext {
       void this.#run(message).then(() => this.#end());
       return;
     }
+    if (this.#messages - this.#answeredMessages > LIMITS.grpcWaitingMessagesMax) {
+      const detail = `more than ${LIMITS.grpcWaitingMessagesMax} messages of the call wait for their answers`;
+      return this.fail(new SentinelError("overloaded", detail));
+    }
+    this.#waitingBytes += WAITING_MESSAGE_BYTES + message.bytes.length;
     this.#work = this.#work.then(async () => {
+      this.#waitingBytes -= WAITING_MESSAGE_BYTES + message.bytes.length;
       await this.#run(message);
+      this.#answeredMessages += 1;
       this.#stream.allow(LIMITS.http2WindowBytes);
     });
   }
@@ -254,7 +270,12 @@ export class GrpcCall implements StreamReceiver, CallContext {
     if (encoding !== "gzip") {
       throw new SentinelError("unsupported_version", `messages compressed with ${encoding} cannot be read, only gzip`);
     }
-    return await this.compression.decompress("gzip", bytes, LIMITS.grpcMessageBytesMax);
+    const opened = await this.compression.decompress("gzip", bytes, this.#messageBytesMax);
+    // A few kilobytes may open to megabytes, which no window has held back.
+    if (this.#host.isMemoryFull) throw new SentinelError("overloaded", "the memory for requests is full");
+    this.#requestBytes += opened.length;
+    this.#count();
+    return opened;
   }
 
   /** All went well. */
@@ -285,7 +306,7 @@ export class GrpcCall implements StreamReceiver, CallContext {
 
   /** Tells what the call holds now. */
   #count(): void {
-    const ownBytes = this.isOver ? 0 : CALL_BYTES + this.#stream.headerBytes + this.#assembler.heldBytes;
+    const ownBytes = this.isOver ? 0 : CALL_BYTES + this.#assembler.heldBytes + this.#waitingBytes;
     const requestChange = ownBytes + this.#requestBytes - this.#heldRequestBytes;
     const answerChange = Math.max(this.#sendingBytes, this.#pageBytes) - this.#heldAnswerBytes;
     this.#heldRequestBytes += requestChange;

@@ -42,6 +42,11 @@ export interface CallContext extends GrpcServices {
   hold(bytes: number, drop: () => void): void;
 }
 
+/** Health and reflection need no credentials, as their clients expect. */
+export function isOpenPath(path: string): boolean {
+  return path.startsWith("/grpc.");
+}
+
 /** A message comes as bytes; the answer goes through the call. */
 export interface GrpcMethod {
   readonly type: MethodType;

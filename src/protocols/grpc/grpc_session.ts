@@ -2,7 +2,7 @@ import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { ReadMemory } from "../../broker/types.ts";
 import { type CallHost, GrpcCall } from "./grpc_call.ts";
-import type { GrpcServices } from "./grpc_method.ts";
+import { type GrpcServices, isOpenPath } from "./grpc_method.ts";
 import { OtherRequest } from "./other_request.ts";
 import { GRPC_METHODS } from "./grpc_methods.ts";
 import { statusFields, statusOf } from "./grpc_status.ts";
@@ -62,6 +62,7 @@ export class GrpcSession implements CallHost {
   #answerBytes = 0;
   #waiting: (() => void)[] = [];
   #isAwaitingRoom = false;
+  #hasShownCredentials = false;
 
   constructor(options: GrpcSessionOptions) {
     this.#options = options;
@@ -79,8 +80,17 @@ export class GrpcSession implements CallHost {
     return this.#http2.isOver;
   }
 
+  /** Credentials are needed, and no call has had good ones yet. */
+  get isStranger(): boolean {
+    return this.#options.brokerFor !== undefined && !this.#hasShownCredentials;
+  }
+
   get readMemory(): ReadMemory {
     return this.#options.memory.answers;
+  }
+
+  get isMemoryFull(): boolean {
+    return this.#options.memory.isFull;
   }
 
   get callCount(): number {
@@ -191,7 +201,7 @@ export class GrpcSession implements CallHost {
     const path = metadata.get(":path") ?? "";
     const method = GRPC_METHODS.get(path);
     if (method === undefined) return refuse(stream, new SentinelError("unsupported_version", `unknown method ${path}`));
-    if (this.#options.memory.isFull && this.#calls.size > 0) {
+    if (this.isMemoryFull && this.#calls.size > 0) {
       return refuse(stream, new SentinelError("overloaded", "the memory for requests is full"));
     }
     let services: GrpcServices;
@@ -206,12 +216,14 @@ export class GrpcSession implements CallHost {
     return true;
   }
 
-  /** As the caller may use them. Health and reflection are for everybody, as their clients expect. */
+  /** As the caller may use them. */
   #servicesFor(path: string, metadata: ReadonlyMap<string, string>): GrpcServices {
     const { brokerFor, certificateName = null, peer = "" } = this.#options;
-    if (brokerFor === undefined || path.startsWith("/grpc.")) return this.#options;
+    if (brokerFor === undefined || isOpenPath(path)) return this.#options;
     const authorization = metadata.get("authorization") ?? null;
-    return { ...this.#options, broker: brokerFor({ authorization, certificateName, peer }) };
+    const broker = brokerFor({ authorization, certificateName, peer });
+    this.#hasShownCredentials = true;
+    return { ...this.#options, broker };
   }
 
   #mayHoldMore(call: GrpcCall): boolean {
@@ -238,7 +250,7 @@ export class GrpcSession implements CallHost {
   }
 
   #awaitRoom(): void {
-    if (this.#isAwaitingRoom || !this.#options.memory.isFull) return;
+    if (this.#isAwaitingRoom || !this.isMemoryFull) return;
     this.#isAwaitingRoom = true;
     void this.#options.memory.untilRoom().then(() => {
       this.#isAwaitingRoom = false;
@@ -254,7 +266,8 @@ export class GrpcSession implements CallHost {
   }
 
   #report(): void {
-    const requestBytes = this.#heldBytes - this.#answerBytes + this.#http2.heldBytes + this.unsentBytes;
+    const requestBytes = this.#heldBytes - this.#answerBytes + this.#http2.heldBytes + this.#http2.streamBytes +
+      this.unsentBytes;
     this.#options.memory.hold(requestBytes, this.#answerBytes);
   }
 }

@@ -3,6 +3,7 @@ import { gzipSync } from "node:zlib";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
+import { concatBytes } from "../../../src/bytes/concat.ts";
 import { messageBytes } from "../../../src/protocols/grpc/protobuf/write_message.ts";
 import { HEALTH_FILE } from "../../../src/protocols/grpc/health_proto.ts";
 import { REFLECTION_REQUEST, REFLECTION_RESPONSE } from "../../../src/protocols/grpc/reflection_proto.ts";
@@ -194,6 +195,67 @@ test("Health and reflection answer", async () => {
     ]);
     await begin(path, messageBytes(REFLECTION_REQUEST, { file_containing_symbol: "x" }));
     deepEqual(messages(REFLECTION_RESPONSE)[0]?.error_response, { error_code: 5, error_message: "x is not known" });
+  }
+});
+
+test("Health takes only small messages, compressed or not: anybody may call it", async () => {
+  const { begin, frames, lastId, answers } = open();
+  for (const [more, status] of [[-1, /^5 /], [0, /^5 /], [1, /^8 /]] as const) {
+    const service = "x".repeat(LIMITS.grpcOpenMessageBytesMax - 3 + more);
+    const message = messageBytes(HEALTH_FILE.service.methods.Check.request, { service });
+    const packed = gzipSync(message);
+    for (const body of [framed(message), Uint8Array.of(1, ...uint32(packed.length), ...packed)]) {
+      await begin("/grpc.health.v1.Health/Check", message, { body, metadata: [["grpc-encoding", "gzip"]] });
+      while (statusIn(frames.lines, lastId()) === "no status") await answers();
+      match(statusIn(frames.lines, lastId()), status);
+    }
+  }
+});
+
+test("A compressed message counts with its opened size, and needs room", async () => {
+  for (const isFull of [false, true]) {
+    const { session, broker, memory, frames, answers, begin } = open();
+    const produceRecords = broker.produceRecords.bind(broker);
+    let heldBytes = 0;
+    broker.produceRecords = (...args) => {
+      heldBytes = memory.heldBytes;
+      return produceRecords(...args);
+    };
+    const message = messageBytes(PRODUCE_REQUEST, { topic: "t", records: [{ value: new Uint8Array(500_000) }] });
+    const packed = gzipSync(message);
+    const body = Uint8Array.of(1, ...uint32(packed.length), ...packed);
+    memory.isFull = isFull;
+    await begin(`${SENTINEL}Produce`, message, { body, metadata: [["grpc-encoding", "gzip"]] });
+    while (statusIn(frames.lines, 1) === "no status") await answers();
+    match(statusIn(frames.lines, 1), isFull ? /memory for requests is full/ : /^0$/);
+    equal(heldBytes > message.length, !isFull);
+    equal(session.heldBytes, 0);
+  }
+});
+
+test("The headers of a request that is no gRPC count until it ends", async () => {
+  const { send, memory } = open();
+  await send(
+    headers(1, [[":method", "POST"], [":scheme", "http"], [":path", "/"], ...Array(50).fill(["x", "y".repeat(100)])]),
+  );
+  ok(memory.heldBytes > 5_000);
+  await send(frame("data", 1, 1, []));
+  equal(memory.heldBytes, 0);
+});
+
+test("Requests that wait in a stream are few, and count as held", async () => {
+  const message = messageBytes(REFLECTION_REQUEST, { host: "x".repeat(200) });
+  for (const [more, status] of [[-1, /^no status/], [0, /^no status/], [1, /wait for their answers/]] as const) {
+    // The client's window is zero: it takes no answer.
+    const { begin, frames, memory, session, answers } = open({}, [0, 4, ...uint32(0)]);
+    const count = LIMITS.grpcWaitingMessagesMax + more;
+    const body = concatBytes(Array(count).fill(framed(message)));
+    await begin("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", message, { body, isOpen: true });
+    match(statusIn(frames.lines, 1), status);
+    equal(memory.heldBytes > count * message.length, more <= 0);
+    session.close();
+    await answers();
+    equal(session.heldBytes, 0);
   }
 });
 

@@ -164,10 +164,11 @@ function writeText(writer: ByteWriter, text: string): void {
   for (let at = 0; at < text.length; at++) writer.uint8(text.charCodeAt(at));
 }
 
+/** Joined: a text that grows by `+=` keeps an object for each character. */
 function latin1(bytes: Uint8Array): string {
-  let text = "";
-  for (const byte of bytes) text += String.fromCharCode(byte);
-  return text;
+  const characters: string[] = [];
+  for (const byte of bytes) characters.push(String.fromCharCode(byte));
+  return characters.join("");
 }
 
 function fieldBytes([name, value]: HeaderField): number {

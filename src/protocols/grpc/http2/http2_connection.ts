@@ -50,6 +50,8 @@ const SETTINGS = {
   frameSizeMax: 5,
   headerListSizeMax: 6,
 } as const;
+/** What the objects of a stream take. */
+const STREAM_BYTES = 512;
 const SETTING_BYTES = 6;
 const WINDOW_MAX = 0x7fff_ffff;
 /** Streams have windows of their own; the connection's is so wide that it never stops one, and opened again at half. */
@@ -82,6 +84,7 @@ export class Http2Connection {
   readonly #reader: Http2FrameReader;
   readonly #hpack: HpackReader;
   readonly #streams = new Map<number, Http2Stream>();
+  #headerBytes = 0;
   /** Streams that ended last, and whether the peer has ended its side: what it sent before it knew of ours is no fault. */
   readonly #ended = new Map<number, boolean>();
   #lastStreamId = 0;
@@ -118,6 +121,11 @@ export class Http2Connection {
   /** Bytes that came and are no whole frame or header block yet. */
   get heldBytes(): number {
     return this.#reader.heldBytes + (this.#block?.sizeBytes ?? 0);
+  }
+
+  /** What the open streams take, with their headers. */
+  get streamBytes(): number {
+    return this.#streams.size * STREAM_BYTES + this.#headerBytes;
   }
 
   /** The chunk is not looked at after the call. */
@@ -299,6 +307,7 @@ export class Http2Connection {
       onClosed: (closed) => this.#forget(closed),
     });
     this.#streams.set(streamId, stream);
+    this.#headerBytes += stream.headerBytes;
     const isWhole = sizeBytes <= limits.http2HeaderListBytesMax;
     if (isWhole && (faultInRequest(fields) !== null || (isLast && !stream.countBody(0, true)))) {
       return this.#resetStream(stream, "PROTOCOL_ERROR");
@@ -398,7 +407,7 @@ export class Http2Connection {
   }
 
   #forget(stream: Http2Stream): void {
-    this.#streams.delete(stream.id);
+    if (this.#streams.delete(stream.id)) this.#headerBytes -= stream.headerBytes;
     this.#ended.set(stream.id, !stream.isRemoteOpen);
     if (this.#ended.size > 2 * this.#options.limits.grpcCallsMax) {
       this.#ended.delete(this.#ended.keys().next().value!);

@@ -30,7 +30,7 @@ const FIRST_CODE: Uint32Array = new Uint32Array(BITS_MAX + 2);
 
 /** The text, a character for each byte, or null when the bytes are no Huffman code or badly padded. */
 export function decodeHuffman(bytes: Uint8Array): string | null {
-  let text = "";
+  const characters: string[] = [];
   let code = 0;
   let bits = 0;
   for (const byte of bytes) {
@@ -40,10 +40,10 @@ export function decodeHuffman(bytes: Uint8Array): string | null {
       if (bits > BITS_MAX) return null;
       const place = code - FIRST_CODE[bits]!;
       if (place < 0 || place >= FIRST_INDEX[bits + 1]! - FIRST_INDEX[bits]!) continue;
-      text += String.fromCharCode(SYMBOLS[FIRST_INDEX[bits]! + place]!);
+      characters.push(String.fromCharCode(SYMBOLS[FIRST_INDEX[bits]! + place]!));
       code = 0;
       bits = 0;
     }
   }
-  return bits <= PADDING_BITS_MAX && code === 2 ** bits - 1 ? text : null;
+  return bits <= PADDING_BITS_MAX && code === 2 ** bits - 1 ? characters.join("") : null;
 }
