@@ -1,5 +1,7 @@
 import { nodeZlib } from "./late_modules.ts";
+import { LIMITS } from "../../src/base/limits.ts";
 import type { Codec, Compression, OpenedCodec } from "../../src/platform/compression.ts";
+import { Semaphore } from "../../src/storage/semaphore.ts";
 import { blockTooLarge, damagedBlock, unlessTooLarge } from "./damaged_block.ts";
 import { compressLz4, decompressLz4, openLz4 } from "./lz4.ts";
 import { runInSlices } from "./sliced_work.ts";
@@ -14,6 +16,9 @@ const CHUNK_BYTES = 256 * 1024;
  */
 const ZSTD_WINDOW_BITS_MIN = 23;
 const ZSTD_WINDOW_BITS_MAX = 27;
+
+/** Nobody knows a block's size until it is open, so no budget can count it. Only a few may grow at once. */
+const OPENING = new Semaphore(2 * LIMITS.produceConversionsMax);
 
 type Done = (error: Error | null, result: Uint8Array) => void;
 
@@ -64,12 +69,14 @@ async function decompressZlib(codec: ZlibCodec, bytes: Uint8Array, outputBytesMa
   const options = boundedBy(codec, outputBytesMax, CHUNK_BYTES);
   let output: Uint8Array;
   try {
-    output = await call((done) => {
-      if (codec === "gzip") nodeZlib().gunzip(input, options, done);
-      else if (codec === "deflate") {
-        (hasZlibHeader(input) ? nodeZlib().inflate : nodeZlib().inflateRaw)(input, options, done);
-      } else nodeZlib().zstdDecompress(input, options, done);
-    });
+    output = await OPENING.run(() =>
+      call((done) => {
+        if (codec === "gzip") nodeZlib().gunzip(input, options, done);
+        else if (codec === "deflate") {
+          (hasZlibHeader(input) ? nodeZlib().inflate : nodeZlib().inflateRaw)(input, options, done);
+        } else nodeZlib().zstdDecompress(input, options, done);
+      })
+    );
   } catch (thrown) {
     throw zlibFailure(codec, outputBytesMax, thrown);
   }
