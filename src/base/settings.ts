@@ -268,8 +268,10 @@ export interface Settings extends z.output<typeof SETTINGS> {}
 
 /** The defaults, with what is `given` in their place: for a broker inside another program. */
 export function settingsWith(given: Partial<Settings>): Settings {
-  defaults ??= SETTINGS.parse({}, { jitless: true });
-  return { ...defaults, ...given };
+  const defaults: Record<string, unknown> = {};
+  // The same as parsing an empty object, which takes a tenth of a first start.
+  for (const [key, row] of Object.entries(SETTINGS.shape)) {
+    if (row.def.type === "default") defaults[key] = row.def.defaultValue;
+  }
+  return { ...defaults, ...given } as Settings;
 }
-
-let defaults: Settings | undefined;

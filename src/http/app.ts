@@ -29,27 +29,34 @@ export interface HttpApp {
 type Bindings = { Bindings: { readonly app: HttpAppContext; readonly exchange: Exchange } };
 
 const EMPTY_KEY = /^\/v1\/topics\/[^/]+\/keys\/$/;
-const METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE"] as const;
+const METHODS: readonly string[] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 
-/** One for all apps: a test suite starts many brokers, and to compile the routes takes milliseconds. */
-const HONO = withRoutes();
+/** For all apps, by method. To compile the routes takes milliseconds, so each method's wait for its first request. */
+const HONOS = new Map<string, Hono<Bindings>>();
 
-function withRoutes(): Hono<Bindings> {
-  const router = new RegExpRouter<[(...args: never[]) => unknown, unknown]>();
-  const hono = new Hono<Bindings>({ router: router as never, getPath: routePath });
-  for (const route of ROUTES) {
+/** GET's also answers HEAD, and the methods that have no routes. */
+function honoFor(requested: string): Hono<Bindings> {
+  const method = METHODS.includes(requested) ? requested : "GET";
+  let hono = HONOS.get(method);
+  if (hono === undefined) HONOS.set(method, hono = withRoutes(method));
+  return hono;
+}
+
+function withRoutes(method: string): Hono<Bindings> {
+  const hono = new Hono<Bindings>({ router: new RegExpRouter(), getPath: routePath });
+  for (const route of ROUTES.filter((route) => route.method === method)) {
     hono.on(route.method, route.path, (c) => {
       if (route.method === "POST" && route.takesKey !== true) refuseKey(c.req.raw);
       const { app, exchange } = c.env;
       return answerRoute(contextFor(app, route, exchange), route, exchange, c.req.param());
     });
   }
-  hono.get("/openapi.json", (c) => answerJson(c.env.exchange, 200, openApiText()));
+  if (method === "GET") hono.get("/openapi.json", (c) => answerJson(c.env.exchange, 200, openApiText()));
   // Errors are answered in one place, below: Hono's own answers are not problem documents (RFC 9457).
   hono.onError((error) => {
     throw error;
   });
-  hono.notFound((c) => missing(c.env.exchange, (method) => router.match(method, routePath(c.req.raw))[0].length > 0));
+  hono.notFound((c) => missing(c.env.exchange));
   return hono;
 }
 
@@ -84,7 +91,7 @@ export function createHttpApp(options: HttpAppOptions): HttpApp {
       const refused = rules.refuse(request);
       if (refused !== null) throw refused;
       exchange = new Exchange(id, request, context, app.admission.enter());
-      const response = await HONO.fetch(request, { app, exchange });
+      const response = await honoFor(request.method).fetch(request, { app, exchange });
       // Hono has dropped the body of a HEAD, whose length is to be told.
       const whole = exchange.isHead && exchange.body !== null
         ? new Response(asBody(exchange.body), response)
@@ -146,10 +153,10 @@ function challenge(request: Request): string {
 }
 
 /** Another method of a path that there is, or a path that there is not. */
-function missing(exchange: Exchange, hasRoute: (method: string) => boolean): Response {
+function missing(exchange: Exchange): Response {
   const { request, id } = exchange;
   const path = rawPath(request);
-  const methods: string[] = METHODS.filter(hasRoute);
+  const methods = METHODS.filter((method) => honoFor(method).router.match(method, routePath(request))[0].length > 0);
   if (methods.length === 0) {
     throw new SentinelError("unknown_route", `There is nothing at ${path.slice(0, 300)}`);
   }

@@ -5,16 +5,20 @@ import { SentinelError } from "../base/errors.ts";
 /** Reads the query of a URL by one schema. The answer for a URL without a query is computed once. */
 export type QueryReader<Query> = (url: string) => Query;
 
-export function queryReader<Schema extends z.ZodType>(schema: Schema): QueryReader<z.output<Schema>> {
-  let none: z.ZodSafeParseResult<z.output<Schema>> | undefined;
+/** `defaults`: what the schema makes of no query. With them, such a request does not wait for the schema to be built. */
+export function queryReader<Schema extends z.ZodType>(
+  schema: Schema,
+  defaults?: z.output<Schema>,
+): QueryReader<z.output<Schema>> {
   return (url) => {
-    none ??= schema.safeParse({});
     const start = url.indexOf("?");
-    if (none.success && (start === -1 || start === url.length - 1)) return none.data;
-    const parameters = parseQuery(start === -1 ? "" : url.slice(start + 1));
+    const text = start === -1 ? "" : url.slice(start + 1);
+    if (text === "" && defaults !== undefined) return defaults;
+    const parameters = parseQuery(text);
     const parsed = schema.safeParse(parameters);
-    if (parsed.success) return parsed.data;
-    throw faultOf(parsed.error, parameters);
+    if (!parsed.success) throw faultOf(parsed.error, parameters);
+    if (text === "") defaults = parsed.data;
+    return parsed.data;
   };
 }
 

@@ -57,15 +57,16 @@ export const produceBodySchema = z.lazy(() =>
   ])
 );
 
+export const PRODUCE_DEFAULTS = { acks: "all", values: "false" } as const;
 const appendQuerySchema = z.lazy(() =>
   z.strictObject({
-    acks: z.enum(["all", "leader", "none"]).default("all"),
+    acks: z.enum(["all", "leader", "none"]).default(PRODUCE_DEFAULTS.acks),
     partition: partitionText.optional().describe("For records that name none"),
   })
 );
 export const produceQuerySchema = z.lazy(() =>
   appendQuerySchema.unwrap().extend({
-    values: z.enum(["true", "false"]).default("false").describe(
+    values: z.enum(["true", "false"]).default(PRODUCE_DEFAULTS.values).describe(
       "The body has plain values, a record each: a list of them, one a line in NDJSON, or a single one",
     ),
   })
