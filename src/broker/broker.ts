@@ -164,7 +164,7 @@ export class Broker implements BrokerApi {
     };
     const leaders = () => this.leaders;
     const aging = { clock: member?.clusterClock ?? clock };
-    this.#keyed = new KeyedProducing({ ...shared, ...aging, producing, leaders, onError });
+    this.#keyed = new KeyedProducing({ ...shared, ...aging, producing, buffers, leaders, onError });
     this.#fetching = new Fetching({ topics, clock, counters, latency: this.fetchLatency });
     this.#groups = new Groups({ ...shared, ...aging, random: platform.random, settings, leaders, onError });
     this.#keyIndexes = new KeyIndexes(platform, { topics, tree, partitioner, counters, onError });

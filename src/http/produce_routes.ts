@@ -14,9 +14,9 @@ import { problemOf } from "./problem.ts";
 import { queryReader } from "./query.ts";
 import { type BodyRecords, readBodyRecords } from "./produce_body.ts";
 import { type BodyBound, readBody } from "./request_body.ts";
-import { produceQuerySchema, rawQuerySchema } from "./schemas.ts";
+import { PRODUCE_DEFAULTS, produceQuerySchema, rawQuerySchema } from "./schemas.ts";
 
-const readProduceQuery = queryReader(produceQuerySchema);
+const readProduceQuery = queryReader(produceQuerySchema, PRODUCE_DEFAULTS);
 const readRawQuery = queryReader(rawQuerySchema);
 
 /** From the weakest on: an answer about several partitions names what all of them reached. */
@@ -35,21 +35,16 @@ export async function produceRecords(
   const topic = topicOf(path);
   const query = readProduceQuery(exchange.request.url);
   const expectedOffset = expectedOffsetOf(exchange, query.partition);
-  const list = await readBodyRecords(app, exchange, query.values === "true");
-  if (list.count === 0) throw new SentinelError("invalid_record", "There are no records");
-  if (list.count > app.limits.httpRecordsMax) {
-    throw new SentinelError(
-      "too_large",
-      `The request has ${list.count} records or more, and the limit recordsMax is ${app.limits.httpRecordsMax}`,
-      { facts: { limit: app.limits.httpRecordsMax } },
-    );
-  }
-  const records = formRecords(list, query.partition);
-  if (expectedOffset !== undefined) refuseOtherPartitions(list, records, query.partition);
+  // The decoded body may be fifty times its size. It must not stay while the records wait for the disk.
+  const { records, pointerTo } = await readBodyRecords(app, exchange, query.values === "true").then((list) => ({
+    records: formRecords(app, list, query.partition),
+    pointerTo: list.pointerTo,
+  }));
+  if (expectedOffset !== undefined) refuseOtherPartitions(pointerTo, records, query.partition);
   try {
     return await produce(app, exchange, topic, records, produceOptions(query.acks, expectedOffset));
   } catch (thrown) {
-    throw thrown instanceof SentinelError ? withPointersInto(list, thrown) : thrown;
+    throw thrown instanceof SentinelError ? withPointersInto(pointerTo, thrown) : thrown;
   }
 }
 
@@ -103,7 +98,15 @@ function produceOptions(acks: ProduceOptions["acks"], expectedOffset: Offset | u
   return expectedOffset === undefined ? { acks } : { acks, expectedOffset };
 }
 
-function formRecords(list: BodyRecords, partition: PartitionId | undefined): RoutedRecord[] {
+function formRecords(app: HttpAppContext, list: BodyRecords, partition: PartitionId | undefined): RoutedRecord[] {
+  if (list.count === 0) throw new SentinelError("invalid_record", "There are no records");
+  if (list.count > app.limits.httpRecordsMax) {
+    throw new SentinelError(
+      "too_large",
+      `The request has ${list.count} records or more, and the limit recordsMax is ${app.limits.httpRecordsMax}`,
+      { facts: { limit: app.limits.httpRecordsMax } },
+    );
+  }
   const records: RoutedRecord[] = [];
   const faults: FieldFault[] = [];
   for (let index = 0; index < list.count; index++) {
@@ -123,13 +126,13 @@ function formRecords(list: BodyRecords, partition: PartitionId | undefined): Rou
 
 /** With If-Match all records go to the partition whose next offset was named. */
 function refuseOtherPartitions(
-  list: BodyRecords,
+  pointerTo: BodyRecords["pointerTo"],
   records: readonly RoutedRecord[],
   partition: PartitionId | undefined,
 ): void {
   const other = records.findIndex((routed) => routed.partition !== partition);
   if (other === -1) return;
-  const pointer = `${list.pointerTo(other)}/partition`;
+  const pointer = `${pointerTo(other)}/partition`;
   const detail = `With If-Match every record goes to partition ${partition}`;
   throw new SentinelError("invalid_record", detail, { errors: [{ pointer, detail }] });
 }
@@ -245,11 +248,11 @@ function partialResults(outcomes: readonly ProduceOutcome[], recordCount: number
 }
 
 /** The broker counts records from `/records/0`; the body may be a list or one record. */
-function withPointersInto(list: BodyRecords, error: SentinelError): SentinelError {
+function withPointersInto(pointerTo: BodyRecords["pointerTo"], error: SentinelError): SentinelError {
   if (error.errors.length === 0) return error;
   const errors = error.errors.map(({ pointer, detail }) => {
     const match = /^\/records\/([0-9]{1,9})(.*)$/s.exec(pointer);
-    return match === null ? { pointer, detail } : { pointer: list.pointerTo(Number(match[1])) + match[2], detail };
+    return match === null ? { pointer, detail } : { pointer: pointerTo(Number(match[1])) + match[2], detail };
   });
   return new SentinelError(error.code, error.message, { errors, facts: error.facts, cause: error.cause });
 }

@@ -39,6 +39,7 @@ import type {
   WholeTopic,
 } from "../types.ts";
 import { CLUSTER, type Operation } from "../../base/acl_rule.ts";
+import { PendingRecords } from "../produce/pending_records.ts";
 import type { AccessApi } from "./access_api.ts";
 import { AuthorizedGroups } from "./authorized_groups.ts";
 import { notedChanges } from "./noted_changes.ts";
@@ -53,18 +54,21 @@ export class AuthorizedBroker implements BrokerApi {
   readonly rights: Rights;
   readonly #broker: BrokerApi;
   readonly #quotas: Pick<Quotas, "allowanceOf">;
+  readonly #pending: PendingRecords;
   readonly #allowance: Allowance;
 
-  /** `clientId`: as the caller calls itself, if it does. */
+  /** `pending`: of all callers together. `clientId`: as the caller calls itself, if it does. */
   constructor(
     broker: BrokerApi,
     rights: Rights,
     quotas: Pick<Quotas, "allowanceOf"> = NO_QUOTAS,
+    pending = new PendingRecords(),
     clientId = "",
   ) {
     this.#broker = broker;
     this.rights = rights;
     this.#quotas = quotas;
+    this.#pending = pending;
     this.#allowance = quotas.allowanceOf(userOf(rights.principal), clientId);
     this.groups = new AuthorizedGroups(broker.groups, rights, this.#allowance);
     this.keys = {
@@ -94,7 +98,7 @@ export class AuthorizedBroker implements BrokerApi {
   /** The same caller with a client id. */
   withClientId(clientId: string): AuthorizedBroker {
     if (this.#quotas === NO_QUOTAS) return this;
-    return new AuthorizedBroker(this.#broker, this.rights, this.#quotas, clientId);
+    return new AuthorizedBroker(this.#broker, this.rights, this.#quotas, this.#pending, clientId);
   }
 
   // -- Records ------------------------------------------------------------------------------------------------------
@@ -105,7 +109,8 @@ export class AuthorizedBroker implements BrokerApi {
     options: ProduceOptions,
   ): Promise<ProduceOutcome[]> {
     const refused = this.#produceRefusal(topic, () => bytesOf(records));
-    return refused === null ? this.#broker.produceRecords(topic, records, options) : Promise.reject(refused);
+    if (refused !== null) return Promise.reject(refused);
+    return this.#pending.hold(records, () => this.#broker.produceRecords(topic, records, options));
   }
 
   produceOnce(
@@ -115,7 +120,8 @@ export class AuthorizedBroker implements BrokerApi {
     options: ProduceOptions,
   ): Promise<KeyedOutcome> {
     const refused = this.#produceRefusal(topic, () => bytesOf(records));
-    return refused === null ? this.#broker.produceOnce(topic, key, records, options) : Promise.reject(refused);
+    if (refused !== null) return Promise.reject(refused);
+    return this.#pending.hold(records, () => this.#broker.produceOnce(topic, key, records, options));
   }
 
   produceBatch(

@@ -20,6 +20,7 @@ import {
 import { ADMIN } from "../../sasl/secret_file.ts";
 import { Mutex } from "../../storage/mutex.ts";
 import type { BrokerApi } from "../broker_api.ts";
+import { PendingRecords } from "../produce/pending_records.ts";
 import type { Access } from "./access.ts";
 import type { TokenEntry, UserEntry } from "./access_table.ts";
 import { AuthorizedBroker } from "./authorized_broker.ts";
@@ -68,6 +69,7 @@ export class Gate {
   readonly #key: Uint8Array;
   readonly #rightPasswords = new WeakMap<UserEntry, Uint8Array>();
   readonly #passwordChecks = new Mutex();
+  readonly #pending = new PendingRecords();
 
   private constructor(
     options: GateOptions,
@@ -188,7 +190,7 @@ export class Gate {
   #viewOf(rights: Rights, quotas?: Access): AuthorizedBroker {
     const { broker, onDone } = this.#options;
     const noteDone = (what: string): void => onDone?.(`${describePrincipal(rights.principal)} ${what}`);
-    return new AuthorizedBroker(broker, { ...rights, noteDone }, quotas);
+    return new AuthorizedBroker(broker, { ...rights, noteDone }, quotas, this.#pending);
   }
 
   /** By the ACLs that there are at each call: they are looked up again when one has changed. */

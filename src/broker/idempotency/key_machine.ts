@@ -18,6 +18,7 @@ import { assert } from "../../base/assert.ts";
 import { SentinelError } from "../../base/errors.ts";
 import type { PartitionId, ProducerId, TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
+import type { BufferPool } from "../../bytes/buffer_pool.ts";
 import type { InternalLog } from "../../cluster/internal_log.ts";
 import type { Replica } from "../../cluster/replica.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -41,6 +42,7 @@ import { landedOf, outcomesOf, restOf, routeOf, scopedKey, topicIdOf } from "./k
 export interface KeyMachineOptions {
   readonly topics: Topics;
   readonly producing: Producing;
+  readonly buffers: BufferPool;
   readonly clock: Clock;
   readonly counters: BrokerCounters;
   /** Whom to ask what this node cannot do by itself. */
@@ -231,7 +233,7 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
         elsewhere.push(run);
         continue;
       }
-      const batches = buildRun(cuts[at]!, topic.settings, { nowMs }, {
+      const batches = buildRun(cuts[at]!, topic.settings, { nowMs, buffers: this.#options.buffers }, {
         producerId,
         epoch,
         firstSequence: runs[at]![1],

@@ -32,7 +32,8 @@ export function handleProduce(context: HandlerContext, payload: Uint8Array, leas
     : produceBatch(context, request, request.batch, lease);
 }
 
-async function produceRecords(
+/** Not `async`: the decoded list, with all members that are ignored, would stay until the records are stored. */
+function produceRecords(
   context: HandlerContext,
   request: ProduceRequest,
   list: readonly unknown[],
@@ -53,8 +54,8 @@ async function produceRecords(
       : { producer: { producerId: BigInt(producer.id), epoch: 0, sequences: new Map(producer.sequences) } }),
   });
   releaseAfter(outcomes, lease);
-  if (request.acks === "none") return answerNothing(outcomes);
-  return acknowledge((await outcomes).map(ackOf));
+  if (request.acks === "none") return Promise.resolve(answerNothing(outcomes));
+  return outcomes.then((all) => acknowledge(all.map(ackOf)));
 }
 
 async function produceBatch(
