@@ -1,5 +1,5 @@
 /** ACLs and quotas are one thing for the whole cluster, whichever node is asked and whoever is the controller. */
-import { deepEqual, equal, ok } from "node:assert/strict";
+import { deepEqual, equal, ok, throws } from "node:assert/strict";
 import { test } from "node:test";
 import type { Acl } from "../../src/base/acl_rule.ts";
 import { SentinelError } from "../../src/base/errors.ts";
@@ -83,6 +83,26 @@ test("rules survive any order of making, removing, restarts and failovers, and h
       await check(cluster, [...acls.values()], [...quotas.values()], `seed ${seed}, step ${step}`);
     }
   }
+});
+
+test("a node that starts admits no certificate on the word of a controller that has lost its majority", async () => {
+  await using cluster = await TestCluster.start(5, { secretFile: "secret" });
+  const { controller } = cluster.controller.describeCluster();
+  const [node, ...majority] = [1, 2, 3, 4, 5].filter((each) => each !== controller) as [number, ...number[]];
+  await cluster.crashNode(node, "lost", new SeededRandom(1));
+  for (const one of [controller, node]) {
+    for (const other of majority) {
+      cluster.peers.cut(one, other);
+      cluster.peers.cut(other, one);
+    }
+  }
+  const broker = await cluster.startNode(node);
+  const view = (await gateOf(broker)).byCertificate("app", HERE);
+  await cluster.until(() => ![controller, -1].includes(cluster.broker(majority[0]!).describeCluster().controller));
+  throws(() => view.describeTopic("orders"), { code: "not_leader" });
+  cluster.peers.heal();
+  await cluster.until(() => broker.accounts.doubt === null);
+  equal(view.describeTopic("orders"), null);
 });
 
 async function check(cluster: TestCluster, acls: readonly Acl[], quotas: readonly Quota[], when: string) {
