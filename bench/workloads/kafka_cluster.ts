@@ -5,9 +5,9 @@
  * Python with pip. The smoke size needs none of them: our nodes alone, by frames.
  *
  * The client and all nodes share this machine's cores and one disk. `client_alone` is the client's speed against librdkafka's
- * mock broker. It sends batches of 1 MB, so that Kafka syncs seldom. The rows with `frames` have batches of 100 kB, from a
- * client that costs nearly nothing. Those with `16k` have batches of 16 KiB, the default of Kafka's Java client.
- * With `flush.messages=1` Kafka may not keep up with the rate at which latency is
+ * mock broker. It sends batches of 1 MB, so that Kafka syncs seldom. The rows with `frames` have batches of 100 kB (`1m`: of
+ * 1 MB), from a client that costs nearly nothing. Those with `16k` have batches of 16 KiB, the default of Kafka's Java
+ * client. With `flush.messages=1` Kafka may not keep up with the rate at which latency is
  * measured: its figure is then the age of a backlog.
  */
 import { setTimeout as pause } from "node:timers/promises";
@@ -63,13 +63,14 @@ async function runBeside(context: BenchContext): Promise<Figure[]> {
 async function measure(context: BenchContext, kafka: Side, ours: Side): Promise<Figure[]> {
   const synced = { ...kafka, config: { "flush.messages": "1" } };
   const figures = [await memory("idle_mb", kafka.nodes, ours.nodes), await idle(kafka.nodes, ours.nodes)];
-  const byFrames = (side: Side) =>
-    withTopic(side, (_, topic) => produceFrames(context, side.nodes, topic, PRODUCE_SECONDS * 1_000));
+  const byFrames = (records: number) => (side: Side) =>
+    withTopic(side, (_, topic) => produceFrames(context, side.nodes, topic, PRODUCE_SECONDS * 1_000, records));
   const loads: readonly [number, string, (side: Side) => Promise<number>][] = [
     [100, "", (side) => produce(side, 100)],
     [1_000, "", (side) => produce(side, 1_000)],
     [100, "_16k", (side) => produce(side, 100, { "batch.size": 16_384 })],
-    [100, "_frames", byFrames],
+    [100, "_frames", byFrames(1_000)],
+    [100, "_frames_1m", byFrames(9_000)],
   ];
   for (const [bytes, client, load] of loads) {
     context.progress(`produce ${bytes} B`);
@@ -129,10 +130,15 @@ function produce(side: Side, bytes: number, client = {}): Promise<number> {
   });
 }
 
-/** Records of 100 B a second, in requests that lie ready: 1,000 records each, five in flight on one connection. */
-async function produceFrames(context: BenchContext, nodes: Nodes, topic: string, durationMs: number): Promise<number> {
+/** Records of 100 B a second, in requests that lie ready: `records` in each, five in flight on one connection. */
+async function produceFrames(
+  context: BenchContext,
+  nodes: Nodes,
+  topic: string,
+  durationMs: number,
+  records: number,
+): Promise<number> {
   const { network, clock } = context.platform;
-  const records = 1_000;
   const frame = produceRequest(topic, 0, makeBatch(records, 100).bytes);
   const connections = await Promise.all(nodes.map(({ port }) => KafkaConnection.open(network, port)));
   try {
@@ -203,7 +209,7 @@ async function runSmoke(context: BenchContext): Promise<Figure[]> {
     const connection = await KafkaConnection.open(context.platform.network, nodes[0]!.port);
     holdGood("createTopics", await connection.ask(createTopicRequest("smoke", 1, {}, NODES)));
     connection.close();
-    const perSecond = await produceFrames(context, nodes, "smoke", 100);
+    const perSecond = await produceFrames(context, nodes, "smoke", 100, 1_000);
     return [loneFigure({ workload: WORKLOAD, figure: "frames_records_per_s", unit: "1/s" }, perSecond)];
   } finally {
     await stopAll(nodes);
