@@ -23,7 +23,7 @@ export const LIMITS = {
 
   /** A native or Kafka frame: Kafka's socket.request.max.bytes. */
   frameBytesMax: 100 * MIB,
-  /** Before credentials are checked: Kafka's sasl.server.max.receive.size. gRPC: what it may hold. */
+  /** Before credentials are checked: Kafka's sasl.server.max.receive.size. */
   frameBytesBeforeHelloMax: 512 * KIB,
   /** Requests of one connection that are in work at once; more are not read from the socket. */
   connectionRequestsInWorkMax: 64,
@@ -64,7 +64,7 @@ export const LIMITS = {
   tlsFileBytesMax: 1 * MIB,
   /** From the first byte of a frame to its last: a peer that drips holds its buffer no longer than this. */
   frameReadMsMax: 30_000,
-  /** What a connection may send before it has signed in: Kafka's sasl.server.max.receive.size. */
+  /** What a connection may send (gRPC: hold) before it has signed in: Kafka's sasl.server.max.receive.size. */
   signInBytesMax: 512 * 1024,
   /** The same while a quarter of `binaryBytesMax` is in use: else a thousand strangers would take all of it. */
   crowdedSignInBytesMax: 8 * 1024,

@@ -31,7 +31,7 @@ type Bindings = { Bindings: { readonly app: HttpAppContext; readonly exchange: E
 const EMPTY_KEY = /^\/v1\/topics\/[^/]+\/keys\/$/;
 const METHODS: readonly string[] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 
-/** For all apps, by method. To compile the routes takes milliseconds, so each method's wait for its first request. */
+/** For all apps, by method. Each is made at its first request, since to compile routes takes milliseconds. */
 const HONOS = new Map<string, Hono<Bindings>>();
 
 /** GET's also answers HEAD, and the methods that have no routes. */
