@@ -51,8 +51,7 @@ export async function killCoordinators(startReader: StartReader): Promise<void> 
       ends[partition] = Number(baseOffset) + 1;
     }
     while (committed.some((offset, partition) => offset < ends[partition]!)) {
-      const [positions] = await admin.fetchOffsets({ groupId: GROUP, topics: [TOPIC] });
-      for (const { partition, offset } of positions!.partitions) {
+      for (const { partition, offset } of await positionsOf(admin)) {
         assert.ok(Number(offset) >= committed[partition]!, `${partition} went back to ${offset} from ${committed}`);
         committed[partition] = Number(offset);
       }
@@ -71,6 +70,16 @@ export async function killCoordinators(startReader: StartReader): Promise<void> 
   }
   await producer.disconnect();
   await admin.disconnect();
+}
+
+/** None while the coordinator moves or loads. kafkajs does not ask again by itself. */
+async function positionsOf(admin: kafkajs.Admin): Promise<readonly kafkajs.PartitionOffset[]> {
+  try {
+    return (await admin.fetchOffsets({ groupId: GROUP, topics: [TOPIC] }))[0]!.partitions;
+  } catch (thrown) {
+    if (thrown instanceof kafkajs.KafkaJSProtocolError && thrown.retriable) return [];
+    throw thrown;
+  }
 }
 
 async function coordinatorOf(admin: kafkajs.Admin, cluster: ClusterProcesses): Promise<NodeProcess> {
