@@ -170,7 +170,9 @@ def stop():
     equal(next(following).value, b"v")
     watching = health_pb2_grpc.HealthStub(channel).Watch(health_pb2.HealthCheckRequest(), timeout=WAIT_S_MAX)
     next(watching)
-    unread = consume("slow")
+    # A window that grows may take the whole topic before the stop, and the stream then ends with OK.
+    narrow = grpc.insecure_channel(ADDRESS, options=[("grpc.http2.bdp_probe", 0)])
+    unread = rpc.SentinelStub(narrow).Consume(pb.ConsumeRequest(topic="slow"), timeout=WAIT_S_MAX)
     next(unread)
     threading.Timer(0.2, lambda: os.kill(PROCESS_ID, signal.SIGTERM)).start()
     for name, call in [("follow", following), ("watch", watching), ("unread", unread)]:
