@@ -68,7 +68,7 @@ export class UploadedSegments {
       compacted: segment.hasGaps ? {} : null,
       file: { readAt: (position, into) => this.#cache.readAt(object, position, into, behind) },
       rebuildIndexes: () => Promise.reject(corruption(logPath, 0, "a batch is not the one that the index names")),
-    }, { checksAgain: true });
+    });
   }
 
   #makeRoom(name: string, entries: number): void {

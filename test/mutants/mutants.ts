@@ -73,8 +73,8 @@ export const MUTANTS: readonly Mutant[] = [
   ]),
   mutant("checksum not verified on read", "roll clean_stop", [
     READER,
-    `const verifyCrc = !this.#verified.covers(position, position + 1);`,
-    `const verifyCrc = false;`,
+    `{ verifyCrc: true,`,
+    `{ verifyCrc: false,`,
   ]),
   mutant("epoch not verified on read", "truncate", [
     FILES,

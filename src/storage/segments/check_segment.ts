@@ -42,7 +42,6 @@ export async function checkCompacted(segment: Segment): Promise<void> {
   const isAsCompacted = compacted !== null && summary.isOf(compacted);
   const fault = end.fault ?? (isAsCompacted ? null : "its batches are not those that compaction wrote");
   if (fault !== null) throw corruption(segment.logPath, end.position, fault);
-  segment.reader.noteVerified(0, sizeBytes);
 }
 
 function checkCompactedSize(segment: Segment, { endOffset, sizeBytes }: CompactedSegment): void {

@@ -56,8 +56,7 @@ export class LogScrubber implements Scrubbing {
     const found = await this.#read(segment, pace);
     if (found === null || !this.#isSealed(segment)) return null;
     if (found.length > 0 && cuts !== storage.cuts) return null;
-    const first = found.find(({ path }) => path === segment.logPath);
-    if (first !== undefined) segment.distrustFrom(first.position);
+    if (found.some(({ path }) => path === segment.logPath)) segment.distrust();
     const isIndexWrong = found.some(({ path }) => path !== segment.logPath);
     const areIndexesMended = isIndexWrong && await this.#mend(segment);
     if (!this.#isSealed(segment)) return null;

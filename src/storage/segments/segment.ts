@@ -201,7 +201,6 @@ export class Segment {
   noteReplayed(batch: RecordBatch, position: number, indexIntervalBytes: number): void {
     this.sizeBytes = position;
     this.noteAppended(batch, indexIntervalBytes);
-    this.reader.noteVerified(position, position + batch.sizeBytes);
   }
 
   /** The largest timestamp of the first batch, for `segment.ms`; read from the file when replay began behind it. */
@@ -234,9 +233,9 @@ export class Segment {
     this.compacted = compacted;
   }
 
-  /** Marks everything from `position` on as unverified. A read there checks it again and reports the damage. */
-  distrustFrom(position: number): void {
-    this.reader.truncateFrom(position);
+  /** The scrubber has found corruption: the next read checks a compacted segment against its summary again. */
+  distrust(): void {
+    this.reader.forgetHints();
     if (this.compacted === null) return;
     this.#isCompactedChecked = false;
     this.#loaded = false;
@@ -312,7 +311,6 @@ export class Segment {
     this.indexes.adopt(rebuilt.indexes);
     this.maxTimestamp = rebuilt.maxTimestamp;
     this.maxTimestampOffset = rebuilt.maxTimestampOffset;
-    this.reader.noteVerified(0, this.sizeBytes);
     this.reader.forgetHints();
     this.#loaded = true;
     try {
@@ -329,7 +327,7 @@ export class Segment {
   async truncateFrom(position: number, endOffset: Offset): Promise<void> {
     await this.file.truncate(position);
     this.indexes.truncateFrom(position, endOffset);
-    this.reader.truncateFrom(position);
+    this.reader.forgetHints();
     this.sizeBytes = position;
     this.endOffset = endOffset;
     this.#takeLargest();

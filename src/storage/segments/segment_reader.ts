@@ -7,7 +7,6 @@ import type { RecordBatch } from "../../records/record_batch.ts";
 import { corruption } from "../corruption.ts";
 import { scanSegment } from "./scan_segment.ts";
 import type { Segment } from "./segment.ts";
-import { VerifiedRegions } from "./verified_regions.ts";
 
 /** Offsets where a reader will probably go on, with their positions: a reader in sequence needs no index lookup. */
 const READ_HINTS_MAX = 32;
@@ -27,25 +26,10 @@ export interface ReadSegment
 
 export class SegmentReader {
   readonly #segment: ReadSegment;
-  readonly #checksAgain: boolean;
-  readonly #verified = new VerifiedRegions();
   readonly #hints = new Map<Offset, number>();
 
-  /** `checksAgain`: bytes that were right once may come over a network the next time. */
-  constructor(segment: ReadSegment, { checksAgain = false } = {}) {
-    this.#checksAgain = checksAgain;
+  constructor(segment: ReadSegment) {
     this.#segment = segment;
-  }
-
-  /** These bytes were checked by somebody else. */
-  noteVerified(start: number, end: number): void {
-    this.#verified.add(start, end);
-  }
-
-  /** Other bytes will stand from `position` on. */
-  truncateFrom(position: number): void {
-    this.#verified.truncateFrom(position);
-    this.#hints.clear();
   }
 
   forgetHints(): void {
@@ -54,7 +38,7 @@ export class SegmentReader {
 
   /**
    * Whole batches from the one that holds `from`, below `upTo`, up to about `maxBytes`, within this segment. Each is
-   * checked before it is returned, once per process and region. Empty only when that batch ends above `upTo`. In a gap
+   * checked before it is returned, on every read. Empty only when that batch ends above `upTo`. In a gap
    * that compaction has left, the next batch comes; the last batch of a compacted segment always ends where it does.
    *
    * They lie in one buffer, whose memory is free as soon as each of them was released; one that is not keeps it.
@@ -184,8 +168,7 @@ export class SegmentReader {
     expectedOffset: Offset | null,
   ): RecordBatch | string | null {
     const segment = this.#segment;
-    const verifyCrc = !this.#verified.covers(position, position + 1);
-    const batch = parseRecordBatch(piece, at, { verifyCrc, batchBytesMax: LIMITS.batchBytesMax });
+    const batch = parseRecordBatch(piece, at, { verifyCrc: true, batchBytesMax: LIMITS.batchBytesMax });
     if (isBatchFault(batch)) {
       return batch.fault === "short" && position - at + piece.length < segment.sizeBytes ? null : batch.detail;
     }
@@ -197,7 +180,6 @@ export class SegmentReader {
     if (expectedOffset !== null && batch.baseOffset !== expectedOffset && !mayHaveGaps) {
       return `offset ${batch.baseOffset} where ${expectedOffset} is due`;
     }
-    if (verifyCrc && !this.#checksAgain) this.#verified.add(position, position + batch.sizeBytes);
     return batch;
   }
 
