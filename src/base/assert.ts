@@ -4,7 +4,7 @@
  * faults are `SentinelError`s.
  */
 
-/** Thrown when one of the program's own rules does not hold. Nothing catches it to go on. */
+/** Thrown when one of the program's own rules does not hold. It ends the process, or takes the affected replica offline. */
 export class AssertionError extends Error {
   override readonly name = "AssertionError";
 }

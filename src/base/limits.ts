@@ -485,6 +485,11 @@ export const LIMITS = {
   /** Appends on their way to one follower that it has not answered yet. Above it the follower gets heartbeats only. */
   raftWindowBytesMax: 4 * MIB,
   raftWindowAppendsMax: 256,
+  /**
+   * Raft: repair requests, one per heartbeat, that a suspect replica sends before it concludes that the leader runs an
+   * older version and forces an election. High enough that message loss does not reach it.
+   */
+  raftRepairRequestsMax: 12,
 
   /** `node-state`: 512 bytes for each replica of a node, in steps that double; as many again may wait for removal. */
   slotFileBytesMax: 256 * MIB,

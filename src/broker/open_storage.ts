@@ -7,7 +7,8 @@ import type { Settings } from "../base/settings.ts";
 import { ClusterMember } from "../cluster/cluster_member.ts";
 import { METADATA_LOG_SETTINGS, MetadataLog } from "../cluster/metadata_log.ts";
 import { NodeTree } from "../cluster/node_tree.ts";
-import { PartitionStore } from "../cluster/partition_store.ts";
+import { OfflineReplica } from "../cluster/offline_replica.ts";
+import { METADATA_GROUP, PartitionStore } from "../cluster/partition_store.ts";
 import type { Platform } from "../platform/platform.ts";
 import { raiseFormat, storeIdentity } from "../storage/data_directory.ts";
 import type { DataDirectory } from "../storage/data_directory.ts";
@@ -25,6 +26,8 @@ import { TopicTable } from "./topics/topic_table.ts";
 import { Topics } from "./topics/topics.ts";
 import type { OpenReport } from "./topics/topics.ts";
 import type { BrokerHooks } from "./types.ts";
+
+const METADATA_REPLICA_SETTINGS = { durability: "fsync", log: METADATA_LOG_SETTINGS } as const;
 
 export interface OpenStorage {
   readonly topics: Topics;
@@ -45,7 +48,7 @@ export async function openStorage(
   { disk, clock, random }: Platform,
   settings: Settings,
   directory: DataDirectory,
-  { cluster, onError, onFirstAcl, ruleOf, tier }: BrokerHooks,
+  { cluster, onError, log, onFirstAcl, ruleOf, tier }: BrokerHooks,
 ): Promise<OpenStorage> {
   const { data: path, flushIntervalMs, partitions: partitionsDefault, durability, segmentBytesMin } = settings;
   const { directoryId } = directory;
@@ -54,18 +57,18 @@ export async function openStorage(
   if (state.wasLost && !wasOld) {
     onError?.(new SentinelError("storage_error", `${path}/${NODE_STATE_FILE} is missing or damaged, and is made anew`));
   }
-  const member = cluster === undefined ? null : new ClusterMember(cluster, state, { clock, random });
+  const member = cluster === undefined ? null : new ClusterMember(cluster, state, { clock, random, onError, log });
   const node = { node: settings.nodeId, clock, random, state, member };
   const told = onError === undefined ? {} : { onError };
   const tree = new NodeTree({ disk, clock, path, directoryId, memtableBytes: settings.treeMemtableBytes, ...told });
   const replicated = { member, pastOf: tier?.pastOf, ...(ruleOf === undefined ? {} : { ruleOf }) };
-  const store = new PartitionStore({ ...node, disk, path, flushIntervalMs, tree, ...replicated });
+  const store = new PartitionStore({ ...node, disk, path, flushIntervalMs, tree, log, ...replicated });
   let topics: Topics | null = null;
   try {
-    await tree.openExisting();
-    const log = await store.openMetadataLog(directory.isNew, { durability: "fsync", log: METADATA_LOG_SETTINGS });
+    await store.openLsmStore();
+    const metadataReplica = await store.openMetadataLog(directory.isNew, METADATA_REPLICA_SETTINGS);
     if (directory.isNew) await storeIdentity(disk, path, directory);
-    const metadata = new MetadataLog(log, clock);
+    const metadata = new MetadataLog(metadataReplica, clock);
     const producerIds = new ProducerIds(metadata, clock.nowMs());
     const access = new Access({
       metadata,
@@ -86,6 +89,7 @@ export async function openStorage(
     const [local, changes] = [new LocalPartitions(parts), new TopicChanges(parts)];
     const controller = new TopicController({ metadata, local, changes, isAlone: member === null });
     topics = new Topics({ ...parts, local, changes, controller });
+    if (member !== null) repairFromPeers({ member, store, tree, metadata, local });
     const tables = new MetadataTables({ table, producerIds, access, nodes });
     await metadata.follow((records) => {
       tables.apply(records);
@@ -96,6 +100,7 @@ export async function openStorage(
     if (tier !== undefined) tier.topics = topics;
     const report = await local.open();
     metadata.keepShort(tables);
+    if (metadataReplica instanceof OfflineReplica) report.offline.push(metadataReplica.failure);
     return { topics, metadata, producerIds, access, member, nodes, tree, state, report };
   } catch (thrown) {
     // The caller may try again in this process.
@@ -103,6 +108,21 @@ export async function openStorage(
     await closeBelowTopics({ tree, member, state });
     throw thrown;
   }
+}
+
+/** Connects the parts that detect corruption with those that rebuild replicas. */
+function repairFromPeers({ member, store, tree, metadata, local }: {
+  readonly member: ClusterMember;
+  readonly store: PartitionStore;
+  readonly tree: NodeTree;
+  readonly metadata: MetadataLog;
+  readonly local: LocalPartitions;
+}): void {
+  tree.onCorruption = (error) => local.onLsmCorruption(error);
+  member.onRebuild = (group) => {
+    if (group === METADATA_GROUP) metadata.rebuild(() => store.rebuildMetadataLog(METADATA_REPLICA_SETTINGS));
+    else local.rebuild(group);
+  };
 }
 
 /** For whoever has opened it without a broker. */

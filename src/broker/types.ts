@@ -316,6 +316,8 @@ export interface BrokerCounters {
 /** Events of a broker that belong to no request. */
 export interface BrokerHooks {
   readonly onError?: (error: SentinelError) => void;
+  /** Events for the broker's log that are not errors. */
+  readonly log?: (level: "info" | "warn", message: string) => void;
   /** Since this moment users may do only what ACLs allow. */
   readonly onFirstAcl?: () => void;
   /** The data directory is there and is ours. */

@@ -17,6 +17,7 @@ import type { LogPast, LogPresent } from "../cluster/log_past.ts";
 import { notLeader, outOfRange } from "../cluster/replica.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import { Mutex } from "../storage/mutex.ts";
+import { isCorruption } from "../storage/corruption.ts";
 import { retentionPoint } from "../storage/retention_point.ts";
 import type { Segment } from "../storage/segments/segment.ts";
 import type { BucketTier } from "./bucket_tier.ts";
@@ -275,7 +276,10 @@ export class PartitionPast implements LogPast {
     const upload = this.#upload;
     const { starts } = log.epochs.below(segment.endOffset);
     const target = { bucket, folder: this.#folder, name: upload.name, nowMs: clock.nowMs() };
-    const done = upload.done ??= await uploadSegment(storage, segment, target);
+    const done = upload.done ??= await uploadSegment(storage, segment, target).catch((thrown: unknown) => {
+      if (isCorruption(thrown) && storage.segments.includes(segment)) replica.onCorruption(thrown);
+      throw thrown;
+    });
     await this.#change((manifest) => {
       const due = endOf(manifest);
       if (!isYoung(upload) || due < this.localStartOffset || due >= done.endOffset) return manifest;

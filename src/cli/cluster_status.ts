@@ -3,6 +3,7 @@ import { formatAddress } from "../base/address.ts";
 import { INTERNAL_TOPICS } from "../broker/coordinator/internal_topics.ts";
 import { REPLICAS_DEFAULT } from "../broker/topics/replica_count.ts";
 import type { NativeClient } from "../client/native_client.ts";
+import { METADATA_TOPIC } from "../cluster/partition_store.ts";
 import type { ClusterStatusReply } from "../protocols/native/wire/placement_messages.ts";
 import type { MetadataReply, TopicMetadata } from "../protocols/native/wire/replies.ts";
 import type { Output } from "./output.ts";
@@ -32,7 +33,7 @@ export async function showStatus(output: Output, client: NativeClient): Promise<
       .filter(([, replicas]) => replicas < REPLICAS_DEFAULT);
     showList(output, "Topics with too few replicas to bear any stop", ["TOPIC", "REPLICAS"], few);
   }
-  return isSafe && metadata.controller >= 0;
+  return isSafe && metadata.controller >= 0 && status.troubles.every(({ topic }) => topic !== METADATA_TOPIC);
 }
 
 export function showMoves(output: Output, title: string, moves: ClusterStatusReply["moves"]): void {

@@ -1,22 +1,22 @@
 /** This node's part in the cluster: its replicas' groups and votes, and what it knows of the other nodes. */
-import { type NodeId, type PartitionId, partitionName } from "../base/ids.ts";
+import { PlatformError } from "../base/errors.ts";
+import { type NodeId, type Offset, type PartitionId, partitionName } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
 import type { Founder } from "../storage/data_directory.ts";
-import type { StoredReplica } from "../storage/node_state.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import { ClusterClock } from "./cluster_clock.ts";
 import type { ClusterNode, PeerAddress } from "./cluster_node.ts";
 import { ClusterView } from "./cluster_view.ts";
 import type { CommitRule } from "./commit_rule.ts";
-import { GroupDriver } from "./group_driver.ts";
+import { GroupDriver, type GroupDriverOptions } from "./group_driver.ts";
 import type { VoteStore } from "./vote_store.ts";
 import type { PeerEvents, Peers } from "./peers.ts";
 import type { Replica } from "./replica.ts";
 import { ReplicatedLog } from "./replicated_log.ts";
 
-export interface ClusterMemberOptions {
+export interface ClusterMemberOptions extends Pick<GroupDriverOptions, "onError" | "log"> {
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -30,6 +30,8 @@ export interface ReplicatedPartition {
 }
 
 export class ClusterMember {
+  /** Called when a lost replica can be rebuilt, with `<topic id>-<partition>`. See `GroupDriver.markLost`. */
+  onRebuild: (group: string) => void = () => {};
   readonly node: NodeId;
   readonly founders: readonly Founder[];
   readonly view: ClusterView;
@@ -42,7 +44,8 @@ export class ClusterMember {
   #nodes: readonly NodeId[];
   #metadata: CommitRule | null = null;
 
-  constructor(cluster: ClusterNode, votes: VoteStore, { clock, random }: ClusterMemberOptions) {
+  constructor(cluster: ClusterNode, votes: VoteStore, options: ClusterMemberOptions) {
+    const { clock } = options;
     const { directory, founders, peers } = cluster;
     this.#cluster = cluster;
     this.#votes = votes;
@@ -56,7 +59,8 @@ export class ClusterMember {
     this.clusterClock = new ClusterClock(clock, others.map(({ id }) => id), peers);
     // After a crash the metadata are older than they were: a leader would undo the moves that it has forgotten.
     const knowsMembers = (): boolean => this.#metadata?.isCurrent ?? true;
-    this.#driver = new GroupDriver({ node: this.node, clock, random, votes, peers, knowsMembers });
+    const onRebuild = (group: string): void => this.onRebuild(group);
+    this.#driver = new GroupDriver({ ...options, node: this.node, votes, peers, knowsMembers, onRebuild });
   }
 
   /** The nodes that take new replicas: all of the cluster but those that leave it. */
@@ -97,9 +101,14 @@ export class ClusterMember {
     return this.#cluster.directory.hasJoined === true;
   }
 
-  /** See `GroupDriver.onLeaderOf`. */
-  onLeaderOf({ topicId, partition }: Pick<ReplicatedPartition, "topicId" | "partition">, heard: () => void): void {
-    this.#driver.onLeaderOf(partitionName(topicId, partition), heard);
+  /** Whether the directory was opened by `sentinel cluster recover`. No peer can repair anything then. */
+  get isRecovering(): boolean {
+    return this.#cluster.isRecovering === true;
+  }
+
+  /** See `GroupDriver.markLost`. */
+  markLost(group: string, committedOffset: Offset): void {
+    this.#driver.markLost(group, committedOffset);
   }
 
   /**
@@ -115,7 +124,7 @@ export class ClusterMember {
     const { epoch = 0, voters = null } = this.#votes.get(group.id) ?? {};
     const isAlone = nodes.length === 1 && nodes[0] === this.node && (voters ?? began).length === 1;
     if (isAlone && epoch === 0 && log.epochs.latest <= 0) return null;
-    if (this.#cluster.goesOnAlone !== undefined) this.#recover(this.#votes.get(group.id)!, log);
+    if (this.#cluster.goesOnAlone !== undefined) this.#recover(group.id, log);
     const rule = this.#driver.join(group, log, nodes, began);
     // Only the metadata log joins without nodes: it names them itself.
     if (nodes.length === 0) this.#metadata = rule;
@@ -123,9 +132,20 @@ export class ClusterMember {
   }
 
   /** Appends what no leader would: a voter set that no majority of the old one has agreed to. */
-  #recover({ epoch, incarnation, voters }: StoredReplica, log: PartitionLog): void {
+  #recover(group: string, log: PartitionLog): void {
+    const { epoch, votedFor, incarnation, voters, integrity, minEndOffset = 0 } = this.#votes.get(group)!;
     const raftLog = new ReplicatedLog(log, voters, this.#clock);
-    if (!this.#cluster.goesOnAlone!(raftLog.voters.map(({ node }) => node))) return;
+    const nodes = raftLog.voters.map(({ node }) => node);
+    const isAlone = this.#cluster.goesOnAlone!(nodes);
+    const waitsForLost = integrity === "suspect" && log.endOffset >= minEndOffset &&
+      nodes.some((node) => this.#cluster.lostNodes?.includes(node));
+    if (isAlone || waitsForLost) {
+      // The operator has accepted this log as it is. If the write fails, the recovery can be repeated.
+      this.#votes.put(group, { epoch, votedFor, incarnation, voters }).catch((thrown: unknown) => {
+        if (!(thrown instanceof PlatformError)) throw thrown;
+      });
+    }
+    if (!isAlone) return;
     raftLog.appendVoters(Math.max(epoch, log.epochs.latest) + LIMITS.recoveryEpochs, [{
       node: this.node,
       incarnation,

@@ -42,6 +42,12 @@ export interface CommitRule {
   /** False: this replica gets the log, and counts in no majority. */
   readonly isVoter?: boolean;
   /** See `Replica`. */
+  readonly isSuspect?: boolean;
+  /** See `Replica`. */
+  readonly isLost?: boolean;
+  /** See `Replica`. */
+  onCorruption?(error: SentinelError): void;
+  /** See `Replica`. */
   setMembers?(nodes: readonly NodeId[], observers?: readonly NodeId[]): void;
   /** What a leader knows of the other replicas. */
   readonly followers?: readonly Pick<Progress, "replica" | "matchOffset" | "caughtUpMs">[];

@@ -2,13 +2,14 @@
  * Runs the Raft groups of a node: one for each partition that has several replicas. It gives them time and messages,
  * stores their votes before anything that rests on them leaves, and feeds the followers from the log.
  */
+import { AssertionError } from "../base/assert.ts";
 import { PlatformError, SentinelError } from "../base/errors.ts";
 import { type Epoch, isSameReplica, type NodeId, type Offset, type ReplicaId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Lease } from "../bytes/lease.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
-import { changesLog, isLeaders, type RaftMessage } from "../raft/messages.ts";
+import { type AppendEntries, changesLog, isLeaders, type RaftMessage } from "../raft/messages.ts";
 import { nextVoters } from "../raft/next_voters.ts";
 import type { AppendRange, Progress } from "../raft/progress.ts";
 import { isIn, isMajority } from "../raft/quorum.ts";
@@ -19,12 +20,13 @@ import type { StoredReplica } from "../storage/node_state.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import type { CommitRule, PartitionMembers } from "./commit_rule.ts";
 import { fillGaps } from "./fill_gaps.ts";
+import { LostReplica } from "./lost_replica.ts";
 import { MajorityWaits } from "./majority_waits.ts";
 import type { Peers } from "./peers.ts";
 import { batchesOf, decodeRaftFrame } from "./raft_frames.ts";
 import { RaftOutbox } from "./raft_outbox.ts";
 import { ReplicatedLog } from "./replicated_log.ts";
-import { firstReplica, newReplica, type VoteStore } from "./vote_store.ts";
+import { firstReplica, isSoleVoter, newReplica, type VoteStore } from "./vote_store.ts";
 
 /** A group: for other nodes, and for people. */
 export interface GroupName {
@@ -41,6 +43,12 @@ export interface GroupDriverOptions {
   readonly peers: Pick<Peers, "hasRoom" | "send">;
   /** False: what this node says of where replicas belong may be out of date, so no voters are changed. */
   readonly knowsMembers?: () => boolean;
+  /** A lost replica of the group with this id has heard from a leader: its log should be rebuilt and `join` again. */
+  readonly onRebuild?: (group: string) => void;
+  /** A replica has gone offline: `storage_error` for corruption, `internal` for a violated invariant. */
+  readonly onError?: ((error: SentinelError) => void) | undefined;
+  /** For the broker's log. */
+  readonly log?: ((level: "info" | "warn", message: string) => void) | undefined;
 }
 
 /** What the members of all groups have in common. */
@@ -51,8 +59,8 @@ interface MemberOptions extends GroupDriverOptions {
 export class GroupDriver {
   readonly #options: MemberOptions;
   readonly #members = new Map<string, GroupMember>();
-  /** Groups whose log this node has lost: whom to tell that their leader speaks to it, and until when it should have. */
-  readonly #lost = new Map<string, { readonly heard: () => void; readonly untilMs: number }>();
+  /** Groups whose log this node has lost, and the time by which a leader should have made contact. */
+  readonly #lost = new Map<string, { readonly replica: LostReplica; readonly untilMs: number }>();
   #timer: Cancel | null = null;
 
   constructor(options: GroupDriverOptions) {
@@ -66,7 +74,9 @@ export class GroupDriver {
   join(group: GroupName, log: PartitionLog, nodes: readonly NodeId[], began = nodes): CommitRule {
     const stored = this.#options.votes.get(group.id) ?? firstReplica(began);
     const onClose = (): void => void this.#members.delete(group.id);
-    const member = new GroupMember(group, { log, nodes, stored, onClose }, this.#options);
+    const onLost = (): void => this.markLost(group.id, log.committedOffset);
+    const member = new GroupMember(group, { log, nodes, stored, onClose, onLost }, this.#options);
+    this.#lost.delete(group.id);
     this.#members.set(group.id, member);
     this.#timer ??= this.#options.clock.after(LIMITS.raftTickMs, () => this.#tick());
     return member;
@@ -83,21 +93,24 @@ export class GroupDriver {
   receive(from: NodeId, bytes: Uint8Array, lease: Lease | null = null): void {
     for (const { group, fromIncarnation, toIncarnation, message } of decodeRaftFrame(bytes)) {
       for (const batch of batchesOf(message)) batch.lieIn(lease);
-      const member = this.#members.get(group);
-      if (member !== undefined) member.receive({ node: from, incarnation: fromIncarnation }, toIncarnation, message);
-      else if (isLeaders(message)) this.#hearLeader(group);
+      const replica = this.#members.get(group) ?? this.#lost.get(group)?.replica;
+      replica?.receive({ node: from, incarnation: fromIncarnation }, toIncarnation, message);
     }
   }
 
-  #hearLeader(group: string): void {
-    const lost = this.#lost.get(group);
-    this.#lost.delete(group);
-    lost?.heard();
-  }
-
-  /** Calls `heard` once, when a leader tells this node of a group that has no log here: then others have all of it. */
-  onLeaderOf(group: string, heard: () => void): void {
-    this.#lost.set(group, { heard, untilMs: electedUntilMs(this.#options.clock) });
+  /**
+   * This node's log of the group is corrupt or missing. `onRebuild` is called when a leader makes contact; see
+   * `LostReplica`. `committedOffset`: how far the lost log is known to have been committed, or 0.
+   */
+  markLost(group: string, committedOffset: Offset): void {
+    const { votes, outbox, clock, onRebuild } = this.#options;
+    const replica = new LostReplica({
+      ...{ group, votes, committedOffset },
+      send: (to, fromIncarnation, message) =>
+        outbox.send(to.node, { group, fromIncarnation, toIncarnation: to.incarnation, message }),
+      onLeader: () => onRebuild?.(group),
+    });
+    this.#lost.set(group, { replica, untilMs: electedUntilMs(clock) });
   }
 
   /** The process on that node has ended: its connections have closed, and new ones are refused. */
@@ -133,6 +146,7 @@ export class GroupDriver {
     this.#timer?.();
     this.#timer = null;
     this.#members.clear();
+    this.#lost.clear();
   }
 }
 
@@ -141,6 +155,8 @@ interface JoiningReplica {
   readonly nodes: readonly NodeId[];
   readonly stored: StoredReplica;
   readonly onClose: () => void;
+  /** The log has turned out to be corrupt. */
+  readonly onLost: () => void;
 }
 
 /** The commit rule of a partition with several replicas. */
@@ -155,6 +171,7 @@ class GroupMember implements CommitRule {
   readonly #raftLog: ReplicatedLog;
   readonly #options: MemberOptions;
   readonly #onClose: () => void;
+  readonly #onLost: () => void;
   #group: RaftGroup;
   /** While a vote is stored, messages wait. More than so many are dropped, as a network may do. */
   #waiting: (() => void)[] | null = null;
@@ -183,9 +200,14 @@ class GroupMember implements CommitRule {
   readonly #confirmations = new MajorityWaits();
   /** What `onRole` told last. */
   #told: Pick<CommitRule, "epoch" | "leader" | "isLeader"> = { epoch: 0, leader: null, isLeader: false };
+  /** The leader epoch in which the log was last seen empty; see `#mayMissTombstones`. */
+  #emptyInEpoch: Epoch = -1;
   #isClosed = false;
+  /** Closed because of corruption or a violated invariant. */
+  #isOffline = false;
 
-  constructor({ id, name }: GroupName, { log, nodes, stored, onClose }: JoiningReplica, options: MemberOptions) {
+  constructor({ id, name }: GroupName, joining: JoiningReplica, options: MemberOptions) {
+    const { log, nodes, stored, onClose, onLost } = joining;
     const { node, clock, random } = options;
     this.#id = id;
     this.#name = name;
@@ -195,17 +217,19 @@ class GroupMember implements CommitRule {
     this.#log = log;
     this.#options = options;
     this.#onClose = onClose;
+    this.#onLost = onLost;
     this.#raftLog = new ReplicatedLog(log, stored.voters, clock);
-    this.#storedVotersOffset = this.#raftLog.votersOffset;
+    this.#storedVotersOffset = Math.min(this.#raftLog.votersOffset, stored.minEndOffset ?? 0);
     this.#electedUntilMs = electedUntilMs(clock);
     this.#group = new RaftGroup(this.#me, this.#raftLog, stored, random, clock.monotonicMs());
     log.unsentOffset = () => this.#unsentOffset;
+    if (this.isSuspect) this.#logSuspect();
     if (this.#isFirstVoter) this.#input(() => this.#group.campaign(clock.monotonicMs()));
     else this.#drive();
   }
 
   get isLeader(): boolean {
-    return this.#group.isReady;
+    return !this.#isOffline && this.#group.isReady;
   }
 
   get epoch(): Epoch {
@@ -213,11 +237,19 @@ class GroupMember implements CommitRule {
   }
 
   get leader(): NodeId | null {
-    return this.#group.leader?.node ?? null;
+    return this.#isOffline ? null : this.#group.leader?.node ?? null;
   }
 
   get takesRecords(): boolean {
-    return this.#group.takesRecords;
+    return !this.#isOffline && this.#group.takesRecords;
+  }
+
+  get isSuspect(): boolean {
+    return this.#group.isSuspect;
+  }
+
+  get isLost(): boolean {
+    return this.#isOffline && this.#stored.integrity === "corrupt";
   }
 
   get members(): PartitionMembers {
@@ -278,7 +310,7 @@ class GroupMember implements CommitRule {
     if (this.#isClosed || !this.isLeader) throw new SentinelError("not_leader", `${this.#name} is not led here`);
     const round = this.#group.confirmLeadership(this.#options.clock.monotonicMs());
     const answered = waits.until(() => isAnswered(round));
-    this.#drive();
+    this.#input(() => {});
     await answered;
   }
 
@@ -361,6 +393,10 @@ class GroupMember implements CommitRule {
 
   receive(from: ReplicaId, toIncarnation: number, message: RaftMessage): void {
     if (toIncarnation !== this.#me.incarnation) return this.#send(from, { kind: "Present" });
+    // The epoch is stored before any of its records is appended. Recovery relies on that to detect a corrupt epoch.
+    if (message.kind === "AppendEntries" && message.batches.length > 0 && message.epoch > this.epoch) {
+      this.receive(from, toIncarnation, { ...message, batches: [] });
+    }
     this.#accept(() => {
       if (toIncarnation !== this.#me.incarnation) return;
       const isEmptied = message.kind === "InstallSnapshot" && message.onlyAtEnd === this.#log.endOffset;
@@ -373,13 +409,54 @@ class GroupMember implements CommitRule {
     if (isLeaders(message)) this.leaderMessages += 1;
     // A log that has failed cannot follow. Heartbeats tell the leader so.
     if (this.#log.failure !== null && changesLog(message)) return;
+    if (message.kind === "AppendEntries" && this.#mayMissTombstones(message)) {
+      const detail = "it may have lost tombstones that the leader has since removed by compaction";
+      return this.#loseLog(new SentinelError("storage_error", detail));
+    }
     // First: the new leader's message may commit other records at the offsets that producers wait for here.
     if (isLeaders(message) && message.epoch > this.epoch) this.#endLeadership();
     this.#group.receive(from, message, this.#options.clock.monotonicMs());
     if (message.kind !== "AppendEntries" || message.epoch < this.epoch) return;
     // A replica that was made again is there when it votes.
     const isMember = this.isVoter || !this.#nodes.includes(this.#me.node);
-    this.#hasCaughtUp ||= isMember && this.#log.committedOffset >= message.commitOffset;
+    this.#hasCaughtUp ||= isMember && !this.isSuspect && this.#log.committedOffset >= message.commitOffset;
+  }
+
+  /**
+   * Compaction drops a tombstone once every replica has acknowledged it. A replica that then loses the tombstone would
+   * keep the deleted value forever. So a suspect accepts compacted batches only into a log that it has copied entirely
+   * from the current leader.
+   */
+  #mayMissTombstones({ epoch, prevOffset, startOffset, batches }: AppendEntries): boolean {
+    const { baseOffset, endOffset } = this.#log;
+    if (!this.isSuspect || epoch !== this.epoch || prevOffset > endOffset) return false;
+    if (endOffset <= Math.max(baseOffset, startOffset)) this.#emptyInEpoch = epoch;
+    return this.#emptyInEpoch !== epoch &&
+      (batches as readonly RecordBatch[]).some((batch) =>
+        batch.endOffset > endOffset && batch.recordCount < batch.endOffset - batch.baseOffset
+      );
+  }
+
+  onCorruption(error: SentinelError): void {
+    if (!this.#isClosed && !isSoleVoter(this.#raftLog, this.#me.node)) this.#loseLog(error);
+  }
+
+  /** The mark is stored, because opening the log after a restart does not read enough of it to find the corruption. */
+  #loseLog(cause: SentinelError): void {
+    const minEndOffset = Math.max(this.#stored.minEndOffset ?? 0, this.#log.committedOffset);
+    this.#storeLater({ integrity: "corrupt", minEndOffset });
+    const detail = `The replica of ${this.#name} is offline until it is rebuilt from the leader: ${cause.message}`;
+    this.#goOffline(new SentinelError("storage_error", detail, { cause }));
+    this.#onLost();
+  }
+
+  /** From now on this replica sends nothing and serves nothing. */
+  #goOffline(error: SentinelError): void {
+    this.#isOffline = true;
+    this.#tellRole();
+    this.close();
+    this.#log.fail(error.code === "storage_error" ? error : new SentinelError("storage_error", error.message));
+    this.#options.onError?.(error);
   }
 
   /**
@@ -438,10 +515,21 @@ class GroupMember implements CommitRule {
     this.#restsUntilMs = 0;
   }
 
+  /**
+   * A violated invariant takes the replica offline before its messages are sent. It is not rebuilt automatically: its
+   * log may be the correct one.
+   */
   #input(give: () => void): void {
     if (this.#isClosed) return;
-    give();
-    this.#drive();
+    try {
+      give();
+      if (!this.#isClosed) this.#drive();
+    } catch (thrown) {
+      if (!(thrown instanceof AssertionError)) throw thrown;
+      const detail =
+        `The replica of ${this.#name} is offline because a replication invariant failed: ${thrown.message}`;
+      this.#goOffline(new SentinelError("internal", detail, { cause: thrown }));
+    }
   }
 
   // -- What comes out -----------------------------------------------------------------------------------------------
@@ -458,6 +546,7 @@ class GroupMember implements CommitRule {
     }
     this.#tellRole();
     this.#storeVoters();
+    this.#storeIntegrity();
     this.#trims.settle();
     this.#confirmations.settle();
     if (this.#waiting === null) this.#feed();
@@ -474,7 +563,29 @@ class GroupMember implements CommitRule {
     const { votersOffset, committedOffset, voters } = this.#raftLog;
     if (votersOffset === this.#storedVotersOffset || votersOffset > committedOffset) return;
     this.#storedVotersOffset = votersOffset;
-    this.#stored = { ...this.#stored, voters };
+    this.#storeLater({ voters, minEndOffset: Math.max(this.#stored.minEndOffset ?? 0, votersOffset) });
+  }
+
+  #storeIntegrity(): void {
+    const { integrity } = this.#stored;
+    if (integrity === "corrupt" || this.isSuspect === (integrity === "suspect")) return;
+    this.#storeLater({ integrity: this.isSuspect ? "suspect" : undefined });
+    if (this.isSuspect) return this.#logSuspect();
+    const how = this.#group.role === "leader" ? "has the most complete log and is the leader" : "is repaired";
+    this.#options.log?.("info", `The replica of ${this.#name} ${how}; its vote counts again`);
+  }
+
+  #logSuspect(): void {
+    if (isSoleVoter(this.#raftLog, this.#me.node)) return;
+    this.#options.log?.(
+      "warn",
+      `The replica of ${this.#name} may have lost acknowledged records; its vote does not count until it is repaired`,
+    );
+  }
+
+  /** Nothing waits for this write. If it fails, the change is stored with the next one. */
+  #storeLater(change: Partial<StoredReplica>): void {
+    this.#stored = { ...this.#stored, ...change };
     this.#options.votes.put(this.#id, this.#stored).catch((thrown: unknown) => {
       if (!(thrown instanceof PlatformError)) throw thrown;
     });
@@ -516,7 +627,7 @@ class GroupMember implements CommitRule {
   }
 
   #tellRole(): void {
-    if (this.#group.role === "leader") this.#wasLeading = true;
+    if (this.#group.role === "leader" && !this.#isOffline) this.#wasLeading = true;
     else this.#endLeadership();
     const { epoch, leader, isLeader } = this;
     const told = this.#told;
@@ -555,13 +666,15 @@ class GroupMember implements CommitRule {
   async #sendLater(range: AppendRange, read: Promise<RecordBatch[]>): Promise<void> {
     const { to } = range;
     this.#reading.add(to.node);
+    let batches: readonly RecordBatch[] | null = null;
     try {
-      this.#sendBatches(range, await read);
+      batches = await read;
     } catch {
       // A log that cannot be read tells that by itself.
     }
     this.#reading.delete(to.node);
-    if (!this.#isClosed) this.#feedOne(to);
+    // After a failed read, the next heartbeat retries.
+    if (batches !== null) this.#input(() => void this.#sendBatches(range, batches));
   }
 
   #sendBatches(range: AppendRange, batches: readonly RecordBatch[]): boolean {
@@ -582,6 +695,7 @@ class GroupMember implements CommitRule {
   }
 
   close(): void {
+    if (this.#isClosed) return;
     this.#isClosed = true;
     this.#endWaits(new SentinelError("not_leader", `${this.#name} is closed here`));
     this.#onClose();

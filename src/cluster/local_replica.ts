@@ -8,6 +8,7 @@ import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
+import { isCorruption } from "../storage/corruption.ts";
 import type { LogOwner } from "../storage/log_owner.ts";
 import type { RetentionSettings } from "../storage/retention_point.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
@@ -69,6 +70,7 @@ export class LocalReplica implements Replica, LogOwner {
   #waiters: Waiter[] = [];
   #roomWaiters: Waiter[] = [];
   #flushTimer: Cancel | null = null;
+  #idleTimer: Cancel | null = null;
   /** Why the log was closed, which is what everyone hears from then on. */
   #closed: SentinelError | null = null;
 
@@ -87,7 +89,11 @@ export class LocalReplica implements Replica, LogOwner {
     const { compaction } = log;
     this.compaction = {
       need: (nowMs) => compaction.need(this.#compactionBounds(nowMs)),
-      compact: (nowMs, tools) => compaction.compact(this.#compactionBounds(nowMs), tools),
+      compact: (nowMs, tools) =>
+        compaction.compact(this.#compactionBounds(nowMs), tools).catch((thrown: unknown) => {
+          if (isCorruption(thrown)) this.onCorruption(thrown);
+          throw thrown;
+        }),
     };
     this.#pastOf = options.pastOf;
     this.#followBucket();
@@ -273,6 +279,14 @@ export class LocalReplica implements Replica, LogOwner {
     return this.#log.isFull ? "disk_full" : this.#rule.isVoter === false ? "no_voter" : null;
   }
 
+  get isSuspect(): boolean {
+    return this.#rule.isSuspect ?? false;
+  }
+
+  get isLost(): boolean {
+    return this.#rule.isLost ?? false;
+  }
+
   setMembers(nodes: readonly NodeId[], observers?: readonly NodeId[]): void {
     if (this.#closed !== null) return;
     if (this.#rule.setMembers !== undefined) return this.#rule.setMembers(nodes, observers);
@@ -290,6 +304,7 @@ export class LocalReplica implements Replica, LogOwner {
     this.#rule.close();
     this.#flushTimer?.();
     this.#flushTimer = null;
+    this.#idleTimer?.();
     // Appended records are still stored and acknowledged: a stop loses nothing that the log can keep.
     try {
       await this.#log.close();
@@ -303,6 +318,7 @@ export class LocalReplica implements Replica, LogOwner {
 
   onProgress(): void {
     this.#rule.logAdvanced();
+    this.#checkpointWhenIdle();
     if (this.#roomWaiters.length > 0 && this.#log.pendingBytes <= LIMITS.logPendingBytesMax / 2) {
       for (const waiter of this.#roomWaiters.splice(0)) waiter.resolve();
     }
@@ -316,6 +332,7 @@ export class LocalReplica implements Replica, LogOwner {
       settled += 1;
     }
     this.#waiters.splice(0, settled);
+    this.#checkpointWhenIdle();
     this.#notify();
   }
 
@@ -333,6 +350,10 @@ export class LocalReplica implements Replica, LogOwner {
   onFailure(error: SentinelError): void {
     this.#rejectAll(this.#closed ?? error);
     this.#notify();
+  }
+
+  onCorruption(error: SentinelError): void {
+    if (this.#closed === null) this.#rule.onCorruption?.(error);
   }
 
   // -- Inside -------------------------------------------------------------------------------------------------------
@@ -396,6 +417,20 @@ export class LocalReplica implements Replica, LogOwner {
     this.#flushTimer ??= this.#clock.after(this.#flushIntervalMs, () => {
       this.#flushTimer = null;
       this.#log.requestSync();
+    });
+  }
+
+  /**
+   * A busy log checkpoints after its syncs. Without this, the last records of an idle log would stay above the recovery
+   * point indefinitely, where corruption cannot be told from a torn write.
+   */
+  #checkpointWhenIdle(): void {
+    if (this.#idleTimer !== null || this.#closed !== null) return;
+    const { durableOffset } = this.#log;
+    this.#idleTimer = this.#clock.after(LIMITS.recoveryPointMsMax, () => {
+      this.#idleTimer = null;
+      if (this.#log.durableOffset === durableOffset) this.#log.checkpointIdle();
+      else this.#checkpointWhenIdle();
     });
   }
 

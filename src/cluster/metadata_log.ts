@@ -7,7 +7,7 @@
  * appends. A log that has become long is replaced by a snapshot of the state. A node that was away begins with it.
  */
 import { assert } from "../base/assert.ts";
-import { asSentinelError, SentinelError } from "../base/errors.ts";
+import { asSentinelError, PlatformError, SentinelError } from "../base/errors.ts";
 import type { NodeId, Offset } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
@@ -16,7 +16,6 @@ import { buildRecordBatch } from "../records/build_batch.ts";
 import { isRecordsFault, readRecords } from "../records/read_records.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { LogSettings } from "../storage/partition_log.ts";
-import type { Scrubbing } from "../storage/scrubbing.ts";
 import type { PartitionMembers } from "./commit_rule.ts";
 import { assertLeads } from "./offline_replica.ts";
 import type { Replica } from "./replica.ts";
@@ -56,7 +55,7 @@ interface AppliedWaiter {
 export class MetadataLog {
   /** Called when another node, or this one, has become the controller. */
   onController: () => void = () => {};
-  readonly #partition: Replica;
+  #partition: Replica;
   readonly #clock: Clock;
   #apply: ApplyMetadata = () => {};
   /** Every record below it was read. */
@@ -74,6 +73,10 @@ export class MetadataLog {
   /** A record could not be read or applied: nothing behind it is. */
   #failure: SentinelError | null = null;
   #waiters: AppliedWaiter[] = [];
+  /** A read has found corruption that peers will repair. Nothing is applied until `rebuild` has replaced the log. */
+  #awaitsRebuild = false;
+  #rebuilding: Promise<void> | null = null;
+  #isClosed = false;
 
   constructor(partition: Replica, clock: Clock) {
     this.#partition = partition;
@@ -89,9 +92,31 @@ export class MetadataLog {
     return records > Math.max(LIMITS.metadataRecordsBeforeSnapshot, 4 * size);
   }
 
-  /** Its cold files, if they are its own. */
-  get scrubbing(): Scrubbing | null {
-    return this.#partition.scrubbing ?? null;
+  /** This node's replica of the log. A rebuild replaces it. */
+  get replica(): Replica {
+    return this.#partition;
+  }
+
+  /**
+   * Replaces a corrupt replica with the empty one that `create` returns, and retries while the disk rejects that. The
+   * state that was applied so far stays valid, and applying resumes when the leader has copied the log up to there.
+   */
+  rebuild(create: () => Promise<Replica>): void {
+    if (!this.#isClosed) this.#rebuilding ??= this.#rebuild(create);
+  }
+
+  async #rebuild(create: () => Promise<Replica>): Promise<void> {
+    try {
+      await this.#partition.close(new SentinelError("not_leader", "The metadata log is being rebuilt on this node"));
+      this.#partition = await create();
+      this.#partition.onRole.add(() => this.onController());
+      this.#partition.onAdvance.add(() => this.#applyCommitted());
+      this.#awaitsRebuild = false;
+    } catch (thrown) {
+      if (!(thrown instanceof PlatformError || thrown instanceof SentinelError)) throw thrown;
+      this.#clock.after(LIMITS.makeReplicaAgainMs, () => this.rebuild(create));
+    }
+    this.#rebuilding = null;
   }
 
   /** Why it takes no more records until a restart, or null. */
@@ -154,7 +179,7 @@ export class MetadataLog {
 
   /** Records in memory are applied at once. */
   #applyCommitted(): void {
-    while (this.#reading === null && this.#failure === null && this.#readOffset < this.#partition.highWatermark) {
+    while (this.#reading === null && this.#canApply && this.#readOffset < this.#partition.highWatermark) {
       this.#passOver(this.#partition.startOffset);
       const from = this.#readOffset;
       try {
@@ -167,12 +192,18 @@ export class MetadataLog {
     }
   }
 
+  get #canApply(): boolean {
+    return this.#failure === null && !this.#awaitsRebuild && this.#rebuilding === null;
+  }
+
   async #applyLater(read: Promise<readonly RecordBatch[]>, from: Offset): Promise<void> {
+    const partition = this.#partition;
     try {
       this.#applyBatches(await read);
     } catch (thrown) {
-      // Trimmed while it was read: a snapshot follows.
-      if (from >= this.#partition.startOffset) this.#fail(thrown);
+      // Trimmed while it was read: a snapshot follows. Replaced: the new log is read instead.
+      const isReplaced = partition !== this.#partition || this.#rebuilding !== null;
+      if (from >= partition.startOffset && !isReplaced) this.#fail(thrown);
     }
     this.#reading = null;
     this.#applyCommitted();
@@ -225,6 +256,7 @@ export class MetadataLog {
 
   #fail(thrown: unknown): void {
     if (thrown instanceof Error && thrown.name === "AssertionError") throw thrown;
+    if (this.#partition.isLost === true) return void (this.#awaitsRebuild = true);
     const error = this.#failure = asSentinelError(thrown);
     for (const { reject } of this.#waiters.splice(0)) reject(error);
   }
@@ -286,8 +318,10 @@ export class MetadataLog {
     await this.#partition.trimBefore(from);
   }
 
-  close(): Promise<void> {
-    return this.#partition.close(new SentinelError("shutting_down", "The metadata log is closed"));
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    if (this.#rebuilding !== null) await this.#rebuilding;
+    await this.#partition.close(new SentinelError("shutting_down", "The metadata log is closed"));
   }
 
   #batchOf(records: readonly MetadataRecord[]) {

@@ -7,7 +7,8 @@
  *
  * - A node has one tree, in `<data>/tree/` (`cluster/node_tree.ts`), bound to the directory's id: opened at the start
  *   where it is, made when something first asks for it, closed behind all logs. It runs in mode `written`: a caller
- *   that promises a sync asks for one. One that is damaged takes offline what is in it, and nothing else.
+ *   that promises a sync asks for one. One that is damaged takes offline what is in it, and nothing else. In a cluster
+ *   it is then quarantined, and its replicas are rebuilt in a new one.
  * - A topic's engine is chosen when it is made and part of what it is, like its id: the metadata keep it beside the
  *   settings, so that another default changes nothing, and a change of it is refused. A partition in the tree has no
  *   directory; its state there says that it is there, and one that is missing is offline, not empty. The metadata
@@ -20,6 +21,8 @@ import { parseUuid } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
+import { isCorruption } from "../storage/corruption.ts";
+import type { RecoveryGuard } from "../storage/recovery_guard.ts";
 import type { KeyValueStore } from "../storage/key_value_store.ts";
 import { LsmStore } from "../storage/lsm/lsm_store.ts";
 import type { Scrubbing } from "../storage/scrubbing.ts";
@@ -50,11 +53,16 @@ export interface NodeTreeOptions {
 }
 
 export class NodeTree {
+  /** Notified of corruption found while the store is open. Returns whether the whole store must be rebuilt. */
+  onCorruption: (error: SentinelError) => boolean = () => false;
+  /** How often the store was replaced. Whatever was read from an earlier one is stale. */
+  generation = 0;
   readonly #options: NodeTreeOptions;
   readonly #directory: string;
   #store: LsmStore | null = null;
   #opening: Promise<LsmStore> | null = null;
   #failure: SentinelError | null = null;
+  #replacing: Promise<void> | null = null;
   #isClosed = false;
 
   constructor(options: NodeTreeOptions) {
@@ -63,10 +71,10 @@ export class NodeTree {
   }
 
   /** Opens the tree if there is one. Its error is kept in `failure`: everything else on the node goes on. */
-  async openExisting(): Promise<void> {
+  async openExisting(guard?: RecoveryGuard): Promise<void> {
     if (await this.#options.disk.status(this.#directory) === null) return;
     try {
-      await this.#open();
+      await this.#open(guard);
     } catch (thrown) {
       this.#failure = failureOf(thrown, this.#directory);
     }
@@ -99,6 +107,35 @@ export class NodeTree {
     }
   }
 
+  /** Reports corruption that a reader of the store has found. */
+  reportCorruption(error: SentinelError): void {
+    if (this.#failure === null && this.onCorruption(error)) this.#failure = error;
+  }
+
+  /**
+   * If the store is corrupt, closes it and lets `quarantine` move its directory away. The next `store()` creates an
+   * empty one. Tables are shared between partitions, so a corrupt table cannot be repaired for one partition alone.
+   */
+  async replaceIfCorrupt(quarantine: (directory: string) => Promise<unknown>): Promise<void> {
+    if (!isCorruption(this.#failure)) return;
+    const replacing = this.#replacing ??= this.#replace(quarantine);
+    try {
+      await replacing;
+    } finally {
+      if (this.#replacing === replacing) this.#replacing = null;
+    }
+  }
+
+  async #replace(quarantine: (directory: string) => Promise<unknown>): Promise<void> {
+    const store = this.#store;
+    this.#store = this.#opening = null;
+    this.generation += 1;
+    // Its content is given up, so an error of the last flush does not matter.
+    await store?.close().catch(() => {});
+    await quarantine(this.#directory);
+    this.#failure = null;
+  }
+
   /** To be called when everything that uses it is closed. Idempotent. */
   async close(): Promise<void> {
     this.#isClosed = true;
@@ -107,17 +144,20 @@ export class NodeTree {
     await this.#store?.close();
   }
 
-  #open(): Promise<LsmStore> {
-    this.#opening ??= this.#openStore();
+  #open(guard?: RecoveryGuard): Promise<LsmStore> {
+    this.#opening ??= this.#openStore(guard);
     return this.#opening;
   }
 
-  async #openStore(): Promise<LsmStore> {
+  async #openStore(guard?: RecoveryGuard): Promise<LsmStore> {
     const { disk, clock, directoryId, memtableBytes = LIMITS.nodeTreeMemtableBytes, onError } = this.#options;
     const identity = parseUuid(directoryId) ?? new Uint8Array(16);
     try {
-      const told = onError === undefined ? {} : { onBackgroundError: onError };
-      const location = { disk, clock, directory: this.#directory, identity, ...told };
+      const onBackgroundError = (error: SentinelError): void => {
+        onError?.(error);
+        if (isCorruption(error)) this.reportCorruption(error);
+      };
+      const location = { disk, clock, directory: this.#directory, identity, guard, onBackgroundError };
       return this.#store = await LsmStore.open(location, settings(memtableBytes));
     } catch (thrown) {
       // On a disk that is full now there may be room the next time.

@@ -8,6 +8,8 @@ import type { NodeId, Offset, PartitionId } from "../base/ids.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
 import type { Random } from "../platform/random.ts";
+import { isCorruption } from "../storage/corruption.ts";
+import { readRecoveryPoint } from "../storage/recovery_point.ts";
 import { inParallel } from "../storage/in_parallel.ts";
 import type { NodeState, StoredReplica } from "../storage/node_state.ts";
 import { NEW_LOG } from "../storage/log_snapshot.ts";
@@ -20,7 +22,7 @@ import { ProducerBudget } from "../storage/producer_budget.ts";
 import type { ClusterMember } from "./cluster_member.ts";
 import type { CommitRule } from "./commit_rule.ts";
 import { LocalReplica } from "./local_replica.ts";
-import { firstReplica, newReplica } from "./vote_store.ts";
+import { firstReplica, isSoleVoter, markSuspect, newReplica, recoveryGuardOf } from "./vote_store.ts";
 import type { LogPast, LogPresent } from "./log_past.ts";
 import { LsmPartitions, type Standing } from "./lsm_partitions.ts";
 import type { NodeTree } from "./node_tree.ts";
@@ -34,6 +36,7 @@ const STRAY_SUFFIX = "-stray";
 const METADATA_TOPIC_ID = "AAAAAAAAAAAAAAAAAAAAAQ";
 export const METADATA_TOPIC = "__cluster_metadata";
 export const METADATA_GROUP = partitionName(METADATA_TOPIC_ID, 0);
+const METADATA_KEY = { topic: METADATA_TOPIC, topicId: METADATA_TOPIC_ID, partition: 0, engine: "log" } as const;
 /** The files of a new log. Those that could hold records are empty. */
 const NEW_FILE_REGEXP = /^(?:0{20}\.\w+|recovery-point|(?:leader-epoch-checkpoint|partition\.metadata)(?:\.tmp)?)$/;
 const PARTITION_DIRECTORY_REGEXP = /^(.+)-(\d{1,10})$/;
@@ -50,6 +53,8 @@ export interface PartitionStoreOptions {
   /** Null: the node is alone. */
   readonly member: ClusterMember | null;
   readonly ruleOf?: RuleOf;
+  /** For the broker's log. */
+  readonly log?: ((level: "warn", message: string) => void) | undefined;
   /** Left out: the node has no bucket. */
   readonly pastOf?: ((present: LogPresent) => LogPast) | undefined;
 }
@@ -81,8 +86,6 @@ export interface PartitionKey extends PartitionPlace {
 export interface OpenedPartition {
   readonly replica: Replica;
   readonly report: RecoveryReport | null;
-  /** Its files are damaged or missing: no later start will find them well. */
-  readonly isLost: boolean;
 }
 
 /** What the metadata say: for a directory by the topic's name, for the tree by its id alone. */
@@ -101,6 +104,17 @@ export class PartitionStore {
   constructor(options: PartitionStoreOptions) {
     this.#options = options;
     this.#inTree = new LsmPartitions(options.tree, options.clock);
+  }
+
+  /** Opens the LSM store if there is one. All its partitions share one WAL, so a truncation makes them all suspect. */
+  async openLsmStore(): Promise<void> {
+    const { tree, state, member } = this.#options;
+    const onSuspectedLoss = async (): Promise<void> => {
+      const others = (await this.#directories()).map(({ topicId, partition }) => partitionName(topicId, partition));
+      const inDirectories = new Set([METADATA_GROUP, ...others]);
+      await markSuspect(state, state.rows().map(({ group }) => group).filter((group) => !inDirectories.has(group)));
+    };
+    await tree.openExisting(member === null ? undefined : { onSuspectedLoss });
   }
 
   /** Makes an empty partition. Durable after `syncEntries`; the next start removes what a crash leaves of it. */
@@ -134,11 +148,14 @@ export class PartitionStore {
     await this.#options.disk.syncDirectory(this.#options.path);
   }
 
-  /** Opens a partition; one that is damaged or missing comes back offline, saying why. */
+  /**
+   * Opens a partition. One that is corrupt or missing comes back offline with the reason. In a cluster it then waits for
+   * a leader, see `GroupDriver.markLost`.
+   */
   async open(key: PartitionKey, settings: ReplicaSettings): Promise<OpenedPartition> {
     try {
       const { log, storage, report } = await this.#openLog(key, settings);
-      return { replica: this.#replicaOf(key, log, settings, storage), report, isLost: false };
+      return { replica: this.#replicaOf(key, log, settings, storage), report };
     } catch (thrown) {
       if (thrown instanceof Error && thrown.name === "AssertionError") throw thrown;
       const error = thrown instanceof SentinelError ? thrown : new SentinelError(
@@ -148,13 +165,41 @@ export class PartitionStore {
         }`,
         { cause: thrown },
       );
-      // A read that fails now may work at the next start.
-      const isRefused = [thrown, error.cause].some((each) =>
-        each instanceof PlatformError && !isPlatformError(each, "not_found")
-      );
-      const replica = new OfflineReplica(key.topic, key.partition, asSentinelError(error));
-      return { replica, report: null, isLost: !isRefused };
+      if (isLost(error)) await this.#markLost(key);
+      return { replica: new OfflineReplica(key.topic, key.partition, asSentinelError(error)), report: null };
     }
+  }
+
+  async #markLost(key: PartitionPlace): Promise<void> {
+    const { disk, member } = this.#options;
+    if (member === null) return;
+    const { directory, identity } = this.#locate(key);
+    const point = await readRecoveryPoint(disk, directory, identity).catch(() => null);
+    member.markLost(partitionName(key.topicId, key.partition), point?.endOffset ?? 0);
+  }
+
+  /**
+   * Replaces a lost replica's closed log with an empty one, which the leader then fills. The old directory is
+   * quarantined. The replica keeps its id and its vote record, and is suspect until it has caught up. A crash at any
+   * step leaves it marked corrupt, so the rebuild starts over.
+   */
+  async rebuild(key: PartitionKey): Promise<void> {
+    const { state, tree } = this.#options;
+    const group = partitionName(key.topicId, key.partition);
+    await state.put(group, { ...state.get(group)!, integrity: "corrupt" });
+    if (key.engine === "lsm") {
+      await tree.replaceIfCorrupt((directory) => this.#makeWay(directory));
+      await this.removeFromTree(key, key.partition, key.partition + 1).catch((thrown: unknown) => {
+        // The retry replaces the whole store.
+        if (isCorruption(thrown)) tree.reportCorruption(thrown);
+        throw thrown;
+      });
+    }
+    await this.create(key);
+    await this.syncEntries(key.engine);
+    await state.put(group, { ...state.get(group)!, integrity: "suspect" });
+    const name = partitionName(key.topic, key.partition);
+    this.#options.log?.("warn", `Rebuilding the replica of ${name} from the leader`);
   }
 
   #replicaOf(
@@ -186,11 +231,22 @@ export class PartitionStore {
   ): Promise<
     { readonly log: PartitionLog; readonly storage?: SegmentStorage; readonly report: RecoveryReport | null }
   > {
+    const { state, member } = this.#options;
+    if (state.get(partitionName(key.topicId, key.partition))?.integrity === "corrupt" && !member?.isRecovering) {
+      const detail = `The replica of ${partitionName(key.topic, key.partition)} is corrupt and must be rebuilt`;
+      throw new SentinelError("storage_error", detail);
+    }
     if (key.engine === "lsm") {
       const budgets = { tail: this.#tailCaches, producers: this.#producers };
       return { log: await this.#inTree.open(key, settings.log, budgets), report: null };
     }
     const location = this.#locate(key);
+    if (key.topicId === METADATA_TOPIC_ID) {
+      if (await location.disk.status(location.directory) !== null) {
+        return await openSegmentLog(location, settings.log, this.#tailCaches);
+      }
+      throw new SentinelError("storage_error", `The metadata log ${location.directory} is missing`);
+    }
     const topicId = await loadPartitionMetadata(this.#options.disk, location.directory);
     if (topicId !== key.topicId) {
       const found = topicId === null ? "has no readable partition.metadata" : `belongs to topic id ${topicId}`;
@@ -278,10 +334,14 @@ export class PartitionStore {
     return found;
   }
 
-  /** The metadata log: made when `isNew`, else it must be there. In a cluster all nodes have a replica. */
+  /**
+   * The metadata log: created when `isNew`. In a cluster all nodes have a replica, and one that is corrupt or missing
+   * comes back offline until `rebuildMetadataLog`. Where no other replica could repair it, this fails instead.
+   */
   async openMetadataLog(isNew: boolean, settings: ReplicaSettings): Promise<Replica> {
     const { disk, path, node, member, state, random } = this.#options;
-    const key = { topic: METADATA_TOPIC, topicId: METADATA_TOPIC_ID, partition: 0 };
+    // The log itself names the current replicas.
+    const key = { ...METADATA_KEY, nodes: member === null ? null : [] };
     const location = this.#locate(key);
     const founders = member?.founders.map(({ id }) => id) ?? [node];
     const row = { group: METADATA_GROUP, since: 0, isRemoved: false };
@@ -291,21 +351,34 @@ export class PartitionStore {
       await storePartitionMetadata(disk, location.directory, METADATA_TOPIC_ID);
       await disk.syncDirectory(path);
       await state.putRows([{ ...row, ...member?.hasJoined === true ? newReplica(random) : firstReplica(founders) }]);
-    } else if (await disk.status(location.directory) === null) {
-      throw new SentinelError("storage_error", `The metadata log ${location.directory} is missing`);
     }
-    const { log } = await openSegmentLog(location, settings.log, this.#tailCaches);
+    let log: PartitionLog;
+    try {
+      ({ log } = await this.#openLog(key, settings));
+    } catch (thrown) {
+      const stored = member === null || member.isRecovering ? null : state.get(METADATA_GROUP);
+      if (stored === null || isSoleVoter(stored, node) || !isLost(thrown)) throw thrown;
+      await this.#markLost(key);
+      return new OfflineReplica(METADATA_TOPIC, 0, asSentinelError(thrown));
+    }
     if (state.get(METADATA_GROUP) === null) {
       state.adopt({ ...row, ...this.#onlyVoterIn(log, founders) ?? newReplica(random) });
     }
-    // The log itself names the current replicas.
-    return this.#replicaOf({ ...key, nodes: member === null ? null : [] }, log, settings);
+    return this.#replicaOf(key, log, settings);
+  }
+
+  /** Rebuilds the closed metadata log and opens it. See `rebuild`. */
+  async rebuildMetadataLog(settings: ReplicaSettings): Promise<Replica> {
+    const key = { ...METADATA_KEY, nodes: [] };
+    await this.rebuild(key);
+    return this.#replicaOf(key, (await this.#openLog(key, settings)).log, settings);
   }
 
   #locate(key: Pick<PartitionPlace, "topic" | "topicId" | "partition">): LogLocation {
-    const { disk, clock, path, state: { run } } = this.#options;
+    const { disk, clock, path, state, member } = this.#options;
+    const guard = member === null ? undefined : recoveryGuardOf(state, partitionName(key.topicId, key.partition));
     const directory = `${path}/${partitionName(key.topic, key.partition)}`;
-    return { disk, clock, directory, run, identity: identityOf(key.topicId, key.partition) };
+    return { disk, clock, directory, run: state.run, guard, identity: identityOf(key.topicId, key.partition) };
   }
 
   async #makeWay(directory: string): Promise<void> {
@@ -334,6 +407,12 @@ export class PartitionStore {
       return true;
     }
   }
+}
+
+/** Whether a log could not be opened because its files are corrupt or missing. Other I/O errors may be transient. */
+function isLost(thrown: unknown): boolean {
+  if (!(thrown instanceof Error) || thrown.name === "AssertionError") return false;
+  return ![thrown, thrown.cause].some((each) => each instanceof PlatformError && !isPlatformError(each, "not_found"));
 }
 
 function identityOf(topicId: string, partition: PartitionId): Uint8Array {

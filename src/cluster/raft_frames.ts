@@ -20,7 +20,7 @@ export interface GroupMessage {
   readonly message: RaftMessage;
 }
 
-/** In the order of their numbers on the wire. */
+/** In the order of their numbers on the wire. A node skips the kinds that its version does not know. */
 const KINDS = [
   "AppendEntries",
   "AppendReply",
@@ -29,6 +29,9 @@ const KINDS = [
   "VoteReply",
   "TimeoutNow",
   "Present",
+  "SuspectVote",
+  "RepairRequest",
+  "RepairReply",
 ] as const satisfies readonly RaftMessage["kind"][];
 
 /** Messages are written into pieces of so many bytes, which frames share. */
@@ -174,6 +177,12 @@ function numbersOf(message: RaftMessage): number[] {
       return [message.epoch];
     case "Present":
       return [];
+    case "SuspectVote":
+      return [message.epoch, Number(message.isPreVote)];
+    case "RepairRequest":
+      return [message.epoch, message.id];
+    case "RepairReply":
+      return [message.epoch, message.id, message.endOffset];
   }
 }
 
@@ -205,6 +214,12 @@ function readMessage(kind: RaftMessage["kind"], next: () => number): RaftMessage
       return { kind, epoch: next() };
     case "Present":
       return { kind };
+    case "SuspectVote":
+      return { kind, epoch: next(), isPreVote: next() === 1 };
+    case "RepairRequest":
+      return { kind, epoch: next(), id: next() };
+    case "RepairReply":
+      return { kind, epoch: next(), id: next(), endOffset: next() };
   }
 }
 

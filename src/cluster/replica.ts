@@ -122,6 +122,15 @@ export interface Replica {
   readonly leaderMessages?: number;
   /** Why it helps no majority now although its log is well. Left out or null: it does. */
   readonly handicap?: "disk_full" | "no_voter" | null;
+  /** It may lack records that it acknowledged, and its vote does not count until a leader has repaired it. */
+  readonly isSuspect?: boolean;
+  /** Its log has turned out to be corrupt, and will be rebuilt when a leader makes contact. */
+  readonly isLost?: boolean;
+  /**
+   * Reports corruption in the log's files. If the partition has other replicas, this one goes offline and is rebuilt
+   * from them. A sole replica keeps serving what it can.
+   */
+  onCorruption?(error: SentinelError): void;
 
   /** Called each time the high watermark rises, or when reading will fail from now on. Must not throw. */
   readonly onAdvance: Set<() => void>;

@@ -9,7 +9,10 @@ export type RaftMessage =
   | RequestVote
   | VoteReply
   | TimeoutNow
-  | Present;
+  | Present
+  | SuspectVote
+  | RepairRequest
+  | RepairReply;
 
 /** Leader to follower: the batches after `prevOffset`. Without batches it is a heartbeat. */
 export interface AppendEntries {
@@ -81,6 +84,34 @@ export interface TimeoutNow {
 /** Answer to a message for an earlier incarnation: the replica that you mean is gone for good, I am in its place. */
 export interface Present {
   readonly kind: "Present";
+}
+
+/**
+ * A granted vote from a replica that may have lost acknowledged records (see `Repair`). It counts only if every voter
+ * grants. It is a separate message so that older versions ignore it instead of counting it.
+ */
+export interface SuspectVote {
+  readonly kind: "SuspectVote";
+  /** The epoch of the request. */
+  readonly epoch: Epoch;
+  readonly isPreVote: boolean;
+}
+
+/** Suspect follower to leader: asks how much of the log it must copy before it may vote again. */
+export interface RepairRequest {
+  readonly kind: "RepairRequest";
+  readonly epoch: Epoch;
+  /** See `Repair.id`. */
+  readonly id: number;
+}
+
+export interface RepairReply {
+  readonly kind: "RepairReply";
+  readonly epoch: Epoch;
+  /** Of the request. */
+  readonly id: number;
+  /** The leader's log end offset when the request arrived. */
+  readonly endOffset: Offset;
 }
 
 export interface Addressed {

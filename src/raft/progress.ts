@@ -1,3 +1,4 @@
+import { assert } from "../base/assert.ts";
 import type { Epoch, Offset, ReplicaId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { AppendReply } from "./messages.ts";
@@ -16,7 +17,7 @@ export interface AppendRange {
  * What a leader knows of one other replica, and which appends are on their way there.
  *
  * - matchOffset ≤ nextOffset
- * - matchOffset only rises while the same replica leads, except for a learner that begins again
+ * - matchOffset only rises while the same replica leads, unless the follower reports that it has lost records
  */
 export class Progress {
   readonly replica: ReplicaId;
@@ -67,6 +68,10 @@ export class Progress {
   }
 
   sent(batches: readonly LogBatch[]): void {
+    assert(
+      batches[0]!.baseOffset <= this.nextOffset && batches.at(-1)!.endOffset > this.nextOffset,
+      () => `Sending from offset ${batches[0]!.baseOffset} to a follower that needs ${this.nextOffset}`,
+    );
     const sizeBytes = batches.reduce((sum, batch) => sum + batch.sizeBytes, 0);
     this.nextOffset = batches.at(-1)!.endOffset;
     this.#window.push({ endOffset: this.nextOffset, sizeBytes });
@@ -86,6 +91,14 @@ export class Progress {
     while (this.#window.length > 0 && this.#window[0]!.endOffset <= this.matchOffset) {
       this.#windowBytes -= this.#window.shift()!.sizeBytes;
     }
+  }
+
+  /** The follower's log matches ours at most up to `offset`, whatever it acknowledged earlier. */
+  rewind(offset: Offset): void {
+    if (offset >= this.matchOffset) return;
+    this.matchOffset = offset;
+    this.startOffset = 0;
+    this.hasCaughtUp = false;
   }
 
   /** Goes back to `nextOffset`, which a heartbeat of `round` will try. */

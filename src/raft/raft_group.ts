@@ -1,6 +1,6 @@
 /**
  * Raft for one partition, as one of its replicas sees it. Read it from top to bottom: what goes in, elections, the
- * follower's side, the leader's side, changes of voters, what comes out. `test/raft/scripts/` shows each rule at work.
+ * follower's side, repair, the leader's side, changes of voters, what comes out. `test/raft/scripts/` shows each rule at work.
  *
  * The group is synchronous. It knows no clock, no chance, no disk and no network: they come in as arguments. It has no log
  * of its own either: records are appended to the `RaftLog`, the leader's by the partition, a follower's by the group.
@@ -9,18 +9,20 @@
  * - After any input it calls `takeOutput()`. If there is a vote, it stores it durably, *then* sends the messages, then calls
  *   `voteStored()`. Meanwhile it gives the group no message.
  * - It calls `tick()` every 50 ms or so, and `logProgressed()` when the log's `durableOffset` has risen.
+ * - It stores `isSuspect` when it changes, and takes the replica offline if an assertion fails.
  * - For each follower whose connection has room it asks `nextAppend()`, reads that part of the log, and sends `appendOf()`.
  */
-import { assert } from "../base/assert.ts";
+import { assert, AssertionError } from "../base/assert.ts";
 import { type Epoch, isSameReplica, type NodeId, type Offset, type ReplicaId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { Heartbeats } from "./heartbeats.ts";
 import type { AppendEntries, AppendReply, InstallSnapshot, RequestVote, TimeoutNow, VoteReply } from "./messages.ts";
-import type { Addressed, RaftMessage } from "./messages.ts";
+import type { Addressed, RaftMessage, RepairReply, RepairRequest } from "./messages.ts";
 import { type AppendRange, Progress } from "./progress.ts";
 import { isIn, isMajority, reachedByMajority } from "./quorum.ts";
 import type { LogBatch, RaftLog, VoterSet } from "./raft_log.ts";
-import type { RaftOutput, StoredVote } from "./raft_output.ts";
+import type { RaftOutput, StoredLoss, StoredVote } from "./raft_output.ts";
+import { Repair } from "./repair.ts";
 
 /** A prospective replica asks whether it would be elected; a candidate is up for election. */
 export type Role = "follower" | "prospective" | "candidate" | "leader";
@@ -53,6 +55,17 @@ export class RaftGroup {
   #hurryUntilMs = -Infinity;
   /** Prospective or candidate: who would vote, or has voted, for us. */
   #votes: ReplicaId[] = [];
+  /** Those of `#votes` that may have lost records. */
+  #suspectVotes: ReplicaId[] = [];
+  /** Voters whose node replied in this election that they no longer exist. */
+  #replacedVoters: ReplicaId[] = [];
+  /** We rejected a candidate with an older log, and have not heard from a leader since. */
+  #blocksElection = false;
+
+  /** Set while this replica may lack records that it acknowledged. */
+  #repair: Repair | null = null;
+  /** See `StoredLoss`. */
+  readonly #minEndOffset: Offset;
 
   /** Follower: up to here our log is known to equal the log of this epoch's leader. Behind it may be an older leader's records. */
   #matched: Offset;
@@ -74,7 +87,7 @@ export class RaftGroup {
   /** The replica that has answered in the place of a replica that is gone for good. */
   readonly #present = new Map<NodeId, ReplicaId>();
 
-  constructor(me: ReplicaId, log: RaftLog, vote: StoredVote, random: { uint32(): number }, nowMs: number) {
+  constructor(me: ReplicaId, log: RaftLog, vote: StoredVote & StoredLoss, random: { uint32(): number }, nowMs: number) {
     this.#me = me;
     this.#log = log;
     this.#random = random;
@@ -84,6 +97,8 @@ export class RaftGroup {
     this.#votedFor = this.#epoch === vote.epoch ? vote.votedFor : null;
     this.#hasNewVote = this.#epoch !== vote.epoch;
     this.#matched = log.committedOffset;
+    this.#minEndOffset = vote.minEndOffset ?? 0;
+    if (vote.integrity !== undefined) this.#suspectLoss();
     this.#postponeElection();
   }
 
@@ -97,6 +112,11 @@ export class RaftGroup {
 
   get leader(): ReplicaId | null {
     return this.#leader;
+  }
+
+  /** Whether this replica may lack records that it acknowledged. See `Repair`. */
+  get isSuspect(): boolean {
+    return this.#repair !== null;
   }
 
   /** Before it `tick()` has nothing to do, if nothing else comes in and the log is well. */
@@ -163,11 +183,17 @@ export class RaftGroup {
       case "RequestVote":
         return this.#onRequestVote(from, message);
       case "VoteReply":
-        return this.#onVoteReply(from, message);
+        return this.#onVoteReply(from, message, false);
       case "TimeoutNow":
         return this.#onTimeoutNow(from, message);
       case "Present":
-        if (this.followers.some(({ replica }) => replica.node === from.node)) this.#present.set(from.node, from);
+        return this.#onPresent(from);
+      case "SuspectVote":
+        return this.#onVoteReply(from, { ...message, kind: "VoteReply", isGranted: true }, true);
+      case "RepairRequest":
+        return this.#onRepairRequest(from, message);
+      case "RepairReply":
+        return this.#onRepairReply(message);
     }
   }
 
@@ -195,7 +221,7 @@ export class RaftGroup {
     // The others need as long to store theirs: a candidate that asks again before that ends an election that is being
     // won.
     if (this.#isHurried && this.#votedFor !== null) this.#postponeElection();
-    if (this.#role === "candidate") this.#countVote(this.#me);
+    if (this.#role === "candidate") this.#countVote(this.#me, this.isSuspect);
     this.logProgressed();
   }
 
@@ -225,12 +251,27 @@ export class RaftGroup {
   /** Pre-vote: changes nothing, so that a replica that cannot win does not disturb those that work. */
   #askWhoWouldVote(): void {
     this.#postponeElection();
-    if (!this.#isVoter(this.#me) || this.#log.health === "failed") return;
+    if (!this.#mayCampaign) return;
     this.#role = "prospective";
     this.#leader = null;
-    this.#votes = [];
     this.#requestVotes(this.#epoch + 1, true, false);
-    this.#countVote(this.#me);
+    this.#countVote(this.#me, this.isSuspect);
+  }
+
+  /**
+   * A replica whose removal is not committed may have the most complete log, and then no other candidate can get every
+   * vote. It campaigns without counting its own vote (Ongaro's dissertation, section 4.2.2).
+   */
+  get #mayCampaign(): boolean {
+    const log = this.#log;
+    if (log.health === "failed" || !this.#hasKnownCommits(log.endOffset)) return false;
+    return this.#isVoter(this.#me) || (this.#blocksElection && isIn(log.votersAt(log.votersOffset - 1), this.#me) &&
+      log.votersOffset > log.committedOffset);
+  }
+
+  /** A suspect's own log is no measure of what is committed, so it also applies the limit that it has stored. */
+  #hasKnownCommits(endOffset: Offset): boolean {
+    return !this.isSuspect || endOffset >= this.#minEndOffset;
   }
 
   /** The epoch and our own vote are stored before anybody hears of them. Our vote counts from then on. */
@@ -238,12 +279,12 @@ export class RaftGroup {
     this.#postponeElection();
     this.#role = "candidate";
     this.#leader = null;
-    this.#votes = [];
     this.#enterEpoch(this.#epoch + 1, this.#me);
     this.#requestVotes(this.#epoch, false, isTransfer);
   }
 
   #requestVotes(epoch: Epoch, isPreVote: boolean, isTransfer: boolean): void {
+    [this.#votes, this.#suspectVotes, this.#replacedVoters] = [[], [], []];
     const { endOffset } = this.#log;
     const lastEpoch = this.#log.epochBefore(endOffset);
     for (const voter of this.#log.voters) {
@@ -255,8 +296,10 @@ export class RaftGroup {
   #onRequestVote(from: ReplicaId, request: RequestVote): void {
     const { endOffset } = this.#log;
     const lastEpoch = this.#log.epochBefore(endOffset);
-    const isUpToDate = request.lastEpoch > lastEpoch ||
+    const isAsNew = request.lastEpoch > lastEpoch ||
       (request.lastEpoch === lastEpoch && request.endOffset >= endOffset);
+    const isUpToDate = isAsNew && this.#hasKnownCommits(request.endOffset);
+    this.#blocksElection ||= !isAsNew;
     const hasLeader = !request.isTransfer &&
       (this.#role === "leader" || this.#nowMs - this.#heardMs < LIMITS.raftElectionMs);
     let isGranted = isUpToDate && !hasLeader && request.epoch > this.#epoch;
@@ -270,7 +313,9 @@ export class RaftGroup {
       if (isGranted) this.#voteFor(from);
     }
     const epoch = isGranted ? request.epoch : this.#epoch;
-    this.#send(from, { kind: "VoteReply", epoch, isPreVote: request.isPreVote, isGranted });
+    const { isPreVote } = request;
+    if (isGranted && this.isSuspect) this.#send(from, { kind: "SuspectVote", epoch, isPreVote });
+    else this.#send(from, { kind: "VoteReply", epoch, isPreVote, isGranted });
   }
 
   #comesBefore(other: ReplicaId): boolean {
@@ -284,7 +329,7 @@ export class RaftGroup {
     this.#hasNewVote = true;
   }
 
-  #onVoteReply(from: ReplicaId, { epoch, isPreVote, isGranted }: VoteReply): void {
+  #onVoteReply(from: ReplicaId, { epoch, isPreVote, isGranted }: VoteReply, isSuspect: boolean): void {
     if ((this.#role !== "prospective" && this.#role !== "candidate") || !this.#isVoter(from)) return;
     if (!isGranted) {
       if (epoch > this.#epoch) this.#follow(epoch, null);
@@ -293,18 +338,42 @@ export class RaftGroup {
     const isForThisElection = this.#role === "prospective"
       ? isPreVote && epoch === this.#epoch + 1
       : !isPreVote && epoch === this.#epoch;
-    if (isForThisElection) this.#countVote(from);
+    if (isForThisElection) this.#countVote(from, isSuspect);
   }
 
-  #countVote(voter: ReplicaId): void {
-    if (!this.#votes.some((vote) => isSameReplica(vote, voter))) this.#votes.push(voter);
-    if (!isMajority(this.#votes.length, this.#log.voters.length)) return;
+  #onPresent(from: ReplicaId): void {
+    if (this.followers.some(({ replica }) => replica.node === from.node)) this.#present.set(from.node, from);
+    const replaced = this.#log.voters.find((voter) => voter.node === from.node && !isSameReplica(voter, from));
+    if (replaced === undefined || (this.#role !== "prospective" && this.#role !== "candidate")) return;
+    if (!isIn(this.#replacedVoters, replaced)) this.#replacedVoters.push(replaced);
+    this.#finishElection();
+  }
+
+  #countVote(voter: ReplicaId, isSuspect: boolean): void {
+    if (this.#isVoter(voter) && !isIn(this.#votes, voter)) {
+      this.#votes.push(voter);
+      if (isSuspect) this.#suspectVotes.push(voter);
+    }
+    this.#finishElection();
+  }
+
+  /**
+   * A candidate wins with a majority of intact voters, as in Raft. Suspects can make such a majority impossible, for
+   * example after a power loss of all nodes. The candidate then needs the vote of every voter that still exists: that
+   * proves that its log is the most complete one, so it has every committed record of which any copy is left.
+   */
+  #finishElection(): void {
+    const { voters } = this.#log;
+    if (!isMajority(this.#votes.length, voters.length)) return;
+    const isUnanimous = voters.every((voter) => isIn(this.#votes, voter) || isIn(this.#replacedVoters, voter));
+    if (!isUnanimous && !isMajority(this.#votes.length - this.#suspectVotes.length, voters.length)) return;
     if (this.#role === "prospective") this.#standForElection(false);
     else if (this.#log.health !== "failed") this.#lead();
   }
 
   #onTimeoutNow(from: ReplicaId, { epoch }: TimeoutNow): void {
     const isLeaders = epoch === this.#epoch && this.#leader !== null && isSameReplica(this.#leader, from);
+    if (this.isSuspect) return;
     if (isLeaders && this.#isVoter(this.#me) && this.#log.health === "good") this.#standForElection(true);
   }
 
@@ -327,6 +396,7 @@ export class RaftGroup {
     this.#hasNewVote = true;
     this.#round = 0;
     this.#answered = 0;
+    if (this.#repair !== null) this.#repair.target = null;
     // All leaders to come have what is committed. Records behind it must be compared with this leader's log.
     this.#matched = this.#log.committedOffset;
   }
@@ -354,7 +424,12 @@ export class RaftGroup {
       return false;
     }
     assert(epoch > this.#epoch || this.#role !== "leader", () => `Epoch ${epoch} has two leaders`);
+    assert(
+      epoch > this.#epoch || this.#leader === null || isSameReplica(this.#leader, from),
+      () => `Nodes ${this.#leader?.node} and ${from.node} both lead epoch ${epoch}`,
+    );
     this.#follow(epoch, from);
+    this.#blocksElection = false;
     this.#heardMs = this.#nowMs;
     this.#hurryUntilMs = -Infinity;
     this.#postponeElection();
@@ -366,6 +441,11 @@ export class RaftGroup {
     const { prevOffset, prevEpoch, batches, commitOffset, startOffset } = message;
     this.#round = Math.max(this.#round, message.round);
     this.#everywhere = message.everywhereOffset;
+    assert(prevEpoch <= message.epoch, () => `The leader of epoch ${message.epoch} has records of epoch ${prevEpoch}`);
+    // We acknowledged more than we have: our files were replaced by an older copy.
+    if (message.everywhereOffset > this.#log.endOffset) this.#suspectLoss();
+    this.#findRepairTarget(from, prevOffset);
+    if (message.epoch !== this.#epoch) return;
     const diverging = this.#divergenceFrom(prevOffset, prevEpoch);
     if (diverging !== null) return this.#send(from, this.#replyWith(0, diverging));
 
@@ -385,7 +465,17 @@ export class RaftGroup {
   #divergenceFrom(prevOffset: Offset, prevEpoch: Epoch): AppendReply["diverging"] {
     const log = this.#log;
     const { committedOffset } = log;
-    if (prevOffset <= committedOffset) return null;
+    if (prevOffset <= committedOffset) {
+      // Every leader has all committed records. A different epoch here means that one of the two logs is wrong.
+      const isComparable = prevOffset > log.startOffset && prevOffset <= log.endOffset;
+      assert(
+        !isComparable || log.epochBefore(prevOffset) === prevEpoch,
+        () =>
+          `The committed record before offset ${prevOffset} has epoch ${log.epochBefore(prevOffset)} here, ` +
+          `and epoch ${prevEpoch} on the leader`,
+      );
+      return null;
+    }
     if (prevOffset <= log.endOffset && log.epochBefore(prevOffset) === prevEpoch) return null;
     const ownEpoch = log.epochBefore(Math.min(prevOffset, log.endOffset));
     const end = log.endOfEpoch(Math.min(prevEpoch, ownEpoch));
@@ -402,6 +492,10 @@ export class RaftGroup {
     let equalTo = prevOffset;
     for (const [at, batch] of batches.entries()) {
       const { baseOffset, endOffset, leaderEpoch } = batch;
+      assert(
+        leaderEpoch <= this.#epoch,
+        () => `The leader of epoch ${this.#epoch} sent a batch of epoch ${leaderEpoch}`,
+      );
       if (this.#hasBatch(batch)) {
         equalTo = endOffset;
         continue;
@@ -431,6 +525,8 @@ export class RaftGroup {
     const log = this.#log;
     const { startOffset } = snapshot;
     this.#round = Math.max(this.#round, round);
+    this.#findRepairTarget(from, startOffset);
+    if (epoch !== this.#epoch) return;
     if (onlyAtEnd !== null) {
       // The order names our end, so that a late copy cannot empty a follower that has gone on.
       if (onlyAtEnd === log.endOffset && !this.#isVoter(this.#me)) {
@@ -449,6 +545,7 @@ export class RaftGroup {
 
   #answer(leader: ReplicaId): void {
     this.#answered = Math.min(this.#matched, this.#log.durableOffset);
+    this.#finishRepair();
     this.#send(leader, this.#replyWith(this.#answered, null));
   }
 
@@ -458,10 +555,55 @@ export class RaftGroup {
     return { kind: "AppendReply", epoch: this.#epoch, matchOffset, endOffset, startOffset, round, isFull, diverging };
   }
 
+  // ---- Repair ----
+
+  #suspectLoss(): void {
+    this.#repair ??= new Repair(this.#random.uint32(), this.#epoch);
+  }
+
+  /**
+   * A leader of a later epoch had every committed record when it was elected, and `firstOffset`, where its first message
+   * starts, is at least its log end at that time. Within the same epoch, only the leader knows how much it has sent us.
+   */
+  #findRepairTarget(leader: ReplicaId, firstOffset: Offset): void {
+    const repair = this.#repair;
+    if (repair === null || repair.target !== null) return;
+    if (this.#epoch > repair.epoch) repair.target = firstOffset;
+    // Our next reply makes the leader step down, and the next leader has a later epoch.
+    else if (repair.isIgnored) this.#follow(this.#epoch + 1, null);
+    else if (repair.shouldRequest(this.#nowMs)) {
+      this.#send(leader, { kind: "RepairRequest", epoch: this.#epoch, id: repair.id });
+    }
+  }
+
+  #onRepairRequest(from: ReplicaId, { epoch, id }: RepairRequest): void {
+    // A failed log has dropped records that it may have sent.
+    if (this.#role !== "leader" || epoch !== this.#epoch || this.#log.health === "failed") return;
+    this.#send(from, { kind: "RepairReply", epoch, id, endOffset: this.#log.endOffset });
+  }
+
+  #onRepairReply({ epoch, id, endOffset }: RepairReply): void {
+    if (epoch !== this.#epoch || id !== this.#repair?.id) return;
+    this.#repair.target ??= endOffset;
+    this.#finishRepair();
+  }
+
+  #finishRepair(): void {
+    const target = this.#repair?.target ?? Infinity;
+    if (Math.min(this.#matched, this.#log.durableOffset) >= target) this.#repair = null;
+  }
+
   // ---- The leader's side ----
 
   #lead(): void {
     const log = this.#log;
+    assert(
+      this.#votedFor !== null && this.#isMe(this.#votedFor) && log.epochBefore(log.endOffset) < this.#epoch,
+      () => `Elected in epoch ${this.#epoch} without our own vote, or with records of that epoch in the log`,
+    );
+    // The election has shown that no voter has a more complete log.
+    this.#repair = null;
+    this.#blocksElection = false;
     this.#role = "leader";
     this.#leader = this.#me;
     this.#electedAt = log.endOffset;
@@ -563,9 +705,16 @@ export class RaftGroup {
       const { epoch, endOffset } = reply.diverging;
       const end = this.#log.endOfEpoch(epoch);
       // Null: our log begins behind the last record that both have, so the follower gets a snapshot.
-      follower.probe(end === null ? 0 : Math.min(endOffset, end.endOffset), ++this.#round);
+      const commonOffset = end === null ? 0 : Math.min(endOffset, end.endOffset);
+      follower.rewind(commonOffset);
+      follower.probe(commonOffset, ++this.#round);
       return this.#sendHeartbeat(follower);
     }
+    assert(
+      reply.matchOffset <= this.#log.endOffset || this.#log.health === "failed",
+      () =>
+        `Node ${from.node} acknowledges offset ${reply.matchOffset}, but the leader's log ends at ${this.#log.endOffset}`,
+    );
     follower.matched(reply.matchOffset);
     this.#commit();
     this.#finishTransfer();
@@ -741,11 +890,25 @@ export class RaftGroup {
   }
 
   takeOutput(): RaftOutput {
+    this.#assertInvariants();
     const messages = this.#messages;
     this.#messages = [];
     const vote = this.#hasNewVote ? { epoch: this.#epoch, votedFor: this.#votedFor } : null;
     this.#hasNewVote = false;
     if (vote !== null) [this.#isStoring, this.#votedMs] = [true, this.#nowMs];
     return { vote, messages };
+  }
+
+  /** The invariants of `RaftLog`, and of this replica's role. Cheap enough to check after every input. */
+  #assertInvariants(): void {
+    const { startOffset, committedOffset, durableOffset, endOffset, health } = this.#log;
+    // A failed log drops what it could not write, even if other replicas have committed it.
+    if (health === "failed") return;
+    if (startOffset > committedOffset || Math.max(committedOffset, durableOffset, this.#matched) > endOffset) {
+      const offsets = { startOffset, committedOffset, durableOffset, matched: this.#matched, endOffset };
+      throw new AssertionError(`Log offsets are out of order: ${JSON.stringify(offsets)}`);
+    }
+    assert(this.#role !== "leader" || !this.isSuspect, "A suspect replica is the leader");
+    assert(this.#role === "leader" || this.followers.length === 0, "A replica that does not lead tracks followers");
   }
 }

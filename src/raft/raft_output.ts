@@ -1,11 +1,22 @@
 /** What a replica gives its driver after each input. */
-import type { Epoch, ReplicaId } from "../base/ids.ts";
+import type { Epoch, Offset, ReplicaId } from "../base/ids.ts";
 import type { Addressed } from "./messages.ts";
 
 /** What a replica must remember over a crash beside its log: it votes once an epoch. */
 export interface StoredVote {
   readonly epoch: Epoch;
   readonly votedFor: ReplicaId | null;
+}
+
+/** What a replica knows at startup about records that it may have lost. See `Repair`. */
+export interface StoredLoss {
+  /**
+   * `suspect`: the log is readable, but may lack acknowledged records. `corrupt`: the log must be rebuilt before it is
+   * used again. Absent: no loss is known.
+   */
+  readonly integrity?: "suspect" | "corrupt" | undefined;
+  /** Records below it are known to be committed. A suspect replica supports no candidate with less, including itself. */
+  readonly minEndOffset?: Offset;
 }
 
 export interface RaftOutput {

@@ -145,6 +145,7 @@ async function startParts(
     tier: bucket,
     onDirectoryReady: () => hooks.onStep?.({ step: "directory-ready" }),
     onError: (error) => hooks.log("error", error.message),
+    log: hooks.log,
     ...(node === null ? {} : { cluster: node }),
     onFirstAcl: () => hooks.log("warn", FIRST_ACL),
   });
@@ -453,7 +454,7 @@ function logFindings(report: OpenReport, hooks: ServerHooks): void {
   if (report.cutBytes > 0) {
     hooks.log(
       "warn",
-      `Cut ${report.cutBytes} bytes behind the last whole record batches; nothing in them was acknowledged`,
+      `Truncated ${report.cutBytes} bytes of incomplete or corrupt record batches at the end of the logs`,
     );
   }
   for (const name of report.setAside) {

@@ -107,6 +107,8 @@ export interface KeyValueStore {
   snapshot(): StoreSnapshot;
   /** Done when everything that was written before the call is durable. */
   sync(): Answer<void>;
+  /** Records how much is synced, so that recovery reports corruption there instead of truncating it. */
+  checkpoint?(): Promise<void>;
   stats(): StoreStats;
   /** Makes everything durable, unless the store has failed. Idempotent. Later reads and writes fail with `storage_error`. */
   close(): Promise<void>;

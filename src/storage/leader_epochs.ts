@@ -4,11 +4,16 @@
  * Layout: `0\n` (version), `<count>\n`, then `<epoch> <startOffset>\n` for each epoch, both increasing. Where voters have
  * changed, ours come behind that: `voters <endOffset> <node>.<incarnation> …\n` for each set.
  *
+ * The file of a replicated log ends with `voters 9007199254740991 0.<CRC-32C of all lines before>\n`. The checksum has
+ * the form of a voter set beyond the end of any log, so that older versions parse it and then discard it.
+ *
  * Written whole under another name, synced and renamed, before the recovery point passes the first batch of a new epoch:
  * below it, compaction may have removed the batch that would tell.
  */
 import type { Epoch, Offset, ReplicaId } from "../base/ids.ts";
 import { assert } from "../base/assert.ts";
+import { concatBytes } from "../bytes/concat.ts";
+import { crc32c } from "../bytes/crc32c.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Disk } from "../platform/disk.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
@@ -18,6 +23,8 @@ import { votersOf } from "./voters_batch.ts";
 export const LEADER_EPOCH_FILE = "leader-epoch-checkpoint";
 /** A file beyond this is not one of ours: 65,536 epochs of at most 28 bytes. */
 const FILE_BYTES_MAX = 2 * 1024 * 1024;
+
+const CHECKSUM_PREFIX = `voters ${Number.MAX_SAFE_INTEGER} 0.`;
 
 export interface EpochStart {
   readonly epoch: Epoch;
@@ -196,10 +203,23 @@ function decodeVoterSets(rows: readonly string[]): LoggedVoters[] | null {
 /** The epochs of a log's directory, or null when the file is missing or not readable as one. */
 export async function loadLeaderEpochs(disk: Disk, directory: string): Promise<LeaderEpochs | null> {
   const bytes = await readSmallFile(disk, `${directory}/${LEADER_EPOCH_FILE}`, FILE_BYTES_MAX);
-  return bytes === null ? null : decodeLeaderEpochs(bytes);
+  if (bytes === null) return null;
+  // The file is ASCII, so positions in the text are positions in the bytes.
+  const text = decodeUtf8(bytes) ?? "";
+  const at = text.lastIndexOf(CHECKSUM_PREFIX);
+  if (at < 0) return decodeLeaderEpochs(bytes);
+  const content = bytes.subarray(0, at);
+  return text.slice(at) === checksumLine(content) ? decodeLeaderEpochs(content) : null;
 }
 
 /** Durable when it resolves. */
 export function storeLeaderEpochs(disk: Disk, directory: string, epochs: LeaderEpochs): Promise<void> {
-  return replaceFile(disk, directory, LEADER_EPOCH_FILE, encodeLeaderEpochs(epochs));
+  const content = encodeLeaderEpochs(epochs);
+  const isReplicated = epochs.latest > 0 || epochs.voterSets.length > 0;
+  const checksum = new TextEncoder().encode(isReplicated ? checksumLine(content) : "");
+  return replaceFile(disk, directory, LEADER_EPOCH_FILE, concatBytes([content, checksum]));
+}
+
+function checksumLine(content: Uint8Array): string {
+  return `${CHECKSUM_PREFIX}${crc32c(content)}\n`;
 }

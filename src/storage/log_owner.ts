@@ -13,4 +13,6 @@ export interface LogOwner {
   onWriteRefused(error: SentinelError): void;
   /** The log takes no more writes until a restart: what is not durable now will never be. */
   onFailure(error: SentinelError): void;
+  /** The failure that `onFailure` has just reported is corruption. */
+  onCorruption?(error: SentinelError): void;
 }

@@ -60,6 +60,8 @@ export interface LogStorage {
    * it fails on a full disk.
    */
   checkpoint(endOffset: Offset, neededOffset?: Offset): Promise<void>;
+  /** Like `checkpoint`, whether or not one is due: for a log that has become idle, where no later sync will trigger it. */
+  checkpointIdle(endOffset: Offset): Promise<void>;
 
   /**
    * Whole batches from the one that holds `from`, below `upTo`, up to about `maxBytes`. A read fails with `LogChanged` when

@@ -10,6 +10,8 @@
  *   incarnation i64
  *   epoch i32
  *   votedFor, voters   each a u8 count, then for each replica its node i32 and its incarnation i64
+ *   integrity u8       0 intact, 1 suspect, 2 corrupt
+ *   minEndOffset i64   older versions ignore these two fields, and write zeros
  */
 import { isPlatformError } from "../base/errors.ts";
 import type { Epoch, Offset, ReplicaId } from "../base/ids.ts";
@@ -22,6 +24,7 @@ import { SlotFile, type SlotFilePlace } from "./slot_file.ts";
 
 export const NODE_STATE_FILE = "node-state";
 const [FREE, MADE, BEING_REMOVED] = [0, 1, 2];
+const INTEGRITIES = [undefined, "suspect", "corrupt"] as const;
 
 /** A replica's identity and its vote. */
 export interface StoredReplica {
@@ -34,6 +37,9 @@ export interface StoredReplica {
    * Empty: the replica was made later, and its leader will tell.
    */
   readonly voters: readonly ReplicaId[];
+  /** See `StoredLoss` in `raft/raft_output.ts` for both. */
+  readonly integrity?: "suspect" | "corrupt" | undefined;
+  readonly minEndOffset?: Offset;
 }
 
 export interface ReplicaRow extends StoredReplica {
@@ -129,9 +135,9 @@ export class NodeState {
   }
 
   /** A replica's vote or voters. Durable when it resolves. */
-  put(group: string, { epoch, votedFor, incarnation, voters }: StoredReplica): Promise<void> {
-    const row = this.rowOf(group) ?? { group, since: -1, isRemoved: false };
-    return this.putRows([{ ...row, epoch, votedFor, incarnation, voters }]);
+  put(group: string, replica: StoredReplica): Promise<void> {
+    const { since = -1, isRemoved = false } = this.rowOf(group) ?? {};
+    return this.putRows([{ ...replica, group, since, isRemoved }]);
   }
 
   /** They count at once, and are durable when it resolves. After a `PlatformError` they may be stored or not. */
@@ -220,7 +226,8 @@ function runIdOf(file: SlotFile): number {
   return new ByteReader(file.rows[0]!).int64();
 }
 
-function encodeRow({ isRemoved, since, group, incarnation, epoch, votedFor, voters }: ReplicaRow): Uint8Array {
+function encodeRow(row: ReplicaRow): Uint8Array {
+  const { isRemoved, since, group, incarnation, epoch, votedFor, voters, integrity, minEndOffset = 0 } = row;
   const writer = new ByteWriter(128);
   writer.uint8(isRemoved ? BEING_REMOVED : MADE);
   writer.int64(since);
@@ -235,6 +242,8 @@ function encodeRow({ isRemoved, since, group, incarnation, epoch, votedFor, vote
       writer.int64(replica.incarnation);
     }
   }
+  writer.uint8(INTEGRITIES.indexOf(integrity));
+  writer.int64(minEndOffset);
   return writer.written;
 }
 
@@ -242,7 +251,7 @@ function decodeRow(bytes: Uint8Array): ReplicaRow {
   const reader = new ByteReader(bytes);
   const replicas = (): ReplicaId[] =>
     Array.from({ length: reader.uint8() }, () => ({ node: reader.int32(), incarnation: reader.int64() }));
-  return {
+  const row = {
     isRemoved: reader.uint8() === BEING_REMOVED,
     since: reader.int64(),
     group: reader.text(reader.uint8()),
@@ -251,4 +260,6 @@ function decodeRow(bytes: Uint8Array): ReplicaRow {
     votedFor: replicas()[0] ?? null,
     voters: replicas(),
   };
+  const [integrity, minEndOffset] = [INTEGRITIES[reader.uint8()], reader.int64()];
+  return { ...row, ...integrity === undefined ? {} : { integrity }, ...minEndOffset === 0 ? {} : { minEndOffset } };
 }

@@ -391,6 +391,12 @@ export class PartitionLog implements OpenLog {
     }
   }
 
+  /** Advances the recovery point of a log that has become idle. A failure is reported to the owner. */
+  checkpointIdle(): void {
+    if (this.#failure !== null || this.#closing !== null || this.#reset !== null) return;
+    this.#storage.checkpointIdle(this.#checkpointOffset).catch((thrown) => void this.fail(thrown));
+  }
+
   async #checkpoint(neededOffset?: Offset): Promise<void> {
     // The producer and epoch state no longer matches the old files.
     if (this.#reset === null) await this.#storage.checkpoint(this.#checkpointOffset, neededOffset);
@@ -618,6 +624,7 @@ export class PartitionLog implements OpenLog {
     for (const trim of this.#trims.splice(0)) trim.reject(error);
     this.#waiters.refuseFrom(-1, error);
     this.owner?.onFailure(error);
+    if (isCorruption(error)) this.owner?.onCorruption?.(error);
     return error;
   }
 

@@ -110,6 +110,18 @@ function slotCrc(bytes: Uint8Array, slot: number, identity: Uint8Array): number 
   return crc32c(bytes, 0, CRC_AT, seed);
 }
 
+/** The recovery point of a log that is not open; null if the file is missing or corrupt. Changes nothing. */
+export async function readRecoveryPoint(
+  disk: Disk,
+  directory: string,
+  identity: Uint8Array,
+): Promise<RecoveryPoint | null> {
+  if (await disk.status(`${directory}/${RECOVERY_POINT_FILE}`) === null) return null;
+  const { file, point } = await RecoveryPointFile.open(disk, directory, identity);
+  await file.close();
+  return point;
+}
+
 /** The open file. One call at a time. */
 export class RecoveryPointFile {
   readonly #file: DiskFile;

@@ -8,9 +8,11 @@ import { Scheduler } from "../../adapters/simulation/scheduler.ts";
 import { PlatformError, SentinelError } from "../../src/base/errors.ts";
 import { GroupDriver } from "../../src/cluster/group_driver.ts";
 import { LocalReplica } from "../../src/cluster/local_replica.ts";
+import { decodeRaftFrame } from "../../src/cluster/raft_frames.ts";
 import { RaftOutbox } from "../../src/cluster/raft_outbox.ts";
-import type { RaftMessage } from "../../src/raft/messages.ts";
+import type { AppendEntries, RaftMessage } from "../../src/raft/messages.ts";
 import type { RecordBatch } from "../../src/records/record_batch.ts";
+import { corruption } from "../../src/storage/corruption.ts";
 import type { StoredReplica } from "../../src/storage/node_state.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 import { SEGMENTS } from "../storage/log_engines.ts";
@@ -24,9 +26,13 @@ async function replicaAmong(voters: readonly number[], knowsMembers = () => true
   const [scheduler, disk, stored] = [new Scheduler(), new FaultyDisk(), [] as StoredReplica[]];
   const clock = new SimulatedClock(scheduler);
   const { log } = await SEGMENTS.open(disk, {}, { clock, isNew: true, commits: false });
+  const [sent, errors] = [[] as RaftMessage[], [] as SentinelError[]];
+  const send = (_: number, slices: readonly Uint8Array[]): void =>
+    void sent.push(...decodeRaftFrame(joined(slices)).map(({ message }) => message));
   const driver = new GroupDriver({
-    ...{ node: 1, clock, random: new SimulatedRandom(1), peers: { hasRoom: () => true, send: () => {} } },
+    ...{ node: 1, clock, random: new SimulatedRandom(1), peers: { hasRoom: () => true, send } },
     knowsMembers,
+    onError: (error) => errors.push(error),
     votes: { get: () => null, put: async (_, replica) => void stored.push(replica) },
   });
   const replica = new LocalReplica(log, {
@@ -43,7 +49,7 @@ async function replicaAmong(voters: readonly number[], knowsMembers = () => true
     for (const isPreVote of [true, false]) await hear({ kind: "VoteReply", epoch: 1, isPreVote, isGranted: true });
   };
   const pass = (untilMs: number) => scheduler.run(immediateMacrotask, () => clock.monotonicMs() >= untilMs);
-  return { scheduler, disk, stored, log, replica, hear, elect, pass };
+  return { scheduler, disk, stored, sent, errors, log, replica, hear, elect, pass };
 }
 
 /** Node 2 leads epoch 2, and has committed one record. */
@@ -134,4 +140,39 @@ test("an append that names another epoch is refused, also by a leader", async ()
   const { replica, elect } = await replicaAmong([1, 2, 3]);
   await elect();
   assert.throws(() => replica.append([batchOf(1)], { epoch: 0 }), /is in epoch 1; the append is of epoch 0/);
+});
+
+test("a violated invariant takes the replica offline: it stops responding, keeps its files, and the process survives", async () => {
+  const { replica, hear, sent, errors, stored, pass } = await replicaAmong([2, 1, 3]);
+  const append = await firstAppend() as AppendEntries;
+  await hear(append);
+  await pass(100);
+  sent.length = 0;
+  await hear({ ...append, epoch: 3, prevOffset: 1, prevEpoch: 3, batches: [] });
+  await hear({ kind: "RequestVote", epoch: 9, lastEpoch: 8, endOffset: 9, isPreVote: false, isTransfer: true });
+  await pass(5_000);
+  assert.deepEqual(sent, []);
+  assert.deepEqual(errors.map(({ code }) => code), ["internal"]);
+  assert.match(replica.failure!.message, /orders-0 is offline because a replication invariant failed: .* epoch 2 here/);
+  assert.deepEqual([replica.leader, stored.at(-1)!.integrity], [null, undefined]);
+});
+
+test("a follower stores a new epoch before it appends a record of it", async () => {
+  const { log, hear, stored } = await replicaAmong([2, 1, 3]);
+  let endOffsetAtStore = -1;
+  stored.push = () => endOffsetAtStore = log.endOffset;
+  await hear(await firstAppend());
+  assert.deepEqual([endOffsetAtStore, log.endOffset], [0, 1]);
+});
+
+test("a leader that finds corruption steps down and stores the mark; a sole voter keeps serving", async () => {
+  const found = corruption("/data/orders-0/0.log", 0, "wrong checksum");
+  const { replica, elect, stored } = await replicaAmong([1, 2, 3]);
+  await elect();
+  replica.onCorruption(found);
+  assert.deepEqual([replica.isLeader, stored.at(-1)!.integrity], [false, "corrupt"]);
+  const sole = await replicaAmong([1]);
+  await sole.pass(100);
+  sole.replica.onCorruption(found);
+  assert.deepEqual([sole.replica.isLeader, sole.replica.failure], [true, null]);
 });

@@ -44,6 +44,9 @@ const MESSAGES: readonly RaftMessage[] = [
   { kind: "VoteReply", epoch: 4, isPreVote: false, isGranted: true },
   { kind: "TimeoutNow", epoch: 3 },
   { kind: "Present" },
+  { kind: "SuspectVote", epoch: 4, isPreVote: true },
+  { kind: "RepairRequest", epoch: 4, id: 2 ** 32 - 1 },
+  { kind: "RepairReply", epoch: 4, id: 5, endOffset: 9 },
 ];
 
 function inGroups(messages: readonly RaftMessage[]): GroupMessage[] {

@@ -51,11 +51,11 @@ export class Invariants {
 
   onSend({ from, to, message }: Envelope, sender: TestNode): void {
     if (message.kind === "Present") return;
-    if (message.kind === "VoteReply" && message.isPreVote) return;
+    if ((message.kind === "VoteReply" || message.kind === "SuspectVote") && message.isPreVote) return;
     if (message.kind !== "RequestVote" || !message.isPreVote) {
       assert.ok(message.epoch <= sender.vote.epoch, `epoch ${message.epoch} was told before it was stored`);
     }
-    if (message.kind === "VoteReply" && message.isGranted) {
+    if (message.kind === "SuspectVote" || (message.kind === "VoteReply" && message.isGranted)) {
       const voter = `${formatReplica(from)} in ${message.epoch}`;
       assert.equal(this.#votes.get(voter) ?? formatReplica(to), formatReplica(to), `${voter} voted twice`);
       this.#votes.set(voter, formatReplica(to));

@@ -13,6 +13,28 @@ const planted = (name: string, finder: string, path: string, before: string, aft
   mutant(name, finder, [path, before, after]);
 
 export const RAFT_MUTANTS: readonly Mutant[] = [
+  // Repair
+  planted(
+    "a suspect's vote counts toward a majority",
+    "suspect_vote_does_not_count",
+    GROUP,
+    "if (isSuspect) this.#suspectVotes.push(voter);",
+    "",
+  ),
+  planted(
+    "suspects never elect a leader",
+    "suspect_majority_needs_every_voter",
+    GROUP,
+    "if (!isUnanimous && !isMajority(",
+    "if (!isMajority(",
+  ),
+  planted(
+    "a leader trusts its match offset over the follower's reply",
+    "suspect_repaired_in_same_epoch",
+    GROUP,
+    "follower.rewind(commonOffset);",
+    "",
+  ),
   // Votes and elections
   planted(
     "a vote is told before it is stored",
@@ -39,8 +61,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     "the longer log wins, whatever its epoch",
     "a_record_of_an_old_epoch_is_not_committed_by_counting",
     GROUP,
-    "const isUpToDate = request.lastEpoch > lastEpoch ||",
-    "const isUpToDate = request.endOffset > endOffset ||",
+    "const isAsNew = request.lastEpoch > lastEpoch ||",
+    "const isAsNew = request.endOffset > endOffset ||",
   ),
   planted(
     "half of the voters are a majority",

@@ -442,3 +442,57 @@ test("a new leader is ready only when a majority begins where it does", () => {
   group.receive(OTHER, { ...replyOf(group, 4), startOffset: 2 }, 0);
   assert.ok(group.isReady);
 });
+
+function suspectOf(log: MemoryLog, { epoch = 1, minEndOffset = 0 } = {}): RaftGroup {
+  return new RaftGroup(ME, log, { epoch, votedFor: null, integrity: "suspect", minEndOffset }, { uint32: () => 7 }, 0);
+}
+
+const HEARTBEAT: AppendEntries = {
+  ...{ kind: "AppendEntries", epoch: 1, prevOffset: 1, prevEpoch: 1, batches: [] },
+  ...{ commitOffset: 0, startOffset: 0, everywhereOffset: 0, round: 1 },
+};
+
+test("repair: a delayed reply to an earlier repair is ignored", () => {
+  const group = suspectOf(logOf([1]));
+  group.receive(OTHER, HEARTBEAT, 0);
+  assert.deepEqual(drive(group)[0], { kind: "RepairRequest", epoch: 1, id: 7 });
+  group.receive(OTHER, { kind: "RepairReply", epoch: 1, id: 6, endOffset: 1 }, 0);
+  assert.equal(group.isSuspect, true);
+  group.receive(OTHER, { kind: "RepairReply", epoch: 1, id: 7, endOffset: 1 }, 0);
+  assert.equal(group.isSuspect, false);
+});
+
+test("repair: a leader of an older version never replies, so the suspect forces an election and the next one repairs it", () => {
+  const group = suspectOf(logOf([1]));
+  let nowMs = 0;
+  for (; group.epoch === 1; nowMs += LIMITS.raftHeartbeatMs) {
+    assert.ok(nowMs < 10_000);
+    group.receive(OTHER, HEARTBEAT, nowMs);
+    drive(group);
+  }
+  assert.equal(group.isSuspect, true);
+  group.receive(OTHER, { ...HEARTBEAT, epoch: 3 }, nowMs);
+  assert.equal(group.isSuspect, false);
+});
+
+test("repair: a suspect supports no candidate, not even itself, that lacks records known to be committed", () => {
+  const group = suspectOf(logOf([1]), { minEndOffset: 3 });
+  group.campaign(0);
+  assert.deepEqual(drive(group), []);
+  const request = { kind: "RequestVote", epoch: 2, lastEpoch: 1, isPreVote: true, isTransfer: false } as const;
+  for (const endOffset of [2, 3]) group.receive(OTHER, { ...request, endOffset }, 0);
+  assert.deepEqual(drive(group).map(({ kind }) => kind), ["VoteReply", "SuspectVote"]);
+});
+
+test("invariants: a follower stops when a committed record has another epoch on the leader", () => {
+  const group = groupOf(logOf([1, 1], 2));
+  drive(group);
+  assert.throws(() => group.receive(OTHER, { ...HEARTBEAT, epoch: 3, prevOffset: 2, prevEpoch: 2 }, 0), AssertionError);
+});
+
+test("invariants: a follower stops when two nodes lead the same epoch", () => {
+  const group = groupOf(logOf([1]));
+  drive(group);
+  group.receive(OTHER, HEARTBEAT, 0);
+  assert.throws(() => group.receive(THIRD, HEARTBEAT, 0), AssertionError);
+});

@@ -2,7 +2,7 @@ import { isSameReplica, type NodeId, type ReplicaId } from "../../src/base/ids.t
 import type { RaftMessage } from "../../src/raft/messages.ts";
 import { RaftGroup } from "../../src/raft/raft_group.ts";
 import type { VoterSet } from "../../src/raft/raft_log.ts";
-import type { StoredVote } from "../../src/raft/raft_output.ts";
+import type { StoredLoss, StoredVote } from "../../src/raft/raft_output.ts";
 import { batchOf, MemoryLog } from "./memory_log.ts";
 
 export interface Envelope {
@@ -17,7 +17,7 @@ export interface TestNode {
   replica: ReplicaId;
   log: MemoryLog;
   /** What is on the disk. */
-  vote: StoredVote;
+  vote: StoredVote & StoredLoss;
   group: RaftGroup | null;
   /** A vote that is being stored, with the messages that wait for it. */
   storing: { readonly vote: StoredVote; readonly messages: readonly Envelope[] } | null;
@@ -106,7 +106,7 @@ export class RaftWorld {
 
   storeVote(node: TestNode): void {
     const { vote, messages } = node.storing!;
-    node.vote = vote;
+    node.vote = { ...node.vote, ...vote };
     node.storing = null;
     for (const envelope of messages) this.#send(node, envelope.to, envelope.message);
     this.input(node, (group) => group.voteStored(this.nowMs));
@@ -125,6 +125,9 @@ export class RaftWorld {
   #drive(node: TestNode): void {
     const group = node.group!;
     this.#options.onStep?.(node);
+    if (group.isSuspect !== (node.vote.integrity !== undefined)) {
+      node.vote = { ...node.vote, integrity: group.isSuspect ? "suspect" : undefined };
+    }
     const { vote, messages } = group.takeOutput();
     if (vote !== null) {
       node.storing = { vote, messages: messages.map(({ to, message }) => ({ from: node.replica, to, message })) };

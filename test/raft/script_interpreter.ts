@@ -116,6 +116,10 @@ export class ScriptInterpreter {
         return this.#note(() => world.crash(node));
       case "power-loss":
         return this.#note(() => world.crash(node, 0));
+      case "corrupt":
+        return this.#note(() => this.#loseRecords(node, Number(words[0]), true));
+      case "old-copy":
+        return this.#note(() => this.#loseRecords(node, Number(words[0]), false));
       case "start":
         return this.#note(() => this.#start(node));
       case "refused":
@@ -178,6 +182,15 @@ export class ScriptInterpreter {
     this.#invariants.watch(node);
     this.#seen.delete(node.node);
     this.#world.start(node);
+  }
+
+  /** The node crashes and keeps only the records below `endOffset`. `isNoticed`: recovery marks it as suspect. */
+  #loseRecords(node: TestNode, endOffset: Offset, isNoticed: boolean): void {
+    this.#world.crash(node);
+    const { records, committedOffset } = node.log;
+    const kept = { startOffset: 0, epoch: 0, voters: node.log.votersAt(0), records: records.slice(0, endOffset) };
+    node.log = new MemoryLog(kept, Math.min(committedOffset, endOffset));
+    if (isNoticed) node.vote = { ...node.vote, integrity: "suspect" };
   }
 
   #replace(node: TestNode): void {
@@ -357,6 +370,12 @@ function formatMessage(message: RaftMessage): string {
       return `TimeoutNow epoch ${message.epoch}`;
     case "Present":
       return "Present";
+    case "SuspectVote":
+      return `${message.isPreVote ? "PreVoteReply" : "VoteReply"} epoch ${message.epoch}, yes, but I am suspect`;
+    case "RepairRequest":
+      return `RepairRequest epoch ${message.epoch}`;
+    case "RepairReply":
+      return `RepairReply epoch ${message.epoch}, my log ends at ${message.endOffset}`;
   }
 }
 
@@ -369,6 +388,6 @@ function formatNode({ node, replica, group, log }: TestNode): string {
     if (batch !== undefined) parts.push(offset < log.durableOffset ? formatBatch(batch) : `(${formatBatch(batch)})`);
   }
   const name = replica.incarnation === 0 ? String(node) : formatReplica(replica);
-  const role = group === null ? "down" : `${group.role}, epoch ${group.epoch}`;
+  const role = group === null ? "down" : `${group.isSuspect ? "suspect " : ""}${group.role}, epoch ${group.epoch}`;
   return `${name} ${role}: ${parts.join(" ")}`;
 }

@@ -3,6 +3,7 @@ import type { Clock } from "../../src/platform/clock.ts";
 import type { Disk } from "../../src/platform/disk.ts";
 import type { LogSettings, PartitionLog } from "../../src/storage/partition_log.ts";
 import type { SyncMode } from "../../src/storage/lsm/tree_settings.ts";
+import type { RecoveryGuard } from "../../src/storage/recovery_guard.ts";
 import { newLog, openLog, SETTINGS } from "./log_fixture.ts";
 import { openTreeLog } from "./tree/tree_log_fixture.ts";
 import { openTree } from "./tree_fixture.ts";
@@ -25,14 +26,15 @@ export interface EngineOptions {
   readonly cacheBytes?: number;
   /** See `own`. */
   readonly commits?: boolean;
+  readonly guard?: RecoveryGuard;
 }
 
 export const SEGMENTS: LogEngine = {
   name: "segments",
-  open: async (disk, settings, { clock, isNew = false, cacheBytes = 0, commits = true }) => {
+  open: async (disk, settings, { clock, isNew = false, cacheBytes = 0, commits = true, guard }) => {
     const log = isNew
       ? await newLog(disk, settings, clock, commits)
-      : (await openLog(disk, settings, clock, cacheBytes, commits)).log;
+      : (await openLog(disk, settings, clock, cacheBytes, commits, guard)).log;
     return { log, close: () => log.close() };
   },
 };
@@ -40,8 +42,8 @@ export const SEGMENTS: LogEngine = {
 export function treeEngine(syncMode: SyncMode): LogEngine {
   return {
     name: `a tree in mode ${syncMode}`,
-    open: async (disk, settings, { clock, cacheBytes = 0, commits = true }) => {
-      const store = await openTree(disk, { syncMode }, clock);
+    open: async (disk, settings, { clock, cacheBytes = 0, commits = true, guard }) => {
+      const store = await openTree(disk, { syncMode }, clock, guard);
       const log = await openTreeLog(store, { ...SETTINGS, ...settings }, { clock, cacheBytes, commits });
       return {
         log,

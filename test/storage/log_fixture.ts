@@ -5,6 +5,7 @@ import type { Disk } from "../../src/platform/disk.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import type { RecordBatch } from "../../src/records/record_batch.ts";
 import type { LogSettings, PartitionLog } from "../../src/storage/partition_log.ts";
+import type { RecoveryGuard } from "../../src/storage/recovery_guard.ts";
 import { createLog } from "../../src/storage/segments/recover_segments.ts";
 import type { LogLocation, RecoveryReport } from "../../src/storage/segments/recover_segments.ts";
 import { openSegmentLog } from "../../src/storage/segments/segment_storage.ts";
@@ -89,10 +90,12 @@ export async function openLog(
   clock?: Clock,
   cacheBytes = 0,
   commits = true,
+  guard?: RecoveryGuard,
 ): Promise<{ readonly log: PartitionLog; readonly report: RecoveryReport }> {
   // No cache: what a test reads must come from the files.
   const budget = new TailCacheBudget(cacheBytes);
-  const { log, report } = await openSegmentLog(locationOf(disk, clock), { ...SETTINGS, ...settings }, budget);
+  const location = { ...locationOf(disk, clock), guard };
+  const { log, report } = await openSegmentLog(location, { ...SETTINGS, ...settings }, budget);
   return { log: own(log, commits), report };
 }
 

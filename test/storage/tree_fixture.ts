@@ -5,6 +5,7 @@ import type { KeyValueStore, ScanOptions } from "../../src/storage/key_value_sto
 import { LsmStore } from "../../src/storage/lsm/lsm_store.ts";
 import type { TreeLocation } from "../../src/storage/lsm/tree_state.ts";
 import type { TreeSettings } from "../../src/storage/lsm/tree_settings.ts";
+import type { RecoveryGuard } from "../../src/storage/recovery_guard.ts";
 import { ManualClock } from "../manual_clock.ts";
 
 export const TREE_DIRECTORY = "/data/tree";
@@ -28,10 +29,15 @@ export function treeLocation(disk: Disk, clock: Clock = new ManualClock()): Tree
   return { disk, clock, directory: TREE_DIRECTORY, identity: TREE_IDENTITY };
 }
 
-export async function openTree(disk: Disk, settings: Partial<TreeSettings> = {}, clock?: Clock): Promise<LsmStore> {
+export async function openTree(
+  disk: Disk,
+  settings: Partial<TreeSettings> = {},
+  clock?: Clock,
+  guard?: RecoveryGuard,
+): Promise<LsmStore> {
   await disk.makeDirectory("/data");
   await disk.syncDirectory("/");
-  return await LsmStore.open(treeLocation(disk, clock), { ...SMALL_TREE, ...settings });
+  return await LsmStore.open({ ...treeLocation(disk, clock), guard }, { ...SMALL_TREE, ...settings });
 }
 
 /** All pairs of a range as `key=value`. */

@@ -42,7 +42,7 @@ import { PartitionIndex } from "./partition_index.ts";
 export interface KeyIndexesOptions {
   readonly topics: Topics;
   /** Where indexes are kept. */
-  readonly tree: Pick<NodeTree, "existing" | "store">;
+  readonly tree: Pick<NodeTree, "existing" | "store" | "generation">;
   readonly partitioner: PartitionerName;
   readonly counters: BrokerCounters;
   /** Told what no request can be answered with. */
@@ -56,6 +56,8 @@ interface Row {
   readonly partition: PartitionId;
   /** Null: the partition is offline, and its index waits for the day when it is not. */
   readonly index: PartitionIndex | null;
+  /** Of the LSM store that the index was opened in. */
+  readonly generation: number;
 }
 
 export class KeyIndexes implements KeysApi {
@@ -196,6 +198,7 @@ export class KeyIndexes implements KeysApi {
     const { entry, settings } = topic;
     const { partition } = replica;
     const id = idOf(topic, partition);
+    const { generation } = this.#options.tree;
     const isOffline = replica instanceof OfflineReplica;
     const index = isOffline ? null : this.#newIndex(topic, replica);
     try {
@@ -208,7 +211,7 @@ export class KeyIndexes implements KeysApi {
       this.#options.onError(asSentinelError(thrown));
       return;
     }
-    const row: Row = { topicId: entry.topicId, topic: entry.name, partition, index };
+    const row: Row = { topicId: entry.topicId, topic: entry.name, partition, index, generation };
     if (!settings.isCompacted) return this.#remove(id, row);
     this.#rows.set(id, row);
     index?.start();
@@ -216,11 +219,16 @@ export class KeyIndexes implements KeysApi {
 
   #indexOf(topic: Topic, replica: Replica): PartitionIndex {
     const id = idOf(topic, replica.partition);
-    const known = this.#rows.get(id)?.index;
-    if (known !== undefined && known !== null) return known;
+    const known = this.#rows.get(id);
+    const { generation } = this.#options.tree;
+    if (known !== undefined && known.index !== null) {
+      if (known.index.replica === replica && known.generation === generation) return known.index;
+      // The replica or the store was rebuilt, or the partition was reassigned away and back.
+      this.#remove(id, known);
+    }
     const index = this.#newIndex(topic, replica);
     const { topicId, name } = topic.entry;
-    this.#rows.set(id, { topicId, topic: name, partition: replica.partition, index });
+    this.#rows.set(id, { topicId, topic: name, partition: replica.partition, index, generation });
     index.start();
     return index;
   }

@@ -2,7 +2,6 @@ import type { SentinelError } from "../../base/errors.ts";
 import { partitionName } from "../../base/ids.ts";
 import type { Settings } from "../../base/settings.ts";
 import { type NodeTree, TREE_DIRECTORY } from "../../cluster/node_tree.ts";
-import { METADATA_TOPIC } from "../../cluster/partition_store.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Topics } from "../topics/topics.ts";
 import type { BrokerCounters } from "../types.ts";
@@ -65,15 +64,14 @@ export class Maintenance {
 
 function scrubSources(topics: Topics, tree: NodeTree): ScrubSource[] {
   const sources: ScrubSource[] = [];
-  const { metadataScrubbing } = topics;
-  if (metadataScrubbing !== null) {
-    sources.push({ name: partitionName(METADATA_TOPIC, 0), scrubbing: metadataScrubbing });
+  if (tree.scrubbing !== null) {
+    const onCorruption = (error: SentinelError): void => tree.reportCorruption(error);
+    sources.push({ name: TREE_DIRECTORY, scrubbing: tree.scrubbing, onCorruption });
   }
-  if (tree.scrubbing !== null) sources.push({ name: TREE_DIRECTORY, scrubbing: tree.scrubbing });
-  for (const { replicas } of topics.values()) {
-    for (const { topic, partition, scrubbing } of replicas) {
-      if (scrubbing) sources.push({ name: partitionName(topic, partition), scrubbing });
-    }
+  for (const replica of [topics.metadataReplica, ...[...topics.values()].flatMap(({ replicas }) => replicas)]) {
+    const { topic, partition, scrubbing } = replica;
+    const onCorruption = (error: SentinelError): void => replica.onCorruption?.(error);
+    if (scrubbing) sources.push({ name: partitionName(topic, partition), scrubbing, onCorruption });
   }
   return sources;
 }

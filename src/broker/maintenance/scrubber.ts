@@ -3,6 +3,7 @@ import type { TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Platform } from "../../platform/platform.ts";
+import { corruption } from "../../storage/corruption.ts";
 import { loadScrubCheckpoint, type ScrubCheckpoint, storeScrubCheckpoint } from "../../storage/scrub_checkpoint.ts";
 import type { Damage, Scrubbing, ScrubPace, ScrubUnit } from "../../storage/scrubbing.ts";
 import type { BrokerCounters } from "../types.ts";
@@ -25,9 +26,9 @@ import type { MaintenanceTask } from "./maintenance.ts";
  * - In which order: partitions and trees by name, files by path. The place lies in `scrub-checkpoint`, a minute old at
  *   most, so that a broker which is restarted each day gets everywhere. It is a hint: losing it costs a pass from the
  *   beginning.
- * - What is found is told once a place in the log, in the topic's description (`damaged`) and in the metrics, and is
- *   no longer trusted: a reader of it gets an error, also where the same bytes were verified before. The partition
- *   stays online: its sound records can still be served. An index is made anew at once.
+ * - What is found is told once a place in the log, in the topic's description (`damaged`) and in the metrics. The
+ *   partition stays online if this is its only replica; otherwise the replica is rebuilt from the leader. A corrupt
+ *   index is rebuilt immediately.
  * - A file is opened while the list of segments is locked, and read through a descriptor of its own; what was
  *   deleted, compacted or cut meanwhile is asked again before anything is called damage. A table's version is pinned.
  * - It reads through the page cache. A page that is still there hides the device below it; cold ones mostly are not.
@@ -38,6 +39,8 @@ export interface ScrubSource {
   /** `topic-partition`, or a tree's directory. */
   readonly name: string;
   readonly scrubbing: Scrubbing;
+  /** Notified of corruption that cannot be repaired locally. */
+  readonly onCorruption?: (error: SentinelError) => void;
 }
 
 export interface ScrubberOptions {
@@ -126,11 +129,11 @@ export class Scrubber implements MaintenanceTask {
     const sources = this.#sources().filter(({ name }) => name >= lastSource);
     const { counters } = this.#options;
     counters.scrubRemainingBytes = sources.reduce((sum, { scrubbing }) => sum + scrubbing.coldBytes, 0);
-    for (const { name, scrubbing } of sources) {
+    for (const { name, scrubbing, onCorruption } of sources) {
       for (const unit of scrubbing.units()) {
         const file = fileNameOf(unit);
         if (name === lastSource && file <= lastFile) continue;
-        await this.#scrub(unit);
+        await this.#scrub(unit, onCorruption);
         this.#checkpoint = { ...this.#checkpoint!, source: name, file };
         if (this.#platform.clock.monotonicMs() - this.#storedMs >= this.#options.checkMs) await this.#store();
       }
@@ -141,10 +144,13 @@ export class Scrubber implements MaintenanceTask {
     this.#noteGauges();
   }
 
-  async #scrub(unit: ScrubUnit): Promise<void> {
+  async #scrub(unit: ScrubUnit, onCorruption: ScrubSource["onCorruption"]): Promise<void> {
     const found = await unit.scrub(this.#budget);
     for (const damage of found ?? []) this.#tell(damage);
     if (found !== null && found.length > 0) this.#noteGauges();
+    // The other findings are about index files.
+    const first = found?.find(({ path }) => path === unit.path);
+    if (first !== undefined) onCorruption?.(corruption(first.path, first.position, first.detail));
   }
 
   #tell({ path, position, detail, isMended }: Damage): void {

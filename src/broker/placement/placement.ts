@@ -1,6 +1,7 @@
-import { SentinelError } from "../../base/errors.ts";
+import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { type NodeId, type PartitionId, partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
+import { METADATA_TOPIC } from "../../cluster/partition_store.ts";
 import type { MetadataChanges } from "../routing/metadata_changes.ts";
 import type { NodeCalls } from "../routing/node_calls.ts";
 import { mustGet, replicaOf, type Topics, type WantedMove } from "../topics/topics.ts";
@@ -54,8 +55,11 @@ export class Placement implements PlacementApi {
     const seen = nodeKeeper?.look() ?? { nodes: [{ id: calls.node, downMs: null, isLeaving: false }], viewAgeMs: 0 };
     const troubles = await Promise.all(
       seen.nodes.filter(({ downMs }) => downMs === null).map(({ id }) =>
-        // One that does not answer will soon count as down.
-        calls.call(id, "ownTroubles", [id], LIMITS.statusAskMsMax).result.catch(() => [])
+        // A node also fails to respond while its copy of the metadata log is behind ours.
+        calls.call(id, "ownTroubles", [id], LIMITS.statusAskMsMax).result.catch((thrown: unknown) => {
+          const detail = `the node did not report the state of its replicas: ${asSentinelError(thrown).message}`;
+          return [{ topic: METADATA_TOPIC, partition: 0, node: id, detail }];
+        })
       ),
     );
     return { ...seen, moves: this.moves(), troubles: troubles.flat() };

@@ -8,6 +8,7 @@ import { LIMITS } from "../../base/limits.ts";
 import type { Settings } from "../../base/settings.ts";
 import type { ClusterNode } from "../../cluster/cluster_node.ts";
 import { RemoteReplica } from "../../cluster/offline_replica.ts";
+import { METADATA_GROUP } from "../../cluster/partition_store.ts";
 import { CallFailed, type Peers } from "../../cluster/peers.ts";
 import type { Replica } from "../../cluster/replica.ts";
 import type { Platform } from "../../platform/platform.ts";
@@ -65,6 +66,7 @@ export async function recoverUnsafely(
     directory,
     founders: directory.founders,
     peers: NO_PEERS,
+    isRecovering: true,
     begin: () => {},
     setNodes: () => {},
     close: async () => {},
@@ -73,7 +75,8 @@ export async function recoverUnsafely(
     const plan = await withStorage(platform, settings, node, async (storage) => planOf(storage, node, lost));
     if (!await confirm(plan)) return null;
     const goesOnAlone = (voters: readonly NodeId[]): boolean => isLeftAlone(plan, voters);
-    await withStorage(platform, settings, { ...node, goesOnAlone }, (storage) => carryOut(platform, storage, plan));
+    const recovering = { ...node, goesOnAlone, lostNodes: plan.lost };
+    await withStorage(platform, settings, recovering, (storage) => carryOut(platform, storage, plan));
     return plan;
   } finally {
     await lock.release();
@@ -96,12 +99,18 @@ async function withStorage<Result>(
 }
 
 function planOf(
-  { nodes, metadata, topics }: OpenStorage,
+  { nodes, metadata, topics, state }: OpenStorage,
   { directory }: ClusterNode,
   named: readonly NodeId[],
 ): RecoveryPlan {
   const { clusterId, nodeId: node } = directory;
   const voters = votersOf(metadata);
+  const { minEndOffset = 0, integrity } = state.get(METADATA_GROUP) ?? {};
+  if (integrity !== undefined && metadata.replica.endOffset < minEndOffset) {
+    const detail = `This node's metadata log is incomplete: it ends at offset ${metadata.replica.endOffset}, and ` +
+      `${minEndOffset} records were committed. Recover on another node, or restore the directory of the metadata log`;
+    throw new SentinelError("storage_error", detail);
+  }
   const others = [...new Set([...nodes!.ids, ...voters])].filter((id) => id !== node);
   const unknown = named.find((id) => !others.includes(id));
   if (unknown !== undefined) {
@@ -118,8 +127,10 @@ function planOf(
       "Name no nodes, on the one that has most; the others join it with empty directories";
     throw new SentinelError("invalid_parameter", detail);
   }
+  const waitsForLost = (replica: Replica): boolean =>
+    replica.isSuspect === true && votersOf(replica).some((id) => lost.includes(id));
   const partitions = [...topics.values()].flatMap(({ replicas }) => replicas)
-    .filter((replica) => !replica.isLeader && isLeftAlone(loss, votersOf(replica)))
+    .filter((replica) => !replica.isLeader && (isLeftAlone(loss, votersOf(replica)) || waitsForLost(replica)))
     .map((replica) => ({ topic: replica.topic, partition: replica.partition, kept: keptOf(replica) }));
   return { clusterId, ...loss, isListWhole: metadata.unsureRecords === 0, partitions };
 }

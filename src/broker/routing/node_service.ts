@@ -22,7 +22,7 @@ import type { MemberKeeper } from "../placement/member_keeper.ts";
 import type { NodeKeeper } from "../placement/node_keeper.ts";
 import type { PreferredElection, ReplicaTrouble } from "../placement/placement_api.ts";
 import type { ProducerIds } from "../produce/producer_ids.ts";
-import { describeTroubles } from "../topics/describe_topic.ts";
+import { describeTrouble, describeTroubles } from "../topics/describe_topic.ts";
 import { mustGet, type Topics, type WantedMove } from "../topics/topics.ts";
 import type {
   CreateTopicOptions,
@@ -62,7 +62,7 @@ export interface NodeServiceOptions {
   readonly topics: Topics;
   readonly producerIds: ProducerIds;
   readonly access: AccessApi;
-  readonly metadata: Pick<MetadataLog, "whenCurrent" | "confirmController" | "appendBarrier">;
+  readonly metadata: Pick<MetadataLog, "appendBarrier" | "confirmController" | "whenCurrent" | "replica" | "members">;
   readonly memberKeeper: MemberKeeper;
   /** Null: the broker is alone. */
   readonly nodes: ClusterNodes | null;
@@ -165,7 +165,16 @@ export class NodeService {
   }
 
   async ownTroubles(node: NodeId): Promise<readonly ReplicaTrouble[]> {
-    return [...this.#options.topics.values()].flatMap((topic) => describeTroubles(topic, node));
+    const { broker, topics, metadata } = this.#options;
+    const down = broker.describeCluster().down.map(({ id }) => id);
+    const { replica, members } = metadata;
+    const missing = down.filter((id) => members?.voters.some((voter) => voter.node === id) ?? true);
+    // An observer of the metadata log has no vote by design.
+    const isObserver = replica.handicap === "no_voter" && replica.failure === null;
+    return [
+      ...isObserver ? [] : describeTrouble(replica, node, missing),
+      ...[...topics.values()].flatMap((topic) => describeTroubles(topic, node, down)),
+    ];
   }
 
   // -- A coordinator: it asks the leaders of other partitions -----------------------------------------------------------

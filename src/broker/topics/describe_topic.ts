@@ -47,16 +47,29 @@ export function describeReplicas(topic: Topic): PartitionState[] {
   }));
 }
 
-/** What is wrong with the replicas of a topic that belong on `node`, which is this one. */
-export function describeTroubles({ entry, replicas }: Topic, node: NodeId): ReplicaTrouble[] {
+/** What is wrong with the replicas of a topic that belong on `node`, which is this one. `down`: nodes it cannot reach. */
+export function describeTroubles({ entry, replicas }: Topic, node: NodeId, down: readonly NodeId[]): ReplicaTrouble[] {
   return replicas.flatMap((replica) => {
-    const { topic, partition, failure, handicap = null, sizeBytes } = replica;
-    const hindered = handicap === "disk_full" ? "its disk is full" : `it is being copied, ${sizeBytes} bytes so far`;
-    const detail = failure?.message ?? damageOf(replica).damaged ?? (handicap === null ? null : hindered);
-    return detail === null || entry.assignment?.[partition]?.includes(node) === false
-      ? []
-      : [{ topic, partition, node, detail }];
+    const assigned = entry.assignment?.[replica.partition] ?? [node];
+    return assigned.includes(node) ? describeTrouble(replica, node, assigned.filter((id) => down.includes(id))) : [];
   });
+}
+
+/** The same for one replica. `missing`: nodes that should have a replica of its partition and are down. */
+export function describeTrouble(replica: Replica, node: NodeId, missing: readonly NodeId[]): ReplicaTrouble[] {
+  const { topic, partition, failure, isSuspect = false, leader } = replica;
+  const problem = failure?.message ?? damageOf(replica).damaged ?? handicapOf(replica);
+  if (problem === null) return [];
+  const isWaiting = (isSuspect || failure !== null) && leader === null && missing.length > 0;
+  const nodes = `${missing.length === 1 ? "node" : "nodes"} ${missing.join(", ")}`;
+  const detail = isWaiting ? `${problem}; electing a leader without it needs ${nodes}` : problem;
+  return [{ topic, partition, node, detail }];
+}
+
+function handicapOf({ handicap, isSuspect, sizeBytes }: Replica): string | null {
+  if (handicap === "disk_full") return "its disk is full";
+  if (handicap === "no_voter") return `it is being copied, ${sizeBytes} bytes so far`;
+  return isSuspect === true ? "it may have lost acknowledged records, and does not vote until it is repaired" : null;
 }
 
 function offlineOf({ failure }: Replica): Pick<PartitionState, "offline"> {

@@ -11,6 +11,7 @@ import { type NodeId, type PartitionId, partitionName } from "../../base/ids.ts"
 import { LIMITS } from "../../base/limits.ts";
 import { OfflineReplica, RemoteReplica } from "../../cluster/offline_replica.ts";
 import type { Replica } from "../../cluster/replica.ts";
+import { isSoleVoter } from "../../cluster/vote_store.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { inParallel } from "../../storage/in_parallel.ts";
 import { Turns } from "../../storage/turns.ts";
@@ -134,6 +135,28 @@ export class LocalPartitions {
       if (this.#options.metadata.failure === null) await this.#files.remove(entry, from);
       throw storageError(thrown, notMade(entry));
     }
+  }
+
+  /** Rebuilds a lost replica in the background. `group` is `<topic id>-<partition>`. */
+  rebuild(group: string): void {
+    const name = this.#options.table.nameOf(group.slice(0, group.lastIndexOf("-")));
+    if (name === undefined) return;
+    this.#remade.add(group);
+    this.#settleLater(name);
+  }
+
+  /**
+   * Takes all replicas in the LSM store offline, so that the store is rebuilt. False: there are none, or the store has
+   * the only copy of a partition and must keep serving it.
+   */
+  onLsmCorruption(error: SentinelError): boolean {
+    const replicas = [...this.#topics.values()].filter(({ entry }) => entry.engine === "lsm")
+      .flatMap(({ replicas }) => replicas).filter((replica) => !(replica instanceof RemoteReplica));
+    const isOnlyCopy = (replica: Replica): boolean =>
+      !(replica instanceof OfflineReplica) && (!replica.members || isSoleVoter(replica.members, this.#options.node));
+    if (replicas.length === 0 || replicas.some(isOnlyCopy)) return false;
+    for (const replica of replicas) replica.onCorruption?.(error);
+    return true;
   }
 
   /** Begins no more work on files: it fails with `reason`, and the next start does what is left. */
@@ -260,7 +283,12 @@ export class LocalPartitions {
     const missing = this.#planned(entry, "make");
     const failure = await this.#make(entry, missing);
     for (const partition of this.#planned(entry, "remake")) {
-      if (await isDone(() => this.#files.createAgain(entry, partition))) {
+      const reason = new SentinelError(
+        "storage_error",
+        `${partitionName(entry.name, partition)} is being rebuilt here`,
+      );
+      await isDone(() => replicas[partition]!.close(reason));
+      if (await isDone(() => this.#files.rebuild(entry, partition))) {
         this.#remade.delete(partitionName(entry.topicId, partition));
         closed.push(partition);
       } else isWhole = false;
@@ -333,7 +361,6 @@ export class LocalPartitions {
       const partition = partitions[at]!;
       const opened = await this.#files.open(entry, partition, settings);
       replicas.set(partition, opened.replica);
-      if (opened.isLost) this.#awaitLeader(entry, partition);
       if (report === null) return;
       report.segments += opened.report?.segments ?? 0;
       report.cutBytes += opened.report?.cutBytes ?? 0;
@@ -341,17 +368,6 @@ export class LocalPartitions {
       if (opened.replica.failure !== null) report.offline.push(opened.replica.failure);
     });
     return replicas;
-  }
-
-  /**
-   * An empty log must not take the place of records that no other node has. A leader that speaks has them, and a
-   * majority.
-   */
-  #awaitLeader({ name, topicId }: TopicEntry, partition: PartitionId): void {
-    this.#options.member?.onLeaderOf({ topicId, partition }, () => {
-      this.#remade.add(partitionName(topicId, partition));
-      this.#settleLater(name);
-    });
   }
 
   #sweep(): Promise<string[]> {

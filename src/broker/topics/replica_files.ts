@@ -4,7 +4,7 @@
  * - The files come before the row. In a cluster, files without a row have never answered a leader or a candidate. A row
  *   without files is a loss.
  * - The row goes after the files. Files that have a row and no topic are those of a deleted topic.
- * - A replica that is made again gets its new id first: the old one must never stand beside an empty log.
+ * - A replica is marked corrupt before it is rebuilt: an empty log must never be taken for an intact one.
  *
  * All topics share a few places at the disk, and take turns there. A stop waits only for the replicas that have one.
  */
@@ -58,7 +58,7 @@ export class ReplicaFiles {
   open(entry: TopicEntry, partition: PartitionId, settings: TopicSettings): Promise<OpenedPartition> {
     return this.#places.run(async () => {
       if (this.stopped === null) return await this.#options.store.open(keyOf(entry, partition), settings.replica);
-      return { replica: new OfflineReplica(entry.name, partition, this.stopped), report: null, isLost: false };
+      return { replica: new OfflineReplica(entry.name, partition, this.stopped), report: null };
     });
   }
 
@@ -79,12 +79,9 @@ export class ReplicaFiles {
     }));
   }
 
-  /** Makes an empty learner in place of a replica that is lost here. Its remaining files are set aside. */
-  async createAgain(entry: TopicEntry, partition: PartitionId): Promise<void> {
-    const { state, store, random } = this.#options;
-    await state.putRows([this.#newRow(entry, partition, newReplica(random))]);
-    if (entry.engine === "lsm") await store.removeFromTree(entry, partition, partition + 1);
-    await this.create(entry, [partition]);
+  /** See `PartitionStore.rebuild`. */
+  rebuild(entry: TopicEntry, partition: PartitionId): Promise<void> {
+    return this.#each([partition], () => this.#options.store.rebuild(keyOf(entry, partition)));
   }
 
   /**

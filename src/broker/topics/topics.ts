@@ -6,7 +6,6 @@
 import { SentinelError } from "../../base/errors.ts";
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import type { Replica } from "../../cluster/replica.ts";
-import type { Scrubbing } from "../../storage/scrubbing.ts";
 import type { CreateTopicOptions } from "../types.ts";
 import type { LocalPartitions, LocalPartitionsOptions } from "./local_partitions.ts";
 import type { TopicChanges, TopicChangesOptions } from "./topic_changes.ts";
@@ -98,9 +97,9 @@ export class Topics {
     for (const topicId of topicIds) if (this.nameOf(topicId) === null) return await this.calls.passBarrier();
   }
 
-  /** Of the metadata log, which is no topic's. */
-  get metadataScrubbing(): Scrubbing | null {
-    return this.#options.metadata.scrubbing;
+  /** This node's replica of the metadata log, which belongs to no topic. */
+  get metadataReplica(): Replica {
+    return this.#options.metadata.replica;
   }
 
   values(): IterableIterator<Topic> {

@@ -40,6 +40,8 @@ export class CommitQueue {
   #bufferedEnd = 0;
   #cancelTimer: Cancel | null = null;
   #pointMs: number;
+  /** The log number and position of the last `checkpoint()`. */
+  #checkpointed = "";
   readonly #pace: WritePace;
 
   constructor(state: TreeState, background: BackgroundWork) {
@@ -324,6 +326,15 @@ export class CommitQueue {
     const { pendingBytes, endPosition, syncedBytes } = this.#state.log;
     const isDone = settings.syncMode === "none" ? pendingBytes === 0 : endPosition === syncedBytes;
     if (!isDone && gate.failure === null && !this.#state.isClosing && this.#cancelTimer === null) this.#startTimer();
+  }
+
+  /** Advances the recovery point to what is synced. Idle partitions share one write. */
+  async checkpoint(): Promise<void> {
+    const { beginning, log, gate, isClosing } = this.#state;
+    const position = `${log.number} ${log.syncedBytes}`;
+    if (!beginning.isDone || isClosing || gate.failure !== null || position === this.#checkpointed) return;
+    this.#checkpointed = position;
+    await this.#state.storePoint();
   }
 
   /** The recovery point follows at most a second behind the syncs, while there are any. */

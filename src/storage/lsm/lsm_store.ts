@@ -288,6 +288,11 @@ export class LsmStore implements KeyValueStore {
     await this.#queue.sync();
   }
 
+  async checkpoint(): Promise<void> {
+    this.#mustBeOpen();
+    await this.#queue.checkpoint();
+  }
+
   // -- The rest -----------------------------------------------------------------------------------------------------
 
   /** Turns the memtable into a table and waits for it; fails as the flush does. For tools and tests. */

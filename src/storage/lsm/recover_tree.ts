@@ -249,6 +249,8 @@ class TreeRecovery {
       // A crash while the newest log was made leaves it half; nothing was ever written behind its header.
       const isHalfMade = number === numbers.at(-1) && point !== null && point.logNumber < number && !point.clean;
       if (!isHalfMade) throw corruption(path, 0, header);
+      // Unless the header is corrupt and the recovery point had not reached this log yet.
+      if (await file.sizeBytes() > LOG_HEADER_BYTES) await this.#location.guard?.onSuspectedLoss();
       this.#openFiles.delete(file);
       await file.close();
       await disk.remove(path);
@@ -305,6 +307,7 @@ class TreeRecovery {
     }
     this.#newestBytes = end.position;
     if (point !== null && point.clean) return;
+    if (end.fault !== null || point === null) await this.#location.guard?.onSuspectedLoss();
     if (end.fault !== null) {
       this.#cutBytes = await file.sizeBytes() - end.position;
       await file.truncate(end.position);

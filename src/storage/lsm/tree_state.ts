@@ -1,6 +1,7 @@
 /** What the parts of an open tree share. */
 import { AssertionError } from "../../base/assert.ts";
 import { SentinelError } from "../../base/errors.ts";
+import type { RecoveryGuard } from "../recovery_guard.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Disk, DiskLock } from "../../platform/disk.ts";
 import { orWhenThereIsRoom, type WritesBeginning } from "./begin_writes.ts";
@@ -24,6 +25,8 @@ export interface TreeLocation {
   readonly identity: Uint8Array;
   /** A flush or a compaction has begun to fail: told once, it is tried again until it works. */
   readonly onBackgroundError?: (error: SentinelError) => void;
+  /** Absent for a store that holds no replicated partition. */
+  readonly guard?: RecoveryGuard | undefined;
 }
 
 /** What a start hands over. */

@@ -1,12 +1,12 @@
 import { assert } from "../../base/assert.ts";
 import type { Offset } from "../../base/ids.ts";
+import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { ByteWriter } from "../../bytes/byte_writer.ts";
 import type { DiskFile } from "../../platform/disk.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { CompactedSummary } from "./compaction_checkpoint.ts";
 import type { CompactedSegment } from "./compaction_checkpoint.ts";
-import { corruption } from "../corruption.ts";
 import type { SegmentStorage } from "./segment_storage.ts";
 import { Segment } from "./segment.ts";
 import { compactedFileName } from "./segment_file_name.ts";
@@ -42,7 +42,8 @@ export class CompactedSegmentWriter {
 
   async append(batch: RecordBatch): Promise<void> {
     if (this.sizeBytes + batch.sizeBytes > LIMITS.segmentBytesMax) {
-      throw corruption(this.path, this.sizeBytes, "compressed anew, the batches no longer fit into one segment");
+      const detail = `Cannot compact ${this.path}: the recompressed batches exceed ${LIMITS.segmentBytesMax} bytes`;
+      throw new SentinelError("storage_error", detail);
     }
     this.#summary.add(batch);
     this.segment.noteAppended(batch, this.#storage.settings.indexIntervalBytes);

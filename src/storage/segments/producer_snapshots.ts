@@ -10,6 +10,7 @@ import { LIMITS } from "../../base/limits.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { ProducerState } from "../producer_states.ts";
 import { readSmallFile, replaceFile } from "../small_file.ts";
+import { corruption } from "../corruption.ts";
 import { decodeProducerSnapshot, encodeProducerSnapshot } from "../producer_snapshot.ts";
 import { parseSnapshotFileName, snapshotFileName } from "./segment_file_name.ts";
 
@@ -56,12 +57,15 @@ export class ProducerSnapshots {
   }
 
   /** The newest one that is whole, at or below the log's end. Damaged ones are removed, so that a good one can follow. */
-  async loadNewest(): Promise<{ readonly offset: Offset; readonly states: readonly ProducerState[] } | null> {
+  async loadNewest(
+    { isStrict = false } = {},
+  ): Promise<{ readonly offset: Offset; readonly states: readonly ProducerState[] } | null> {
     for (const offset of [...this.#offsets].reverse()) {
       const path = `${this.#directory}/${snapshotFileName(offset)}`;
       const bytes = await readSmallFile(this.#disk, path, LIMITS.producerSnapshotFileBytesMax);
       const states = bytes === null ? null : decodeProducerSnapshot(bytes, offset);
       if (states !== null) return { offset, states };
+      if (isStrict) throw corruption(path, 0, "the producer snapshot is corrupt");
       await this.#remove((other) => other === offset);
     }
     return null;

@@ -5,7 +5,7 @@
  * - Below the recovery point, or anywhere after a clean stop, bytes must be right: anything else is corruption. Nothing
  *   is cut, the partition goes offline.
  * - Above it the log ends at the first batch that is wrong, whatever follows: a power loss leaves good pages behind bad
- *   ones inside one unsynced group.
+ *   ones inside one unsynced group. Corruption there looks the same, so the `RecoveryGuard` is notified first.
  * - What is kept above it is written again and synced before it counts: what the page cache shows after a kill or a
  *   failed sync need not be on the disk. The recovery point stays where it is: whether the rest is committed is not for
  *   the files to say.
@@ -22,8 +22,9 @@ import { ProducerStates } from "../producer_states.ts";
 import { checkSegmentEnd } from "./check_segment.ts";
 import { CompactionCheckpointFiles } from "./compaction_checkpoint.ts";
 import { corruption } from "../corruption.ts";
-import { LeaderEpochs, loadLeaderEpochs, storeLeaderEpochs } from "../leader_epochs.ts";
+import { LEADER_EPOCH_FILE, LeaderEpochs, loadLeaderEpochs, storeLeaderEpochs } from "../leader_epochs.ts";
 import { ProducerSnapshots } from "./producer_snapshots.ts";
+import type { RecoveryGuard } from "../recovery_guard.ts";
 import { isCleanStopOf, ONE_RUN, RecoveryPointFile } from "../recovery_point.ts";
 import type { RecoveryPoint, Run } from "../recovery_point.ts";
 import { replaceFile } from "../small_file.ts";
@@ -46,6 +47,8 @@ export interface LogLocation {
   readonly identity: Uint8Array;
   /** Left out: `ONE_RUN`. */
   readonly run?: Run;
+  /** Absent for a log that has no other replica. */
+  readonly guard?: RecoveryGuard | undefined;
 }
 
 /** Makes the directory and files of an empty log that begins where the snapshot says. Durable but for the directory's own entry. */
@@ -135,7 +138,7 @@ async function restoreProducers(
   const { endOffset } = segments.at(-1)!;
   // Gone for good before anything can be appended: the log would grow past them with other batches.
   if (await snapshots.removeAbove(endOffset)) await disk.syncDirectory(directory);
-  const loaded = await snapshots.loadNewest();
+  const loaded = await snapshots.loadNewest({ isStrict: recovered.guard?.hasPeers === true });
   const nowMs = clock.monotonicMs();
   producers.restore(loaded?.states ?? [], nowMs);
   const from = loaded?.offset ?? 0;
@@ -210,6 +213,7 @@ class SegmentRecovery {
     this.#setTrimmedApart();
     await this.#checkSizes();
     await this.#checkCleanMark(file);
+    if (this.#pointWasLost) await this.#location.guard?.onSuspectedLoss();
     await this.#loadEpochs();
     await this.#replay();
     await this.#rewriteKeptTail();
@@ -279,6 +283,9 @@ class SegmentRecovery {
     if (loaded !== null) {
       this.epochs = loaded;
       return;
+    }
+    if (this.#location.guard?.hasPeers === true) {
+      throw corruption(`${directory}/${LEADER_EPOCH_FILE}`, 0, "the file is missing or corrupt");
     }
     // The checkpoint is gone or not one: what is below the recovery point tells; the replay adds the rest.
     const { segmentBaseOffset, position } = this.#trusted;
@@ -352,6 +359,7 @@ class SegmentRecovery {
     if (end.fault !== null && end.position < trusted.bytes) throw corruption(segment.logPath, end.position, end.fault);
     if (end.position === 0) segment.becomeEmpty();
     if (end.fault === null) return false;
+    await this.#location.guard?.onSuspectedLoss();
     this.#cutBytes += fileBytes - end.position;
     await segment.truncateFrom(end.position, segment.endOffset);
     return true;
@@ -404,12 +412,14 @@ class SegmentRecovery {
     const known = this.epochs.epochAt(Math.max(batch.baseOffset, logStartOffset));
     if (epoch === known) return null;
     if (isTrusted || epoch < this.epochs.latest) return `epoch ${epoch} where the checkpoint says ${known}`;
+    if (this.#location.guard?.mayStartEpoch?.(batch) === false) return `epoch ${epoch} cannot start with this batch`;
     this.epochs.assign(epoch, batch.baseOffset);
     return null;
   }
 
-  /** Segments behind a cut: what they hold was never acknowledged. */
+  /** Removes the segments that follow a truncation or a gap. */
   async #dropFrom(at: number): Promise<void> {
+    await this.#location.guard?.onSuspectedLoss();
     for (const segment of this.#segments.splice(at)) {
       this.#cutBytes += segment.sizeBytes;
       await segment.remove();

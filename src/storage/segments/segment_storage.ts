@@ -273,7 +273,7 @@ export class SegmentStorage implements LogStorage {
   async #positionOf(segment: Segment, offset: Offset): Promise<number> {
     if (offset === segment.endOffset) return segment.sizeBytes;
     const position = await segment.withReader(() => segment.reader.positionOf(offset));
-    assert(position !== null, () => `no batch of ${segment.logPath} starts at offset ${offset}`);
+    if (position === null) throw corruption(segment.logPath, 0, `no batch starts at offset ${offset}`);
     return position;
   }
 
@@ -363,7 +363,15 @@ export class SegmentStorage implements LogStorage {
     const isWanted = neededOffset >= 0;
     const isDue = this.#hasRolled || this.#bytesAbovePoint >= LIMITS.recoveryPointBytesMax ||
       this.#clock.monotonicMs() - this.#pointMs >= LIMITS.recoveryPointMsMax;
-    if (!isDue && !isWanted) return;
+    if (isDue || isWanted) await this.#checkpoint(endOffset, neededOffset);
+  }
+
+  async checkpointIdle(endOffset: Offset): Promise<void> {
+    if (endOffset > this.#point.endOffset) await this.#checkpoint(endOffset, -1);
+  }
+
+  async #checkpoint(endOffset: Offset, neededOffset: Offset): Promise<void> {
+    const isWanted = neededOffset >= 0;
     const needsSnapshot = this.#hasRolled || this.#snapshots.isDue || (this.#snapshots.newest ?? -1) < neededOffset;
     // Taken now: later the log may not know any more how they were at this offset.
     const producers = needsSnapshot ? this.#producers.statesAt(endOffset) : null;

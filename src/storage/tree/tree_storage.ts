@@ -366,6 +366,10 @@ export class TreeStorage implements LogStorage {
     }
   }
 
+  async checkpointIdle(): Promise<void> {
+    await this.place.store.checkpoint?.();
+  }
+
   async #storeProducers(offset: Offset, states: readonly ProducerState[]): Promise<void> {
     await this.#snapshots.store(offset, states);
     this.#bytesAboveSnapshot = 0;
