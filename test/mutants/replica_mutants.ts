@@ -20,6 +20,27 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     scenarios: ["replicas-leaders"],
   })),
   { ...RAFT_MUTANTS.find(({ name }) => name === "a minority commits")!, scenarios: ["replicas"] },
+  { ...RAFT_MUTANTS.find(({ name }) => name.startsWith("a suspect's vote"))!, scenarios: ["replicas-corruption"] },
+  mutant("recovery truncates a tail without marking the replica", "replicas-corruption", [
+    "src/cluster/vote_store.ts",
+    "onSuspectedLoss: () => markSuspect(votes, [group]),",
+    "onSuspectedLoss: async () => {},",
+  ]),
+  mutant("a suspect counts as repaired before it has copied anything", "replicas-corruption", [
+    GROUP,
+    "this.#log.durableOffset) >= target)",
+    "this.#log.durableOffset) >= 0)",
+  ]),
+  mutant("a suspect keeps values whose tombstones it has lost", "replicas-corruption", [
+    DRIVER,
+    "return this.#emptyInEpoch !== epoch &&",
+    "return false &&",
+  ]),
+  mutant("recovery accepts any leader epoch above the recovery point", "replicas-corruption", [
+    "src/cluster/vote_store.ts",
+    "if (!hasPeers || leaderEpoch === 0) return true;",
+    "return true;",
+  ]),
   mutant("records are answered when they are written", "replicas", [
     "src/cluster/replicated_log.ts",
     "return this.#log.durableOffset;",

@@ -1,7 +1,18 @@
 /** What happens to a whole cluster, beside `HOST_FAULTS`. */
+import { corruptHost, CORRUPTION } from "../hosts/corruption.ts";
 import type { Faults } from "../hosts/host_faults.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
 import { failureOf } from "./sequenced_producer.ts";
+
+/** Drawn apart from the others, see `drawCorruption`. It may stay undetected for long, so only one host gets it. */
+export const CLUSTER_CORRUPTION: Faults<ClusterWorld> = {
+  [CORRUPTION]: async (strike) => {
+    const { world } = strike;
+    // Until the cluster has formed, a node's files have no copy elsewhere.
+    if (world.topics.length === 0 || strike.host.broker === null) return;
+    await corruptHost({ ...strike, host: world.victim ??= strike.host }, () => {});
+  },
+};
 
 export const CLUSTER_FAULTS: Faults<ClusterWorld> = {
   "lost connections": ({ world, host, random }) =>
@@ -9,6 +20,8 @@ export const CLUSTER_FAULTS: Faults<ClusterWorld> = {
   // To any nodes, and any number of them; also while the partition is on its way, or its topic is being deleted.
   "move": ({ world, host: { broker, process }, random }) => {
     const nodes = world.hosts.map((_, at) => at + 1).filter(() => random.chance(2, 3));
+    // A corrupt replica must stay a minority of every partition.
+    if (world.hasFault(CORRUPTION) && nodes.length < 3) return;
     if (broker === null || world.topics.length === 0 || nodes.length === 0) return;
     const { topic, partition } = random.pick(random.pick(world.topics).partitions);
     const move = () =>

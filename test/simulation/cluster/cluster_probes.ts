@@ -1,8 +1,12 @@
+import { CORRUPTION_PROBES } from "../hosts/corruption.ts";
 import { HOST_PROBES } from "../hosts/host_faults.ts";
 
 /** What must happen in some run of a batch of clusters, see `probes.ts`. */
 export const CLUSTER_PROBES = [
   ...HOST_PROBES,
+  ...CORRUPTION_PROBES,
+  "a corrupt metadata log was rebuilt",
+  "a corrupt LSM store was replaced",
   "a record was acknowledged",
   "a batch that was sent again was acknowledged",
   "a reader went on at another leader",

@@ -1,6 +1,7 @@
 /** The configuration that a seed draws first for a run of a whole cluster. */
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { StorageEngine } from "../../../src/cluster/partition_store.ts";
+import { CORRUPTION, drawCorruption } from "../hosts/corruption.ts";
 import { drawHosts, type HostsConfiguration } from "../hosts/hosts_run.ts";
 import { CLUSTER_FAULTS } from "./cluster_faults.ts";
 
@@ -33,6 +34,10 @@ export const CLUSTER_SCENARIOS: Readonly<Record<string, Partial<ClusterConfigura
   cluster: {},
   "cluster-five": { nodes: 5 },
   "cluster-moves": { faults: ["move", "move", "crash at an effect", "cut off"], faultEveryMs: 300 },
+  "cluster-corruption": {
+    faults: [CORRUPTION, CORRUPTION, CORRUPTION, "kill", "stop", "cut off", "power of all"],
+    faultEveryMs: 500,
+  },
   "cluster-access": { hasUsers: true, deleteOneIn: 0 },
   "cluster-calm": { faults: [] },
   "cluster-power": {
@@ -61,5 +66,7 @@ export function drawCluster(random: SimulatedRandom, scenario: string): ClusterC
     groups: random.pick([0, 1]),
     groupMembers: random.pick([0, 2]),
   };
-  return { ...drawn, ...CLUSTER_SCENARIOS[scenario] };
+  // With tiered storage, the last phase restores a new cluster from nothing.
+  const corruption = scenario === "bucket" ? [] : drawCorruption(random);
+  return { ...drawn, faults: [...drawn.faults, ...corruption], ...CLUSTER_SCENARIOS[scenario] };
 }

@@ -29,6 +29,8 @@ export class ClusterWorld extends HostsRun {
   readonly topics: TopicHistory[] = [];
   /** Settings that every topic gets. */
   readonly topicConfig: Readonly<Record<string, string>> = {};
+  /** The host whose files are corrupted in this run. */
+  victim: NodeHost | null = null;
   lives = new ReplicaLives();
   membership = new Membership();
   readonly #tables = new EqualTables();

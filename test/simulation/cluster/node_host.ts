@@ -4,6 +4,8 @@ import type { SentinelError } from "../../../src/base/errors.ts";
 import { settingsWith } from "../../../src/base/settings.ts";
 import type { Broker } from "../../../src/broker/broker.ts";
 import { joinCluster } from "../../../src/server/peers/formation.ts";
+import type { PartitionLog } from "../../../src/storage/partition_log.ts";
+import { CORRUPTION } from "../hosts/corruption.ts";
 import { DATA_PATH, Host } from "../hosts/host.ts";
 import { Violation } from "../observation.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
@@ -16,6 +18,8 @@ const BINARY_PORT = 9092;
 export class NodeHost extends Host<Broker> {
   /** The hosts that its `--cluster` names. */
   list: readonly string[];
+  /** The replicated logs that the newest process has opened, by group. */
+  readonly logs = new Map<string, PartitionLog>();
   readonly #world: ClusterWorld;
   #knownOffset = 0;
 
@@ -54,20 +58,21 @@ export class NodeHost extends Host<Broker> {
       offsetsTopicPartitions: 1,
       groupInitialRebalanceDelayMs: 0,
       groupMinSessionTimeoutMs: SESSION_MS,
-      scrubBytesPerSecond: 0,
+      ...world.hasFault(CORRUPTION) ? { scrubCheckMs: 1_000, scrubPeriodMs: 3_000 } : { scrubBytesPerSecond: 0 },
       storageEngine: world.configuration.engine,
     });
     const cluster = await joinCluster(process.platform, settings, { log: () => {} });
     const { clusterId, nodeId } = cluster.directory;
     world.membership.note(this.name, clusterId, nodeId);
-    watchedNodes.set(cluster.peers, world);
+    this.logs.clear();
+    watchedNodes.set(cluster.peers, { world, logs: this.logs });
     // The broker only asks whether there is a secret. It reads none.
     const secret = world.configuration.hasUsers ? { secretFile: "secret" } : {};
     const { broker, report } = await world.openBroker(process.platform, { ...settings, ...secret }, {
       cluster,
       onError: (error) => this.#onError(error),
     });
-    if (report.offline.length > 0 && !this.needsRestart) {
+    if (report.offline.length > 0 && !this.needsRestart && world.victim !== this) {
       throw new Violation("I44", `${this.name}: a partition is offline, and nothing was damaged: ${report.offline[0]}`);
     }
     broker.setEndpoints({ id: nodeId, host: this.name, port: BINARY_PORT, http: null });

@@ -3,7 +3,7 @@ import { strikeHosts } from "../hosts/host_faults.ts";
 import { BarredUsers } from "./barred_users.ts";
 import { ClusterActor } from "./cluster_actor.ts";
 import { finishCluster } from "./cluster_finale.ts";
-import { CLUSTER_FAULTS } from "./cluster_faults.ts";
+import { CLUSTER_CORRUPTION, CLUSTER_FAULTS } from "./cluster_faults.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
 import { GroupCommitter } from "./group_committer.ts";
 import { GroupMembers } from "./group_members.ts";
@@ -15,7 +15,7 @@ export async function playCluster(world: ClusterWorld): Promise<void> {
   const admin = new TopicAdmin(world);
   const actors = Array.from({ length: clients }, (_, at) => new ClusterActor(world, `client${at}`));
   const committers = Array.from({ length: groups }, (_, at) => new GroupCommitter(world, `group${at}`));
-  const nemesis = (): Promise<void> => strikeHosts(world, CLUSTER_FAULTS);
+  const nemesis = (): Promise<void> => strikeHosts(world, { ...CLUSTER_FAULTS, ...CLUSTER_CORRUPTION });
   for (const host of world.hosts) host.start();
   if (hasEarlyFaults) world.begin(nemesis);
   await admin.begin();

@@ -9,7 +9,7 @@ const answered = new AsyncLocalStorage<string>();
 const { begin } = ClusterMember.prototype;
 ClusterMember.prototype.begin = function (events) {
   const { peers, node } = this;
-  const world = watchedNodes.get(peers);
+  const world = watchedNodes.get(peers)?.world;
   if (world === undefined) return begin.call(this, events);
   const call = peers.call.bind(peers);
   peers.call = (to, request, timeoutMs) => {

@@ -19,6 +19,8 @@ const SEEDS = {
   "votes go into a file whose name is durable": 13_559,
   "a trim takes the clean mark back before it begins a segment": 13_505,
   "a reset that a kill has ended is not done again after a power loss": 13_622,
+  "a checkpoint that reads corrupt bytes has the replica rebuilt": 13,
+  "a leader notices corruption in bytes that it has read before": 1_766,
 };
 
 for (const [title, seed] of Object.entries(SEEDS)) {

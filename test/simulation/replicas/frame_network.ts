@@ -17,7 +17,7 @@ export class FrameNetwork {
   }
 
   reaches(from: ReplicaHost, to: ReplicaHost): boolean {
-    return to.running !== null && !this.#world.networks.isBlocked(from.name, to.name);
+    return to.isListening && !this.#world.networks.isBlocked(from.name, to.name);
   }
 
   send(from: ReplicaHost, to: ReplicaHost, frame: Uint8Array): void {
@@ -39,7 +39,7 @@ export class FrameNetwork {
 
   #deliver(to: ReplicaHost, delayUs: number, hear: (driver: GroupDriver) => void, payload = 0): void {
     const arrive = (): void => {
-      if (to.running !== null) hear(to.running.driver);
+      if (to.isListening) hear(to.driver!);
     };
     this.#world.scheduler.after(delayUs, "frame", () => to.process?.gate.pass(arrive), payload);
   }

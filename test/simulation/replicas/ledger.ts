@@ -1,5 +1,5 @@
 /** All that leaders have ever appended, and what of it is committed: what the checkers hold each replica against. */
-import type { Epoch, Offset, ProducerId, ReplicaId } from "../../../src/base/ids.ts";
+import type { Epoch, NodeId, Offset, ProducerId, ReplicaId } from "../../../src/base/ids.ts";
 import type { VoterSet } from "../../../src/raft/raft_log.ts";
 import { readRecords } from "../../../src/records/read_records.ts";
 import type { RecordBatch } from "../../../src/records/record_batch.ts";
@@ -40,6 +40,10 @@ export class Ledger {
   trimAsked: Offset = 0;
   /** By epoch and offset. */
   readonly #entries: Entry[][] = [];
+  /** Nodes whose files were corrupted or rebuilt at some time. */
+  readonly #lossyNodes = new Set<NodeId>();
+  /** The logs that their replicas had in earlier processes, by replica name. */
+  readonly #earlierLogs = new Map<string, PartitionLog[]>();
 
   constructor(isCompacted: boolean) {
     this.isCompacted = isCompacted;
@@ -77,10 +81,32 @@ export class Ledger {
     while (this.committed.length < offset) this.committed.push(this.before(log, this.committed.length + 1)!);
   }
 
-  /** Whether a replica has made this entry durable. */
+  /** From now on this node may have lost records that were durable. */
+  mayHaveLost(node: NodeId): void {
+    this.#lossyNodes.add(node);
+  }
+
+  isLossy(node: NodeId): boolean {
+    return this.#lossyNodes.has(node);
+  }
+
+  restarted({ id, name, log }: WatchedReplica): void {
+    if (this.isLossy(id.node)) this.#earlierLogs.set(name, [...this.#earlierLogs.get(name) ?? [], log]);
+  }
+
+  /** Whether a replica has this entry durably. */
   isDurableOn(id: ReplicaId, entry: Entry): boolean {
     const log = this.replicas.get(nameOf(id))?.log;
-    if (log === undefined) return false;
+    return log !== undefined && this.#isDurableIn(log, entry);
+  }
+
+  /** The same, or it had the entry durably before its files were corrupted. */
+  wasDurableOn(id: ReplicaId, entry: Entry): boolean {
+    const earlier = this.#earlierLogs.get(nameOf(id)) ?? [];
+    return this.isDurableOn(id, entry) || earlier.some((log) => this.#isDurableIn(log, entry));
+  }
+
+  #isDurableIn(log: PartitionLog, entry: Entry): boolean {
     return Math.max(log.durableOffset, log.startOffset) >= entry.endOffset &&
       this.before(log, entry.endOffset) === entry;
   }

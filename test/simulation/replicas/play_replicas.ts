@@ -1,9 +1,14 @@
 /** The life of a partition: clients and faults, then a majority alone must go on, then all must become equal. */
+import { afterPowerLoss } from "../../../adapters/simulation/power_loss.ts";
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
+import type { Volume } from "../../../adapters/simulation/volume.ts";
 import { PlatformError, SentinelError } from "../../../src/base/errors.ts";
 import { TOOLS } from "../../storage/compaction/compaction_fixture.ts";
+import { readAll } from "../../storage/log_fixture.ts";
+import { CORRUPTION } from "../hosts/corruption.ts";
 import { linksOf, strikeHosts } from "../hosts/host_faults.ts";
-import { REPLICA_FAULTS } from "./replica_faults.ts";
+import { nameOf } from "./ledger.ts";
+import { REPLICA_CORRUPTION, REPLICA_FAULTS } from "./replica_faults.ts";
 import type { ReplicaHost, RunningReplica } from "./replica_host.ts";
 import { ReplicaProducer } from "./replica_producer.ts";
 import type { ReplicasWorld } from "./replicas_world.ts";
@@ -12,15 +17,18 @@ export async function playReplicas(world: ReplicasWorld): Promise<void> {
   const { configuration } = world;
   const producers = Array.from({ length: configuration.producers }, (_, at) => new ReplicaProducer(world, at));
   for (const host of world.hosts) host.start();
-  world.begin(() => strikeHosts(world, REPLICA_FAULTS));
+  world.begin(() => strikeHosts(world, { ...REPLICA_FAULTS, ...REPLICA_CORRUPTION }));
   world.begin(() => actAsClients(world, producers));
   if (world.ledger.isCompacted) world.begin(() => compact(world));
+  const backup = world.hasFault(CORRUPTION) ? takeBackup(world) : null;
   await world.endActorsAfter(configuration.durationMs, () => world.heal());
 
   const random = world.random.stream("finale");
   world.revive();
   await produceAll(world, producers, random);
-  await world.within(() => `the replicas on ${world.members} are not equal${world.describe()}`, () => world.isWhole);
+  await becomeEqual(world);
+  for (const victim of world.victims) await exposeCorruption(world, victim);
+  if (backup !== null) await restore(world, await backup);
   for (const node of world.members) await world.hostOf(node).audit(random);
   if (world.members.length >= 3 && random.chance(1, 2)) {
     breakForGood(world, world.hosts.find(({ isLeading }) => isLeading)!, random);
@@ -29,6 +37,58 @@ export async function playReplicas(world: ReplicasWorld): Promise<void> {
     world.probes.sometimes("a majority went on while the others stayed broken");
   }
   world.isDone = true;
+}
+
+function becomeEqual(world: ReplicasWorld): Promise<void> {
+  return world.within(() => `the replicas on ${world.members} are not equal${world.describe()}`, () => world.isWhole);
+}
+
+/** Does what the scrubber would: reads all of a log from the disk. The replica must then repair itself. */
+async function exposeCorruption(world: ReplicasWorld, host: ReplicaHost): Promise<void> {
+  if (!host.isCorrupt || !world.members.includes(host.node)) return;
+  host.kill();
+  host.start();
+  await becomeEqual(world);
+  await attempt(world, readAll(host.running!.watched.log).then(() => {}));
+  await becomeEqual(world);
+  host.isCorrupt = false;
+}
+
+interface Backup {
+  readonly host: ReplicaHost;
+  readonly volume: Volume;
+  /** The replica's name and voters when the copy was taken. */
+  readonly membership: string;
+}
+
+const membershipOf = ({ latest }: ReplicaHost): string => `${latest?.name} ${latest?.voters.map(nameOf)}`;
+
+/** Copies a host's disk at some time during the faults. */
+async function takeBackup(world: ReplicasWorld): Promise<Backup | null> {
+  const random = world.random.stream("backup");
+  await world.sleep(random.below(world.configuration.durationMs));
+  const host = world.hostOf(random.pick(world.members));
+  if (!world.hasStableVoters || host.isCorrupt) return null;
+  return { host, volume: afterPowerLoss(host.volume, { kind: "all-lost" }), membership: membershipOf(host) };
+}
+
+/**
+ * A replica cannot detect that it was restored from an intact old copy, so it still votes. That is survivable only
+ * while the other replicas stay up until it is repaired, which is why it is injected after the other faults have ended.
+ */
+async function restore(world: ReplicasWorld, backup: Backup | null): Promise<void> {
+  if (backup === null || world.members.length < 3 || !world.members.includes(backup.host.node)) return;
+  const { host, volume, membership } = backup;
+  if (membership !== membershipOf(host) || !world.decides("restore", `${host.name} gets an old copy`)) return;
+  host.kill();
+  await world.within("the others elect no leader", () => world.leaders.length > 0);
+  world.tell((checker) => checker.rolledBack?.(host.latest!.id));
+  world.ledger.mayHaveLost(host.node);
+  world.probes.sometimes("a replica was restored from an old copy");
+  host.volume = volume;
+  host.setFree(Infinity);
+  host.start();
+  await becomeEqual(world);
 }
 
 async function actAsClients(world: ReplicasWorld, producers: readonly ReplicaProducer[]): Promise<void> {

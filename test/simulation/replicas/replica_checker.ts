@@ -22,8 +22,13 @@ export interface ReplicaChecker {
   sent?(from: WatchedReplica, sent: Addressed): void;
   /** A message of an election, or the first of an epoch. `durable`: the vote that the sender's device had at that moment. */
   promised?(from: ReplicaId, to: ReplicaId, message: Exclude<RaftMessage, Present>, durable: StoredVote | null): void;
-  /** A start has found `log` where `replica` has ended, or would if the power failed now. */
-  recovered?(replica: WatchedReplica, log: PartitionLog): void;
+  /**
+   * A start has found `log` where `replica` has ended, or would if the power failed now. `isSuspect`: the start has
+   * recorded that the replica may have lost records.
+   */
+  recovered?(replica: WatchedReplica, log: PartitionLog, isSuspect: boolean): void;
+  /** The replica's disk is replaced by an older copy, which it cannot detect. */
+  rolledBack?(id: ReplicaId): void;
   /** The same, with all batches of it. */
   audited?(replica: WatchedReplica, log: PartitionLog, batches: readonly RecordBatch[]): void;
   acknowledged?(leader: WatchedReplica, first: Offset, batch: RecordBatch): void;

@@ -1,7 +1,22 @@
 /** What happens to a partition's replicas, beside `HOST_FAULTS`. */
 import { LIMITS } from "../../../src/base/limits.ts";
+import { corruptHost, CORRUPTION } from "../hosts/corruption.ts";
 import { type Faults, linksOf, type Strike } from "../hosts/host_faults.ts";
 import type { ReplicasWorld } from "./replicas_world.ts";
+
+/** Drawn apart from the others, see `drawCorruption`. */
+export const REPLICA_CORRUPTION: Faults<ReplicasWorld> = {
+  [CORRUPTION]: async (strike) => {
+    const { world, host } = strike;
+    const victims = new Set([...world.victims, host]);
+    if (!world.hasStableVoters || !world.members.includes(host.node) || 2 * victims.size >= world.members.length) {
+      return;
+    }
+    world.victims.add(host);
+    world.ledger.mayHaveLost(host.node);
+    await corruptHost(strike, () => host.isCorrupt = true);
+  },
+};
 
 export const REPLICA_FAULTS: Faults<ReplicasWorld> = {
   "hand-over": ({ world, host }) => void world.leaders[0]?.replica.handOverTo(host.node),
@@ -20,7 +35,7 @@ export const REPLICA_FAULTS: Faults<ReplicasWorld> = {
   },
   "lost replica": ({ world, host }) => {
     // The others must have all that it had, and be a majority.
-    if (world.members.length < 3 || !world.isWhole) return;
+    if (world.members.length < 3 || !world.isWhole || [...world.victims].some((victim) => victim !== host)) return;
     world.probes.sometimes("a replica was made again");
     world.lostMs = world.nowMs;
     host.loseDisk();
@@ -33,6 +48,8 @@ export const REPLICA_FAULTS: Faults<ReplicasWorld> = {
 function reassign({ world, random }: Strike<ReplicasWorld>, count: number): void {
   // Two voters do not survive the loss of a disk, and that holds for one whose last answer is still on its way.
   if (count < 3 && world.nowMs - world.lostMs < LIMITS.raftHeartbeatMs) return;
+  // Corrupt replicas stay a minority.
+  if (world.victims.size > 0 && count <= 2 * world.victims.size) return;
   const nodes = Array.from({ length: world.configuration.hostsMax }, (_, at) => at + 1);
   while (nodes.length > count) nodes.splice(random.below(nodes.length), 1);
   world.assign(nodes);

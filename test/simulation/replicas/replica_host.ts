@@ -9,7 +9,7 @@ import { SentinelError } from "../../../src/base/errors.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { GroupDriver } from "../../../src/cluster/group_driver.ts";
-import { firstReplica, newReplica, type VoteStore } from "../../../src/cluster/vote_store.ts";
+import { firstReplica, newReplica, recoveryGuardOf, type VoteStore } from "../../../src/cluster/vote_store.ts";
 import { LocalReplica } from "../../../src/cluster/local_replica.ts";
 import { decodeRaftFrame } from "../../../src/cluster/raft_frames.ts";
 import { NODE_STATE_FILE, NodeState } from "../../../src/storage/node_state.ts";
@@ -40,6 +40,12 @@ export class ReplicaHost extends Host<RunningReplica> {
   #makes: "first" | "later" | null;
   /** The epoch of the last message that this process has sent. */
   #toldEpoch = -1;
+  /** Of the running process. It exists before `running` does, while a lost replica waits for a leader. */
+  driver: GroupDriver | null = null;
+  /** Its files may be corrupt. Cleared when they are replaced by a rebuild. */
+  isCorrupt = false;
+  /** The replica of the newest process that has opened this disk. */
+  latest: WatchedReplica | null = null;
 
   constructor(world: ReplicasWorld, node: NodeId, makes: "first" | "later") {
     super(world, `n${node}`);
@@ -52,6 +58,10 @@ export class ReplicaHost extends Host<RunningReplica> {
     return this.running?.replica.isLeader === true;
   }
 
+  get isListening(): boolean {
+    return this.process !== null && this.driver !== null;
+  }
+
   override kill(): void {
     super.kill();
     this.#world.network.tellStopped(this);
@@ -60,13 +70,15 @@ export class ReplicaHost extends Host<RunningReplica> {
   loseDisk(): void {
     this.kill();
     this.volume = new Volume();
+    this.isCorrupt = false;
+    this.latest = null;
     this.#makes = "later";
     this.start();
   }
 
   /** Shows the checkers the log that a power loss of this moment would leave. It takes no virtual time. */
   async audit(random: SimulatedRandom): Promise<void> {
-    if (this.running === null) return;
+    if (this.running === null || this.isCorrupt) return;
     const { watched } = this.running;
     const { engine, log: settings } = this.#world.configuration;
     const image = afterPowerLoss(this.volume, powerLoss(random));
@@ -81,27 +93,49 @@ export class ReplicaHost extends Host<RunningReplica> {
       if (read.length === 0) break;
       batches.push(...read);
     }
-    this.#world.tell((checker) => checker.recovered?.(watched, log));
+    this.#world.tell((checker) => checker.recovered?.(watched, log, false));
     this.#world.tell((checker) => checker.audited?.(watched, log, batches));
   }
 
-  protected async open({ disk, clock, platform: { random } }: SimulatedProcess): Promise<RunningReplica> {
+  protected async open(process: SimulatedProcess): Promise<RunningReplica> {
+    const { disk, clock, platform: { random } } = process;
     const [world, node] = [this.#world, this.node];
     const { log: settings, cacheBytes } = world.configuration;
+    this.driver = null;
     if (this.#makes !== null) await this.#make(this.#makes);
     const votes = await this.#openVotes(disk, false);
     this.#toldEpoch = -1;
-    const engine = await world.configuration.engine.open(disk, settings, { clock, cacheBytes, commits: false });
-    const stored = votes.get(GROUP.id)!;
-    const watched = new WatchedReplica(world, { node, incarnation: stored.incarnation }, engine.log, stored.voters);
+    let watched: WatchedReplica | null = null;
     const peers = {
       hasRoom: (to: NodeId) => world.network.reaches(this, world.hostOf(to)),
       send: (to: NodeId, slices: readonly Uint8Array[]) => {
         if (!disk.isHalted) this.#send(watched, to, joined(slices));
       },
     };
-    const driver = new GroupDriver({ node, clock, random, votes: this.#watchVotes(votes, watched), peers });
-    const join = (nodes: readonly NodeId[]) => watched.rule = driver.join(GROUP, engine.log, nodes);
+    const leaderHeard = Promise.withResolvers<void>();
+    const driver = this.driver = new GroupDriver({
+      ...{ node, clock, random, peers, votes: this.#watchVotes(votes, () => watched) },
+      // A replica that found corruption while it ran is rebuilt by the next process.
+      onRebuild: () => watched === null ? leaderHeard.resolve() : void world.guard(() => this.#restart(votes)),
+      onError: (error) => error.code === "internal" ? world.fail(error.cause) : undefined,
+    });
+    const openLog = () => {
+      const guard = recoveryGuardOf(votes, GROUP.id);
+      return world.configuration.engine.open(disk, settings, { clock, cacheBytes, commits: false, guard });
+    };
+    let engine = votes.get(GROUP.id)!.integrity === "corrupt" ? null : await openLog().catch((thrown: unknown) => {
+      if (this.isCorrupt && thrown instanceof SentinelError && !this.needsRestart) return null;
+      throw thrown;
+    });
+    if (engine === null) {
+      driver.markLost(GROUP.id, 0);
+      await leaderHeard.promise;
+      await this.#rebuild(process, votes);
+      engine = await openLog();
+    }
+    const stored = votes.get(GROUP.id)!;
+    watched = this.latest = new WatchedReplica(world, { node, incarnation: stored.incarnation }, engine.log, stored);
+    const join = (nodes: readonly NodeId[]) => watched!.rule = driver.join(GROUP, engine.log, nodes);
     const replica = new LocalReplica(engine.log, {
       ...{ node, topic: "orders", partition: 0, clock, flushIntervalMs: 1, join },
       settings: { durability: "fsync", log: settings },
@@ -117,6 +151,26 @@ export class ReplicaHost extends Host<RunningReplica> {
     await engine.close();
   }
 
+  async #restart(votes: VoteStore): Promise<void> {
+    const { process } = this;
+    await votes.put(GROUP.id, votes.get(GROUP.id)!).catch(() => {});
+    if (this.process !== process) return;
+    this.kill();
+    this.start();
+  }
+
+  /** The steps of `PartitionStore.rebuild`, without the quarantine. */
+  async #rebuild({ disk, clock }: SimulatedProcess, votes: VoteStore): Promise<void> {
+    const { configuration: { engine, log }, ledger, probes } = this.#world;
+    await votes.put(GROUP.id, { ...votes.get(GROUP.id)!, integrity: "corrupt" });
+    for (const path of this.volume.filePaths()) if (!path.includes(NODE_STATE_FILE)) await disk.remove(path);
+    await (await engine.open(disk, log, { clock, isNew: true })).close();
+    ledger.mayHaveLost(this.node);
+    this.isCorrupt = false;
+    probes.sometimes("a corrupt replica was rebuilt");
+    await votes.put(GROUP.id, { ...votes.get(GROUP.id)!, integrity: "suspect" });
+  }
+
   /** In no time: crashes while a replica is made belong to the world of whole clusters. */
   async #make(when: "first" | "later"): Promise<void> {
     const { configuration: { engine, log }, members, random } = this.#world;
@@ -129,10 +183,11 @@ export class ReplicaHost extends Host<RunningReplica> {
   }
 
   /** A replica may take another id while it runs. */
-  #watchVotes(votes: VoteStore, watched: WatchedReplica): VoteStore {
+  #watchVotes(votes: VoteStore, current: () => WatchedReplica | null): VoteStore {
     const world = this.#world;
     const put: VoteStore["put"] = (group, stored) => {
-      if (stored.incarnation !== watched.id.incarnation) {
+      const watched = current();
+      if (watched !== null && stored.incarnation !== watched.id.incarnation) {
         watched.become({ node: this.node, incarnation: stored.incarnation });
         world.ledger.replicas.set(watched.name, watched);
         world.tell((checker) => checker.made?.(watched.id));
@@ -143,16 +198,16 @@ export class ReplicaHost extends Host<RunningReplica> {
     return { get: (group) => votes.get(group), put };
   }
 
-  #send(watched: WatchedReplica, node: NodeId, frame: Uint8Array): void {
+  #send(watched: WatchedReplica | null, node: NodeId, frame: Uint8Array): void {
     const world = this.#world;
-    for (const { toIncarnation: incarnation, message } of decodeRaftFrame(frame)) {
+    for (const { fromIncarnation, toIncarnation: incarnation, message } of decodeRaftFrame(frame)) {
       const sent = { to: { node, incarnation }, message };
-      world.tell((checker) => checker.sent?.(watched, sent));
+      if (watched !== null) world.tell((checker) => checker.sent?.(watched, sent));
       if (
         message.kind === "Present" || ("isPreVote" in message ? message.isPreVote : message.epoch === this.#toldEpoch)
       ) continue;
       this.#toldEpoch = message.epoch;
-      const { id } = watched;
+      const id = { node: this.node, incarnation: fromIncarnation };
       void world.guard(async () => {
         const durable = await this.#durableVote();
         world.tell((checker) => checker.promised?.(id, sent.to, message, durable));
@@ -165,7 +220,9 @@ export class ReplicaHost extends Host<RunningReplica> {
   async #durableVote(): Promise<StoredVote | null> {
     const { random } = this.#world;
     const image = afterPowerLoss(this.volume, { kind: "all-lost" });
-    overwrite(image, `${DATA_PATH}/${NODE_STATE_FILE}`, random.below(2) * BLOCK_BYTES, ROTTEN_PAGE);
+    const position = random.below(2) * BLOCK_BYTES;
+    // The other copy may be corrupt already.
+    if (!this.#world.victims.has(this)) overwrite(image, `${DATA_PATH}/${NODE_STATE_FILE}`, position, ROTTEN_PAGE);
     return (await this.#openVotes(new SimulatedDisk(image), false)).get(GROUP.id);
   }
 

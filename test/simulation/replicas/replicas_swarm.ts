@@ -4,6 +4,7 @@ import type { LogSettings } from "../../../src/storage/partition_log.ts";
 import { COMPACTION } from "../../storage/compaction/compaction_fixture.ts";
 import { type LogEngine, SEGMENTS, treeEngine } from "../../storage/log_engines.ts";
 import { SETTINGS } from "../../storage/log_fixture.ts";
+import { CORRUPTION, drawCorruption } from "../hosts/corruption.ts";
 import { drawHosts, type HostsConfiguration } from "../hosts/hosts_run.ts";
 import { REPLICA_FAULTS } from "./replica_faults.ts";
 
@@ -28,6 +29,10 @@ export const REPLICAS_SCENARIOS: Readonly<Record<string, Partial<ReplicasConfigu
   "replicas": {},
   "replicas-one": { replicas: 1, hostsMax: 1 },
   "replicas-three": { replicas: 3, hostsMax: 3 },
+  "replicas-corruption": {
+    ...{ replicas: 3, hostsMax: 3, faultEveryMs: 300 },
+    faults: [CORRUPTION, CORRUPTION, CORRUPTION, "kill", "stop", "cut off", "power of all", "leader taken for dead"],
+  },
   "replicas-leaders": {
     ...{ replicas: 3, hostsMax: 3, faultEveryMs: 300, thinkMs: 40 },
     faults: ["hand-over", "leader taken for dead", "leader taken for dead", "cut one way", "crash at an effect"],
@@ -37,8 +42,10 @@ export const REPLICAS_SCENARIOS: Readonly<Record<string, Partial<ReplicasConfigu
 export function drawReplicas(random: SimulatedRandom, scenario: string): ReplicasConfiguration {
   const isCompacted = random.chance(1, 4);
   const thinkMs = random.pick([60, 120, 200]);
+  const hosts = drawHosts(random, Object.keys(REPLICA_FAULTS));
   return {
-    ...drawHosts(random, Object.keys(REPLICA_FAULTS)),
+    ...hosts,
+    faults: [...hosts.faults, ...drawCorruption(random)],
     faultEveryMs: random.pick([150, 400, 1_000]),
     replicas: random.pick([1, 2, 3, 3, 3, 3, 3, 5]),
     hostsMax: 5,

@@ -4,6 +4,7 @@
  */
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
+import { CORRUPTION_PROBES } from "../hosts/corruption.ts";
 import { HOST_PROBES } from "../hosts/host_faults.ts";
 import { HostsRun } from "../hosts/hosts_run.ts";
 import { Probes } from "../probes.ts";
@@ -21,6 +22,9 @@ import { drawReplicas, type ReplicasConfiguration } from "./replicas_swarm.ts";
 export const REPLICAS_PROBES = [
   ...HOST_PROBES,
   ...Object.keys(REPLICA_FAULTS),
+  ...CORRUPTION_PROBES,
+  "a replica started as a suspect",
+  "a replica was restored from an old copy",
   "a batch was acknowledged",
   "a batch that was sent again was found in the log",
   "two replicas took themselves for the leader",
@@ -47,6 +51,8 @@ export class ReplicasWorld extends HostsRun {
   members: readonly NodeId[];
   /** When a replica was last lost with its disk. */
   lostMs = -Infinity;
+  /** Hosts that have had corruption in this run. It may stay undetected for long, so they remain a minority throughout. */
+  readonly victims = new Set<ReplicaHost>();
   readonly #checkers: readonly ReplicaChecker[];
   readonly #afterEachEvent: readonly ReplicaChecker[];
   readonly #audits = this.random.stream("audits");
@@ -101,8 +107,18 @@ export class ReplicasWorld extends HostsRun {
     return last !== undefined && replicas.some((replica) => replica?.rule?.isLeader ?? true) &&
       replicas.every((replica) =>
         replica?.voters.map(nameOf).sort().join() === names && replica.rule?.members?.isCommitted !== false &&
-        replica.epoch === last.epoch && this.ledger.isDurableOn(replica.id, last)
+        replica.epoch === last.epoch && replica.rule?.isSuspect !== true && replica.log.failure === null &&
+        this.ledger.isDurableOn(replica.id, last)
       );
+  }
+
+  /** Whether the members are the committed voters, with no change or lost disk pending. Some may be down or behind. */
+  get hasStableVoters(): boolean {
+    const replicas = this.members.map((node) => this.hostOf(node).latest);
+    const names = replicas.map((replica) => replica?.name).sort().join();
+    return replicas.every((replica) =>
+      replica?.voters.map(nameOf).sort().join() === names && replica.rule?.members?.isCommitted === true
+    );
   }
 
   /** The partition should be on these nodes from now on. */
@@ -133,7 +149,8 @@ export class ReplicasWorld extends HostsRun {
       return `\n${id}: epoch ${epoch}, leader ${rule?.leader}, voters ${
         voters.map(nameOf)
       }, offsets ${log.startOffset} ` +
-        `to ${log.endOffset}, committed ${log.committedOffset}, durable ${log.durableOffset} ${log.failure ?? ""}`;
+        `to ${log.endOffset}, committed ${log.committedOffset}, durable ${log.durableOffset} ` +
+        `${rule?.isSuspect ? "suspect " : ""}${log.failure ?? ""}`;
     }).join("");
   }
 }

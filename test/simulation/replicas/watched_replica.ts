@@ -2,6 +2,7 @@
 import type { Epoch, ReplicaId } from "../../../src/base/ids.ts";
 import type { CommitRule } from "../../../src/cluster/commit_rule.ts";
 import type { VoterSet } from "../../../src/raft/raft_log.ts";
+import type { StoredReplica } from "../../../src/storage/node_state.ts";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
 import { nameOf } from "./ledger.ts";
 import type { ReplicasWorld } from "./replicas_world.ts";
@@ -16,13 +17,16 @@ export class WatchedReplica {
   isClosed = false;
   readonly #firstVoters: VoterSet;
 
-  constructor(world: ReplicasWorld, id: ReplicaId, log: PartitionLog, firstVoters: VoterSet) {
+  constructor(world: ReplicasWorld, id: ReplicaId, log: PartitionLog, stored: StoredReplica) {
     this.id = id;
     this.name = nameOf(id);
     this.log = log;
-    this.#firstVoters = firstVoters;
+    this.#firstVoters = stored.voters;
     const before = world.ledger.replicas.get(this.name);
-    if (before !== undefined) world.tell((checker) => checker.recovered?.(before, log));
+    const isSuspect = stored.integrity !== undefined;
+    world.probes.sometimes("a replica started as a suspect", isSuspect);
+    if (before !== undefined) world.tell((checker) => checker.recovered?.(before, log, isSuspect));
+    if (before !== undefined) world.ledger.restarted(before);
     world.ledger.replicas.set(this.name, this);
     this.#watch(world);
   }

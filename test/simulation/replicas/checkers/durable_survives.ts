@@ -1,11 +1,17 @@
 import { Violation } from "../../observation.ts";
-import type { Ledger } from "../ledger.ts";
+import { type Ledger, nameOf } from "../ledger.ts";
 import type { ReplicaChecker } from "../replica_checker.ts";
 
-/** I43: what is below `durableOffset` is in the log that any crash of that moment leaves. */
+/**
+ * I43: what is below `durableOffset` is in the log that any crash of that moment leaves. Only injected corruption may
+ * remove it, and then the replica must have noticed.
+ */
 export function durableSurvives(ledger: Ledger): ReplicaChecker {
+  const rolledBack = new Set<string>();
   return {
-    recovered({ name, log: before }, log) {
+    rolledBack: (id) => void rolledBack.add(nameOf(id)),
+    recovered({ id, name, log: before }, log, isSuspect) {
+      if (rolledBack.delete(name) || (isSuspect && ledger.isLossy(id.node))) return;
       const offset = before.durableOffset;
       if (log.endOffset >= offset && ledger.before(log, offset) === ledger.before(before, offset)) return;
       throw new Violation(

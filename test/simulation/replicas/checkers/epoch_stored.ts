@@ -7,6 +7,7 @@ import type { ReplicaChecker } from "../replica_checker.ts";
 export function epochStored(): ReplicaChecker {
   const stored = new Map<string, Epoch>();
   return {
+    rolledBack: (id) => void stored.delete(nameOf(id)),
     promised(from, _to, message, durable) {
       const name = nameOf(from);
       const epoch = durable?.epoch ?? -1;

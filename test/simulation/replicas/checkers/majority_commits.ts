@@ -4,7 +4,7 @@ import type { ReplicaChecker } from "../replica_checker.ts";
 
 /**
  * I9: only a leader commits something new: a record of its own epoch that is durable on a majority of its newest
- * voters.
+ * voters. An acknowledgement that was true counts even if corruption has destroyed the copy since: no leader can know.
  */
 export function majorityCommits(ledger: Ledger): ReplicaChecker {
   return {
@@ -14,7 +14,7 @@ export function majorityCommits(ledger: Ledger): ReplicaChecker {
       if ((rule !== null && !leads) || entry?.epoch !== epoch) {
         throw new Violation("I9", `${name} commits up to ${offset}, where it has not appended in epoch ${epoch}`);
       }
-      const copies = voters.filter((voter) => ledger.isDurableOn(voter, entry)).length;
+      const copies = voters.filter((voter) => ledger.wasDurableOn(voter, entry)).length;
       if (2 * copies > voters.length) return;
       throw new Violation("I9", `${name} commits up to ${offset}, which ${copies} of ${voters.length} voters have`);
     },

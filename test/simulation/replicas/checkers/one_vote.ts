@@ -7,7 +7,8 @@ export function oneVote(): ReplicaChecker {
   const votes = new Map<string, string>();
   return {
     promised(from, to, message, durable) {
-      const isVote = message.kind === "RequestVote" || (message.kind === "VoteReply" && message.isGranted);
+      const isVote = message.kind === "RequestVote" || message.kind === "SuspectVote" ||
+        (message.kind === "VoteReply" && message.isGranted);
       if (!isVote) return;
       const voter = `${nameOf(from)} in epoch ${message.epoch}`;
       const chosen = nameOf(message.kind === "RequestVote" ? from : to);

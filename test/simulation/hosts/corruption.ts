@@ -1,0 +1,91 @@
+/** Corruption of what a host's disk has already synced. */
+import { cutShort, flipBit, overwrite } from "../../../adapters/simulation/disk_damage.ts";
+import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
+import type { FileNode, Volume } from "../../../adapters/simulation/volume.ts";
+import { LOG_HEADER_BYTES, RECORD_HEADER_BYTES } from "../../../src/storage/lsm/log_record.ts";
+import { powerLoss } from "../nemesis.ts";
+import type { Strike } from "./host_faults.ts";
+
+export const CORRUPTION = "storage corruption";
+
+export const CORRUPTION_PROBES = ["a bit was flipped", "a tail was lost", "a corrupt replica was rebuilt"];
+
+/** Base offset and length of a record batch. */
+const BATCH_PREFIX_BYTES = 12;
+/** Where the leader epoch ends in a batch. No checksum covers it. */
+const EPOCH_END = 16;
+
+/** Corrupts one of the host's files, while its process runs or between two of them. */
+export async function corruptHost({ world, host, random }: Strike, onCorrupt: () => void): Promise<void> {
+  const how = random.pick(["running", "kill", "kill", "power", "stop"] as const);
+  if (how === "kill") host.kill();
+  else if (how === "power") host.losePower(powerLoss(random));
+  else if (how === "stop") await host.stop();
+  // A node that cannot read its own identity refuses to start, and the operator replaces it.
+  const paths = host.volume.filePaths().filter((path) =>
+    !path.endsWith("meta.properties") && bytesOf(host.volume, path).length > 0
+  );
+  const logs = paths.filter((path) => path.endsWith(".log"));
+  if (logs.length > 0) {
+    // The newest file of a directory has the records that the recovery point may not cover yet.
+    const newest = logs.filter((path, at) => directoryOf(path) !== directoryOf(logs[at + 1] ?? ""));
+    const path = random.pick(random.pick([newest, newest, logs, paths]));
+    const losesTail = host.process === null && logs.includes(path) && random.chance(1, 2);
+    onCorrupt();
+    (losesTail ? loseTail : flipOneBit)(host.volume, path, random);
+    world.probes.sometimes(losesTail ? "a tail was lost" : "a bit was flipped");
+  }
+  await world.sleep(random.between(1, random.pick([100, 4_000])));
+  host.start();
+}
+
+function flipOneBit(volume: Volume, path: string, random: SimulatedRandom): void {
+  const bytes = bytesOf(volume, path);
+  const batches = /\d{20}\.log$/.test(path) ? boundariesOf(bytes, path).slice(0, -1) : [];
+  const position = batches.length > 0 && random.chance(1, 6)
+    ? random.pick(batches.slice(-3)) + EPOCH_END - 1
+    : nearEnd(bytes.length, random);
+  flipBit(volume, path, position, random.below(8));
+}
+
+/**
+ * Shortens a log or zeroes its end. A log that ends between two records is an intact old copy, which nothing local can
+ * detect above the recovery point. That fault is injected separately, under the conditions in which it is survivable.
+ */
+function loseTail(volume: Volume, path: string, random: SimulatedRandom): void {
+  const bytes = bytesOf(volume, path);
+  const position = nearEnd(bytes.length, random);
+  if (random.chance(1, 3)) overwrite(volume, path, position, new Uint8Array(bytes.length - position));
+  else cutShort(volume, path, boundariesOf(bytes, path).includes(position) ? position + 1 : position);
+}
+
+function nearEnd(sizeBytes: number, random: SimulatedRandom): number {
+  return sizeBytes - 1 - random.below(Math.min(sizeBytes, random.pick([200, 2_000, sizeBytes])));
+}
+
+/** The positions between the batches of a segment, or between the records of a WAL. */
+function boundariesOf(bytes: Uint8Array, path: string): number[] {
+  const view = new DataView(bytes.buffer);
+  const isWal = path.includes("/wal_");
+  const found = [isWal ? LOG_HEADER_BYTES : 0];
+  for (let at = found[0]!; at + RECORD_HEADER_BYTES <= bytes.length; found.push(at)) {
+    at += isWal ? RECORD_HEADER_BYTES + view.getUint32(at + 4, true) : BATCH_PREFIX_BYTES + view.getUint32(at + 8);
+  }
+  return found;
+}
+
+function bytesOf(volume: Volume, path: string): Uint8Array {
+  const { visible } = volume.find(path) as FileNode;
+  const bytes = new Uint8Array(visible.sizeBytes);
+  visible.read(0, bytes);
+  return bytes;
+}
+
+function directoryOf(path: string): string {
+  return path.slice(0, path.lastIndexOf("/"));
+}
+
+/** Half of the runs have corruption. It has its own random stream, so that the other half of the seeds stay as they were. */
+export function drawCorruption(random: SimulatedRandom): string[] {
+  return random.stream("corruption").chance(1, 2) ? [CORRUPTION, CORRUPTION] : [];
+}
