@@ -166,7 +166,7 @@ export class Broker implements BrokerApi {
     const aging = { clock: member?.clusterClock ?? clock };
     this.#keyed = new KeyedProducing({ ...shared, ...aging, producing, buffers, leaders, onError });
     this.#fetching = new Fetching({ topics, clock, counters, latency: this.fetchLatency });
-    this.#groups = new Groups({ ...shared, ...aging, random: platform.random, settings, leaders, onError });
+    this.#groups = new Groups({ ...shared, ...aging, random: platform.random, settings, leaders, access, onError });
     this.#keyIndexes = new KeyIndexes(platform, { topics, tree, partitioner, counters, onError });
     this.#maintenance = new Maintenance({ ...platform, ...aging }, { topics, tree, counters, settings, onError });
     this.#node = { id: settings.nodeId, host: "localhost", port: 0, http: null };
@@ -276,7 +276,7 @@ export class Broker implements BrokerApi {
     records: readonly RoutedRecord[],
     options: ProduceOptions,
   ): Promise<ProduceOutcome[]> {
-    return this.#produce(topic, () => this.#producing.produceRecords(topic, records, options));
+    return this.#produce(() => this.#producing.produceRecords(topic, records, options));
   }
 
   produceOnce(
@@ -285,7 +285,7 @@ export class Broker implements BrokerApi {
     records: readonly RoutedRecord[],
     options: ProduceOptions,
   ): Promise<KeyedOutcome> {
-    return this.#produce(topic, () => this.#keyed.produce(topic, key, records, options));
+    return this.#produce(() => this.#keyed.produce(topic, key, records, options));
   }
 
   produceBatch(
@@ -294,7 +294,7 @@ export class Broker implements BrokerApi {
     batch: RecordBatch,
     options: ProduceOptions,
   ): Promise<ProduceAck> {
-    return this.#produce(topic, () => this.#producing.produceBatch(topic, partition, batch, options));
+    return this.#produce(() => this.#producing.produceBatch(topic, partition, batch, options));
   }
 
   async allocateProducerId(): Promise<ProducerId> {
@@ -402,6 +402,7 @@ export class Broker implements BrokerApi {
     const known = this.describeTopic(name);
     if (known !== null) return known;
     this.#assertRunning();
+    assertNotInternal(name);
     if (!this.#settings.autoCreate) throw new SentinelError("unknown_topic", `The topic ${name} does not exist`);
     return this.#described(await this.#counted(this.#topics.getOrCreate(name)));
   }
@@ -575,9 +576,8 @@ export class Broker implements BrokerApi {
   }
 
   /** Runs `produce`, and counts its time or its failure. */
-  async #produce<Result>(topic: string, produce: () => Promise<Result>): Promise<Result> {
+  async #produce<Result>(produce: () => Promise<Result>): Promise<Result> {
     this.#assertRunning();
-    assertNotInternal(topic);
     const { clock } = this.#platform;
     const startedMs = clock.monotonicMs();
     try {

@@ -69,8 +69,13 @@ export class AuthorizedBroker implements BrokerApi {
     this.rights = rights;
     this.#quotas = quotas;
     this.#pending = pending;
-    this.#allowance = quotas.allowanceOf(userOf(rights.principal), clientId);
-    this.groups = new AuthorizedGroups(broker.groups, rights, this.#allowance);
+    const user = userOf(rights.principal);
+    this.#allowance = quotas.allowanceOf(user, clientId);
+    this.groups = new AuthorizedGroups(broker.groups, rights, this.#allowance, {
+      quotaOwner: quotas === NO_QUOTAS ? null : { user, clientId },
+      mayCreate: (topic) => this.#mayCreate(topic),
+      authorize: (topic) => this.#authorizeProduce(topic),
+    });
     this.keys = {
       lookUp: (request: KeyLookupRequest): Promise<KeyLookup> => this.#lookUp(request),
       progress: (): readonly KeyIndexProgress[] => {
@@ -367,11 +372,17 @@ export class AuthorizedBroker implements BrokerApi {
     return this.rights.allows("create", "topic", topic) || this.rights.allows("create", "cluster", CLUSTER);
   }
 
-  /** Null: the caller may send this now, and it counts. Records may make their topic. */
-  #produceRefusal(topic: string, bytes: () => number): SentinelError | null {
+  /** Returns why the caller may not produce to the topic, or null. Producing to a missing topic creates it. */
+  #authorizeProduce(topic: string): SentinelError | null {
     if (!this.rights.allows("write", "topic", topic)) return refusal(this.rights, "write", "topic", topic);
     const isNew = this.#broker.partitionCount(topic) === null;
-    if (isNew && !this.#mayCreate(topic)) return refusal(this.rights, "create", "topic", topic);
+    return isNew && !this.#mayCreate(topic) ? refusal(this.rights, "create", "topic", topic) : null;
+  }
+
+  /** Null: the caller may send this now, and it counts. Records may make their topic. */
+  #produceRefusal(topic: string, bytes: () => number): SentinelError | null {
+    const denied = this.#authorizeProduce(topic);
+    if (denied !== null) return denied;
     if (!this.#allowance.isLimited("producer_byte_rate")) return null;
     const refused = quotaRefusal(this.#allowance, "producer_byte_rate");
     if (refused === null) this.#allowance.use("producer_byte_rate", bytes());

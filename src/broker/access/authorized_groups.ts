@@ -22,12 +22,21 @@ import {
   type SyncRequest,
   type TopicPartition,
 } from "../groups/group_types.ts";
-import type { LeasesApi, TakenLease } from "../leases/leases_api.ts";
+import { deadLetterTopic } from "../leases/dead_letters.ts";
+import type { LeasesApi, QuotaOwner, TakenLease } from "../leases/leases_api.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { Operation } from "../../base/acl_rule.ts";
 import { recordBytes } from "../../records/build_batch.ts";
 import { type Allowance, metered, sum } from "./quotas.ts";
 import { refusal, type Rights } from "./rights.ts";
+
+/** The caller as a producer: moving dead letters produces records on its behalf. */
+export interface ProducerAccess {
+  readonly quotaOwner: QuotaOwner | null;
+  mayCreate(topic: string): boolean;
+  /** Returns why the caller may not produce to the topic, creating it if necessary, or null. */
+  authorize(topic: string): SentinelError | null;
+}
 
 /** Each method has its rule here; see `AuthorizedBroker`. */
 export class AuthorizedGroups implements GroupsApi {
@@ -35,26 +44,42 @@ export class AuthorizedGroups implements GroupsApi {
   readonly #rights: Rights;
   readonly leases: LeasesApi;
 
-  constructor(groups: GroupsApi, rights: Rights, allowance: Allowance) {
+  constructor(groups: GroupsApi, rights: Rights, allowance: Allowance, producer: ProducerAccess) {
     this.#groups = groups;
     this.#rights = rights;
+    const { quotaOwner } = producer;
+    const authorizeDeadLetters = (groupId: string, topics: readonly string[]): SentinelError | null =>
+      topics.map((topic) => producer.authorize(deadLetterTopic(topic, groupId))).find((each) => each !== null) ?? null;
     this.leases = {
       take: (groupId, request) => {
-        const refused = this.#leasesRefusal(groupId, "read", request.topics);
+        const { topics, mode, attemptsMax } = request;
+        // In ordered mode, a record that cannot be moved would block its partition, so reject the request up front.
+        // In share mode it only waits for a worker that may move it.
+        const refused = this.#leasesRefusal(groupId, "read", topics) ??
+          authorizeDeadLetters(groupId, mode === "ordered" && attemptsMax !== null ? topics : []);
         if (refused !== null) return { result: Promise.reject(refused), cancel: () => {} };
+        const writable = topics.map((topic) => deadLetterTopic(topic, groupId))
+          .filter((topic) => this.#mayUse("write", topic));
+        const caller = { writable, creatable: writable.filter(producer.mayCreate), quotaOwner };
         const bytesOf = (leases: readonly TakenLease[]): number =>
           sum(leases.flatMap(({ records }) => records.map((record) => recordBytes(record, 0, 0))));
-        return metered(allowance, () => groups.leases.take(groupId, request), bytesOf);
+        return metered(allowance, () => groups.leases.take(groupId, { ...request, caller }), bytesOf);
       },
       change: async (groupId, changes) => {
-        const refused = this.#leasesRefusal(groupId, "read", []);
+        const dead = changes.flatMap((change) =>
+          change.kind === "nack" && change.isDead ? change.claim?.topic ?? [] : []
+        );
+        const refused = this.#leasesRefusal(groupId, "read", []) ?? authorizeDeadLetters(groupId, dead);
         if (refused !== null) throw refused;
         return await groups.leases.change(groupId, changes);
       },
       retryDeadLetters: async (groupId, topic) => {
-        const refused = this.#leasesRefusal(groupId, "write", [topic]);
+        // A retry fetches the dead letters, produces them to their topic, and then deletes them.
+        const source = [deadLetterTopic(topic, groupId)];
+        const refused = this.#leasesRefusal(groupId, "write", [topic]) ??
+          this.#leasesRefusal(groupId, "read", source) ?? this.#leasesRefusal(groupId, "delete", source);
         if (refused !== null) throw refused;
-        return await groups.leases.retryDeadLetters(groupId, topic);
+        return await groups.leases.retryDeadLetters(groupId, topic, quotaOwner);
       },
     };
   }

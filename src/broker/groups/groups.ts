@@ -40,7 +40,7 @@ import type {
 import { joinFailure, syncFailure } from "./group_types.ts";
 import { LagTimes } from "./lag_times.ts";
 
-export interface GroupsOptions extends Pick<LeasingOptions, "leaders" | "counters"> {
+export interface GroupsOptions extends Pick<LeasingOptions, "leaders" | "counters" | "access"> {
   readonly topics: Topics;
   readonly clock: Clock;
   readonly random: Random;

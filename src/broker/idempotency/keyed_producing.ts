@@ -4,7 +4,7 @@ import type { NodeId } from "../../base/ids.ts";
 import type { InternalFormat } from "../../cluster/internal_log.ts";
 import type { KeyedOutcome, RoutedRecord } from "../broker_api.ts";
 import { Coordinators, type CoordinatorsOptions } from "../coordinator/coordinators.ts";
-import { IDEMPOTENCY_TOPIC, IDEMPOTENCY_TOPIC_CONFIG } from "../coordinator/internal_topics.ts";
+import { assertNotInternal, IDEMPOTENCY_TOPIC, IDEMPOTENCY_TOPIC_CONFIG } from "../coordinator/internal_topics.ts";
 import type { ProduceOptions } from "../types.ts";
 import { decodeIdempotencyRecord, encodeIdempotencyRecord } from "./idempotency_records.ts";
 import type { IdempotencyRecord } from "./idempotency_records.ts";
@@ -55,6 +55,7 @@ export class KeyedProducing {
     options: ProduceOptions,
   ): Promise<KeyedOutcome> {
     assertIdempotencyKey(key);
+    assertNotInternal(name);
     if (options.acks === "none") {
       throw new SentinelError("invalid_parameter", "With an idempotency key acks must be leader or all");
     }

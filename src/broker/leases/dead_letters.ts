@@ -6,19 +6,23 @@ import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { crc32c } from "../../bytes/crc32c.ts";
 import type { Compression } from "../../platform/compression.ts";
+import { recordBytes } from "../../records/build_batch.ts";
 import type { RecordHeader, StoredRecord } from "../../records/record.ts";
+import { quotaRefusal, type Quotas, sum } from "../access/quotas.ts";
 import type { RoutedRecord } from "../broker_api.ts";
 import { leaderLogs } from "../coordinator/leader_logs.ts";
 import type { Leaders } from "../coordinator/leaders.ts";
 import type { TopicPartition } from "../groups/group_types.ts";
 import { replicaOf } from "../topics/topics.ts";
 import type { Topics } from "../topics/topics.ts";
+import type { DeadLetterCaller, QuotaOwner } from "./leases_api.ts";
 import { readRun } from "./read_run.ts";
 
 export interface DeadLettersOptions {
   readonly topics: Topics;
   readonly compression: Compression;
   readonly leaders: () => Leaders;
+  readonly access: Pick<Quotas, "allowanceOf">;
 }
 
 const PREFIX = "dead-letter-";
@@ -42,11 +46,24 @@ export class DeadLetters {
     this.#options = options;
   }
 
+  /** Throws `forbidden_topic` unless the caller may move the group's records of `topic` to their dead-letter topic. */
+  authorize(groupId: string, topic: string, caller: DeadLetterCaller | undefined): void {
+    if (caller === undefined) return;
+    const name = deadLetterTopic(topic, groupId);
+    const exists = this.#options.topics.get(name) !== undefined;
+    if ((exists ? caller.writable : caller.creatable).includes(name)) return;
+    const detail = `Cannot move dead letters of group ${JSON.stringify(groupId.slice(0, 100))}: the worker needs ` +
+      `${exists ? "Write" : "Write and Create"} on topic ${name}. The records stay in ${topic} until then`;
+    throw new SentinelError("forbidden_topic", detail);
+  }
+
+  /** Call `authorize` first. */
   async bury(
     groupId: string,
     { topic, partition }: TopicPartition,
     attempt: number,
     records: readonly StoredRecord[],
+    quotaOwner: QuotaOwner | null,
   ): Promise<void> {
     if (records.length === 0) return;
     const { topics } = this.#options;
@@ -57,10 +74,14 @@ export class DeadLetters {
       await topics.getOrCreate(name, { partitions: 1, config });
     }
     const place = { group: groupId, topic, partition, attempts: attempt };
-    await this.#append(name, records.map((record) => letterOf(record, { ...place, offset: record.offset })));
+    await this.#append(
+      name,
+      records.map((record) => letterOf(record, { ...place, offset: record.offset })),
+      quotaOwner,
+    );
   }
 
-  async retry(groupId: string, topic: string): Promise<number> {
+  async retry(groupId: string, topic: string, quotaOwner: QuotaOwner | null): Promise<number> {
     const { topics, compression } = this.#options;
     if (topics.get(topic) === undefined) throw new SentinelError("unknown_topic", `The topic ${topic} does not exist`);
     const letters = topics.get(deadLetterTopic(topic, groupId));
@@ -78,14 +99,21 @@ export class DeadLetters {
         bytesMax: LIMITS.deadLetterStepBytes,
         takesFirst: true,
       });
-      if (records.length > 0) await this.#append(topic, records.map(recordOf));
+      if (records.length > 0) await this.#append(topic, records.map(recordOf), quotaOwner);
       count += records.length;
       from = await leaders.deleteRecordsBefore(letters.entry.name, 0, end);
     }
     return count;
   }
 
-  async #append(topic: string, records: readonly RoutedRecord[]): Promise<void> {
+  async #append(topic: string, records: readonly RoutedRecord[], quotaOwner: QuotaOwner | null): Promise<void> {
+    if (quotaOwner !== null) {
+      // Quotas are enforced per node, and this node does the work.
+      const quota = this.#options.access.allowanceOf(quotaOwner.user, quotaOwner.clientId);
+      const rejection = quotaRefusal(quota, "producer_byte_rate");
+      if (rejection !== null) throw rejection;
+      quota.use("producer_byte_rate", sum(records.map(({ record }) => recordBytes(record, 0, 0))));
+    }
     // As durable as the topic says.
     const outcomes = await this.#options.leaders().produceRecords(topic, records, { acks: "all" });
     for (const outcome of outcomes) if (!outcome.ok) throw outcome.error;

@@ -6,6 +6,24 @@ import type { TopicPartition } from "../groups/group_types.ts";
 import type { ChangeOutcome } from "./group_leases.ts";
 import type { LeaseChange, LeaseTerms } from "./lease_types.ts";
 
+/**
+ * The client on whose behalf the coordinator moves dead letters. The node that authenticated the client fills this in.
+ * It is absent from requests that an older node forwards during a rolling upgrade.
+ */
+export interface DeadLetterCaller {
+  /** The dead-letter topics that the client may write to. */
+  readonly writable: readonly string[];
+  /** Those of `writable` that it may also create. */
+  readonly creatable: readonly string[];
+  /** Whose produce quota the moved records count against; null if the client is exempt from quotas. */
+  readonly quotaOwner: QuotaOwner | null;
+}
+
+export interface QuotaOwner {
+  readonly user: string;
+  readonly clientId: string;
+}
+
 export interface TakeRequest extends LeaseTerms {
   readonly topics: readonly string[];
   readonly recordsMax: number;
@@ -14,6 +32,7 @@ export interface TakeRequest extends LeaseTerms {
   /** How long to wait for a first record. */
   readonly waitMs: number;
   readonly memory?: ReadMemory;
+  readonly caller?: DeadLetterCaller;
 }
 
 export interface TakenLease extends TopicPartition {
@@ -39,5 +58,5 @@ export interface LeasesApi {
   /** Durable when it resolves, with an outcome for each change: `lease_fenced` for a lease that the worker has no more. */
   change(groupId: string, changes: readonly LeaseChange[]): Promise<readonly ChangeOutcome[]>;
   /** Appends a group's dead letters to their topic again, and removes them from the dead-letter topic. How many. */
-  retryDeadLetters(groupId: string, topic: string): Promise<number>;
+  retryDeadLetters(groupId: string, topic: string, quotaOwner?: QuotaOwner | null): Promise<number>;
 }

@@ -24,7 +24,7 @@ import type { ChangeOutcome, Granted, ReadOffer } from "./group_leases.ts";
 import type { Offer } from "./leased_partition.ts";
 import { formatLeaseToken } from "./lease_types.ts";
 import type { LeaseChange } from "./lease_types.ts";
-import type { LeasesApi, PendingLeases, TakenLease, TakeRequest } from "./leases_api.ts";
+import type { LeasesApi, PendingLeases, QuotaOwner, TakenLease, TakeRequest } from "./leases_api.ts";
 import { readRun } from "./read_run.ts";
 
 export interface LeasingOptions extends DeadLettersOptions {
@@ -117,9 +117,9 @@ export class Leasing implements LeasesApi {
     return outcomes;
   }
 
-  async retryDeadLetters(groupId: string, topic: string): Promise<number> {
+  async retryDeadLetters(groupId: string, topic: string, quotaOwner: QuotaOwner | null = null): Promise<number> {
     await this.#ready(groupId);
-    return await this.#inTurn(groupId, () => this.#deadLetters.retry(groupId, topic));
+    return await this.#inTurn(groupId, () => this.#deadLetters.retry(groupId, topic, quotaOwner));
   }
 
   /** Ends all waits; later calls do not wait. */
@@ -273,7 +273,12 @@ export class Leasing implements LeasesApi {
   }
 
   /** Moves what was tried too often to the dead-letter topic. A failed move is tried again later. */
-  async #buryDead(machine: GroupMachine, groupId: string, target: Target, { mode }: TakeRequest): Promise<void> {
+  async #buryDead(
+    machine: GroupMachine,
+    groupId: string,
+    target: Target,
+    { mode, caller }: TakeRequest,
+  ): Promise<void> {
     const { compression, onError } = this.#options;
     const { topic, partition, log } = target;
     if (log.failure !== null) return;
@@ -284,6 +289,7 @@ export class Leasing implements LeasesApi {
       const { generation, offsets, attempt } = dead;
       const wanted = new Set(offsets);
       try {
+        this.#deadLetters.authorize(groupId, topic, caller);
         const { records, end } = await readRun(log, compression, {
           from: offsets[0]!,
           to: offsets.at(-1)! + 1,
@@ -292,7 +298,7 @@ export class Leasing implements LeasesApi {
           bytesMax: LIMITS.deadLetterStepBytes,
           takesFirst: true,
         });
-        await this.#deadLetters.bury(groupId, target, attempt, records);
+        await this.#deadLetters.bury(groupId, target, attempt, records, caller?.quotaOwner ?? null);
         await this.#ask(
           machine,
           groupId,
@@ -301,9 +307,14 @@ export class Leasing implements LeasesApi {
       } catch (thrown) {
         // The next coordinator moves them again.
         if (machine.isEnded) return;
-        onError(asSentinelError(thrown));
+        const error = asSentinelError(thrown);
+        onError(error);
         const untilMs = machine.now.monotonicMs + LIMITS.deadLetterRetryMs;
-        machine.get(groupId)?.leases.postpone(target, generation, untilMs);
+        // A missing ACL or an exceeded quota would fail for every other lease too, and log a line for each.
+        const affectsAll = error.code === "forbidden_topic" || error.code === "overloaded";
+        for (const offer of affectsAll && offers !== "conflict" ? offers : [dead]) {
+          if (offer.kind === "dead") machine.get(groupId)?.leases.postpone(target, offer.generation, untilMs);
+        }
       }
     }
   }

@@ -10,6 +10,7 @@ import type { Compression } from "../../platform/compression.ts";
 import type { RecordInput } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { ProduceOutcome, RoutedRecord } from "../broker_api.ts";
+import { assertNotInternal } from "../coordinator/internal_topics.ts";
 import type { StepTimes } from "../counters.ts";
 import { Partitioner } from "./partitioner.ts";
 import type { PartitionerName } from "./partitioner.ts";
@@ -124,6 +125,7 @@ export class Producing {
    * made: fails unless it may be.
    */
   checkBatch(name: string, partition: PartitionId | null, batch: RecordBatch): CheckedBatch {
+    assertNotInternal(name);
     const { clock, topics, compression } = this.#options;
     const known = topics.get(name);
     const settings = known?.settings ?? this.#settingsOfNew(name);
@@ -184,8 +186,12 @@ export class Producing {
     return topicSettings({}, this.#options.topics.configDefaults);
   }
 
-  /** Sorts records by partition; those of one call without key and partition stay together. */
+  /**
+   * Sorts records by partition; those of one call without key and partition stay together. All produced data passes
+   * through this method or `checkBatch`, so both reject internal topics, whichever component is the caller.
+   */
   route(name: string, records: readonly RoutedRecord[], partitionCount: number): Run[] {
+    assertNotInternal(name);
     const runs = new Map<
       PartitionId,
       { topic: string; partition: PartitionId; records: RecordInput[]; indexes: number[] }

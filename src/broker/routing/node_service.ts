@@ -15,7 +15,7 @@ import { groupError } from "../groups/group_types.ts";
 import type { GroupLag, GroupList, GroupsApi } from "../groups/groups_api.ts";
 import type { ChangeOutcome } from "../leases/group_leases.ts";
 import type { LeaseChange } from "../leases/lease_types.ts";
-import type { PendingLeases, TakeRequest } from "../leases/leases_api.ts";
+import type { PendingLeases, QuotaOwner, TakeRequest } from "../leases/leases_api.ts";
 import type { KeyLookup, KeyLookupRequest } from "../key_index/keys_api.ts";
 import type { Admission, ClusterNodes } from "../placement/cluster_nodes.ts";
 import type { MemberKeeper } from "../placement/member_keeper.ts";
@@ -217,8 +217,8 @@ export class NodeService {
     return this.#options.broker.groups.leases.change(groupId, changes);
   }
 
-  retryDeadLetters(groupId: string, topic: string): Promise<number> {
-    return this.#options.broker.groups.leases.retryDeadLetters(groupId, topic);
+  retryDeadLetters(groupId: string, topic: string, quotaOwner?: QuotaOwner | null): Promise<number> {
+    return this.#options.broker.groups.leases.retryDeadLetters(groupId, topic, quotaOwner);
   }
 
   // -- The controller -------------------------------------------------------------------------------------------------

@@ -56,7 +56,8 @@ export class RoutedGroups implements GroupsApi {
     this.leases = {
       take: (groupId, request) => this.#take(groupId, request),
       change: (groupId, changes) => this.#ask(groupId, "changeLeases", [groupId, changes], REPEATABLE),
-      retryDeadLetters: (groupId, topic) => this.#ask(groupId, "retryDeadLetters", [groupId, topic], ONCE),
+      retryDeadLetters: (groupId, topic, quotaOwner) =>
+        this.#ask(groupId, "retryDeadLetters", [groupId, topic, quotaOwner], ONCE),
     };
   }
 

@@ -216,7 +216,7 @@ const HTTP_BODIES: Readonly<Record<string, unknown>> = {
   "POST /v1/acls": { acls: [{ principal: "User:a", operation: "read", resource: "topic", name: "a" }] },
   "POST /v1/tokens": { name: "a", rules: [{ operation: "read", resource: "topic", name: "a" }] },
   "PUT /v1/groups/:group/offsets": { offsets: [{ topic: "orders", partition: 0, offset: 0 }] },
-  "POST /v1/groups/:group/leases": { topics: ["orders"] },
+  "POST /v1/groups/:group/leases": { topics: ["orders"], attempts: 3 },
   "POST /v1/groups/:group/ack": { acks: [{ lease: "orders:0:1:0123456789abcdef" }] },
 };
 

@@ -73,7 +73,7 @@ export const NATIVE_NEEDS: Readonly<Record<string, readonly string[]>> = {
   listGroups: ["describe group"],
   describeGroup: ["describe group"],
   deleteGroup: ["delete group", "describe group"],
-  retryDeadLetters: ["read group", "write topic"],
+  retryDeadLetters: ["delete topic", "read group", "read topic", "write topic"],
   getByKey: ["read topic"],
   authenticate: [],
   createToken: ["alter cluster"],
@@ -122,7 +122,8 @@ export const HTTP_NEEDS: Readonly<Record<string, readonly string[]>> = {
   "GET /v1/groups/:group": ["describe group", "describe topic"],
   "GET /v1/groups/:group/offsets": ["describe group", "describe topic"],
   "PUT /v1/groups/:group/offsets": ["describe group", "describe topic", "read group", "read topic"],
-  "POST /v1/groups/:group/leases": ["describe topic", "read group", "read topic"],
+  // Create and Write are checked on the dead-letter topic, and are required only to move records there.
+  "POST /v1/groups/:group/leases": ["create topic", "describe topic", "read group", "read topic", "write topic"],
   "POST /v1/groups/:group/ack": ["read group"],
   "GET /v1/node": ["describe cluster"],
   "POST /v1/tokens": ["alter cluster"],
