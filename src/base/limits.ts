@@ -12,6 +12,8 @@ export const LIMITS = {
   topicNameCharsMax: 249,
   /** Partitions of one topic. Each costs a directory, two descriptors and about 20 KiB. */
   topicPartitionsMax: 10_000,
+  /** One topic config value, as in Kafka: it fits an int16 string, and keeps the topic's metadata record small. */
+  configValueBytesMax: 32_767,
   /** Partitions that one request may ask for, together: Kafka's bound (ReplicationControlManager). */
   createdPartitionsMax: 10_000,
   /** Settings that one request is told: a resource of a few bytes asks for dozens. All of some 10,000 topics fit. */

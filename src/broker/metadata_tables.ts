@@ -1,5 +1,7 @@
+import { SentinelError } from "../base/errors.ts";
 import type { MetadataRecord, MetadataState } from "../cluster/metadata_log.ts";
 import type { Access } from "./access/access.ts";
+import { failClosed, type Fallback } from "./access/fail_closed.ts";
 import type { ClusterNodes } from "./placement/cluster_nodes.ts";
 import type { ProducerIds } from "./produce/producer_ids.ts";
 import type { TopicTable } from "./topics/topic_table.ts";
@@ -10,6 +12,8 @@ interface Tables {
   readonly access: Access;
   /** Null: the broker is alone. */
   readonly nodes: ClusterNodes | null;
+  /** Reports an invalid committed record. */
+  readonly onError?: (error: SentinelError) => void;
 }
 
 /** All that the metadata log tells of. Each kind of record has one table. */
@@ -24,12 +28,32 @@ export class MetadataTables implements MetadataState {
     return this.#tables.table.size + this.#tables.access.size;
   }
 
-  /** Fails with `storage_error` at a record that no table knows. */
-  apply(records: readonly MetadataRecord[]): void {
+  /** Returns why `apply` would reject the record in the current state, or null. Changes nothing. */
+  validate(record: MetadataRecord): string | null {
     const { table, producerIds, access, nodes } = this.#tables;
+    try {
+      const isHandled = producerIds.validate(record) || access.validate(record) || nodes?.validate(record) === true;
+      if (!isHandled) table.validate(record);
+      return null;
+    } catch (thrown) {
+      if (thrown instanceof SentinelError) return thrown.message;
+      throw thrown;
+    }
+  }
+
+  /** Applies committed records. Throws `storage_error` at an invalid record that has no safe fallback. */
+  apply(records: readonly MetadataRecord[]): void {
+    const { nodes, onError } = this.#tables;
     for (const record of records) {
-      const isTaken = producerIds.apply(record) || access.apply(record) || nodes?.apply(record) === true;
-      if (!isTaken) table.apply(record);
+      try {
+        this.#applyRecord(record);
+      } catch (thrown) {
+        if (!(thrown instanceof SentinelError)) throw thrown;
+        const fallback = this.#fallbackFor(record);
+        if (fallback === null) throw thrown;
+        for (const substitute of fallback.records) this.#applyRecord(substitute);
+        onError?.(new SentinelError("storage_error", `${thrown.message}. ${fallback.consequence}`));
+      }
     }
     nodes?.follow();
   }
@@ -37,5 +61,25 @@ export class MetadataTables implements MetadataState {
   records(): readonly MetadataRecord[] {
     const { table, producerIds, access, nodes } = this.#tables;
     return [...table.snapshot(), ...producerIds.snapshot(), ...access.snapshot(), ...nodes?.snapshot() ?? []];
+  }
+
+  #applyRecord(record: MetadataRecord): void {
+    const { table, producerIds, access, nodes } = this.#tables;
+    const isTaken = producerIds.apply(record) || access.apply(record) || nodes?.apply(record) === true;
+    if (!isTaken) table.apply(record);
+  }
+
+  /**
+   * Returns what to apply instead of an invalid record. The result depends only on the log, so all nodes agree.
+   *
+   * Returns null if continuing could lose data. Without the record that creates a topic, the node would delete the topic's
+   * files; without a block of producer ids or a node record, it could assign an id twice; and an unknown record type comes
+   * from a later version.
+   */
+  #fallbackFor(record: MetadataRecord): Fallback | null {
+    if (record.type !== "change" && record.type !== "assign") return failClosed(record);
+    const name = this.#tables.table.nameOf(String(record["id"]));
+    if (name === undefined) return null;
+    return { records: [], consequence: `The record is skipped, and topic ${name} is unchanged` };
   }
 }

@@ -90,7 +90,8 @@ export async function openStorage(
     const controller = new TopicController({ metadata, local, changes, isAlone: member === null });
     topics = new Topics({ ...parts, local, changes, controller });
     if (member !== null) repairFromPeers({ member, store, tree, metadata, local });
-    const tables = new MetadataTables({ table, producerIds, access, nodes });
+    const tables = new MetadataTables({ table, producerIds, access, nodes, ...told });
+    metadata.validate = (record) => tables.validate(record);
     await metadata.follow((records) => {
       tables.apply(records);
       local.follow();

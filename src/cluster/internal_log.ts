@@ -4,22 +4,24 @@
  * coordinator can change nothing.
  */
 import { asSentinelError, SentinelError } from "../base/errors.ts";
-import { type Epoch, partitionName } from "../base/ids.ts";
+import { type Epoch, partitionName, type TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Compression } from "../platform/compression.ts";
-import { buildRecordBatch } from "../records/build_batch.ts";
 import { openBatch } from "../records/compressed_batch.ts";
 import { isRecordsFault, readRecords } from "../records/read_records.ts";
-import type { RecordInput, StoredRecord } from "../records/record.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
+import { buildInternalBatch, type InternalFormat, isInvalidRecord } from "./internal_batch.ts";
 import type { Replica } from "./replica.ts";
 
-/** How records of one kind are stored. */
-export interface InternalFormat<R> {
-  encode(record: R): RecordInput;
-  /** Null: a record that says nothing to this program. */
-  decode(stored: StoredRecord): R | { readonly fault: string } | null;
+/** Receives the committed records of an internal log, in order. */
+export interface ReplayTarget<R> {
+  restore(record: R): void;
+  /**
+   * Handles a record whose value cannot be decoded. `tombstone` is the record that would delete its key. Returns the
+   * consequence, as a sentence for the broker's log.
+   */
+  restoreInvalid(tombstone: R, timestamp: TimestampMs): string;
 }
 
 export interface InternalLogOptions<R> {
@@ -28,6 +30,8 @@ export interface InternalLogOptions<R> {
   readonly format: InternalFormat<R>;
   readonly clock: Clock;
   readonly compression: Compression;
+  /** Reports invalid stored records and rejected writes to the operator. */
+  readonly onError: (error: SentinelError) => void;
 }
 
 interface QueuedAppend {
@@ -45,10 +49,10 @@ export class InternalLog<R> {
   }
 
   /**
-   * Gives every committed record to `apply`, in order. Fails with `storage_error` at the first one that cannot be read:
-   * state without it could be older than what clients were told.
+   * Passes every committed record to `target`, in order. An invalid record is logged and affects only its own key. A
+   * corrupt batch fails the replay with `storage_error`, because the keys that it changed are unknown.
    */
-  async replay(apply: (record: R) => void): Promise<void> {
+  async replay(target: ReplayTarget<R>): Promise<void> {
     const { replica } = this.#options;
     if (replica.failure !== null) throw replica.failure;
     const end = replica.highWatermark;
@@ -59,16 +63,27 @@ export class InternalLog<R> {
       if (batches.length === 0) return;
       for (const batch of batches) {
         // A control batch is Raft's or a transaction's.
-        if (!batch.isControl) await this.#apply(batch, next, apply);
+        if (!batch.isControl) await this.#apply(batch, next, target);
         next = batch.endOffset;
       }
     }
   }
 
-  /** Appends the records as one batch, in the order of the calls. Resolves when it is as durable as the topic's level asks. */
+  /**
+   * Appends the records as one batch, in the order of the calls. Resolves when it is as durable as the topic requires.
+   * Never throws synchronously, so callers roll back a batch that `buildInternalBatch` rejects like any failed write.
+   */
   append(records: readonly R[]): Promise<void> {
-    const { replica, clock, format } = this.#options;
-    const batch = buildRecordBatch(records.map((record) => format.encode(record)), { nowMs: clock.nowMs() });
+    const { replica, clock, format, onError } = this.#options;
+    let batch: RecordBatch;
+    try {
+      batch = buildInternalBatch(this.#name, records, format, clock.nowMs());
+    } catch (thrown) {
+      // Kafka's group responses carry only an error code, so the reason is logged.
+      const error = asSentinelError(thrown);
+      onError(error);
+      return Promise.reject(error);
+    }
     const room = this.#isDraining ? null : replica.waitForRoom();
     if (!this.#isDraining && room === null) return this.#appendNow(batch);
     if (this.#queue.length >= LIMITS.internalAppendsQueuedMax) {
@@ -111,8 +126,8 @@ export class InternalLog<R> {
     this.#isDraining = false;
   }
 
-  async #apply(batch: RecordBatch, from: number, apply: (record: R) => void): Promise<void> {
-    const { compression, format } = this.#options;
+  async #apply(batch: RecordBatch, from: number, target: ReplayTarget<R>): Promise<void> {
+    const { compression, format, onError } = this.#options;
     const records = readRecords(batch, {
       from,
       ...(batch.codec === "none" ? {} : { plain: await openBatch(batch, compression, LIMITS.decompressedBytesMax) }),
@@ -121,16 +136,20 @@ export class InternalLog<R> {
     for (const stored of records) {
       const record = format.decode(stored);
       if (record === null) continue;
-      if (isFault(record)) throw this.#damaged(stored.offset, record.fault);
-      apply(record);
+      if (!isInvalidRecord(record)) {
+        target.restore(record);
+        continue;
+      }
+      const tombstone = format.decode({ ...stored, value: null });
+      const consequence = tombstone === null || isInvalidRecord(tombstone)
+        ? "The record is skipped because its key is invalid"
+        : target.restoreInvalid(tombstone, stored.timestamp);
+      const detail = `Invalid record in ${this.#name} at offset ${stored.offset}: ${record.fault}. ${consequence}`;
+      onError(new SentinelError("storage_error", detail));
     }
   }
 
   #damaged(offset: number, fault: string): SentinelError {
     return new SentinelError("storage_error", `${this.#name} is damaged at offset ${offset}: ${fault}`);
   }
-}
-
-function isFault<R>(decoded: R | { readonly fault: string }): decoded is { readonly fault: string } {
-  return typeof decoded === "object" && decoded !== null && "fault" in decoded;
 }

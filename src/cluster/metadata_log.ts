@@ -12,11 +12,11 @@ import type { NodeId, Offset } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Clock } from "../platform/clock.ts";
-import { buildRecordBatch } from "../records/build_batch.ts";
 import { isRecordsFault, readRecords } from "../records/read_records.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { LogSettings } from "../storage/partition_log.ts";
 import type { PartitionMembers } from "./commit_rule.ts";
+import { buildInternalBatch } from "./internal_batch.ts";
 import { assertLeads } from "./offline_replica.ts";
 import type { Replica } from "./replica.ts";
 
@@ -55,6 +55,8 @@ interface AppliedWaiter {
 export class MetadataLog {
   /** Called when another node, or this one, has become the controller. */
   onController: () => void = () => {};
+  /** Called before a record is appended. Returns why the record could not be applied, or null. */
+  validate: (record: MetadataRecord) => string | null = () => null;
   #partition: Replica;
   readonly #clock: Clock;
   #apply: ApplyMetadata = () => {};
@@ -279,12 +281,18 @@ export class MetadataLog {
   /**
    * Appends the changes as one batch, all or none. They are committed, and applied here, when it resolves. `not_leader` on
    * a node that is not the controller, and when it ceases to be it meanwhile: the changes may be committed then or not.
+   * Nothing is written if `buildInternalBatch` or `validate` rejects the changes.
    */
   async append(records: readonly MetadataRecord[]): Promise<void> {
+    await this.#appendBatch(this.#batchOf(records));
+  }
+
+  async #appendBatch(batch: RecordBatch): Promise<void> {
     if (this.#failure !== null) throw this.#failure;
-    const { first, acknowledged } = this.#partition.append([this.#batchOf(records)]);
+    const { recordCount } = batch;
+    const { first, acknowledged } = this.#partition.append([batch]);
     await acknowledged;
-    await this.whenApplied(first + records.length);
+    await this.whenApplied(first + recordCount);
   }
 
   /** Commits a record that says nothing, which a deposed controller cannot. Returns an offset behind it. */
@@ -312,9 +320,11 @@ export class MetadataLog {
   async snapshot(records: readonly MetadataRecord[]): Promise<void> {
     const from = this.#partition.endOffset;
     const parts = partsOf(records);
-    await Promise.all(
-      parts.map((some, part) => this.append([{ type: "snapshot", part, isLast: part === parts.length - 1 }, ...some])),
+    // Validate all parts before appending any, so that a rejected snapshot does not grow the log at every attempt.
+    const batches = parts.map((some, part) =>
+      this.#batchOf([{ type: "snapshot", part, isLast: part === parts.length - 1 }, ...some])
     );
+    await Promise.all(batches.map((batch) => this.#appendBatch(batch)));
     await this.#partition.trimBefore(from);
   }
 
@@ -324,10 +334,16 @@ export class MetadataLog {
     await this.#partition.close(new SentinelError("shutting_down", "The metadata log is closed"));
   }
 
-  #batchOf(records: readonly MetadataRecord[]) {
+  #batchOf(records: readonly MetadataRecord[]): RecordBatch {
     const encoder = new TextEncoder();
-    const inputs = records.map((record) => ({ key: null, value: encoder.encode(JSON.stringify(record)), headers: [] }));
-    return buildRecordBatch(inputs, { nowMs: this.#clock.nowMs() });
+    return buildInternalBatch<MetadataRecord>("the metadata log", records, {
+      encode: (record) => ({ key: null, value: encoder.encode(JSON.stringify(record)), headers: [] }),
+      decode: ({ value, offset }) => {
+        const record = parseRecord(value, offset);
+        const reason = record.type === "barrier" ? null : this.validate(record);
+        return reason === null ? record : { fault: reason };
+      },
+    }, this.#clock.nowMs());
   }
 }
 

@@ -18,7 +18,7 @@ export const putGroupOffsetsBodySchema = z.lazy(() =>
       topic: topicNameSchema,
       partition,
       offset,
-      metadata: z.string().optional(),
+      metadata: z.string().refine((text) => text.isWellFormed(), "has a lone surrogate").optional(),
     })).min(1).max(LIMITS.topicPartitionsMax),
   })
 );

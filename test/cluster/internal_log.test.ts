@@ -1,18 +1,22 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
-import { type InternalFormat, InternalLog } from "../../src/cluster/internal_log.ts";
+import type { InternalFormat } from "../../src/cluster/internal_batch.ts";
+import { InternalLog, type ReplayTarget } from "../../src/cluster/internal_log.ts";
+import { LIMITS } from "../../src/base/limits.ts";
 import type { AppendOptions, Replica, ReplicaAppend } from "../../src/cluster/replica.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { readRecords } from "../../src/records/read_records.ts";
-import type { RecordBatch } from "../../src/records/record_batch.ts";
+import { BATCH_HEADER_BYTES, type RecordBatch } from "../../src/records/record_batch.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { ManualClock } from "../manual_clock.ts";
+import { deepTest } from "../test_size.ts";
 
 const TEXT: InternalFormat<string> = {
   encode: (text) => ({ key: null, value: new TextEncoder().encode(text), headers: [] }),
   decode: ({ value }) => {
-    const text = new TextDecoder().decode(value!);
+    if (value === null) return "tombstone";
+    const text = new TextDecoder().decode(value);
     if (text === "damaged") return { fault: "it says so" };
     return text === "unknown" ? null : text;
   },
@@ -58,16 +62,27 @@ class FakeReplica {
   }
 }
 
-function open(replica: FakeReplica, epoch = replica.epoch): InternalLog<string> {
+function open(replica: FakeReplica, errors: string[] = []): InternalLog<string> {
   const { compression } = currentPlatform({ memory: true });
   const options = {
     replica: replica as unknown as Replica,
-    epoch,
+    epoch: replica.epoch,
+    onError: ({ message }: SentinelError) => void errors.push(message),
     format: TEXT,
     clock: new ManualClock(),
     compression,
   };
   return new InternalLog(options);
+}
+
+function collect(read: string[]): ReplayTarget<string> {
+  return {
+    restore: (text) => void read.push(text),
+    restoreInvalid: (tombstone) => {
+      read.push(`invalid ${tombstone}`);
+      return "The key is ignored";
+    },
+  };
 }
 
 function put(replica: FakeReplica, text: string, isControl = false): void {
@@ -81,12 +96,48 @@ test("all records are read in order; control batches and what is not for us are 
   put(replica, "damaged", true);
   put(replica, "d");
   const read: string[] = [];
-  await open(replica).replay((text) => read.push(text));
+  await open(replica).replay(collect(read));
   assert.deepEqual(read, ["a", "b", "c", "d"]);
-  put(replica, "damaged");
-  const damage = { code: "storage_error", message: /__texts-0 is damaged at offset 6: it says so/ };
-  await assert.rejects(open(replica).replay(() => {}), damage);
 });
+
+test("InternalLog.replay logs an invalid record and continues, but fails at a corrupt batch", async () => {
+  const replica = new FakeReplica();
+  for (const text of ["a", "damaged", "b"]) put(replica, text);
+  const read: string[] = [];
+  const errors: string[] = [];
+  await open(replica, errors).replay(collect(read));
+  assert.deepEqual(read, ["a", "invalid tombstone", "b"]);
+  assert.deepEqual(errors, ["Invalid record in __texts-0 at offset 1: it says so. The key is ignored"]);
+  replica.batches[2]!.bytes.fill(0xff, BATCH_HEADER_BYTES);
+  await assert.rejects(open(replica).replay(collect([])), { code: "storage_error", message: /at offset 2/ });
+});
+
+test("InternalLog.append rejects and logs a batch that could not be loaded, and writes none of it", async () => {
+  const replica = new FakeReplica();
+  const errors: string[] = [];
+  const log = open(replica, errors);
+  await assert.rejects(log.append(["a", "damaged"]), { code: "invalid_parameter", message: /it says so/ });
+  await assert.rejects(log.append(["unknown"]), { code: "invalid_parameter" });
+  await assert.rejects(log.append(new Array<string>(LIMITS.batchRecordsMax + 1).fill("")), { code: "too_large" });
+  assert.equal(replica.batches.length, 0);
+  assert.equal(errors.length, 3);
+  await log.append(["a"]);
+  assert.equal(replica.batches.length, 1);
+});
+
+deepTest(
+  "InternalLog.append accepts a batch of exactly the reader's size limit, and rejects one byte more",
+  async () => {
+    const replica = new FakeReplica();
+    const log = open(replica);
+    const probe = "x".repeat(LIMITS.batchBytesMax - 1_000);
+    await log.append(["a", probe]);
+    const largest = probe + "x".repeat(LIMITS.batchBytesMax - replica.batches.pop()!.sizeBytes);
+    await assert.rejects(log.append(["ab", largest]), { code: "too_large" });
+    await log.append(["a", largest]);
+    assert.deepEqual(replica.batches.map(({ sizeBytes }) => sizeBytes), [LIMITS.batchBytesMax]);
+  },
+);
 
 test("appends that wait for room keep their order, and are refused when the epoch is over", async () => {
   const replica = new FakeReplica();

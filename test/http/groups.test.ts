@@ -134,6 +134,7 @@ test("a position that cannot be kept refuses the whole request", async () => {
       [{ topic: "nothing", partition: 0, offset: 0 }, 404, "unknown_partition", "/offsets/1"],
       [{ ...good, metadata: "m".repeat(4_097) }, 413, "offset_metadata_too_large", "/offsets/1/metadata"],
       [{ ...good, offset: -7 }, 422, "invalid_parameter", "/offsets/1/offset"],
+      [{ ...good, metadata: "\ud800" }, 422, "invalid_parameter", "/offsets/1/metadata"],
       [{ ...good, more: 1 }, 422, "invalid_parameter", "/offsets/1"],
     ] as const
   ) {

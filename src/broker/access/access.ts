@@ -99,6 +99,12 @@ export class Access implements AccessApi {
     return true;
   }
 
+  /** Throws if `apply` would, without changing anything. Returns false for records of other tables. */
+  validate(record: MetadataRecord): boolean {
+    // Whether these records are valid does not depend on the current state.
+    return new Access(this.#options).apply(record);
+  }
+
   snapshot(): MetadataRecord[] {
     return [...this.#table.snapshot(), ...this.#quotas.all().map(quotaRecord)];
   }

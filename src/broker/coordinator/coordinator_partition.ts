@@ -9,13 +9,11 @@ import { asSentinelError, type ErrorCode, SentinelError } from "../../base/error
 import type { Epoch } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { InternalLog } from "../../cluster/internal_log.ts";
-import type { InternalLogOptions } from "../../cluster/internal_log.ts";
+import type { InternalLogOptions, ReplayTarget } from "../../cluster/internal_log.ts";
 import type { Replica } from "../../cluster/replica.ts";
 
 /** State that is made of a partition's records. */
-export interface Machine<R> {
-  /** A committed record, in order, before anything is asked. */
-  restore(record: R): void;
+export interface Machine<R> extends ReplayTarget<R> {
   /** Every record was read: learns what `begin` needs of other nodes. Called again after a failure. */
   prepare?(): Promise<void>;
   /** From now on it is asked, and may append. */
@@ -26,8 +24,6 @@ export interface Machine<R> {
 
 export interface CoordinatorPartitionOptions<R, M> extends Omit<InternalLogOptions<R>, "epoch"> {
   readonly make: (log: InternalLog<R>) => M;
-  /** The partition cannot be read: it answers `coordinator_unavailable` until its role changes. */
-  readonly onError: (error: SentinelError) => void;
 }
 
 /** A machine and its time. */
@@ -92,10 +88,14 @@ export class CoordinatorPartition<R, M extends Machine<R>> {
     const log = new InternalLog({ ...this.#options, epoch });
     const term: Term<M> = { epoch, machine: this.#options.make(log), fault: "coordinator_loading" };
     this.#term = term;
+    const current = (): M => {
+      if (this.#term !== term) throw new SentinelError("not_coordinator", "The partition has another leader now");
+      return term.machine;
+    };
     try {
-      await log.replay((record) => {
-        if (this.#term !== term) throw new SentinelError("not_coordinator", "The partition has another leader now");
-        term.machine.restore(record);
+      await log.replay({
+        restore: (record) => current().restore(record),
+        restoreInvalid: (tombstone, timestamp) => current().restoreInvalid(tombstone, timestamp),
       });
     } catch (thrown) {
       if (this.#term !== term) return;

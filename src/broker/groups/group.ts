@@ -4,6 +4,7 @@
  * here: an assignment or a position is answered only after its record has come back from the log.
  */
 import type { ErrorCode } from "../../base/errors.ts";
+import { partitionName } from "../../base/ids.ts";
 import { GroupLeases } from "../leases/group_leases.ts";
 import type { LeasesReset } from "../leases/group_leases.ts";
 import type { LeaseTotals } from "../leases/leased_partition.ts";
@@ -19,6 +20,7 @@ import { metadataOf, NO_BYTES, storedMember } from "./group_member.ts";
 import { GroupOffsets } from "./group_offsets.ts";
 import type { OffsetTotals } from "./group_offsets.ts";
 import { GroupOutbox } from "./group_outbox.ts";
+import { InvalidRecords } from "./invalid_records.ts";
 import { GroupMembership } from "./membership.ts";
 import { GroupRebalance } from "./rebalance.ts";
 import type {
@@ -59,6 +61,8 @@ export class Group {
   readonly groupId: string;
   readonly offsets: GroupOffsets;
   readonly leases: GroupLeases;
+  /** While there are any, the group's progress is unknown, so it serves neither committed offsets nor leases. */
+  readonly invalidRecords = new InvalidRecords();
   readonly #settings: GroupSettings;
   readonly #outbox = new GroupOutbox();
   readonly #rebalance: GroupRebalance;
@@ -97,7 +101,7 @@ export class Group {
     if (this.#isDeleted) return true;
     const { roster, state, generation, isStored } = this.#rebalance;
     const isUnused = state === "Empty" && generation === 0 && !isStored && roster.pending.size === 0;
-    return isUnused && this.offsets.isEmpty && this.leases.isEmpty;
+    return isUnused && this.offsets.isEmpty && this.leases.isEmpty && this.invalidRecords.isEmpty;
   }
 
   /** What is to be done, once. */
@@ -115,9 +119,29 @@ export class Group {
 
   /** What the log says, record after record, before anything is asked. */
   restore(record: GroupRecord, now: Moment): void {
+    this.invalidRecords.supersede([record]);
     if (record.type === "offset") this.offsets.apply(record.topic, record.partition, record.value);
     else if (record.type === "group") this.#rebalance.restore(record.value, now);
     else this.leases.restore(record, now);
+  }
+
+  /**
+   * Handles a stored record whose value cannot be decoded, and describes the consequence. Invalid membership is
+   * discarded, because members rejoin by themselves. An invalid offset or lease is not: consumers would then skip or
+   * repeat records without noticing.
+   */
+  restoreInvalid(tombstone: GroupRecord, now: Moment): string {
+    const group = `group ${JSON.stringify(this.groupId.slice(0, 100))}`;
+    if (tombstone.type === "group") {
+      this.#rebalance.restore(null, now);
+      // The invalid record is still in the log; expiry removes it with a tombstone.
+      this.#rebalance.isStored = true;
+      return `The members of ${group} must rejoin; its committed offsets are kept`;
+    }
+    this.invalidRecords.add(tombstone);
+    const commit = `an offset is committed for ${partitionName(tombstone.topic, tombstone.partition)} or `;
+    return `Unless a later record replaces it, the offsets and leases of ${group} are unavailable until ` +
+      `${tombstone.type === "offset" ? commit : ""}the group is deleted`;
   }
 
   /** Everything was restored. Members could not be heard until now: their sessions begin anew. */
@@ -150,7 +174,9 @@ export class Group {
 
   /** Why no lease can be given out or acknowledged, or null: a group is used through one protocol at a time. */
   leaseFault(): ErrorCode | null {
-    if (this.state === "Dead" || this.leases.isSuspended) return "coordinator_unavailable";
+    if (this.state === "Dead" || this.leases.isSuspended || !this.invalidRecords.isEmpty) {
+      return "coordinator_unavailable";
+    }
     return this.state === "Empty" ? null : "inconsistent_group_protocol";
   }
 
@@ -225,7 +251,7 @@ export class Group {
 
   /** Deletes what its time has made worthless: positions, and the group when nothing of it is left (KIP-211). */
   expire(now: Moment): void {
-    if (this.state === "Dead") return;
+    if (this.state === "Dead" || !this.invalidRecords.isEmpty) return;
     const expired = this.offsets.expired(
       now.wallMs,
       this.#settings.offsetsRetentionMinutes * 60_000,
@@ -346,7 +372,7 @@ export class Group {
     const end: GroupRecord = { type: "group", group: this.groupId, value: null };
     this.#rebalance.roster.pending.clear();
     this.#rebalance.enter("Dead", now);
-    this.#outbox.append([...records, ...leases.records, end], (failure, later) => {
+    this.#outbox.append([...records, ...leases.records, ...this.invalidRecords.tombstones, end], (failure, later) => {
       leases.settle(failure === null);
       if (failure === null) {
         for (const { topic, partition } of partitions) this.offsets.apply(topic, partition, null);

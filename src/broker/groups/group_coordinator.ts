@@ -2,15 +2,16 @@
  * The groups that this node coordinates: those of the partitions of `__consumer_offsets` that it leads.
  *
  * - Records are Kafka's in Kafka's versions and its tools read them; a group's partition is Kafka's hash of its id. A
- *   partition is read in the background, groups answer 14 meanwhile, and a record that cannot be read makes its groups
- *   unavailable: going on without it could give out an older offset.
+ *   partition is read in the background, groups answer 14 meanwhile, and an invalid record affects only its own
+ *   group (see `Group.restoreInvalid`).
  * - The topic is made when a group is first asked for, compacted, with 8 partitions (Kafka: 50): one sync serves all
  *   that waits in one partition, so that on one node fewer are faster.
  */
 import type { ErrorCode } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { utf8Bytes } from "../../bytes/utf8.ts";
-import type { InternalFormat, InternalLog } from "../../cluster/internal_log.ts";
+import type { InternalFormat } from "../../cluster/internal_batch.ts";
+import type { InternalLog } from "../../cluster/internal_log.ts";
 import { Coordinators, type CoordinatorsOptions } from "../coordinator/coordinators.ts";
 import { OFFSETS_TOPIC, OFFSETS_TOPIC_CONFIG } from "../coordinator/internal_topics.ts";
 import type { Group, GroupTotals } from "./group.ts";
@@ -55,7 +56,8 @@ export class GroupCoordinator extends Coordinators<GroupRecord, GroupMachine> {
 
   override of(groupId: string): GroupMachine | ErrorCode {
     if (groupId === "" || utf8Bytes(groupId) > LIMITS.groupNameBytesMax) return "invalid_group_id";
-    return super.of(groupId);
+    // UTF-8 cannot encode a lone surrogate, so the group would be loaded under another id.
+    return groupId.isWellFormed() ? super.of(groupId) : "invalid_group_id";
   }
 
   get(groupId: string): Group | undefined {

@@ -178,9 +178,11 @@ export class GroupMachine implements Machine<GroupRecord> {
   // -- Its time -----------------------------------------------------------------------------------------------------
 
   restore(record: GroupRecord): void {
-    let entry = this.#entries.get(record.group);
-    if (entry === undefined) this.#entries.set(record.group, entry = this.#makeEntry(record.group));
-    entry.group.restore(record, this.now);
+    this.#loadedGroup(record.group).restore(record, this.now);
+  }
+
+  restoreInvalid(tombstone: GroupRecord): string {
+    return this.#loadedGroup(tombstone.group).restoreInvalid(tombstone, this.now);
   }
 
   prepare(): Promise<void> {
@@ -228,6 +230,13 @@ export class GroupMachine implements Machine<GroupRecord> {
 
   #makeEntry(groupId: string): Entry {
     return { group: new Group(groupId, this.#options.settings, this.totals), timer: null, timerMs: Infinity };
+  }
+
+  /** Stored groups are loaded even if they exceed the limit on groups. */
+  #loadedGroup(groupId: string): Group {
+    let entry = this.#entries.get(groupId);
+    if (entry === undefined) this.#entries.set(groupId, entry = this.#makeEntry(groupId));
+    return entry.group;
   }
 
   #getOrMake(groupId: string): Entry | ErrorCode {
@@ -280,6 +289,7 @@ export class GroupMachine implements Machine<GroupRecord> {
     const settle = (failure: ErrorCode | null): void => {
       // All waiting calls were answered.
       if (this.#isEnded) return;
+      if (failure === null) entry.group.invalidRecords.supersede(records);
       entry.group.appended(write, failure, this.now);
       this.#settle(entry);
     };
@@ -322,7 +332,8 @@ function writeFailure(error: SentinelError): ErrorCode {
     case "unknown_topic":
       return "not_coordinator";
     case "too_large":
-      return "too_large";
+    case "invalid_parameter":
+      return error.code;
     default:
       return "internal";
   }

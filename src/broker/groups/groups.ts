@@ -158,7 +158,7 @@ export class Groups implements GroupsApi {
           leaderEpoch,
           metadata,
           commitTimestampMs: nowMs,
-          expireTimestampMs: retentionMs < 0 ? -1 : nowMs + retentionMs,
+          expireTimestampMs: retentionMs < 0 ? -1 : Math.min(nowMs + retentionMs, Number.MAX_SAFE_INTEGER),
           topicId: this.#options.topics.get(topic)?.entry.topicId ?? null,
         },
       });
@@ -178,6 +178,7 @@ export class Groups implements GroupsApi {
     const machine = this.#knownMachine(groupId);
     if (typeof machine === "string") return { error: machine, offsets: [] };
     const group = machine?.get(groupId);
+    if (group?.invalidRecords.isEmpty === false) return { error: "coordinator_unavailable", offsets: [] };
     if (partitions !== null) {
       const offsets = partitions.map(({ topic, partition }) => ({
         topic,
@@ -313,6 +314,8 @@ export class Groups implements GroupsApi {
   /** `hasNoRoom`: the position would be a new one, and there are too many. */
   #commitFault({ topic, partition, offset, metadata }: CommitPartition, hasNoRoom: boolean): ErrorCode | null {
     if (!this.#hasPartition(topic, partition)) return "unknown_partition";
+    // UTF-8 cannot encode a lone surrogate, so the metadata would change at the next load.
+    if (!metadata.isWellFormed()) return "invalid_parameter";
     if (hasNoRoom) return "coordinator_unavailable";
     if (utf8Bytes(metadata) > LIMITS.offsetMetadataBytesMax) return "offset_metadata_too_large";
     return Number.isSafeInteger(offset) && offset >= 0 ? null : "invalid_parameter";

@@ -38,8 +38,10 @@ export class GroupMembership {
   join(request: JoinRequest, ticket: Ticket, now: Moment): void {
     const fault = this.#joinFault(request);
     if (fault !== null) return this.#outbox.reply(ticket, joinFailure(fault, request.memberId));
+    // Only dynamic members get a pending id. Accepting one with an instance id could add that instance twice.
+    const isPending = request.instanceId === null && this.#rebalance.roster.pending.has(request.memberId);
     if (request.memberId === "") this.#joinNew(request, ticket, now);
-    else if (this.#rebalance.roster.pending.has(request.memberId)) this.#add(request, request.memberId, ticket, now);
+    else if (isPending) this.#add(request, request.memberId, ticket, now);
     else this.#rejoin(request, ticket, now);
   }
 
@@ -205,6 +207,8 @@ export class GroupMembership {
     this.#rebalance.endWaits(member, failure);
     const restored = this.#rebalance.roster.replace(member, before.memberId);
     this.#rebalance.roster.setProtocols(restored, before.protocols);
+    restored.clientId = before.clientId;
+    restored.clientHost = before.clientHost;
     restored.sessionTimeoutMs = before.sessionTimeoutMs;
     restored.rebalanceTimeoutMs = before.rebalanceTimeoutMs;
   }
@@ -287,6 +291,6 @@ function isWithinBounds({ memberId, instanceId, clientId, protocolType, protocol
   const { groupNameBytesMax, groupProtocolsMax, groupMemberBytesMax } = LIMITS;
   const names = [memberId, instanceId ?? "", clientId, protocolType, ...protocols.map(({ name }) => name)];
   if (protocols.length > groupProtocolsMax || instanceId === "") return false;
-  if (names.some((name) => utf8Bytes(name) > groupNameBytesMax)) return false;
+  if (names.some((name) => utf8Bytes(name) > groupNameBytesMax || !name.isWellFormed())) return false;
   return protocols.reduce((sum, { metadata }) => sum + metadata.length, 0) <= groupMemberBytesMax;
 }

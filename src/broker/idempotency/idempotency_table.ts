@@ -18,7 +18,9 @@ export interface Interrupted {
 export type KeyState =
   | { readonly state: "in flight"; readonly hash: string }
   | Interrupted
-  | { readonly state: "answered"; readonly answer: KeyedAnswer };
+  | { readonly state: "answered"; readonly answer: KeyedAnswer }
+  /** The key's stored record is invalid, so it is unknown whether its request was applied. */
+  | { readonly state: "invalid" };
 
 interface Entry {
   readonly is: KeyState;
@@ -52,10 +54,19 @@ export class IdempotencyTable {
   }
 
   /** What is known of a key, or null. Fails when it is of another request, or that one is still in work. */
-  find(scopedKey: string, hash: string, nowMs: TimestampMs): Exclude<KeyState, { state: "in flight" }> | null {
+  find(
+    scopedKey: string,
+    hash: string,
+    nowMs: TimestampMs,
+  ): Exclude<KeyState, { state: "in flight" | "invalid" }> | null {
     const entry = this.#entries.get(scopedKey);
     if (entry === undefined || isExpired(entry, nowMs)) return null;
     const { is } = entry;
+    if (is.state === "invalid") {
+      const detail = "The stored record of this idempotency key is invalid, so the outcome of the earlier request is " +
+        "unknown. Check whether the topic has its records, and send them with a new key if not";
+      throw new SentinelError("idempotency_mismatch", detail);
+    }
     if (hashOf(is) !== hash) {
       throw new SentinelError("idempotency_mismatch", "The idempotency key was used with another request");
     }
@@ -122,6 +133,11 @@ export class IdempotencyTable {
     else this.end(scopedKey, { state: "interrupted", intent: value, landed: null }, timestamp);
   }
 
+  /** Rejects requests with this key until it expires. Treating the key as unused could store a request twice. */
+  markInvalid(scopedKey: string, timestamp: TimestampMs): void {
+    this.#put(scopedKey, { state: "invalid" }, bytesOf(scopedKey, 0), timestamp);
+  }
+
   /** Those whose attempts ended before their answers were kept. */
   *interrupted(): Iterable<{ readonly scopedKey: string; readonly is: Interrupted }> {
     for (const [scopedKey, { is }] of this.#entries) if (is.state === "interrupted") yield { scopedKey, is };
@@ -149,12 +165,12 @@ export class IdempotencyTable {
   }
 }
 
-function hashOf(is: KeyState): string {
+function hashOf(is: Exclude<KeyState, { state: "invalid" }>): string {
   if (is.state === "in flight") return is.hash;
   return is.state === "answered" ? is.answer.hash : is.intent.hash;
 }
 
-function stepsOf(is: Exclude<KeyState, { state: "in flight" }>): number {
+function stepsOf(is: Exclude<KeyState, { state: "in flight" | "invalid" }>): number {
   if (is.state === "answered") return is.answer.route.length + is.answer.pieces.length;
   return is.intent.route.length + is.intent.runs.length + is.intent.landed.length;
 }

@@ -26,6 +26,7 @@ import type { RecordInput } from "../../records/record.ts";
 import { PRODUCER_EPOCH_MAX, type ProducerState, sequenceAfter } from "../../storage/producer_states.ts";
 import type { KeyedOutcome, ProduceOutcome, RoutedRecord } from "../broker_api.ts";
 import type { Machine } from "../coordinator/coordinator_partition.ts";
+import { IDEMPOTENCY_TOPIC } from "../coordinator/internal_topics.ts";
 import { committedProducer, type Leaders } from "../coordinator/leaders.ts";
 import { buildRun, cutRun } from "../produce/cut_run.ts";
 import type { Run } from "../produce/cut_run.ts";
@@ -47,6 +48,7 @@ export interface KeyMachineOptions {
   readonly counters: BrokerCounters;
   /** Whom to ask what this node cannot do by itself. */
   readonly leaders: () => Leaders;
+  readonly onError: (error: SentinelError) => void;
 }
 
 /** What a caller asks for, with the key in its topic. */
@@ -92,8 +94,13 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
     this.#table.replay(record);
   }
 
+  restoreInvalid({ scopedKey }: IdempotencyRecord, timestamp: TimestampMs): string {
+    this.#table.markInvalid(scopedKey, timestamp);
+    return `Requests with the idempotency key ${JSON.stringify(scopedKey.slice(0, 300))} are rejected until it expires`;
+  }
+
   begin(): void {
-    const { topics, clock } = this.#options;
+    const { topics, clock, onError } = this.#options;
     this.#table.expire(clock.nowMs());
     // On one node now: these ids were not used since the crash, and no partition has had to forget them.
     for (const { scopedKey, is } of [...this.#table.interrupted()]) {
@@ -105,6 +112,14 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
         continue;
       }
       if (!isOnOneNode(topic)) continue;
+      const unknown = is.intent.runs.find(([partition]) => topic.replicas[partition] === undefined);
+      if (unknown !== undefined) {
+        const timestamp = clock.nowMs();
+        const consequence = this.restoreInvalid({ scopedKey, timestamp, value: null }, timestamp);
+        const detail = `Invalid record in ${IDEMPOTENCY_TOPIC}: Topic ${name} has no partition ${unknown[0]}`;
+        onError(new SentinelError("storage_error", `${detail}. ${consequence}`));
+        continue;
+      }
       const replicas = is.intent.runs.map(([partition]) => replicaOf(topic, partition));
       if (replicas.some(({ failure }) => failure !== null)) continue;
       const landed = piecesOf(is.intent, replicas.map((replica) => replica.producer(is.intent.producerId)));

@@ -1,7 +1,7 @@
 /** Producing with an idempotency key (docs/http-api.md): finds what coordinates the key, which does the rest. */
 import { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
-import type { InternalFormat } from "../../cluster/internal_log.ts";
+import type { InternalFormat } from "../../cluster/internal_batch.ts";
 import type { KeyedOutcome, RoutedRecord } from "../broker_api.ts";
 import { Coordinators, type CoordinatorsOptions } from "../coordinator/coordinators.ts";
 import { assertNotInternal, IDEMPOTENCY_TOPIC, IDEMPOTENCY_TOPIC_CONFIG } from "../coordinator/internal_topics.ts";
@@ -13,11 +13,12 @@ import { assertIdempotencyKey, requestHash, scopedKey } from "./keyed_request.ts
 
 export type KeyedProducingOptions =
   & KeyMachineOptions
-  & Pick<CoordinatorsOptions<IdempotencyRecord, KeyMachine>, "compression" | "onError">;
+  & Pick<CoordinatorsOptions<IdempotencyRecord, KeyMachine>, "compression">;
 
 const FORMAT: InternalFormat<IdempotencyRecord> = {
   encode: encodeIdempotencyRecord,
-  decode: (stored) => decodeIdempotencyRecord(stored) ?? { fault: "it is no record of an idempotency key" },
+  decode: (stored) =>
+    decodeIdempotencyRecord(stored) ?? { fault: "Not a valid intent or result of an idempotency key" },
 };
 
 export class KeyedProducing {
@@ -54,8 +55,8 @@ export class KeyedProducing {
     records: readonly RoutedRecord[],
     options: ProduceOptions,
   ): Promise<KeyedOutcome> {
-    assertIdempotencyKey(key);
     assertNotInternal(name);
+    assertIdempotencyKey(key);
     if (options.acks === "none") {
       throw new SentinelError("invalid_parameter", "With an idempotency key acks must be leader or all");
     }

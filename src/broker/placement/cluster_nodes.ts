@@ -52,7 +52,7 @@ export class ClusterNodes {
   /** Takes over a record of the metadata log; false: it is for others too, or not one of these. */
   apply(record: MetadataRecord): boolean {
     if (record.type === "snapshot") this.#isAnew = true;
-    if (record.type !== "node" && record.type !== "node_leaves" && record.type !== "node_gone") return false;
+    if (!this.validate(record)) return false;
     // A cluster whose nodes never changed has no records of them.
     if (this.#isAnew) {
       this.#nodes.clear();
@@ -61,20 +61,24 @@ export class ClusterNodes {
     }
     this.#isAnew = false;
     this.#isChanged = true;
-    const { id } = record;
-    if (typeof id !== "number" || !Number.isSafeInteger(id)) throw damaged(record);
+    const id = idOf(record);
     if (record.type === "node_leaves") this.#leaving.add(id);
     else if (record.type === "node_gone") {
       this.#leaving.delete(id);
       this.#nodes.delete(id);
       this.#gone.add(id);
     } else {
-      const { address: text, directoryId } = record;
-      const address = typeof text === "string" ? parseAddress(text) : null;
-      if (address === null || typeof directoryId !== "string") throw damaged(record);
       this.#leaving.delete(id);
-      this.#nodes.set(id, { id, address, directoryId });
+      this.#nodes.set(id, nodeOf(record));
     }
+    return true;
+  }
+
+  /** Throws if `apply` would, without changing anything. Returns false for records of other tables. */
+  validate(record: MetadataRecord): boolean {
+    if (record.type === "node") nodeOf(record);
+    else if (record.type === "node_leaves" || record.type === "node_gone") idOf(record);
+    else return false;
     return true;
   }
 
@@ -159,6 +163,19 @@ export class ClusterNodes {
 
 function nodeRecord({ id, address, directoryId }: Founder): MetadataRecord {
   return { type: "node", id, address: formatAddress(address), directoryId };
+}
+
+function idOf(record: MetadataRecord): NodeId {
+  const { id } = record;
+  if (typeof id !== "number" || !Number.isSafeInteger(id)) throw damaged(record);
+  return id;
+}
+
+function nodeOf(record: MetadataRecord): Founder {
+  const { address: text, directoryId } = record;
+  const address = typeof text === "string" ? parseAddress(text) : null;
+  if (address === null || typeof directoryId !== "string") throw damaged(record);
+  return { id: idOf(record), address, directoryId };
 }
 
 function damaged({ type }: MetadataRecord): SentinelError {

@@ -33,12 +33,18 @@ export class ProducerIds {
    * used.
    */
   apply(record: MetadataRecord): boolean {
+    if (!this.validate(record)) return false;
+    this.#reserved = record["reserved"] as number;
+    return true;
+  }
+
+  /** Throws if `apply` would, without changing anything. Returns false for records of other tables. */
+  validate(record: MetadataRecord): boolean {
     if (record.type !== "producer_ids") return false;
     const { reserved } = record;
     if (typeof reserved !== "number" || !Number.isSafeInteger(reserved) || reserved < this.#reserved) {
       throw new SentinelError("storage_error", `The metadata log reserves producer ids up to ${reserved}`);
     }
-    this.#reserved = reserved;
     return true;
   }
 

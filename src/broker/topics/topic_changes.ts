@@ -5,6 +5,7 @@ import { LIMITS } from "../../base/limits.ts";
 import type { ClusterMember } from "../../cluster/cluster_member.ts";
 import { loadsOf, placeReplicas } from "../../cluster/placement.ts";
 import type { Random } from "../../platform/random.ts";
+import { isInternalTopic } from "../coordinator/internal_topics.ts";
 import type { CreateTopicOptions, TopicChange, TopicPlan } from "../types.ts";
 import { changedConfig } from "./config_change.ts";
 import { assertReplicable, replicaCount, REPLICAS_DEFAULT } from "./replica_count.ts";
@@ -12,7 +13,7 @@ import { withRemoteStorage } from "./remote_storage.ts";
 import { shownConfig, storedSettings, withKeptEngine } from "./storage_engine.ts";
 import { normalizeTopicConfig, topicSettings } from "./topic_config.ts";
 import type { TopicConfigDefaults } from "./topic_config.ts";
-import { assertTopicName } from "./topic_name.ts";
+import { assertTopicName, collisionName } from "./topic_name.ts";
 import type { PartitionMove, TopicEntry, TopicTable } from "./topic_table.ts";
 import { replicaOf, type Topic, type WantedMove } from "./topics.ts";
 
@@ -44,6 +45,10 @@ export class TopicChanges {
     if (twin === name) throw new SentinelError("topic_exists", `Topic '${name}' already exists.`);
     if (twin !== undefined) {
       throw new SentinelError("invalid_topic", `Topic '${name}' collides with existing topic: ${twin}`);
+    }
+    // Internal topics are created on first use, which an existing topic with a colliding name would prevent.
+    if (!isInternalTopic(name) && isInternalTopic(collisionName(name))) {
+      throw new SentinelError("invalid_topic", `Topic '${name}' collides with internal topic: ${collisionName(name)}`);
     }
     const { configDefaults } = this.#options;
     const config = normalizeTopicConfig(options.config ?? {}, configDefaults);
@@ -94,6 +99,12 @@ export class TopicChanges {
     if (entry.assignment === null) return { ...entry, partitions, ...stored };
     const replicas = entry.assignment[0]!.length;
     if (replicas > 1) assertReplicable(name, topicSettings(stored.config, configDefaults));
+    // The request was validated against the partition count at that time, which a concurrent request may have raised.
+    if (added !== undefined && added.length !== partitions - entry.partitions) {
+      const detail = `Topic ${name} now has ${entry.partitions} partition(s), so growing it to ${partitions} needs ` +
+        `${partitions - entry.partitions} assignment(s), not ${added.length}. Describe the topic and retry`;
+      throw new SentinelError("invalid_partitions", detail);
+    }
     const placed = added ?? this.#place(partitions - entry.partitions, replicas);
     return { ...entry, partitions, ...stored, assignment: [...entry.assignment, ...placed] };
   }

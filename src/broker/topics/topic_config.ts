@@ -4,6 +4,8 @@
  * which its tools' users know.
  */
 import { SentinelError } from "../../base/errors.ts";
+import { LIMITS } from "../../base/limits.ts";
+import { utf8Bytes } from "../../bytes/utf8.ts";
 import type { StorageEngine } from "../../cluster/partition_store.ts";
 import type { Durability } from "../../cluster/commit_rule.ts";
 import type { ReplicaSettings } from "../../cluster/replica.ts";
@@ -73,6 +75,11 @@ export function isListSetting(name: string): boolean {
 export function topicSettingFault(name: string, value: string, defaults: TopicConfigDefaults): string | null {
   const type = topicSettingRow(name)?.type;
   if (type === undefined) return `Unknown topic config name: ${name}`;
+  const sizeBytes = utf8Bytes(value);
+  if (sizeBytes > LIMITS.configValueBytesMax) {
+    return `The value of ${name} has ${sizeBytes} bytes, which exceeds the maximum value size of ` +
+      `${LIMITS.configValueBytesMax} bytes`;
+  }
   switch (type.kind) {
     case "boolean":
       return booleanFault(name, value, defaults);

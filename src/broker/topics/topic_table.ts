@@ -167,6 +167,16 @@ export class TopicTable {
     }
   }
 
+  /** Throws if `apply` would, without changing anything: applies the record to a copy of the entries that it names. */
+  validate(record: MetadataRecord): void {
+    const copy = new TopicTable(this.#founder);
+    for (const name of [record["name"], this.#nameById.get(String(record["id"]))]) {
+      const entry = typeof name === "string" ? this.#byName.get(name) : undefined;
+      if (entry !== undefined) copy.#put(entry);
+    }
+    copy.apply(record);
+  }
+
   /** Everything that is, as records. */
   snapshot(): MetadataRecord[] {
     return this.names().map((name) => topicRecord(this.#byName.get(name)!));
