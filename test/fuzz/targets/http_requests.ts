@@ -16,6 +16,7 @@ import type { FuzzTarget } from "../fuzz_target.ts";
 import { hostileJson, nearly, nearlyConfig, nearlyRecord, nearlyTopic, TEXTS } from "../grammar.ts";
 import { mutate, randomBytes } from "../mutation.ts";
 import { requestContext } from "../../http/request_context.ts";
+import { closeAndCheckRestart } from "./restart_check.ts";
 
 const ACCEPTS = [
   "application/json",
@@ -245,7 +246,7 @@ export const httpRequests: FuzzTarget = {
         await settled(expectSound(response, request.method), clock);
         if (bugs.length > 0) throw bugs[0];
       },
-      close: () => broker.close(),
+      close: () => closeAndCheckRestart(broker, platform),
     };
   },
 };

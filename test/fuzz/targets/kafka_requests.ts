@@ -18,6 +18,7 @@ import { countIn, type Coverage } from "../coverage.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
 import { checkReply } from "./kafka_decoding.ts";
 import { damaged, rowOf, SERVED, wholeRequest } from "./kafka_inputs.ts";
+import { closeAndCheckRestart } from "./restart_check.ts";
 
 /** A topic of 10,000 partitions must not take the memory of the whole run: it is refused for want of room. */
 const DISK_BYTES = 64 * 1024 * 1024;
@@ -93,7 +94,7 @@ export const kafkaRequests: FuzzTarget = {
       },
       async close() {
         session.endWaits();
-        await broker.close();
+        await closeAndCheckRestart(broker, platform);
       },
     };
   },

@@ -22,6 +22,7 @@ import { anyText, nearly, nearlyConfig, nearlyRecord, nearlyTopic } from "../gra
 import { mutate, randomBytes } from "../mutation.ts";
 import { anyBatch } from "./batches.ts";
 import { allowRefusals } from "./documented_errors.ts";
+import { closeAndCheckRestart } from "./restart_check.ts";
 
 type Fields = Readonly<Record<string, (random: SeededRandom) => CborInput>>;
 
@@ -272,7 +273,7 @@ export const nativeSession: FuzzTarget = {
         assert.ok(reply.type !== ERROR_REPLY || code !== "internal", "The reply is internal");
         assert.equal(reply.correlationId, ((input[2]! << 24) | (input[3]! << 16) | (input[4]! << 8) | input[5]!) >>> 0);
       },
-      close: () => broker.close(),
+      close: () => closeAndCheckRestart(broker, platform),
     };
   },
 };
