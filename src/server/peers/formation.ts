@@ -132,11 +132,12 @@ class Formation {
       const names = founders.map((founder) => formatAddress(founder.address)).join(", ");
       const others = identity.hasJoined === true ? `in which it found ${names}` : `which began with ${names}`;
       log("info", `This is node ${nodeId} of cluster ${clusterId}, ${others}`);
+      const own = founders.find(({ id }) => id === nodeId);
       const links = new PeerLinks({
         ...this.#dialing,
         log,
         onRemoved: (reason) => this.#hooks.onRemoved?.(`${reason}. Empty the directory ${path} to join again`),
-        me: { clusterId, nodeId, directoryId, runId: this.#me.runId },
+        me: { clusterId, nodeId, directoryId, runId: this.#me.runId, ...own && { address: { ...own.address } } },
       });
       this.#links = links;
       links.setNodes(founders);

@@ -47,6 +47,8 @@ const version = z.literal(PROTOCOL_VERSION, {
 const id = text.min(1, { error: "is empty" }).max(100, { error: "is longer than 100 characters" });
 const nodeId = integer(0, INT32_MAX);
 
+const address = z.object({ host: text, port: integer(0, 65_535) });
+
 const greeting = z.lazy(() =>
   z.object({
     version,
@@ -55,6 +57,8 @@ const greeting = z.lazy(() =>
     directoryId: id,
     /** Drawn at each start: tells a process from a copy of its data directory. */
     runId: id,
+    /** The sender's peer address, for a node whose metadata does not list it yet. Older versions omit and ignore it. */
+    address: address.optional(),
   })
 );
 
@@ -74,8 +78,6 @@ export const refusalMessage = z.lazy(() =>
     isRemoved: z.boolean().optional(),
   })
 );
-
-const address = z.object({ host: text, port: integer(0, 65_535) });
 
 const founder = z.lazy(() =>
   z.object({

@@ -21,6 +21,8 @@ export interface PeerLinksOptions extends PeerDialing {
 export class PeerLinks implements Peers {
   readonly #options: PeerLinksOptions;
   readonly #nodes = new Map<NodeId, PeerNode>();
+  /** Nodes that are dialled at the address in their hello, until the metadata lists them. */
+  readonly #unlisted = new Set<NodeId>();
   #gone: readonly NodeId[] = [];
   #events: PeerEvents | null = null;
   #cancelCheck: Cancel = () => {};
@@ -42,7 +44,9 @@ export class PeerLinks implements Peers {
     for (const [id, node] of [...this.#nodes]) {
       const address = others.find((other) => other.id === id)?.address;
       // One that has dialled us may be on its way into the cluster.
-      const stays = node.address === null ? !gone.includes(id) : address !== undefined && isSame(node.address, address);
+      const isUnlisted = node.address === null || (this.#unlisted.has(id) && address === undefined);
+      const stays = isUnlisted ? !gone.includes(id) : address !== undefined && isSame(node.address!, address);
+      if (address !== undefined || !stays) this.#unlisted.delete(id);
       if (stays) continue;
       this.#nodes.delete(id);
       node.close("the node is not there any more");
@@ -67,7 +71,14 @@ export class PeerLinks implements Peers {
       return { reason: `Node ${nodeId} was removed from cluster ${clusterId}`, isRemoved: true };
     }
     const reason = this.#refusalOf(hello) ?? this.#nodeOf(nodeId).accept(stream, hello, line);
-    return reason === null ? null : { reason };
+    if (reason !== null) return { reason };
+    // Our metadata may be behind or being rebuilt. If this node is the controller, only it can bring us up to date.
+    const node = this.#nodeOf(nodeId);
+    if (node.address === null && hello.address !== undefined) {
+      this.#unlisted.add(nodeId);
+      node.dial(hello.address);
+    }
+    return null;
   }
 
   hasRoom(to: NodeId): boolean {

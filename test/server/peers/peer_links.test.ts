@@ -189,3 +189,17 @@ test("a closed node has closed everything, and the others know at once", async (
   await world.until(() => one!.heard.stopped.length === 1);
   assert.deepEqual(two!.heard.stopped, []);
 });
+
+test("a node replies to a peer that its metadata does not list, at the address in the peer's hello", async () => {
+  const world = new PeerWorld();
+  const [one] = await world.form(LIST);
+  const known = one!.node.founders.filter(({ id }) => id !== 3);
+  one!.node.setNodes(known);
+  await world.pass(2_000);
+  // Replaying older metadata must not close the connection again.
+  one!.node.setNodes(known);
+  const call = () => during(world, outcome(one!.node.peers.call(3, bytesOf("ping"), 1_000).result));
+  assert.equal(await call(), "ping");
+  one!.node.setNodes(known, [3]);
+  assert.equal(await call(), "not sent: Node 3 is not known");
+});
