@@ -484,6 +484,8 @@ export const LIMITS = {
   raftAppendBytesMax: MIB,
   /** Batches of one append where offsets are missing: those without records are not counted in its bytes. */
   raftAppendBatchesMax: 16_384,
+  /** Size of one read that scans a run of Raft control batches: about a hundred of them. */
+  raftBatchScanBytes: 16 * KIB,
   /** Appends on their way to one follower that it has not answered yet. Above it the follower gets heartbeats only. */
   raftWindowBytesMax: 4 * MIB,
   raftWindowAppendsMax: 256,

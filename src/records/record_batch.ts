@@ -124,6 +124,16 @@ export class RecordBatch {
     return (this.attributes & CONTROL_BIT) !== 0;
   }
 
+  /** A leader change or a voter set. Transaction markers, the other control batches, are transactional. */
+  get isRaftControl(): boolean {
+    return (this.attributes & (CONTROL_BIT | TRANSACTIONAL_BIT)) === CONTROL_BIT;
+  }
+
+  /** Whether it has records that clients can see. Only the timestamps of such batches count for lookups and retention. */
+  get hasVisibleRecords(): boolean {
+    return this.recordCount > 0 && !this.isRaftControl;
+  }
+
   /** When its tombstones may go (KIP-534), or null: the base timestamp says it then. */
   get deleteHorizonMs(): TimestampMs | null {
     return (this.attributes & DELETE_HORIZON_BIT) === 0 ? null : this.baseTimestamp;

@@ -32,6 +32,7 @@ import type { LogSnapshot } from "./log_snapshot.ts";
 import { LogChanged, type LogStorage, type OpenLog, type RecoveredLog } from "./log_storage.ts";
 import { LogWaiters, type WaitKind } from "./log_waiters.ts";
 import type { ProducerStates } from "./producer_states.ts";
+import { RaftBatchRuns } from "./raft_batch_runs.ts";
 import { type MetSegment, retentionPoint, type RetentionSettings } from "./retention_point.ts";
 import type { Scrubbing } from "./scrubbing.ts";
 import type { TailCache } from "./tail_cache.ts";
@@ -71,6 +72,7 @@ export class PartitionLog implements OpenLog {
   readonly #storage: LogStorage;
   readonly tailCache: TailCache;
   readonly #waiters = new LogWaiters();
+  readonly #raftBatches = new RaftBatchRuns();
   /** Appended and not written, in order. A truncation makes a new list: a running write keeps its own. */
   #queue: RecordBatch[] = [];
   #queuedBytes = 0;
@@ -105,7 +107,19 @@ export class PartitionLog implements OpenLog {
   #damage: SentinelError | null = null;
   #closing: Promise<void> | null = null;
 
-  constructor(recovered: RecoveredLog, tailCache: TailCache) {
+  /** Opens the log over recovered storage. Closes the storage if the end of the log cannot be read. */
+  static async open(recovered: RecoveredLog, tailCache: TailCache): Promise<PartitionLog> {
+    const log = new PartitionLog(recovered, tailCache);
+    try {
+      await log.#raftBatches.recover(log);
+    } catch (thrown) {
+      await log.close();
+      throw thrown;
+    }
+    return log;
+  }
+
+  private constructor(recovered: RecoveredLog, tailCache: TailCache) {
     const { storage, clock, epochs, producers, endOffset, committedOffset } = recovered;
     this.clock = clock;
     this.epochs = epochs;
@@ -150,6 +164,11 @@ export class PartitionLog implements OpenLog {
     return this.#committedOffset;
   }
 
+  /** `offset`, which is at least `committedOffset`, lowered past the Raft control batches directly below it. */
+  visibleEnd(offset: Offset): Offset {
+    return Math.max(this.startOffset, this.#raftBatches.visibleEnd(offset));
+  }
+
   /** Bytes that the log takes on disk. */
   get sizeBytes(): number {
     return this.#storage.segments.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
@@ -188,6 +207,7 @@ export class PartitionLog implements OpenLog {
   #append(batch: RecordBatch): void {
     assert(batch.baseOffset === this.#endOffset, () => `batch ${batch.baseOffset} where ${this.#endOffset} is due`);
     this.epochs.append(batch);
+    this.#raftBatches.append(batch);
     this.producers.append(batch, this.clock.monotonicMs());
     this.tailCache.append(batch, this.unsentOffset?.());
     this.#endOffset = batch.endOffset;
@@ -370,6 +390,7 @@ export class PartitionLog implements OpenLog {
     if (offset <= this.#committedOffset) return;
     assert(offset <= this.#endOffset, () => `committed up to ${offset} in a log that ends at ${this.#endOffset}`);
     this.#committedOffset = offset;
+    this.#raftBatches.commitTo(offset);
     this.producers.settle(this.#checkpointOffset);
     this.owner?.onCommitted?.();
     if (this.#recoveredOffset === 0 || offset < this.#recoveredOffset) return;
@@ -412,6 +433,7 @@ export class PartitionLog implements OpenLog {
     this.#truncations += 1;
     this.#isRefused = this.isFull = false;
     this.#takeBack(offset);
+    this.#raftBatches.truncateFrom(offset);
     const detail = `The log ${this.#storage.name} was truncated at offset ${offset}`;
     this.#waiters.refuseFrom(offset, new SentinelError("storage_error", detail));
     this.#startWriting();
@@ -447,6 +469,7 @@ export class PartitionLog implements OpenLog {
     this.producers.restore(producers, this.clock.monotonicMs());
     this.tailCache.clear();
     this.#met.clear();
+    this.#raftBatches.truncateFrom(0);
     this.#queue = [];
     this.#queuedBytes = 0;
     this.#endOffset = this.#committedOffset = startOffset;
@@ -496,7 +519,8 @@ export class PartitionLog implements OpenLog {
     this.#writeProves = this.#writtenOffset;
     try {
       if (offset > this.startOffset) {
-        await this.#storage.trimTo(offset, Math.min(this.#committedOffset, this.#writtenOffset));
+        const isVisibleEnd = offset === this.visibleEnd(this.#committedOffset);
+        await this.#storage.trimTo(offset, Math.min(this.#committedOffset, this.#writtenOffset), isVisibleEnd);
         if (this.#reset === null) this.epochs.trimBefore(this.baseOffset);
         this.#durableOffset = Math.max(this.#durableOffset, this.#writeProves);
         this.#tellProgress();
@@ -527,7 +551,10 @@ export class PartitionLog implements OpenLog {
       met: this.#met,
     }, nowMs);
     if (this.#failure !== null || this.#closing !== null || resets !== this.resets) return 0;
-    await trim(trimTo);
+    // Trailing Raft control batches stay: deleting them would put a consumer that has read everything out of range.
+    const visibleEnd = this.visibleEnd(this.#committedOffset);
+    if (visibleEnd === this.startOffset) return 0;
+    await trim(Math.min(trimTo, visibleEnd));
     return freedBytes;
   }
 
@@ -668,7 +695,8 @@ export class PartitionLog implements OpenLog {
   }
 
   #outOfRange(offset: Offset): SentinelError {
-    const { startOffset, endOffset } = this;
+    const { startOffset } = this;
+    const endOffset = this.visibleEnd(this.#endOffset);
     const name = this.#storage.name.slice(this.#storage.name.lastIndexOf("/") + 1);
     const detail = `Offset ${offset} is outside ${name}, which holds ${startOffset} to ${endOffset}`;
     return new SentinelError("offset_out_of_range", detail, { facts: { earliest: startOffset, tail: endOffset } });

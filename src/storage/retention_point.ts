@@ -91,8 +91,15 @@ async function assumedTime<Kind extends RetainedSegment>(
   { baseOffset, endOffset, sizeBytes }: Kind,
 ): Promise<TimestampMs> {
   if (sizeBytes === 0) return -1;
-  const last = await log.batchAt(endOffset - 1);
-  if (last === undefined || last.recordCount === 0) return -1;
+  const firstOffset = Math.max(baseOffset, log.startOffset);
+  let last = await log.batchAt(endOffset - 1);
+  // The time of an election must not delay the deletion of the records before it.
+  for (let offset = endOffset - 2; last?.isRaftControl && offset >= firstOffset; offset -= 1) {
+    last = await log.batchAt(offset);
+    // The offset is in a compaction gap, and the batches before the gap are unknown.
+    if (last !== undefined && last.baseOffset > offset) return log.met.get(baseOffset)!.sinceMs;
+  }
+  if (last === undefined || !last.hasVisibleRecords) return -1;
   if (last.baseTimestamp >= 0) return last.baseTimestamp;
   return log.met.get(baseOffset)!.sinceMs;
 }

@@ -135,7 +135,7 @@ export class Segment {
     const { lastOffset, maxTimestamp } = batch;
     if (position === 0) this.firstTimestamp = maxTimestamp;
     // A batch that compaction has emptied keeps its time for its producer's sake; no record has it.
-    if (maxTimestamp > this.maxTimestamp && batch.recordCount > 0) {
+    if (maxTimestamp > this.maxTimestamp && batch.hasVisibleRecords) {
       this.maxTimestamp = maxTimestamp;
       this.maxTimestampOffset = lastOffset;
     }
@@ -288,7 +288,7 @@ export class Segment {
     const end = await scanSegment(
       this.file,
       options,
-      (batch) => batch.maxTimestamp > timestamp && batch.recordCount > 0 ? "newer" : null,
+      (batch) => batch.maxTimestamp > timestamp && batch.hasVisibleRecords ? "newer" : null,
     );
     return end.fault !== null;
   }
@@ -339,7 +339,7 @@ export class Segment {
       this.file,
       { from, to: position, expectedOffset: null, epochMin: -1, contiguous: false },
       (batch) => {
-        if (batch.maxTimestamp > this.maxTimestamp && batch.recordCount > 0) {
+        if (batch.maxTimestamp > this.maxTimestamp && batch.hasVisibleRecords) {
           this.maxTimestamp = batch.maxTimestamp;
           this.maxTimestampOffset = batch.lastOffset;
         }

@@ -111,7 +111,7 @@ export class SegmentReader {
       const batches = await this.read(next, LIMITS.segmentReadBytes, Math.min(upTo, segment.endOffset));
       if (batches.length === 0) return null;
       for (const batch of batches) {
-        if (batch.maxTimestamp >= timestamp && batch.endOffset > from && batch.recordCount > 0) return batch;
+        if (batch.maxTimestamp >= timestamp && batch.endOffset > from && batch.hasVisibleRecords) return batch;
         next = batch.endOffset;
       }
     }

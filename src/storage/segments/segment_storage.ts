@@ -27,6 +27,7 @@ import { type LogSettings, PartitionLog } from "../partition_log.ts";
 import { ProducerBudget } from "../producer_budget.ts";
 import type { ProducerState, ProducerStates } from "../producer_states.ts";
 import { isCleanStopOf, ONE_RUN, type RecoveryPoint, RecoveryPointFile } from "../recovery_point.ts";
+import { replaceFile } from "../small_file.ts";
 import { TailCache, type TailCacheBudget } from "../tail_cache.ts";
 import { isFull, unlessFull, writesEnded } from "../write_failures.ts";
 import { CompactionCheckpointFiles } from "./compaction_checkpoint.ts";
@@ -35,6 +36,7 @@ import { ProducerSnapshots } from "./producer_snapshots.ts";
 import { type LogLocation, recoverSegments, type RecoveryReport } from "./recover_segments.ts";
 import { announceReset, finishReset } from "./reset_log.ts";
 import { Segment } from "./segment.ts";
+import { segmentFileName } from "./segment_file_name.ts";
 import { SegmentCompaction } from "./segment_compaction.ts";
 
 /** What a start has found in a log's directory. */
@@ -62,7 +64,7 @@ export async function openSegmentLog(
   const storage = new SegmentStorage(recovered, settings);
   const { clock, epochs, producers, committedOffset } = recovered;
   const { endOffset } = storage.active;
-  const log = new PartitionLog(
+  const log = await PartitionLog.open(
     { storage, clock, epochs, producers, endOffset, committedOffset },
     new TailCache(budget),
   );
@@ -212,10 +214,7 @@ export class SegmentStorage implements LogStorage {
     try {
       await next.create();
     } catch (thrown) {
-      await this.#orFail(async () => {
-        await next.remove();
-        await this.disk.syncDirectory(this.directory);
-      });
+      await this.#discard(next);
       throw thrown;
     }
     try {
@@ -225,6 +224,14 @@ export class SegmentStorage implements LogStorage {
       throw thrown;
     }
     return next;
+  }
+
+  /** Durably removes a segment that was never added to the log. */
+  #discard(segment: Segment): Promise<void> {
+    return this.#orFail(async () => {
+      await segment.remove();
+      await this.disk.syncDirectory(this.directory);
+    });
   }
 
   sync(): Promise<void> {
@@ -277,10 +284,15 @@ export class SegmentStorage implements LogStorage {
     return position;
   }
 
-  async trimTo(startOffset: Offset, checkpointOffset: Offset): Promise<void> {
-    const isEmptied = startOffset === this.active.endOffset && this.active.sizeBytes > 0;
+  async trimTo(startOffset: Offset, checkpointOffset: Offset, isVisibleEnd: boolean): Promise<void> {
+    const first = this.#segmentOf(startOffset);
+    const isSplit = isVisibleEnd && first.baseOffset < startOffset && startOffset < first.endOffset &&
+      first.endOffset <= checkpointOffset;
+    const isEmptied = isSplit
+      ? first === this.active
+      : startOffset === this.active.endOffset && this.active.sizeBytes > 0;
     // What goes could not be read for the producers' sake any more.
-    const goneOffset = isEmptied ? startOffset : this.#segmentOf(startOffset).baseOffset;
+    const goneOffset = isEmptied || isSplit ? startOffset : first.baseOffset;
     const producers = (this.#snapshots.newest ?? -1) < goneOffset ? this.#producers.statesAt(checkpointOffset) : null;
     await this.segmentsMutex.run(() =>
       this.#exclusively(async () => {
@@ -299,6 +311,7 @@ export class SegmentStorage implements LogStorage {
             await unlessFull(() => this.#roll());
           }
           await this.#beginAt(startOffset, checkpointOffset);
+          if (isSplit) await unlessFull(() => this.#splitFirstSegment(checkpointOffset));
         });
         this.assertContiguous();
       })
@@ -309,6 +322,36 @@ export class SegmentStorage implements LogStorage {
     // In both slots: the older one would ask for segments that are removed now.
     await this.#storeCheckpoint(checkpointOffset, { logStartOffset: startOffset }, "both");
     this.startOffset = startOffset;
+    await this.#removeTrimmed();
+  }
+
+  /**
+   * Replaces the first segment with a copy of its batches from the log start offset on. Otherwise a few trailing Raft
+   * control batches would keep a whole segment of deleted records on disk for as long as the partition is idle.
+   *
+   * The new start offset is already durable, so recovery removes the old segment whenever it finds the copy.
+   */
+  async #splitFirstSegment(checkpointOffset: Offset): Promise<void> {
+    const { disk, directory, startOffset } = this;
+    const first = this.segments[0]!;
+    // The disk was too full to roll the segment, or compaction has merged it with one that has newer records.
+    if (first === this.active || first.endOffset > checkpointOffset) return;
+    const position = await this.#positionOf(first, startOffset);
+    const bytes = new Uint8Array(first.sizeBytes - position);
+    const count = await first.withReader(() => first.file.readAt(position, bytes));
+    if (count < bytes.length) throw corruption(first.logPath, position + count, "the file is shorter than it was");
+    const copy = new Segment(disk, directory, startOffset, first.endOffset);
+    copy.sizeBytes = bytes.length;
+    try {
+      await replaceFile(disk, directory, segmentFileName(startOffset, "log"), bytes);
+      // Loading verifies the copied batches and writes the indexes.
+      await copy.withReader(async () => {});
+      await copy.unload();
+    } catch (thrown) {
+      await this.#discard(copy);
+      throw thrown;
+    }
+    this.segments.splice(1, 0, copy);
     await this.#removeTrimmed();
   }
 

@@ -34,7 +34,7 @@ export function grown(segment: TreeSegment, batch: RecordBatch): TreeSegment {
     endOffset: batch.endOffset,
     sizeBytes: segment.sizeBytes + batch.sizeBytes,
     firstTimestamp: segment.sizeBytes === 0 ? timeOf(batch.maxTimestamp) : segment.firstTimestamp,
-    maxTimestamp: batch.recordCount === 0 ? segment.maxTimestamp : newer(segment.maxTimestamp, batch.maxTimestamp),
+    maxTimestamp: batch.hasVisibleRecords ? newer(segment.maxTimestamp, batch.maxTimestamp) : segment.maxTimestamp,
   };
 }
 

@@ -79,7 +79,7 @@ export async function openTreeLog(
   const committedOffset = await storage.recover(stored.isOld);
   const epochs = stored.epochs.copy();
   const { endOffset } = stored;
-  return new PartitionLog(
+  return await PartitionLog.open(
     { storage, clock: place.clock, epochs, producers, endOffset, committedOffset },
     new TailCache(budgets.tail),
   );
@@ -400,7 +400,7 @@ export class TreeStorage implements LogStorage {
       if (from >= end) continue;
       let found: RecordBatch | null = null;
       await this.stored.forEach(from, end, (batch) => {
-        if (batch.maxTimestamp >= timestamp && batch.recordCount > 0) found = batch;
+        if (batch.maxTimestamp >= timestamp && batch.hasVisibleRecords) found = batch;
         return found === null;
       });
       if (found !== null) return found;
