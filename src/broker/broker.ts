@@ -334,7 +334,7 @@ export class Broker implements BrokerApi {
   ): Promise<OffsetAndTimestamp> {
     const replica = this.#led(topic, partition);
     const found = await lookUpOffset(replica, at, this.#platform.compression);
-    const { offset, timestamp } = found ?? { offset: replica.highWatermark, timestamp: -1 };
+    const { offset, timestamp } = found ?? { offset: replica.visibleHighWatermark, timestamp: -1 };
     return { offset, timestamp };
   }
 

@@ -23,7 +23,7 @@ export interface ProduceOptions {
   /** The producer is new, and this is not its first batch: `out_of_order_sequence` unless the partition knows it. */
   readonly followsFirst?: boolean;
   readonly acks: Acks;
-  /** Append only if the partition's next offset is this (HTTP If-Match); else `offset_mismatch` with `tail`. */
+  /** Append only if the partition ends at this offset (HTTP If-Match); else `offset_mismatch` with `tail`. */
   readonly expectedOffset?: Offset;
   /** Of `produceOnce`: earlier keys of the topic whose requests will not be sent again. They make room for others. */
   readonly doneKeys?: readonly string[];

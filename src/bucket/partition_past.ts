@@ -84,7 +84,8 @@ export class PartitionPast implements LogPast {
   /** Bytes of the segments that have something which is not known to be in the bucket. */
   get pendingBytes(): number {
     const { endOffset, leads } = this;
-    const { segments } = this.#present.storage;
+    const { storage: { segments }, replica } = this.#present;
+    if (endOffset >= replica.visibleEndOffset) return 0;
     let bytes = 0;
     for (let at = segments.length - 1; leads && at >= 0 && segments[at]!.endOffset > endOffset; at -= 1) {
       bytes += segments[at]!.sizeBytes;
@@ -204,6 +205,8 @@ export class PartitionPast implements LogPast {
   sealWhenDue(nowMs: number, intervalMs: number): void {
     const active = this.#present.storage.segments.at(-1);
     if (active === undefined || active.sizeBytes === 0) return;
+    // Raft control batches alone are not worth an upload.
+    if (active.baseOffset >= this.#present.replica.visibleEndOffset) return;
     if (this.#filled?.baseOffset !== active.baseOffset) {
       this.#filled = { baseOffset: active.baseOffset, sinceMs: nowMs };
     }
@@ -228,7 +231,7 @@ export class PartitionPast implements LogPast {
     await this.#change((manifest) => trimmedBefore(manifest, manifest.segments.length === 0 ? localStartOffset : 0));
     if (this.#isRetentionDue) {
       const offset = await this.#retainedFrom(await this.#readable());
-      await this.#change((manifest) => trimmedBefore(manifest, offset));
+      await this.#change((manifest) => this.#trimmed(manifest, offset));
     }
     if (this.leads) await replica.trimLocalBefore(this.startOffset);
     await replica.applyRetention(this.#tier.clock.nowMs());
@@ -245,14 +248,25 @@ export class PartitionPast implements LogPast {
     const { log, replica } = this.#present;
     // A power loss must not leave a log that ends before its manifest begins.
     await log.checkpointAt(offset);
-    await this.#tier.inTime(this.#change((manifest) => trimmedBefore(manifest, offset)));
+    await this.#tier.inTime(this.#change((manifest) => this.#trimmed(manifest, offset)));
     if (!this.leads) throw notLeader(replica);
     await replica.trimLocalBefore(offset);
   }
 
+  /**
+   * The manifest without the records below `offset`. The log start offset never passes the visible end. Once it is there,
+   * the remaining segments hold only Raft control batches, which the local log still has, so they are dropped too.
+   */
+  #trimmed(manifest: Manifest, offset: Offset): Manifest {
+    const { visibleHighWatermark } = this.#present.replica;
+    const trimmed = trimmedBefore(manifest, Math.min(offset, visibleHighWatermark));
+    return offset >= visibleHighWatermark && trimmed.segments.length > 0 ? { ...trimmed, segments: [] } : trimmed;
+  }
+
   #nextSealed(): Segment | null {
-    const { log, storage: { segments } } = this.#present;
+    const { log, storage: { segments }, replica } = this.#present;
     const { endOffset } = this;
+    if (endOffset >= replica.visibleHighWatermark) return null;
     const at = segments.findLastIndex((segment) => segment.endOffset <= endOffset) + 1;
     if (this.#manifest === null || at >= segments.length - 1) return null;
     return segments[at]!.endOffset <= Math.min(log.committedOffset, log.durableOffset) ? segments[at]! : null;

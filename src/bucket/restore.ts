@@ -2,12 +2,14 @@
  * Makes the topics and groups of a catalog in the cluster that has taken it over. No record is copied: each log begins on
  * the disk where its manifest ends. Every step can be done again, so a restore that was killed goes on at the next start.
  */
-import { SentinelError } from "../base/errors.ts";
+import { isPlatformError, SentinelError } from "../base/errors.ts";
 import type { Offset } from "../base/ids.ts";
 import { isInBucket } from "../broker/topics/remote_storage.ts";
+import { isCorruption } from "../storage/corruption.ts";
 import { inParallel } from "../storage/in_parallel.ts";
 import type { BucketTier } from "./bucket_tier.ts";
 import { BucketDocument, type Catalog, emptyManifest, endOf, folderOf, MANIFEST, MANIFEST_NAME } from "./documents.ts";
+import type { Manifest } from "./documents.ts";
 
 const NO_MEMBER = { generation: -1, memberId: "", instanceId: null };
 
@@ -42,10 +44,31 @@ async function takeOver(tier: BucketTier, folder: string): Promise<Offset> {
   const { clusterId } = tier;
   const document = new BucketDocument(tier, folder + MANIFEST_NAME, MANIFEST);
   const manifest = await document.load() ?? emptyManifest("", 0);
-  if (manifest.clusterId !== clusterId) {
-    await document.store({ ...manifest, clusterId, epoch: 0, epochs: [{ epoch: 0, startOffset: 0 }] });
+  if (manifest.clusterId === clusterId) return endOf(manifest);
+  const end = await visibleEndOf(tier, folder, manifest);
+  const segments = manifest.segments
+    .filter((_, at, all) => (all[at - 1]?.endOffset ?? manifest.startOffset) < end)
+    .map((segment) => ({ ...segment, endOffset: Math.min(segment.endOffset, end) }));
+  await document.store({ ...manifest, segments, clusterId, epoch: 0, epochs: [{ epoch: 0, startOffset: 0 }] });
+  return end;
+}
+
+/** Where the uploaded log ends without trailing Raft control batches. The restored log reuses their offsets. */
+async function visibleEndOf(tier: BucketTier, folder: string, manifest: Manifest): Promise<Offset> {
+  const { segments, startOffset } = manifest;
+  let end = endOf(manifest);
+  for (; end > startOffset; end -= 1) {
+    const at = segments.findIndex(({ endOffset }) => endOffset >= end);
+    try {
+      const [batch] = await tier.segments.withReader(folder, segments, at, (reader) => reader.read(end - 1, 1, end));
+      if (batch?.isRaftControl !== true) break;
+    } catch (thrown) {
+      // One corrupt or missing segment must not prevent the restore. Fetches from that segment report it.
+      if (isCorruption(thrown) || isPlatformError(thrown, "not_found")) break;
+      throw thrown;
+    }
   }
-  return endOf(manifest);
+  return end;
 }
 
 /** A group may have read more than was uploaded. Those offsets will be given to new records, which it must not skip. */

@@ -103,6 +103,18 @@ export class LocalReplica implements Replica, LogOwner {
     return this.#log.committedOffset;
   }
 
+  get visibleHighWatermark(): Offset {
+    return this.#visibleEnd(this.#log.committedOffset);
+  }
+
+  get visibleEndOffset(): Offset {
+    return this.#visibleEnd(this.#log.endOffset);
+  }
+
+  #visibleEnd(offset: Offset): Offset {
+    return Math.max(this.#log.visibleEnd(offset), this.localStartOffset, this.startOffset);
+  }
+
   /** Of the whole log. */
   get retention(): RetentionSettings {
     return this.#settings.bucket ?? this.#settings.log;
@@ -227,7 +239,7 @@ export class LocalReplica implements Replica, LogOwner {
   }
 
   tailBytes(from: Offset, bytesMax: number): number {
-    return from >= this.highWatermark ? 0 : this.#log.tailCache.bytesFrom(from, bytesMax);
+    return from >= this.visibleHighWatermark ? 0 : this.#log.tailCache.bytesFrom(from, bytesMax);
   }
 
   trimBefore(offset: Offset): Promise<void> {

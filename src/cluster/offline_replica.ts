@@ -11,6 +11,8 @@ abstract class ReplicaWithoutLog implements Replica {
   readonly highWatermark: Offset = 0;
   readonly startOffset: Offset = 0;
   readonly endOffset: Offset = 0;
+  readonly visibleHighWatermark: Offset = 0;
+  readonly visibleEndOffset: Offset = 0;
   readonly isLeader = false;
   readonly sizeBytes = 0;
   readonly onAdvance = new Set<() => void>();

@@ -50,10 +50,17 @@ export interface FollowerState {
 export interface Replica {
   readonly topic: string;
   readonly partition: PartitionId;
-  /** Records below it are committed: readers see them. */
+  /** Batches below it are committed, including Raft control batches. Clients are given `visibleHighWatermark` instead. */
   readonly highWatermark: Offset;
   readonly startOffset: Offset;
   readonly endOffset: Offset;
+  /**
+   * `highWatermark` without trailing Raft control batches, and at least `startOffset`. It never decreases from one leader to
+   * the next. Offsets from here to `highWatermark` are valid positions that have nothing to read yet.
+   */
+  readonly visibleHighWatermark: Offset;
+  /** `endOffset` without trailing Raft control batches. */
+  readonly visibleEndOffset: Offset;
   readonly epoch: Epoch;
   /** The node that leads the partition, as far as this node knows; null: none is known. */
   readonly leader: NodeId | null;
@@ -77,7 +84,7 @@ export interface Replica {
    * `out_of_order_sequence` or `invalid_producer_epoch`, and a new producer with `overloaded` when there are too many.
    */
   append(batches: readonly RecordBatch[], options?: AppendOptions): ReplicaAppend;
-  /** Whole committed batches from `from` on; see `PartitionLog.read`. */
+  /** Whole committed batches from `from` on; see `PartitionLog.read`. Reads for clients use `readVisible`. */
   read(from: Offset, maxBytes: number): RecordBatch[] | Promise<RecordBatch[]>;
   /** The most that a read from `from` gives now. Infinity: more than `bytesMax`, or only the disk knows. */
   tailBytes?(from: Offset, bytesMax: number): number;
@@ -148,7 +155,8 @@ export function notLeader({ topic, partition, leader }: Replica): SentinelError 
 }
 
 /** The refusal of an offset that the partition does not have, or has no longer. */
-export function outOfRange({ topic, partition, startOffset, highWatermark }: Replica, offset: Offset): SentinelError {
+export function outOfRange(replica: Replica, offset: Offset): SentinelError {
+  const { topic, partition, startOffset, visibleHighWatermark: highWatermark } = replica;
   const detail = `Offset ${offset} is outside ${
     partitionName(topic, partition)
   }, which holds ${startOffset} to ${highWatermark}`;

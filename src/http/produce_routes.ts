@@ -137,7 +137,7 @@ function refuseOtherPartitions(
   throw new SentinelError("invalid_record", detail, { errors: [{ pointer, detail }] });
 }
 
-/** `If-Match: "<offset>"`: append only if the partition's next offset is that. */
+/** `If-Match: "<offset>"`: append only if the partition ends at that offset. */
 function expectedOffsetOf(exchange: Exchange, partition: PartitionId | undefined): Offset | undefined {
   const text = exchange.request.headers.get("if-match");
   if (text === null) return undefined;

@@ -115,7 +115,7 @@ export class TopicReader {
       const page = await this.#cut(parts, options);
       if (page.records.length > 0 || this.#cancelled) return page;
       leftMs = deadlineMs - clock.monotonicMs();
-      // Nothing came in the whole wait, or what came has nothing to show (control batches): then the rest is waited for.
+      // Nothing came in the whole wait, or what came has nothing to show (empty batches): then the rest is waited for.
       const hasMoved = this.positions().some((position, index) => position !== before[index]);
       if (leftMs <= 0 || (!hasMoved && !this.#addPartitions())) return page;
     }

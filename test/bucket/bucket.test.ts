@@ -246,3 +246,40 @@ deepTest("a first start outlasts a few errors of the store, and no more", async 
   await start(BUCKET_LIMITS.firstTriesMax - 1);
   await assert.rejects(start(BUCKET_LIMITS.firstTriesMax), /Cannot remove probes/);
 });
+
+/** Uploads the record `a` and a control batch in one segment, then appends another control batch. */
+async function worldWithHiddenTail(): Promise<LoneWorld> {
+  const world = await LoneWorld.with();
+  await world.write("a");
+  await world.appendControlBatch();
+  await world.until(() => world.keys(".log").length === 1, "an upload");
+  await world.appendControlBatch();
+  await world.pass(5_000);
+  return world;
+}
+
+test("tiered storage: local and remote retention do not move the visible end", async () => {
+  const world = await worldWithHiddenTail();
+  await world.restart();
+  assert.deepEqual([await world.values(), world.keys(".log").length], ["a", 1]);
+  const offsets = async () => [await world.offset("earliest"), await world.offset("latest")];
+  assert.deepEqual([...await offsets(), await world.offset("latest-uploaded")], [0, 1, 0]);
+  assert.equal(await world.offset("earliest-local"), 1);
+
+  await world.alter({ "retention.ms": "1" });
+  await world.pass(5_000);
+  assert.deepEqual([...await offsets(), world.broker.counters.bucketPendingBytes], [1, 1, 0]);
+  const manifest = decodeDocument(MANIFEST, world.store.objects.get(world.keys("manifest.json")[0]!)!.bytes);
+  assert.deepEqual(typeof manifest === "string" ? manifest : manifest.segments, []);
+  await world.alter({ "retention.ms": "-1" });
+  await world.upload("b");
+  assert.deepEqual([await world.values(1), ...await offsets()], ["b", 1, 4]);
+});
+
+test("tiered storage: a restored log ends at its last record", async () => {
+  const world = await worldWithHiddenTail();
+  await world.restart({ restore: true }, new FaultyDisk());
+  assert.deepEqual([await world.values(), await world.offset("latest")], ["a", 1]);
+  await world.upload("b");
+  assert.deepEqual([await world.values(), await world.offset("latest")], ["ab", 2]);
+});

@@ -4,6 +4,9 @@ import { type Settings, settingsWith } from "../../src/base/settings.ts";
 import { Broker } from "../../src/broker/broker.ts";
 import type { OffsetSpec } from "../../src/broker/types.ts";
 import { BucketTier } from "../../src/bucket/bucket_tier.ts";
+import type { RuleOf } from "../../src/cluster/partition_store.ts";
+import type { PartitionLog } from "../../src/storage/partition_log.ts";
+import { buildVotersBatch } from "../../src/storage/voters_batch.ts";
 import { fetchOne, produce, valuesOf } from "../broker/broker_fixture.ts";
 import { OperatedWorld } from "../cluster/operated_world.ts";
 import type { TestProcess } from "../server/peers/peer_world.ts";
@@ -18,6 +21,7 @@ export class LoneWorld extends OperatedWorld {
   readonly store = new SimulatedStore(this.scheduler);
   readonly lines: string[] = [];
   broker!: Broker;
+  #ordersLog!: PartitionLog;
   #process: TestProcess | null = null;
 
   /** A broker with the topic `orders`, whose disk keeps nothing that is uploaded; each value is a segment there. */
@@ -42,12 +46,23 @@ export class LoneWorld extends OperatedWorld {
     const tier = settings.bucket
       ? new BucketTier(platform, new SimulatedBucket(this.store, clock), settings, log)
       : undefined;
-    this.broker = (await this.done(Broker.open(platform, settings, { tier }))).broker;
+    const ruleOf: RuleOf = (topic, _partition, opened) => {
+      if (topic === "orders") this.#ordersLog = opened;
+      return null;
+    };
+    this.broker = (await this.done(Broker.open(platform, settings, { tier, ruleOf }))).broker;
     if (tier !== undefined) await this.done(tier.start(this.broker));
   }
 
   write(value: string, timestamp?: number): Promise<number> {
     return this.done(produce(this.broker, "orders", value, 0, timestamp));
+  }
+
+  /** Appends a Raft control batch, as a replicated partition would. */
+  async appendControlBatch(): Promise<void> {
+    const log = this.#ordersLog;
+    log.appendAsLeader(buildVotersBatch([{ node: 1, incarnation: 0 }], log.clock.nowMs()), 0);
+    await this.done(log.flush());
   }
 
   async upload(value: string, timestamp?: number): Promise<void> {

@@ -59,8 +59,16 @@ deepTest("an election does not make a group late", async () => {
   const { json } = httpFace(cluster.controller);
   const { offsets: [[partition, offset]] } = await json("POST", "/v1/topics/orders/records", { value: 1 });
   await json("PUT", "/v1/groups/g/offsets", { offsets: [{ topic: "orders", partition, offset: offset + 1 }] });
-  await cluster.stopNode((await json("GET", "/v1/topics/orders")).partitions[0].leader);
-  await untilSum(cluster, "sentinel_group_lag{", (lag) => lag > 0);
+  const { leader, epoch } = (await json("GET", "/v1/topics/orders")).partitions[0];
+  await cluster.stopNode(leader);
+  await cluster.until(() =>
+    cluster.brokers.some((broker) =>
+      broker.describeTopic("orders")!.partitions[0]!.epoch > epoch && broker.ownPartitions("orders")[0]!.followers
+    )
+  );
+  let lags: number[] = [];
+  while (lags.length === 0) lags = await pause(10).then(() => samples(cluster, "sentinel_group_lag{"));
+  deepEqual(lags, [0]);
   let seconds: number[] = [];
   while (seconds.length === 0) seconds = await pause(10).then(() => samples(cluster, "sentinel_group_lag_seconds"));
   deepEqual(seconds, [0]);

@@ -15,7 +15,7 @@ export const KEY_INDEX_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("a lookup does not wait for the high watermark", SCENARIOS, [
     "src/broker/key_index/key_lookup.ts",
-    `    this.#target = replica.highWatermark;`,
+    `    this.#target = replica.visibleHighWatermark;`,
     `    this.#target = 0;`,
   ]),
   mutant("an index beyond its log's end is believed", SCENARIOS, [

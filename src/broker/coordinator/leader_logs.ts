@@ -11,7 +11,7 @@ export interface ReadableLog {
   readonly topic: string;
   readonly partition: PartitionId;
   readonly startOffset: Offset;
-  readonly highWatermark: Offset;
+  readonly visibleHighWatermark: Offset;
   /** Why it cannot be read, or null. */
   readonly failure: SentinelError | null;
   /** Whole batches from `from` on, which is not below `startOffset`. */
@@ -39,7 +39,7 @@ export function watchLeaderLogs(
 ): () => void {
   let partitions = logs.flatMap((log): FetchPartition[] => {
     if (!(log instanceof LeaderLog) || log.failure !== null) return [];
-    return [{ topic: log.topic, partition: log.partition, offset: log.highWatermark, maxBytes: 1 }];
+    return [{ topic: log.topic, partition: log.partition, offset: log.visibleHighWatermark, maxBytes: 1 }];
   });
   let pending: PendingFetch | null = null;
   let isOver = false;
@@ -66,7 +66,7 @@ class LeaderLog implements ReadableLog {
   readonly topic: string;
   readonly partition: PartitionId;
   readonly startOffset: Offset;
-  readonly highWatermark: Offset;
+  readonly visibleHighWatermark: Offset;
   readonly failure: SentinelError | null;
   readonly #leaders: Leaders;
 
@@ -75,7 +75,7 @@ class LeaderLog implements ReadableLog {
     this.topic = topic;
     this.partition = partition;
     this.startOffset = state?.start ?? 0;
-    this.highWatermark = state?.highWatermark ?? 0;
+    this.visibleHighWatermark = state?.highWatermark ?? 0;
     const isKnown = state !== undefined && state.offline === undefined;
     const detail = `The leader of ${partitionName(topic, partition)} cannot be asked now`;
     this.failure = isKnown ? null : new SentinelError("not_leader", detail);

@@ -3,6 +3,7 @@ import type { Offset } from "../../base/ids.ts";
 import type { Replica } from "../../cluster/replica.ts";
 import { BATCH_HEADER_BYTES } from "../../records/record_batch.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
+import { readVisible } from "./read_visible.ts";
 
 /** A partition, and what the fetch has read of it. */
 export interface AwaitedPartition {
@@ -39,11 +40,11 @@ export class AwaitedBytes {
       const { replica } = partition;
       while (missing > 0 && partition.bytes < partition.maxBytes) {
         // No batch is smaller: the next one is enough, whatever its size.
-        if (missing <= BATCH_HEADER_BYTES && partition.next < replica.highWatermark) return true;
+        if (missing <= BATCH_HEADER_BYTES && partition.next < replica.visibleHighWatermark) return true;
         const before = partition.bytes;
         try {
           // At the high watermark it reads nothing, and fails when the partition is gone.
-          const read = replica.read(partition.next, Math.min(missing, partition.maxBytes - before));
+          const read = readVisible(replica, partition.next, Math.min(missing, partition.maxBytes - before));
           count(partition, read instanceof Promise ? await read : read);
         } catch {
           return true;

@@ -15,6 +15,7 @@ import type { Topics } from "../topics/topics.ts";
 import { assertTopicId } from "../assert_topic_id.ts";
 import { AwaitedBytes } from "./awaited_bytes.ts";
 import { checkEpoch } from "./offset_lookup.ts";
+import { readVisible } from "./read_visible.ts";
 import type { LatencyHistogram } from "../counters.ts";
 import type {
   BrokerCounters,
@@ -253,7 +254,7 @@ class WaitingFetch {
     const { maxBytes } = target.request;
     const { replica } = target;
     if (replica === null) return failed(target, -1, -1, await confirmedRefusal(target.beyond, target.error!));
-    const { highWatermark, startOffset } = replica;
+    const { visibleHighWatermark: highWatermark, startOffset } = replica;
     try {
       // A new leader learns from the bucket where its log begins.
       if (replica.past && target.request.offset === "earliest") {
@@ -285,6 +286,7 @@ class WaitingFetch {
       assertLeads(replica);
       checkEpoch(replica, request.currentEpoch);
       const offset = startOf(request.offset, replica);
+      // An offset among trailing Raft control batches is in range: older versions reported such offsets to clients.
       if (offset > replica.highWatermark) {
         return { request, topicId: "", replica: null, offset: -1, error: outOfRange(replica, offset), beyond: replica };
       }
@@ -298,7 +300,7 @@ class WaitingFetch {
 /** Where the partition begins and ends now. */
 function ends({ request, topicId, offset }: Target, replica: Replica): Omit<FetchedPartition, "batches"> {
   const { topic, partition } = request;
-  const { highWatermark, startOffset } = replica;
+  const { visibleHighWatermark: highWatermark, startOffset } = replica;
   return { topic, topicId, partition, offset, highWatermark, lastStable: highWatermark, logStart: startOffset };
 }
 
@@ -330,18 +332,18 @@ function divergence(replica: Replica, { request, offset }: Target): EpochEnd | n
 
 /** Reads until `maxBytes` are there or no more: one read of a log ends with its segment, and more may stand behind it. */
 async function readOn(replica: Replica, from: Offset, maxBytes: number): Promise<readonly RecordBatch[]> {
-  const first = replica.read(from, maxBytes);
+  const first = readVisible(replica, from, maxBytes);
   let batches = first instanceof Promise ? await first : first;
   let bytes = 0;
   for (let counted = 0; batches.length > counted;) {
     for (; counted < batches.length; counted += 1) bytes += batches[counted]!.sizeBytes;
     const next = batches.at(-1)!.endOffset;
-    if (bytes >= maxBytes || next >= replica.highWatermark) break;
+    if (bytes >= maxBytes || next >= replica.visibleHighWatermark) break;
     // A batch comes whole: one more of this size would be read in vain.
     if (batches.at(-1)!.sizeBytes > Math.max(maxBytes - bytes, LIMITS.smallRequestBytesMax)) break;
     // The bucket may be slow or fail: what is there should not wait for it.
     if (replica.past && next < replica.past.localStartOffset) break;
-    const read = replica.read(next, maxBytes - bytes);
+    const read = readVisible(replica, next, maxBytes - bytes);
     const more = read instanceof Promise ? await read : read;
     if (more.length === 0 || more[0]!.sizeBytes > maxBytes - bytes) break;
     batches = [...batches, ...more];
@@ -351,5 +353,5 @@ async function readOn(replica: Replica, from: Offset, maxBytes: number): Promise
 
 function startOf(start: StartOffset, replica: Replica): Offset {
   if (start === "earliest") return replica.startOffset;
-  return start === "latest" ? replica.highWatermark : start;
+  return start === "latest" ? replica.visibleHighWatermark : start;
 }

@@ -21,7 +21,9 @@ export async function lookUpOffset(
   compression: Compression,
 ): Promise<ListedOffset | null> {
   if (spec !== "earliest" && spec !== "earliest-local") await replica.confirmLeadership?.();
-  if (spec === "latest") return endAt(replica, replica.highWatermark);
+  if (spec === "latest") {
+    return { ...endAt(replica, replica.highWatermark), offset: replica.visibleHighWatermark };
+  }
   const { past } = replica;
   if (spec === "earliest-local") return endAt(replica, past?.localStartOffset ?? replica.startOffset);
   if (past) {
@@ -30,8 +32,9 @@ export async function lookUpOffset(
   }
   if (spec === "earliest") return endAt(replica, replica.startOffset);
   if (spec === "latest-uploaded" || spec === "earliest-pending") {
-    if (!past || past.endOffset <= past.startOffset) return null;
-    return endAt(replica, past.endOffset - Number(spec === "latest-uploaded"));
+    const uploadedEnd = Math.min(past?.endOffset ?? 0, replica.visibleHighWatermark);
+    if (!past || uploadedEnd <= past.startOffset) return null;
+    return endAt(replica, uploadedEnd - Number(spec === "latest-uploaded"));
   }
   const timestamp = spec === "newest" ? await newestTimestamp(replica) : spec;
   return timestamp === null ? null : await firstAtOrAfter(replica, timestamp, compression);
@@ -111,14 +114,15 @@ async function recordAt(
 /** Removes everything before `offset`, which must be committed; the new log start offset. */
 export async function deleteRecordsBefore(replica: Replica, offset: Offset): Promise<Offset> {
   assertLeads(replica);
-  const { highWatermark, startOffset } = replica;
+  const { highWatermark, visibleHighWatermark, startOffset } = replica;
   if (!(Number.isSafeInteger(offset) && offset >= 0 && offset <= highWatermark)) {
     throw new SentinelError(
       "offset_out_of_range",
-      `Cannot delete before ${offset}: ${replica.topic}-${replica.partition} holds ${startOffset} to ${highWatermark}`,
-      { facts: { earliest: startOffset, tail: highWatermark } },
+      `Cannot delete before ${offset}: ${replica.topic}-${replica.partition} holds ${startOffset} to ${visibleHighWatermark}`,
+      { facts: { earliest: startOffset, tail: visibleHighWatermark } },
     );
   }
-  await replica.trimBefore(offset);
+  // Trailing Raft control batches stay, so that deleting records does not move the visible end.
+  await replica.trimBefore(Math.min(offset, visibleHighWatermark));
   return replica.startOffset;
 }

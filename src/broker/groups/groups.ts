@@ -268,7 +268,7 @@ export class Groups implements GroupsApi {
     for (const { topic, partition, committed } of positions) {
       const replica = this.#options.topics.get(topic)?.replicas[partition];
       if (replica === undefined) continue;
-      const end = replica.highWatermark;
+      const end = replica.visibleHighWatermark;
       const { offset } = committed;
       const advancedMs = offsets.advancedMs(topic, partition);
       yield { groupId, topic, partition, offset, end, lag: Math.max(0, end - offset), advancedMs };

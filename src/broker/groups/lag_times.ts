@@ -3,13 +3,12 @@ import type { Offset, TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Replica } from "../../cluster/replica.ts";
 import type { Clock } from "../../platform/clock.ts";
+import { readVisible } from "../fetch/read_visible.ts";
 import type { Topics } from "../topics/topics.ts";
 import type { GroupLag } from "./groups_api.ts";
 
 /** Offsets of one partition whose time is remembered: about one for each group that reads it. */
 const KNOWN_OFFSETS_MAX = 64;
-/** Each election takes an offset, which no group has to read. So many in a row are passed over. */
-const ELECTIONS_MAX = 64;
 
 /** Looks up when the first record came that a group has not committed: the newest time of its batch. */
 export class LagTimes {
@@ -44,16 +43,12 @@ export class LagTimes {
     return found;
   }
 
-  /** Null: the partition cannot be read, or its records have no time. Infinity: none has come yet. */
+  /** Null: the partition cannot be read, or its records have no time. */
   async #read(replica: Replica, offset: Offset): Promise<TimestampMs | null> {
     // Metrics must not wait for a bucket: they are how one learns that it fails.
     if (replica.past && offset < replica.past.localStartOffset) return replica.past.timestampNear(offset);
     try {
-      let [batch] = await replica.read(offset, 1);
-      for (let passed = 0; batch?.isControl && passed < ELECTIONS_MAX; passed++) {
-        if (batch.endOffset >= replica.highWatermark) return Infinity;
-        [batch] = await replica.read(batch.endOffset, 1);
-      }
+      const [batch] = await readVisible(replica, offset, 1);
       if (batch === undefined || batch.maxTimestamp < 0) return null;
       let known = this.#known.get(replica);
       if (known === undefined || known.size >= KNOWN_OFFSETS_MAX) {

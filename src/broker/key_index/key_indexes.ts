@@ -118,7 +118,12 @@ export class KeyIndexes implements KeysApi {
     const rows: KeyIndexProgress[] = [];
     for (const { topic, partition, index } of this.#rows.values()) {
       if (index === null) continue;
-      rows.push({ topic, partition, appliedOffset: index.appliedOffset, highWatermark: index.replica.highWatermark });
+      rows.push({
+        topic,
+        partition,
+        appliedOffset: index.appliedOffset,
+        highWatermark: index.replica.visibleHighWatermark,
+      });
     }
     return rows.sort((left, right) =>
       left.topic < right.topic ? -1 : left.topic > right.topic ? 1 : left.partition - right.partition

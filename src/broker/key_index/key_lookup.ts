@@ -43,7 +43,7 @@ export class KeyLookupRun {
     this.#options = options;
     const { replica } = options.index;
     this.#name = partitionName(replica.topic, replica.partition);
-    this.#target = replica.highWatermark;
+    this.#target = replica.visibleHighWatermark;
   }
 
   get isWaiting(): boolean {
@@ -86,7 +86,7 @@ export class KeyLookupRun {
       if (generation !== index.generation) continue;
       // Compaction takes a record when there is a newer one, which lies below the high watermark of now.
       missing = offset;
-      this.#target = index.replica.highWatermark;
+      this.#target = index.replica.visibleHighWatermark;
     }
     throw this.#behind();
   }

@@ -90,7 +90,7 @@ export class DeadLetters {
     const log = (await leaderLogs(leaders, [replicaOf(letters, 0)]))[0]!;
     if (log.failure !== null) throw log.failure;
     let count = 0;
-    const to = log.highWatermark;
+    const to = log.visibleHighWatermark;
     for (let from = log.startOffset; from < to;) {
       const { records, end } = await readRun(log, compression, {
         from,

@@ -249,11 +249,10 @@ export class Leasing implements LeasesApi {
     }
     const { log, topic, partition, topicId } = target;
     if (log.failure !== null) throw log.failure;
-    const { highWatermark } = log;
     const place = { topic, partition, topicId, offer, secret: this.#secret() };
     const wanted = offer.kind === "new" ? null : new Set(offer.offsets);
     const from = offer.kind === "new" ? offer.from : offer.offsets[0]!;
-    const to = offer.kind === "new" ? highWatermark : offer.offsets.at(-1)! + 1;
+    const to = offer.kind === "new" ? log.visibleHighWatermark : offer.offsets.at(-1)! + 1;
     if (isBehind(target, Math.max(from, to))) return null;
     // A log that lost its end: new records get these offsets again.
     if (offer.kind === "new" && from > to) return { ...place, read: { offsets: [], end: to }, records: [] };
@@ -408,7 +407,7 @@ function assertFree(machine: GroupMachine, groupId: string): void {
 
 /** Whether the log has yet to learn of records below `end`. One on several nodes does not lose them. */
 function isBehind({ isReplicated, log }: Target, end: Offset): boolean {
-  return isReplicated && log.highWatermark < end;
+  return isReplicated && log.visibleHighWatermark < end;
 }
 
 function modeConflict(groupId: string, { topic, partition }: TopicPartition, { mode }: TakeRequest): SentinelError {

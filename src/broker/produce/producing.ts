@@ -375,14 +375,19 @@ export function isOffsetMismatch(thrown: unknown): boolean {
   return thrown instanceof SentinelError && thrown.code === "offset_mismatch";
 }
 
-/** Fails with `offset_mismatch` unless the next offset is the one that the caller wants, if it wants one. */
+/**
+ * Fails with `offset_mismatch` unless the log ends at the offset that the caller expects, if it expects one. Trailing Raft
+ * control batches do not count, so an election does not fail a conditional append.
+ */
 export function assertExpectedOffset(replica: Replica, options: ProduceOptions): void {
   const { expectedOffset } = options;
-  if (expectedOffset === undefined || expectedOffset === replica.endOffset) return;
+  if (expectedOffset === undefined) return;
+  const { visibleEndOffset, endOffset } = replica;
+  if (expectedOffset >= visibleEndOffset && expectedOffset <= endOffset) return;
   throw new SentinelError(
     "offset_mismatch",
-    `The next offset of ${replica.topic}-${replica.partition} is ${replica.endOffset}, not ${expectedOffset}`,
-    { facts: { tail: replica.endOffset } },
+    `The next offset of ${replica.topic}-${replica.partition} is ${visibleEndOffset}, not ${expectedOffset}`,
+    { facts: { tail: visibleEndOffset } },
   );
 }
 

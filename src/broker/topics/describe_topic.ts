@@ -38,8 +38,8 @@ export function describeReplicas(topic: Topic): PartitionState[] {
   return topic.replicas.map((replica) => ({
     partition: replica.partition,
     start: replica.startOffset,
-    end: replica.endOffset,
-    highWatermark: replica.highWatermark,
+    end: replica.visibleEndOffset,
+    highWatermark: replica.visibleHighWatermark,
     bytes: replica.sizeBytes,
     ...offlineOf(replica),
     ...damageOf(replica),

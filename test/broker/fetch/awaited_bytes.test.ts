@@ -15,6 +15,10 @@ class CountedReplica {
     return this.batches.length;
   }
 
+  get visibleHighWatermark(): number {
+    return this.highWatermark;
+  }
+
   append(): void {
     const batch = batchOf(this.batches.length, { valueBytes: 200 });
     batch.stamp(this.batches.length, 0);

@@ -25,7 +25,7 @@ function open() {
     const batch = buildRecordBatch([{ key: null, value: null, headers: [] }], { nowMs: offset * 1_000 });
     return [batch];
   };
-  const topic = { replicas: [{ startOffset: 5, read }] };
+  const topic = { replicas: [{ startOffset: 5, visibleHighWatermark: Infinity, read }] };
   const topics = { get: () => topic } as unknown as Topics;
   return { times: new LagTimes(topics, new ManualClock(100_000)), reads };
 }

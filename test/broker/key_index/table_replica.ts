@@ -35,6 +35,14 @@ export class TableReplica implements Replica {
     return this.batches.at(-1)?.endOffset ?? this.startOffset;
   }
 
+  get visibleHighWatermark(): number {
+    return this.highWatermark;
+  }
+
+  get visibleEndOffset(): number {
+    return this.endOffset;
+  }
+
   /** Appends the records as one batch; they are committed unless `isCommitted` says otherwise. */
   put(records: readonly RecordInput[], { isCommitted = true, isControl = false } = {}): number {
     const baseOffset = Math.max(this.endOffset, this.highWatermark);

@@ -200,15 +200,20 @@ test("a follower is refused", async () => {
   deepEqual([answer.errorCode, answer.responses], [31, []]);
 });
 
-test("control batches and empty ones are left out, unless they end the answer", async () => {
+test("Fetch omits empty batches unless they end the response, and keeps transaction markers", async () => {
   await using kafka = await open(1);
   const batch = (baseOffset: number, isControl = false) =>
-    buildRecordBatch([{ key: null, value: null, headers: [] }], { nowMs: 1, baseOffset, isControl });
-  const batches = [batch(0, true), emptyBatch(batch(1)), batch(2), batch(3, true), batch(4, true)];
+    buildRecordBatch([{ key: null, value: null, headers: [] }], {
+      nowMs: 1,
+      baseOffset,
+      isControl,
+      isTransactional: isControl,
+    });
+  const batches = [batch(0, true), emptyBatch(batch(1)), batch(2), emptyBatch(batch(3)), emptyBatch(batch(4))];
   const fetch = kafka.broker.fetch.bind(kafka.broker);
   kafka.broker.fetch = (asked) => ({
     result: fetch(asked).result.then(([part]) => [{ ...part!, batches }]),
     cancel() {},
   });
-  deepEqual(baseOffsets((await fetchPartitions(kafka, request([{}])))[0]!.records), [2, 4]);
+  deepEqual(baseOffsets((await fetchPartitions(kafka, request([{}])))[0]!.records), [0, 2, 4]);
 });

@@ -157,11 +157,11 @@ function toResponse(fetched: FetchedPartition, committedOnly: boolean, context: 
 }
 
 /**
- * Batches without records for users are left out: kafka-go shows Raft's control records as messages, and fails at two empty
- * batches in a row. The last one of an answer stays, since it tells the consumer where to go on.
+ * Empty batches are left out, because kafka-go fails on two in a row. The last batch of a response is always sent: it gives
+ * the consumer its next fetch offset.
  */
-function isSent({ isControl, recordCount }: RecordBatch, at: number, batches: readonly RecordBatch[]): boolean {
-  return (!isControl && recordCount > 0) || at === batches.length - 1;
+function isSent({ recordCount }: RecordBatch, at: number, batches: readonly RecordBatch[]): boolean {
+  return recordCount > 0 || at === batches.length - 1;
 }
 
 function failed(partitionIndex: number, errorCode: number): PartitionResponse {
