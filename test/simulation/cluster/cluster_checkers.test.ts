@@ -38,6 +38,12 @@ test("I18: an acknowledged record that an answer leaves out", () => {
   violates(() => nothingMissing(readOf(partition, { 0: "a" })), "I18");
 });
 
+test("I18: a record that is acknowledged after a fetch skipped its offset", () => {
+  const partition = historyOf("a", "b");
+  nothingMissing(readOf(partition, { 2: "b" }));
+  violates(() => nothingMissing({ kind: "acknowledged", partition, first: 0, values: ["a"] }), "I18");
+});
+
 test("I3, I19, I21: another record at an offset, one that nobody has sent, one at two offsets", () => {
   const partition = historyOf("a", "b");
   oneRecordPerOffset(readOf(partition, { 0: "a" }));

@@ -23,6 +23,8 @@ export class PartitionHistory {
   /** Records that somebody has seen there, or was told of, by their offsets; and the other way round. */
   readonly records = new Map<number, string>();
   readonly offsets = new Map<string, number>();
+  /** Offsets that a fetch skipped. Only Raft control batches may be there. */
+  readonly skipped = new Set<number>();
   /** Offsets of acknowledged records, in the order of their acknowledgements. */
   readonly acknowledged = new Set<number>();
   /** The node that has acknowledged the newest record, and all that ever did. */

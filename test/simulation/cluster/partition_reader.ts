@@ -36,14 +36,12 @@ export class PartitionReader {
       const { batches, highWatermark } = fetched!;
       const records: { offset: number; value: string }[] = [];
       for (const batch of batches) {
-        if (batch.baseOffset > this.next) {
-          world.violate("I18", `${this.partition.name}: ${host.name} leaves out ${this.next}`);
+        if (batch.isControl) {
+          world.violate("I19", `${this.partition.name}: ${host.name} sent the control batch at ${batch.baseOffset}`);
         }
-        if (!batch.isControl) {
-          const read = readRecords(batch, { from: this.next });
-          if (!Array.isArray(read)) return world.violate("I17", `${this.partition.name}: ${read.fault}`), null;
-          for (const { offset, value } of read) records.push({ offset, value: new TextDecoder().decode(value!) });
-        }
+        const read = readRecords(batch, { from: this.next });
+        if (!Array.isArray(read)) return world.violate("I17", `${this.partition.name}: ${read.fault}`), null;
+        for (const { offset, value } of read) records.push({ offset, value: new TextDecoder().decode(value!) });
         this.next = batch.endOffset;
       }
       const { next } = this;

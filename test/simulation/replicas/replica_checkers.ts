@@ -17,6 +17,7 @@ import { readsCommitted } from "./checkers/reads_committed.ts";
 import { readyLeaders } from "./checkers/ready_leaders.ts";
 import { sameCommits } from "./checkers/same_commits.ts";
 import { sameContent } from "./checkers/same_content.ts";
+import { visibleEnd } from "./checkers/visible_end.ts";
 import { startByTrims } from "./checkers/start_by_trims.ts";
 import { storedOnce } from "./checkers/stored_once.ts";
 import { trueAnswers } from "./checkers/true_answers.ts";
@@ -43,6 +44,7 @@ export const REPLICA_CHECKERS: readonly ((ledger: Ledger) => ReplicaChecker)[] =
   idsUsedOnce,
   confirmedIsNewest,
   readyLeaders,
+  visibleEnd,
   sameContent,
   storedOnce,
   readsCommitted,
