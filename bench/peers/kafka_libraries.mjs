@@ -18,11 +18,22 @@ export class KafkaUnavailable extends Error {
  * @returns {string}
  */
 export function kafkaLibraries(cache) {
-  const libraries = join(cache, "kafka");
+  return mavenLibraries(cache, "kafka", POM);
+}
+
+/**
+ * Downloads the dependencies of a POM file into the folder `name` below `cache`, unless it exists. Returns that folder.
+ * @param {string} cache
+ * @param {string} name
+ * @param {string} pom
+ * @returns {string}
+ */
+export function mavenLibraries(cache, name, pom) {
+  const libraries = join(cache, name);
   if (existsSync(libraries)) return libraries;
   mkdirSync(cache, { recursive: true });
   const part = `${libraries}.part`;
-  const args = ["-q", "-B", "-f", POM, "dependency:copy-dependencies", `-DoutputDirectory=${part}`];
+  const args = ["-q", "-B", "-f", pom, "dependency:copy-dependencies", `-DoutputDirectory=${part}`];
   const copied = spawnSync("mvn", args, { encoding: "utf8", timeout: FETCH_MS_MAX });
   if (copied.error !== undefined) throw new KafkaUnavailable(`mvn: ${copied.error.message}`);
   if (copied.status !== 0) {

@@ -1,6 +1,6 @@
 /** Apache Kafka's programs, from its jars in the cache. */
 import { spawn, spawnSync } from "node:child_process";
-import { kafkaLibraries, KafkaUnavailable } from "../../bench/peers/kafka_libraries.mjs";
+import { kafkaLibraries, KafkaUnavailable, mavenLibraries } from "../../bench/peers/kafka_libraries.mjs";
 import { CannotRun } from "./suite.mjs";
 
 /**
@@ -8,9 +8,24 @@ import { CannotRun } from "./suite.mjs";
  * @param {string} cache
  */
 export function kafkaClassPath(cache) {
+  return classPathOf(() => kafkaLibraries(cache));
+}
+
+/**
+ * The class path of the dependencies of a POM file. They are cached under `name`.
+ * @param {string} cache
+ * @param {string} name
+ * @param {string} pom
+ */
+export function mavenClassPath(cache, name, pom) {
+  return classPathOf(() => mavenLibraries(cache, name, pom));
+}
+
+/** @param {() => string} download */
+function classPathOf(download) {
   let libraries;
   try {
-    libraries = kafkaLibraries(cache);
+    libraries = download();
   } catch (error) {
     throw error instanceof KafkaUnavailable ? new CannotRun(error.message) : error;
   }

@@ -36,15 +36,7 @@ func open(client, address, topic string) func() []byte {
 		}
 	case "segmentio/kafka-go":
 		reader := kafka.NewReader(kafka.ReaderConfig{Brokers: []string{address}, Topic: topic})
-		return func() []byte {
-			for {
-				// It takes control records for messages: see docs/kafka.md.
-				message := must(reader.ReadMessage(context.Background()))
-				if key := string(message.Key); key != "\x00\x00\x00\x02" && key != "\x00\x00\x00\x06" {
-					return message.Value
-				}
-			}
-		}
+		return func() []byte { return must(reader.ReadMessage(context.Background())).Value }
 	}
 	panic("no such client: " + client)
 }

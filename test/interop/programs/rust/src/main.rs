@@ -211,9 +211,8 @@ async fn print_values(client: &Client, topic: &str, count: &str) -> Result<(), B
     let partition = client.partition_client(topic, 0, UnknownTopicHandling::Retry).await?;
     let (mut next, mut left) = (0, count.parse::<i64>()?);
     while left > 0 {
-        let (records, end) = partition.fetch_records(next, 1..1_000_000, 1_000).await?;
-        // It hides control records, so an answer may seem empty.
-        next = records.last().map_or(end.min(next + 1), |last| last.offset + 1);
+        let (records, _) = partition.fetch_records(next, 1..1_000_000, 1_000).await?;
+        next = records.last().map_or(next, |last| last.offset + 1);
         for each in records {
             println!("{}", String::from_utf8(each.record.value.unwrap_or_default())?);
             left -= 1;
