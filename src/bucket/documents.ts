@@ -35,6 +35,8 @@ const SEGMENT = z.lazy(() =>
     lastBatchCrc: count,
     /** The topic was a compacted one before. */
     hasGaps: z.literal(true).optional(),
+    /** Set if the segment ends with Raft control batches: the offset of the first of them. */
+    visibleEndOffset: count.optional(),
   })
 );
 

@@ -322,7 +322,12 @@ export class PartitionPast implements LogPast {
       newestOf: async ({ newest }) => newest,
       batchAt: async () => undefined,
     }, log.clock.nowMs());
-    return point.trimTo;
+    // Raft control batches after the last deleted record stay, so that a consumer positioned there is still in range.
+    return manifest.segments.reduceRight(
+      (offset, { endOffset, visibleEndOffset = endOffset }) =>
+        offset <= endOffset ? Math.min(offset, visibleEndOffset) : offset,
+      point.trimTo,
+    );
   }
 
   // -- The manifest -------------------------------------------------------------------------------------------------

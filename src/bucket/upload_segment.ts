@@ -2,6 +2,7 @@ import type { TimestampMs } from "../base/ids.ts";
 import { crc32c } from "../bytes/crc32c.ts";
 import type { Bucket } from "../platform/bucket.ts";
 import { corruption } from "../storage/corruption.ts";
+import { RaftBatchRuns } from "../storage/raft_batch_runs.ts";
 import { scanSegment } from "../storage/segments/scan_segment.ts";
 import { Segment } from "../storage/segments/segment.ts";
 import type { SegmentStorage } from "../storage/segments/segment_storage.ts";
@@ -28,12 +29,14 @@ export async function uploadSegment(
   const walked = new Segment(disk, directory, baseOffset);
   const contiguous = compacted === null;
   let lastBatchCrc = 0;
+  const raftBatches = new RaftBatchRuns();
   const file = await disk.open(logPath, "read");
   try {
     const whole = { from: 0, to: sizeBytes, expectedOffset: baseOffset, epochMin: -1, contiguous };
     const end = await scanSegment(file, whole, (batch) => {
       walked.noteAppended(batch, settings.indexIntervalBytes);
       lastBatchCrc = batch.crc;
+      raftBatches.append(batch);
       return null;
     });
     const fault = end.fault ?? (end.nextOffset === endOffset ? null : `it does not end at offset ${endOffset}`);
@@ -48,8 +51,10 @@ export async function uploadSegment(
     await bucket.put(`${folder}${name}.${kind}`, sourceOf(bytes), bytes.length);
     return crc32c(bytes);
   };
+  const visibleEndOffset = raftBatches.visibleEnd(endOffset);
   return {
     ...{ name, baseOffset, endOffset, sizeBytes, maxTimestamp, uploadedMs, ...(contiguous ? {} : { hasGaps: true }) },
+    ...(visibleEndOffset < endOffset ? { visibleEndOffset } : {}),
     lastBatchCrc,
     indexCrcs: [await put("index", indexes.offsets.encode()), await put("timeindex", indexes.times.encode())],
   };

@@ -88,6 +88,14 @@ export class LeaderEpochs {
     return this.#starts;
   }
 
+  /** Every offset that can hold a Raft control batch: the start of an epoch that had an election, or a voter set. */
+  raftBatchOffsets(): Set<Offset> {
+    return new Set([
+      ...this.#starts.filter(({ epoch }) => epoch > 0).map(({ startOffset }) => startOffset),
+      ...this.#voterSets.map(({ endOffset }) => endOffset - 1),
+    ]);
+  }
+
   /** The newest epoch, −1 without any. */
   get latest(): Epoch {
     return this.#starts.at(-1)?.epoch ?? -1;

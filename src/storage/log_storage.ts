@@ -46,11 +46,8 @@ export interface LogStorage {
   sync(): Promise<void>;
   /** Ends at `endOffset`, where a batch begins or what was written ends. Nothing is written meanwhile. */
   cutTo(endOffset: Offset): Promise<void>;
-  /**
-   * Begins at `startOffset`; durable when it resolves. Nothing is written meanwhile. `checkpointOffset`: see `checkpoint`.
-   * `isVisibleEnd`: only Raft control batches are stored between the two offsets, so the space of all records can be freed.
-   */
-  trimTo(startOffset: Offset, checkpointOffset: Offset, isVisibleEnd: boolean): Promise<void>;
+  /** Begins at `startOffset`; durable when it resolves. Nothing is written meanwhile. `checkpointOffset`: see `checkpoint`. */
+  trimTo(startOffset: Offset, checkpointOffset: Offset): Promise<void>;
   /**
    * Leaves an empty log that begins where the snapshot says; durable when it resolves. Nothing else is called meanwhile, nor
    * after a failure until the same or another reset has succeeded: the old log may be gone by then. `epochs`: the log's own

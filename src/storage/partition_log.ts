@@ -32,7 +32,7 @@ import type { LogSnapshot } from "./log_snapshot.ts";
 import { LogChanged, type LogStorage, type OpenLog, type RecoveredLog } from "./log_storage.ts";
 import { LogWaiters, type WaitKind } from "./log_waiters.ts";
 import type { ProducerStates } from "./producer_states.ts";
-import { RaftBatchRuns } from "./raft_batch_runs.ts";
+import { offsetBeforeRaftBatches, RaftBatchRuns } from "./raft_batch_runs.ts";
 import { type MetSegment, retentionPoint, type RetentionSettings } from "./retention_point.ts";
 import type { Scrubbing } from "./scrubbing.ts";
 import type { TailCache } from "./tail_cache.ts";
@@ -519,8 +519,7 @@ export class PartitionLog implements OpenLog {
     this.#writeProves = this.#writtenOffset;
     try {
       if (offset > this.startOffset) {
-        const isVisibleEnd = offset === this.visibleEnd(this.#committedOffset);
-        await this.#storage.trimTo(offset, Math.min(this.#committedOffset, this.#writtenOffset), isVisibleEnd);
+        await this.#storage.trimTo(offset, Math.min(this.#committedOffset, this.#writtenOffset));
         if (this.#reset === null) this.epochs.trimBefore(this.baseOffset);
         this.#durableOffset = Math.max(this.#durableOffset, this.#writeProves);
         this.#tellProgress();
@@ -539,6 +538,7 @@ export class PartitionLog implements OpenLog {
   async applyRetention(nowMs: TimestampMs, trim = (offset: Offset) => this.trimBefore(offset)): Promise<number> {
     if (this.#failure !== null || this.#closing !== null || this.#reset !== null) return 0;
     this.producers.expire(this.clock.monotonicMs());
+    if (this.visibleEnd(this.#committedOffset) === this.startOffset) return 0;
     const { resets } = this;
     const storage = this.#storage;
     const { trimTo, freedBytes } = await retentionPoint({
@@ -550,11 +550,10 @@ export class PartitionLog implements OpenLog {
       batchAt: async (offset) => (await this.read(offset, { maxBytes: 1, upTo: this.#committedOffset }))[0],
       met: this.#met,
     }, nowMs);
+    const offset = await offsetBeforeRaftBatches(this, trimTo);
     if (this.#failure !== null || this.#closing !== null || resets !== this.resets) return 0;
-    // Trailing Raft control batches stay: deleting them would put a consumer that has read everything out of range.
-    const visibleEnd = this.visibleEnd(this.#committedOffset);
-    if (visibleEnd === this.startOffset) return 0;
-    await trim(Math.min(trimTo, visibleEnd));
+    if (offset <= this.startOffset) return 0;
+    await trim(offset);
     return freedBytes;
   }
 

@@ -44,16 +44,10 @@ export class RaftBatchRuns {
     for (const run of this.#runs) run.to = Math.min(run.to, offset);
   }
 
-  /**
-   * Rebuilds the runs of a log that has just been opened. A Raft control batch either starts a leader epoch or holds a
-   * voter set, so only those offsets are read: an unreplicated log needs no read at all.
-   */
+  /** Rebuilds the runs of a log that has just been opened. A log that was never replicated needs no read. */
   async recover(log: PartitionLog): Promise<void> {
     const { epochs, startOffset, committedOffset, endOffset } = log;
-    const candidates = new Set([
-      ...epochs.starts.filter(({ epoch }) => epoch > 0).map((start) => start.startOffset),
-      ...epochs.voterSets.map((set) => set.endOffset - 1),
-    ]);
+    const candidates = epochs.raftBatchOffsets();
     let next = Math.max(startOffset, committedOffset);
     while (next > startOffset && candidates.has(next - 1)) next -= 1;
     for (const offset of [...candidates].sort((left, right) => left - right)) {
@@ -65,4 +59,19 @@ export class RaftBatchRuns {
       }
     }
   }
+}
+
+/**
+ * Lowers a committed `offset` past the Raft control batches directly below it. Retention trims to the result, so that a
+ * consumer that has read all the deleted records is still in range.
+ */
+export async function offsetBeforeRaftBatches(log: PartitionLog, offset: Offset): Promise<Offset> {
+  const candidates = log.epochs.raftBatchOffsets();
+  for (; offset > log.startOffset && candidates.has(offset - 1); offset -= 1) {
+    const [batch] = await log.read(offset - 1, { maxBytes: 1, upTo: offset });
+    const isRaftControl = batch?.isRaftControl === true;
+    batch?.lease?.release();
+    if (!isRaftControl) break;
+  }
+  return offset;
 }

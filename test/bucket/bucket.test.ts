@@ -276,6 +276,15 @@ test("tiered storage: local and remote retention do not move the visible end", a
   assert.deepEqual([await world.values(1), ...await offsets()], ["b", 1, 4]);
 });
 
+test("tiered storage: retention keeps the offset after the last deleted record in range", async () => {
+  const world = await worldWithHiddenTail();
+  await world.pass(20_000);
+  await world.upload("b");
+  await world.alter({ "retention.ms": "15000" });
+  await world.pass(5_000);
+  assert.deepEqual([await world.offset("earliest"), await world.values(1)], [1, "b"]);
+});
+
 test("tiered storage: a restored log ends at its last record", async () => {
   const world = await worldWithHiddenTail();
   await world.restart({ restore: true }, new FaultyDisk());

@@ -15,8 +15,8 @@ import {
 /** Files that are one concept, and longer. */
 const LONG_FILES: Readonly<Record<string, number>> = {
   "src/raft/raft_group.ts": 751, // an algorithm that is read in one piece
-  "src/storage/partition_log.ts": 713, // the same
-  "src/storage/segments/segment_storage.ts": 614, // every change to the list of segments, under one set of locks
+  "src/storage/partition_log.ts": 712, // the same
+  "src/storage/segments/segment_storage.ts": 621, // every change to the list of segments, under one set of locks
 };
 /** Functions (`path:name of the first line`) above the limit. This list may only shrink. */
 const LONG_FUNCTIONS: Readonly<Record<string, number>> = {};

@@ -100,6 +100,17 @@ for (const engine of ENGINES) {
     assert.deepEqual([reopened.startOffset, reopened.sizeBytes], [6, 0]);
   });
 
+  test(`PartitionLog (${engine.name}): retention keeps the offset after the last deleted record in range`, async () => {
+    const { log } = await engine.open(new FaultyDisk(), { ...RETENTION, segmentBytes: 1_500 }, { clock, isNew: true });
+    await append(log, batchOf(0, { valueBytes: 1_000 }));
+    await elect(log);
+    await append(log, votersBatch());
+    await append(log, batchOf(1, { valueBytes: 1_000, timestamp: ELECTION_MS }));
+    for (let count = 0; count < 2; count += 1) await log.applyRetention(ELECTION_MS);
+    assert.equal(log.startOffset, 1);
+    assert.ok(log.sizeBytes < 1_500, `${log.sizeBytes} bytes are left`);
+  });
+
   test(`PartitionLog (${engine.name}): an election does not expire or keep records without a timestamp`, async () => {
     const { log } = await engine.open(new FaultyDisk(), RETENTION, { clock, isNew: true });
     await append(log, batchOf(0, { timestamp: -1 }));

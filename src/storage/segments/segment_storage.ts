@@ -284,10 +284,9 @@ export class SegmentStorage implements LogStorage {
     return position;
   }
 
-  async trimTo(startOffset: Offset, checkpointOffset: Offset, isVisibleEnd: boolean): Promise<void> {
+  async trimTo(startOffset: Offset, checkpointOffset: Offset): Promise<void> {
     const first = this.#segmentOf(startOffset);
-    const isSplit = isVisibleEnd && first.baseOffset < startOffset && startOffset < first.endOffset &&
-      first.endOffset <= checkpointOffset;
+    const isSplit = first.endOffset <= checkpointOffset && this.#hasOnlyRaftBatchesFrom(first, startOffset);
     const isEmptied = isSplit
       ? first === this.active
       : startOffset === this.active.endOffset && this.active.sizeBytes > 0;
@@ -311,7 +310,7 @@ export class SegmentStorage implements LogStorage {
             await unlessFull(() => this.#roll());
           }
           await this.#beginAt(startOffset, checkpointOffset);
-          if (isSplit) await unlessFull(() => this.#splitFirstSegment(checkpointOffset));
+          if (isSplit) await unlessFull(() => this.#splitFirstSegment());
         });
         this.assertContiguous();
       })
@@ -325,17 +324,25 @@ export class SegmentStorage implements LogStorage {
     await this.#removeTrimmed();
   }
 
+  /** Whether `offset` is inside the segment, and only Raft control batches follow it there. */
+  #hasOnlyRaftBatchesFrom({ baseOffset, endOffset }: Segment, offset: Offset): boolean {
+    const raftOffsets = this.epochs.raftBatchOffsets();
+    let from = endOffset;
+    while (from > offset && raftOffsets.has(from - 1)) from -= 1;
+    return baseOffset < offset && offset < endOffset && from === offset;
+  }
+
   /**
    * Replaces the first segment with a copy of its batches from the log start offset on. Otherwise a few trailing Raft
-   * control batches would keep a whole segment of deleted records on disk for as long as the partition is idle.
+   * control batches would keep a whole segment of deleted records on disk until the next segment expires.
    *
    * The new start offset is already durable, so recovery removes the old segment whenever it finds the copy.
    */
-  async #splitFirstSegment(checkpointOffset: Offset): Promise<void> {
+  async #splitFirstSegment(): Promise<void> {
     const { disk, directory, startOffset } = this;
     const first = this.segments[0]!;
     // The disk was too full to roll the segment, or compaction has merged it with one that has newer records.
-    if (first === this.active || first.endOffset > checkpointOffset) return;
+    if (first === this.active || !this.#hasOnlyRaftBatchesFrom(first, startOffset)) return;
     const position = await this.#positionOf(first, startOffset);
     const bytes = new Uint8Array(first.sizeBytes - position);
     const count = await first.withReader(() => first.file.readAt(position, bytes));

@@ -8,7 +8,7 @@ export interface AcknowledgedBatch {
   readonly values: readonly string[];
 }
 
-/** A node answered that the offsets [from, next) hold these records; the others hold Raft control batches. */
+/** A node responded that the offsets [from, next) hold these records; the others hold Raft control batches. */
 export interface ReadPart {
   readonly kind: "read";
   readonly partition: PartitionHistory;
