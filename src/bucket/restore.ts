@@ -36,7 +36,13 @@ async function restoreTopic(tier: BucketTier, topic: Catalog["topics"][number]):
   const others = [...nodes, ...down].filter(({ id }) => id !== tier.settings.nodeId);
   // With too few nodes: as a topic that says no number, and gets more replicas when more nodes come.
   const replicas = topic.replicas !== null && topic.replicas <= others.length + 1 ? topic.replicas : -1;
-  await tier.topics.controller.restore(name, { partitions, config, replicas }, { topicId, firstOffsets });
+  try {
+    await tier.topics.controller.restore(name, { partitions, config, replicas }, { topicId, firstOffsets });
+  } catch (thrown) {
+    // An earlier attempt created the topic, and this node had not applied that metadata record yet.
+    const exists = thrown instanceof SentinelError && thrown.code === "topic_exists";
+    if (!exists || tier.topics.nameOf(topicId) === null) throw thrown;
+  }
 }
 
 /** From now on the old cluster can add nothing. Epochs begin anew. Returns where the past ends. */
