@@ -51,6 +51,11 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     "{ maxBytes, upTo: this.#log.committedOffset }",
     "{ maxBytes, upTo: this.#log.endOffset }",
   ]),
+  mutant("trailing Raft control batches are not recovered at startup", "replicas-leaders", [
+    "src/storage/partition_log.ts",
+    "await log.#raftBatches.recover(log);",
+    "",
+  ]),
   mutant("a batch that is sent again is appended again", "replicas", [
     REPLICA,
     "const original = this.#originalOf(batches);",
