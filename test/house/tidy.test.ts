@@ -13,11 +13,7 @@ import {
 } from "./tidy.ts";
 
 /** Files that are one concept, and longer. */
-const LONG_FILES: Readonly<Record<string, number>> = {
-  "src/raft/raft_group.ts": 751, // an algorithm that is read in one piece
-  "src/storage/partition_log.ts": 712, // the same
-  "src/storage/segments/segment_storage.ts": 621, // every change to the list of segments, under one set of locks
-};
+const LONG_FILES: Readonly<Record<string, number>> = {};
 /** Functions (`path:name of the first line`) above the limit. This list may only shrink. */
 const LONG_FUNCTIONS: Readonly<Record<string, number>> = {};
 

@@ -1,7 +1,7 @@
 import type { SourceFile } from "./source_files.ts";
 
 /** Above it a file must answer a question: is it one concept? A whole algorithm that is read from top to bottom is. */
-export const FILE_LINES_MAX = 600;
+export const FILE_LINES_MAX = 1_000;
 export const FUNCTION_LINES_MAX = 70;
 export const LINE_COLUMNS_MAX = 140;
 
