@@ -1,6 +1,7 @@
 import type { Cancel, Clock } from "../src/platform/clock.ts";
 
 interface Timer {
+  readonly delayMs: number;
   readonly dueMs: number;
   readonly order: number;
   readonly run: () => void;
@@ -30,8 +31,13 @@ export class ManualClock implements Clock {
     return this.#timers.size;
   }
 
+  /** The same, without the timers that were set with this delay. */
+  pendingExcept(delayMs: number): number {
+    return [...this.#timers].filter((timer) => timer.delayMs !== delayMs).length;
+  }
+
   after(delayMs: number, run: () => void): Cancel {
-    const timer = { dueMs: this.#monotonicMs + delayMs, order: this.#order++, run };
+    const timer = { delayMs, dueMs: this.#monotonicMs + delayMs, order: this.#order++, run };
     this.#timers.add(timer);
     return () => void this.#timers.delete(timer);
   }

@@ -116,9 +116,9 @@ export const EDGE_MUTANTS: readonly Mutant[] = [
   ),
   mutant("Raft's timers follow the wall clock", "test/cluster/bad_moments.test.ts", [
     "src/cluster/cluster_member.ts",
-    "new GroupDriver({ node: this.node, clock,",
+    "new GroupDriver({ ...options,",
     `new GroupDriver({
-      node: this.node,
+      ...options,
       clock: { nowMs: () => clock.nowMs(), monotonicMs: () => clock.nowMs(), after: clock.after.bind(clock) },`,
   ]),
 ].map((each) => ({ ...each, name: `edges: ${each.name}` }));

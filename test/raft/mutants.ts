@@ -110,8 +110,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     "a learner campaigns",
     "a_learner_votes_and_does_not_campaign",
     GROUP,
-    "if (!this.#isVoter(this.#me) || this.#log.health",
-    "if (this.#log.health",
+    "return this.#isVoter(this.#me) || (this.#blocksElection",
+    "return true || (this.#blocksElection",
   ),
   planted(
     "an old leader hears no newer epoch",

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { LIMITS } from "../../../src/base/limits.ts";
 import { OFFSETS_TOPIC } from "../../../src/broker/coordinator/internal_topics.ts";
 import { GROUP, GROUP_PARTITIONS, GROUP_TOPIC } from "../../simulation/group_model.ts";
 import { bySize } from "../../test_size.ts";
@@ -17,11 +18,13 @@ test("a group that moves has one owner a partition and keeps its positions; nobo
     const { broker, clock } = moving;
     await broker.createTopic(GROUP_TOPIC);
     assert.equal(await broker.groups.prepare(GROUP), null);
-    const timers = clock.pending;
+    // Every write starts a timer for the log's idle checkpoint.
+    const pendingTimers = () => clock.pendingExcept(LIMITS.recoveryPointMsMax);
+    const timers = pendingTimers();
     const members = new MovingMembers(moving, SESSION_MS);
     try {
       await moving.run(["a", "b", "c"].map((name) => () => members.run(name)), TURNS);
-      assert.equal(clock.pending, timers, "a timer of a group is left");
+      assert.equal(pendingTimers(), timers, "a timer of a group is left");
       assert.equal((await broker.groups.fetchOffsets(GROUP, null)).error, "not_coordinator");
       assert.deepEqual((await broker.groups.list()).groups, []);
       await moving.leadAll();
@@ -30,7 +33,7 @@ test("a group that moves has one owner a partition and keeps its positions; nobo
         assert.notEqual(await members.show(partition), null);
       }
       moving.loseAll();
-      assert.equal(clock.pending, timers, "a timer of a group is left");
+      assert.equal(pendingTimers(), timers, "a timer of a group is left");
     } catch (thrown) {
       throw new Error(`seed ${seed}`, { cause: thrown });
     }

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { LIMITS } from "../../../src/base/limits.ts";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { OFFSETS_TOPIC } from "../../../src/broker/coordinator/internal_topics.ts";
 import type { LeaseMode } from "../../../src/broker/leases/lease_types.ts";
@@ -23,11 +24,13 @@ for (const mode of ["ordered", "share"] satisfies LeaseMode[]) {
       const { broker, clock } = moving;
       await broker.createTopic(LEASE_TOPIC);
       assert.equal(await broker.groups.prepare(LEASE_GROUP), null);
-      const timers = clock.pending;
+      // Every write starts a timer for the log's idle checkpoint.
+      const pendingTimers = () => clock.pendingExcept(LIMITS.recoveryPointMsMax);
+      const timers = pendingTimers();
       const workers = new MovingWorkers(moving, mode, LEASE_MS);
       try {
         await moving.run([() => workers.produce(), () => workers.work(), () => workers.work()], TURNS);
-        assert.equal(clock.pending, timers, "a timer of a wait is left");
+        assert.equal(pendingTimers(), timers, "a timer of a wait is left");
         await moving.leadAll();
         for (let idle = 0; idle < 3; clock.advance(LEASE_MS)) {
           const leases = await workers.take(0);
@@ -39,7 +42,7 @@ for (const mode of ["ordered", "share"] satisfies LeaseMode[]) {
         for (let turn = 0; turn < 100; turn++) await nextTurn();
         moving.loseAll();
         assert.deepEqual(await waiting, []);
-        assert.equal(clock.pending, timers, "a timer of a wait is left");
+        assert.equal(pendingTimers(), timers, "a timer of a wait is left");
       } catch (thrown) {
         throw new Error(`seed ${seed}`, { cause: thrown });
       }
