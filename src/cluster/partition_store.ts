@@ -119,11 +119,20 @@ export class PartitionStore {
 
   /** Makes an empty partition. Durable after `syncEntries`; the next start removes what a crash leaves of it. */
   async create(key: PartitionKey): Promise<void> {
-    if (key.engine === "lsm") return await this.#inTree.create(key);
+    if (key.engine === "lsm") {
+      await this.#replaceCorruptLsmStore();
+      return await this.#inTree.create(key);
+    }
     const location = this.#locate(key);
     await this.#makeWay(location.directory);
     await createLog(location, { ...NEW_LOG, startOffset: key.firstOffset ?? 0 });
     await storePartitionMetadata(this.#options.disk, location.directory, key.topicId);
+  }
+
+  /** A single broker leaves a corrupt store where it is: no peer has its partitions. */
+  async #replaceCorruptLsmStore(): Promise<void> {
+    const { tree, member } = this.#options;
+    if (member !== null && !member.isRecovering) await tree.replaceIfCorrupt((directory) => this.#makeWay(directory));
   }
 
   /** For a partition that only this node should have, and whose row is lost: who its replica was. Null: its log names others. */
@@ -188,7 +197,7 @@ export class PartitionStore {
     const group = partitionName(key.topicId, key.partition);
     await state.put(group, { ...state.get(group)!, integrity: "corrupt" });
     if (key.engine === "lsm") {
-      await tree.replaceIfCorrupt((directory) => this.#makeWay(directory));
+      await this.#replaceCorruptLsmStore();
       await this.removeFromTree(key, key.partition, key.partition + 1).catch((thrown: unknown) => {
         // The retry replaces the whole store.
         if (isCorruption(thrown)) tree.reportCorruption(thrown);
