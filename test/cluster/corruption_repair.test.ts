@@ -137,6 +137,22 @@ for (const [storageEngine, directory] of [["log", "/data/orders-0"], ["lsm", "/d
   });
 }
 
+deepTest("a corrupt LSM store whose topics were deleted is replaced for the next topic", async () => {
+  await using cluster = await TestCluster.start(3, { storageEngine: "lsm", ...ONE_INTERNAL_PARTITION });
+  await cluster.createTopic("deleted");
+  const node = cluster.controller.describeCluster().controller % 3 + 1;
+  await cluster.broker(node).whenLed("deleted");
+  await cluster.controller.deleteTopic("deleted");
+  await cluster.until(() => cluster.broker(node).describeTopic("deleted") === null);
+  await cluster.stopNode(node);
+  await cluster.diskOf(node).remove("/data/tree/MANIFEST");
+  const broker = await cluster.startNode(node);
+  await cluster.createTopic("orders");
+  await send(cluster, "first");
+  await cluster.until(() => broker.ownPartitions("orders")[0]!.highWatermark === 1);
+  assert.deepEqual(await quarantined(cluster.diskOf(node)), ["tree.0-stray"]);
+});
+
 test("a corrupt metadata log is quarantined and rebuilt from the controller", async () => {
   await using cluster = await TestCluster.start(3, ONE_INTERNAL_PARTITION);
   await cluster.createTopic("orders");

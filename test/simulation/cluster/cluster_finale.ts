@@ -49,6 +49,11 @@ export async function finishCluster(
     "a move does not end",
     () => world.hosts.every(({ broker }) => broker!.placement.moves().length === 0),
   );
+  // A node that was partitioned from the others stays ready while it catches up.
+  await world.within(
+    "the nodes know different metadata",
+    () => new Set(world.hosts.map(({ broker }) => broker!.metadataOffset)).size === 1,
+  );
   await compareLogs(world);
   const client = new ClusterClient(world, "finale");
   await readEverything(world, client, 1);
