@@ -1,8 +1,8 @@
 /** Records in CBOR, by cbor-x. The broker has a codec of its own, so that each tests the other. */
 import { Encoder } from "cbor-x";
-import { ClientError } from "../../src/http_client/client_error.ts";
 import type { HeaderValue, RecordInput } from "../../src/http_client/client_interface.ts";
-import { headerPairs, ReadRecord, type RecordCodec } from "../../src/http_client/record_codec.ts";
+import { ReadRecord, type RecordCodec } from "../../src/http_client/record_codec.ts";
+import { normalizeRecord } from "../../src/http_client/record_input.ts";
 
 /**
  * Plain maps in place of the library's own records, byte strings without its tag. Integers above 2^32 are numbers and not
@@ -34,10 +34,10 @@ export const cborCodec: RecordCodec = {
   pageType: "application/cbor",
   streamType: "application/cbor-seq",
 
-  encodeRecord({ key, value, headers, timestamp, partition }: RecordInput): Uint8Array {
-    if (value === undefined) throw new ClientError("invalid_record", "A record needs a value; null deletes its key");
-    const form: Record<string, unknown> = { value: contentOf(value), headers: headerPairs(headers) };
-    if (key !== undefined) form["key"] = key;
+  encodeRecord(record: RecordInput): Uint8Array {
+    const { key, value, headers, timestamp, partition } = normalizeRecord(record);
+    const form: Record<string, unknown> = { value, headers };
+    if (key !== null) form["key"] = key;
     // As a number it would go out as a float.
     if (timestamp !== undefined) form["timestamp"] = BigInt(timestamp);
     if (partition !== undefined) form["partition"] = partition;
@@ -82,14 +82,6 @@ export const cborCodec: RecordCodec = {
     });
   },
 };
-
-/** Text and bytes as they are, anything else as JSON, as the main entry does it. */
-function contentOf(value: unknown): string | Uint8Array | null {
-  if (value === null || typeof value === "string" || value instanceof Uint8Array) return value;
-  const text = JSON.stringify(value);
-  // A date's JSON is a text.
-  return text.startsWith('"') ? JSON.parse(text) : text;
-}
 
 function textOf(bytes: Uint8Array): HeaderValue {
   try {

@@ -29,6 +29,7 @@ export class BatchingProducer implements Producer {
   #sending: Promise<void> | null = null;
   #room = Promise.withResolvers<void>();
   #failure: { readonly reason: unknown } | null = null;
+  #activeFlushes = 0;
   #isClosed = false;
 
   constructor(requests: Requests, topic: string, options: ProducerOptions) {
@@ -44,16 +45,27 @@ export class BatchingProducer implements Producer {
   }
 
   send(record: RecordInput): Promise<RecordMetadata> {
-    const stored = this.#add(record);
-    // A caller that does not wait for it hears of a failure from `flush`.
+    // No later `flush` will report this error, so an ignored promise must surface as an unhandled rejection.
+    if (this.#isClosed) return Promise.reject(new ClientError("closed", `The producer of ${this.#topic} is closed`));
+    let stored: Promise<RecordMetadata>;
+    try {
+      stored = this.#add(record);
+    } catch (reason) {
+      this.#failure ??= { reason };
+      stored = Promise.reject(reason);
+    }
+    // The caller may ignore the promise: `flush` and `close` report the first failure.
     stored.catch(() => {});
     return stored;
   }
 
   async flush(): Promise<void> {
+    this.#activeFlushes += 1;
     while (this.#sending !== null) await this.#sending;
+    this.#activeFlushes -= 1;
     const failure = this.#failure;
-    this.#failure = null;
+    // Concurrent calls cover the same records, so each of them reports the failure.
+    if (this.#activeFlushes === 0) this.#failure = null;
     if (failure !== null) throw failure.reason;
   }
 
@@ -66,14 +78,16 @@ export class BatchingProducer implements Producer {
     return this.close();
   }
 
-  async #add(record: RecordInput): Promise<RecordMetadata> {
+  /** Queues the record. Throws synchronously if it cannot be queued. */
+  #add(record: RecordInput): Promise<RecordMetadata> {
     this.#options.signal?.throwIfAborted();
-    if (this.#isClosed) throw new ClientError("closed", `The producer of ${this.#topic} is closed`);
     if (this.#heldBytes >= this.#bufferBytes) {
-      throw new ClientError("buffer_full", `${this.#heldBytes} bytes wait for an answer; await ready before send`);
+      const message = `Record not sent: the producer's buffer holds ${this.#heldBytes} bytes and bufferBytes is ` +
+        `${this.#bufferBytes}. Await producer.ready before each send`;
+      throw new ClientError("buffer_full", message);
     }
     const encoded = this.#requests.codec.encodeRecord(record);
-    return await new Promise((resolve, reject) => {
+    return new Promise((resolve, reject) => {
       this.#hold(encoded.length + RECORD_BYTES);
       this.#waiting.push({
         encoded,

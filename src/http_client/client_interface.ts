@@ -55,14 +55,24 @@ export interface CallOptions {
 /** A record to be stored. */
 export interface RecordInput {
   /** Records with equal keys go to one partition and stay in order. */
-  readonly key?: string | Uint8Array | null | undefined;
-  /** Text and bytes are stored as they are, anything else as JSON. null deletes the key from a compacted topic. */
+  readonly key?: string | Bytes | null | undefined;
+  /**
+   * Strings and bytes are stored as they are, anything else as JSON. null deletes the key from a compacted topic. A value
+   * that JSON would lose (a Blob, Promise, Map, NaN and so on, at any depth) is rejected with `invalid_record`.
+   */
   readonly value: unknown;
-  readonly headers?: RecordHeaders | Readonly<Record<string, HeaderValue>> | undefined;
+  /** An object, or `[name, value]` pairs such as an array, a `Map` or a `Headers` object. */
+  readonly headers?:
+    | Iterable<readonly [name: string, value: string | Bytes | null]>
+    | Readonly<Record<string, string | Bytes | null>>
+    | undefined;
   /** Milliseconds since 1970. Default: the broker's clock. */
   readonly timestamp?: number | undefined;
   readonly partition?: number | undefined;
 }
+
+/** Binary input. A typed array or `DataView` is stored as the bytes that it covers. */
+export type Bytes = ArrayBufferLike | ArrayBufferView;
 
 export type HeaderValue = string | Uint8Array | null;
 export type RecordHeaders = readonly (readonly [name: string, value: HeaderValue])[];
@@ -121,7 +131,10 @@ export interface ProducerOptions extends CallOptions {
 export interface Producer extends AsyncDisposable {
   /** Resolves when the buffer has room: await it before each `send`. */
   readonly ready: Promise<void>;
-  /** Resolves when the record is stored. It need not be awaited: `flush` and `close` tell the first failure, too. */
+  /**
+   * Resolves when the record is stored. It need not be awaited: `flush` and `close` also report the first failure,
+   * including `buffer_full` and `invalid_record`. After `close`, only the returned promise reports the error `closed`.
+   */
   send(record: RecordInput): Promise<RecordMetadata>;
   /** Resolves when every record so far has its answer. Fails with the first failure since the last `flush`. */
   flush(): Promise<void>;
@@ -202,9 +215,9 @@ export interface Page {
 
 export interface Table {
   /** The newest record of the key, as of now, or null. An unchanged one is not sent again. */
-  get(key: string | Uint8Array, options?: CallOptions): Promise<StoredRecord | null>;
-  set(key: string | Uint8Array, value: unknown, options?: CallOptions): Promise<RecordMetadata>;
-  delete(key: string | Uint8Array, options?: CallOptions): Promise<RecordMetadata>;
+  get(key: string | Bytes, options?: CallOptions): Promise<StoredRecord | null>;
+  set(key: string | Bytes, value: unknown, options?: CallOptions): Promise<RecordMetadata>;
+  delete(key: string | Bytes, options?: CallOptions): Promise<RecordMetadata>;
 }
 
 export interface Topics {

@@ -1,9 +1,9 @@
 /** Records in JSON: text as text, other bytes in base64 (docs/http-api.md). */
 import { decodeBase64, encodeBase64 } from "../bytes/base64.ts";
 import { concatBytes } from "../bytes/concat.ts";
-import { ClientError } from "./client_error.ts";
 import type { HeaderValue, RecordInput } from "./client_interface.ts";
-import { headerPairs, ReadRecord, type RecordCodec } from "./record_codec.ts";
+import { ReadRecord, type RecordCodec } from "./record_codec.ts";
+import { normalizeRecord } from "./record_input.ts";
 
 const LINE_FEED = 0x0a;
 const [OPEN, COMMA, CLOSE] = ["[", ",", "]"].map((text) => new TextEncoder().encode(text)) as [
@@ -28,12 +28,12 @@ export const jsonCodec: RecordCodec = {
   pageType: "application/json",
   streamType: "application/x-ndjson",
 
-  encodeRecord({ key, value, headers, timestamp, partition }: RecordInput): Uint8Array {
-    if (value === undefined) throw new ClientError("invalid_record", "A record needs a value; null deletes its key");
+  encodeRecord(record: RecordInput): Uint8Array {
+    const { key, value, headers, timestamp, partition } = normalizeRecord(record);
     const form = {
-      ...(key instanceof Uint8Array ? { keyB64: encodeBase64(key) } : { key }),
+      ...(key instanceof Uint8Array ? { keyB64: encodeBase64(key) } : { key: key ?? undefined }),
       ...(value instanceof Uint8Array ? { valueB64: encodeBase64(value) } : { value }),
-      headers: headerPairs(headers).map(([name, content]) => [name, headerToJson(content)]),
+      headers: headers.map(([name, content]) => [name, headerToJson(content)]),
       timestamp,
       partition,
     };

@@ -2,7 +2,8 @@
 import { encodeBase64Url } from "../bytes/base64.ts";
 import { appendRecords } from "./append_records.ts";
 import { ClientError } from "./client_error.ts";
-import type { CallOptions, RecordMetadata, StoredRecord, Table } from "./client_interface.ts";
+import type { Bytes, CallOptions, RecordMetadata, StoredRecord, Table } from "./client_interface.ts";
+import { normalizeKey } from "./record_input.ts";
 import { decoded, type Requests, topicPath } from "./requests.ts";
 
 /** Rows that are kept with their ETags, the ones that were asked for last. */
@@ -18,9 +19,9 @@ export class KeyTable implements Table {
     this.#topic = topic;
   }
 
-  async get(key: string | Uint8Array, { signal }: CallOptions = {}): Promise<StoredRecord | null> {
+  async get(key: string | Bytes, { signal }: CallOptions = {}): Promise<StoredRecord | null> {
     const { codec } = this.#requests;
-    const path = `${topicPath(this.#topic)}/keys/${keySegment(key)}`;
+    const path = `${topicPath(this.#topic)}/keys/${keySegment(normalizeKey(key))}`;
     const known = this.#rows.get(path);
     this.#rows.delete(path);
     try {
@@ -37,14 +38,14 @@ export class KeyTable implements Table {
     }
   }
 
-  async set(key: string | Uint8Array, value: unknown, { signal }: CallOptions = {}): Promise<RecordMetadata> {
-    const encoded = this.#requests.codec.encodeRecord({ key, value });
+  async set(key: string | Bytes, value: unknown, { signal }: CallOptions = {}): Promise<RecordMetadata> {
+    const encoded = this.#requests.codec.encodeRecord({ key: normalizeKey(key), value });
     const [outcome] = await appendRecords(this.#requests, this.#topic, [encoded], { signal });
     if (outcome instanceof ClientError) throw outcome;
     return outcome!;
   }
 
-  delete(key: string | Uint8Array, options?: CallOptions): Promise<RecordMetadata> {
+  delete(key: string | Bytes, options?: CallOptions): Promise<RecordMetadata> {
     return this.set(key, null, options);
   }
 

@@ -1,12 +1,12 @@
 /** How records travel: JSON in the main entry, CBOR in the second one. Everything else is JSON in both. */
-import type { HeaderValue, RecordHeaders, RecordInput, StoredRecord } from "./client_interface.ts";
+import type { RecordHeaders, RecordInput, StoredRecord } from "./client_interface.ts";
 
 export interface RecordCodec {
   /** Media types of a produce request's body, of a page, and of a stream. */
   readonly bodyType: string;
   readonly pageType: string;
   readonly streamType: string;
-  /** One record of a body. Throws when it cannot be said. */
+  /** One record of a body. Throws `invalid_record` if it cannot be stored faithfully. */
   encodeRecord(record: RecordInput): Uint8Array;
   /** The body of a request with these records. */
   joinRecords(encoded: readonly Uint8Array[]): Uint8Array<ArrayBuffer>;
@@ -16,11 +16,6 @@ export interface RecordCodec {
   decodeItems(bytes: Uint8Array): { readonly items: readonly unknown[]; readonly rest: Uint8Array };
   /** A record out of a page, a stream or a lookup. */
   storedRecord(form: unknown): StoredRecord;
-}
-
-export function headerPairs(headers: RecordInput["headers"]): RecordHeaders {
-  if (headers === undefined) return [];
-  return Array.isArray(headers) ? headers as RecordHeaders : Object.entries(headers as Record<string, HeaderValue>);
 }
 
 export type StoredParts = Omit<StoredRecord, "text" | "json" | "bytes">;

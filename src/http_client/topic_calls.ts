@@ -1,6 +1,7 @@
 import { ClientError } from "./client_error.ts";
 import type { CallOptions, Topic, TopicChange, Topics, TopicSettings, TopicSummary } from "./client_interface.ts";
 import { pathWith, type Requests, topicPath } from "./requests.ts";
+import { stringifyStrictly } from "./strict_json.ts";
 
 const JSON_BODY = { "content-type": "application/json" };
 
@@ -53,7 +54,16 @@ export class TopicCalls implements Topics {
   }
 
   #send(method: string, name: string, settings: object, { signal }: CallOptions = {}): Promise<Topic> {
-    const body = new TextEncoder().encode(JSON.stringify(settings));
+    const body = new TextEncoder().encode(settingsJson(settings));
     return this.#requests.json({ method, path: topicPath(name), headers: JSON_BODY, body, signal });
+  }
+}
+
+/** Plain `JSON.stringify` would send NaN and Infinity as null, which resets a config to its default. */
+function settingsJson(settings: object): string {
+  try {
+    return stringifyStrictly(settings);
+  } catch (cause) {
+    throw new ClientError("invalid_request", `Invalid topic settings: ${(cause as Error).message}`, { cause });
   }
 }

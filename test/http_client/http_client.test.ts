@@ -179,6 +179,8 @@ test("a producer's buffer is bounded, and ready says when it has room", async ()
   await first;
   await ready;
   await producer.send({ value: "y" });
+  // The producer cannot know that the caller handled the rejected record, so the next flush reports it too.
+  await assert.rejects(producer.flush(), hasCode("buffer_full"));
   await producer.close();
 });
 
