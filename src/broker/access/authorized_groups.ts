@@ -4,6 +4,7 @@ import type {
   CommitOptions,
   CommitPartition,
   FetchedOffsets,
+  FetchOffsetsOptions,
   GroupLag,
   GroupList,
   GroupsApi,
@@ -105,10 +106,14 @@ export class AuthorizedGroups implements GroupsApi {
     return allowed.length === partitions.length ? outcomes : withRefused(partitions, allowed, outcomes);
   }
 
-  async fetchOffsets(groupId: string, partitions: readonly TopicPartition[] | null): Promise<FetchedOffsets> {
+  async fetchOffsets(
+    groupId: string,
+    partitions: readonly TopicPartition[] | null,
+    options?: FetchOffsetsOptions,
+  ): Promise<FetchedOffsets> {
     const error = this.#fault("describe", groupId);
     if (error !== null) return { error, offsets: [] };
-    const fetched = await this.#groups.fetchOffsets(groupId, partitions);
+    const fetched = await this.#groups.fetchOffsets(groupId, partitions, options);
     const offsets = partitions === null
       ? fetched.offsets.filter(({ topic }) => this.#mayUse("describe", topic))
       : fetched.offsets.map((each) =>

@@ -14,12 +14,16 @@ export const CONSUMER_PROTOCOL_TYPE = "consumer";
 const VERSION_BYTES = 2;
 /** Every reader knows it, and later versions only add fields behind. */
 const WRITTEN_VERSION = 0;
+/**
+ * Like Kafka, read only the fields of version 0, whatever version is declared. Some clients (@platformatic/kafka)
+ * declare a later version without sending its fields.
+ */
+const READ_VERSION = 0;
 
 /** The topics of a subscription, or null when it cannot be read. */
 export function readSubscription(metadata: Uint8Array): readonly string[] | null {
-  const version = knownVersion(metadata, consumerProtocolSubscription.versions.max);
-  if (version === null) return null;
-  const read = consumerProtocolSubscription.decode(metadata.subarray(VERSION_BYTES), version);
+  if (!hasVersion(metadata)) return null;
+  const read = consumerProtocolSubscription.decode(metadata.subarray(VERSION_BYTES), READ_VERSION);
   return isSchemaFault(read) ? null : read.topics;
 }
 
@@ -30,9 +34,8 @@ export function writeSubscription(topics: readonly string[]): Uint8Array {
 /** The partitions of an assignment, or null when it cannot be read. No bytes at all assign nothing. */
 export function readAssignment(assignment: Uint8Array): readonly TopicPartition[] | null {
   if (assignment.length === 0) return [];
-  const version = knownVersion(assignment, consumerProtocolAssignment.versions.max);
-  if (version === null) return null;
-  const read = consumerProtocolAssignment.decode(assignment.subarray(VERSION_BYTES), version);
+  if (!hasVersion(assignment)) return null;
+  const read = consumerProtocolAssignment.decode(assignment.subarray(VERSION_BYTES), READ_VERSION);
   if (isSchemaFault(read)) return null;
   return read.assignedPartitions.flatMap(({ topic, partitions }) =>
     partitions.map((partition) => ({ topic, partition }))
@@ -50,9 +53,7 @@ export function writeAssignment(partitions: readonly TopicPartition[]): Uint8Arr
   return consumerProtocolAssignment.encodeVersioned({ assignedPartitions }, WRITTEN_VERSION);
 }
 
-/** The version to read by: a later one is read as the latest that is known, for its fields come first. */
-function knownVersion(bytes: Uint8Array, versionMax: number): number | null {
+function hasVersion(bytes: Uint8Array): boolean {
   const reader = new ByteReader(bytes);
-  const version = reader.int16();
-  return reader.fault !== null || version < 0 ? null : Math.min(version, versionMax);
+  return reader.int16() >= 0 && reader.fault === null;
 }

@@ -21,6 +21,12 @@ const OFFSET_VALUE = 4;
 const OFFSET_VALUE_WITH_EXPIRY = 1;
 const GROUP_VALUE = 3;
 const NO_TOPIC_ID = formatUuid(new Uint8Array(16));
+/**
+ * Version 0.2.0 fails to load a negative offset, but it discards offsets of unknown topics. So a negative offset is
+ * stored as its absolute value under this topic id, which no topic has, and an old node sees no committed offset. Its
+ * own topic id and expiry are not stored: it points to no record, and it expires with the group's retention.
+ */
+const NEGATIVE_OFFSET_TOPIC_ID = formatUuid(new Uint8Array(16).fill(0xff));
 
 export interface EncodedGroupRecord {
   readonly key: Uint8Array;
@@ -71,6 +77,10 @@ export function decodeGroupRecord(key: Uint8Array, value: Uint8Array | null): Gr
 }
 
 function encodeOffset({ topicId, commitTimestampMs, expireTimestampMs, ...rest }: CommittedOffset): Uint8Array {
+  if (rest.offset < 0) {
+    const marked = { offset: -rest.offset, topicId: NEGATIVE_OFFSET_TOPIC_ID, expireTimestampMs: -1 };
+    return encodeOffset({ ...rest, commitTimestampMs, ...marked });
+  }
   return offsetCommitValue.encodeVersioned({
     ...rest,
     commitTimestamp: commitTimestampMs,
@@ -83,14 +93,15 @@ function decodeOffset(value: Uint8Array): CommittedOffset | GroupRecordFault {
   const read = offsetCommitValue.decodeVersioned(value);
   if (isSchemaFault(read)) return read;
   const { offset, leaderEpoch, metadata, commitTimestamp, expireTimestamp, topicId } = read;
-  if (!Number.isSafeInteger(offset) || offset < 0) return { fault: `A committed offset ${offset}` };
+  if (!Number.isSafeInteger(offset)) return { fault: `A committed offset ${offset}` };
+  const isNegative = topicId === NEGATIVE_OFFSET_TOPIC_ID;
   return {
-    offset,
+    offset: isNegative ? -offset : offset,
     leaderEpoch,
     metadata,
     commitTimestampMs: commitTimestamp,
     expireTimestampMs: expireTimestamp,
-    topicId: topicId === NO_TOPIC_ID ? null : topicId,
+    topicId: isNegative || topicId === NO_TOPIC_ID ? null : topicId,
   };
 }
 

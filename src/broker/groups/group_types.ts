@@ -109,6 +109,7 @@ export interface LeaveOutcome extends LeavingMember {
 
 /** A position that a group has committed for one partition, as it is stored. */
 export interface CommittedOffset {
+  /** May be negative: kafkajs commits -1 (latest) or -2 (earliest) to reset a consumer. */
   readonly offset: Offset;
   /** Epoch of the last consumed record; −1 unknown. */
   readonly leaderEpoch: Epoch;

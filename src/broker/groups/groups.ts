@@ -17,6 +17,7 @@ import { GroupCoordinator } from "./group_coordinator.ts";
 import type { GroupMachine } from "./group_machine.ts";
 import type { GroupOffsets } from "./group_offsets.ts";
 import type {
+  CommittedOffset,
   GroupDescription,
   JoinAnswer,
   LeaveOutcome,
@@ -31,6 +32,7 @@ import type {
   CommitOptions,
   CommitPartition,
   FetchedOffsets,
+  FetchOffsetsOptions,
   GroupLag,
   GroupList,
   GroupsApi,
@@ -173,20 +175,25 @@ export class Groups implements GroupsApi {
     return outcomes.map((outcome) => outcome.error === null ? { ...outcome, error: done.error } : outcome);
   }
 
-  async fetchOffsets(groupId: string, partitions: readonly TopicPartition[] | null): Promise<FetchedOffsets> {
+  async fetchOffsets(
+    groupId: string,
+    partitions: readonly TopicPartition[] | null,
+    { includeNegative = false }: FetchOffsetsOptions = {},
+  ): Promise<FetchedOffsets> {
     await this.#coordinator.confirm(groupId);
     const machine = this.#knownMachine(groupId);
     if (typeof machine === "string") return { error: machine, offsets: [] };
     const group = machine?.get(groupId);
+    const isVisible = ({ offset }: CommittedOffset): boolean => includeNegative || offset >= 0;
     if (partitions !== null) {
-      const offsets = partitions.map(({ topic, partition }) => ({
-        topic,
-        partition,
-        committed: group?.offsets.get(topic, partition) ?? null,
-      }));
+      const offsets = partitions.map(({ topic, partition }) => {
+        const committed = group?.offsets.get(topic, partition) ?? null;
+        return { topic, partition, committed: committed !== null && isVisible(committed) ? committed : null };
+      });
       return { error: null, offsets };
     }
-    return { error: null, offsets: group === undefined ? [] : [...group.offsets.committed()].sort(byPartition) };
+    const all = [...group?.offsets.committed() ?? []];
+    return { error: null, offsets: all.filter(({ committed }) => isVisible(committed)).sort(byPartition) };
   }
 
   async deleteOffsets(
@@ -266,7 +273,7 @@ export class Groups implements GroupsApi {
   *#lagsOf(groupId: string, offsets: GroupOffsets, positions: Iterable<OffsetToCommit>): IterableIterator<GroupLag> {
     for (const { topic, partition, committed } of positions) {
       const replica = this.#options.topics.get(topic)?.replicas[partition];
-      if (replica === undefined) continue;
+      if (replica === undefined || committed.offset < 0) continue;
       const end = replica.highWatermark;
       const { offset } = committed;
       const advancedMs = offsets.advancedMs(topic, partition);
@@ -315,7 +322,7 @@ export class Groups implements GroupsApi {
     if (!this.#hasPartition(topic, partition)) return "unknown_partition";
     if (hasNoRoom) return "coordinator_unavailable";
     if (utf8Bytes(metadata) > LIMITS.offsetMetadataBytesMax) return "offset_metadata_too_large";
-    return Number.isSafeInteger(offset) && offset >= 0 ? null : "invalid_parameter";
+    return Number.isSafeInteger(offset) ? null : "invalid_parameter";
   }
 
   #hasPartition(topic: string, partition: number): boolean {

@@ -66,6 +66,11 @@ export interface GroupList {
   readonly groups: readonly GroupListing[];
 }
 
+export interface FetchOffsetsOptions {
+  /** Also returns negative offsets, which only Kafka clients understand. By default they count as not committed. */
+  readonly includeNegative?: boolean;
+}
+
 export interface GroupsApi {
   /** Records for workers that are no members. */
   readonly leases: LeasesApi;
@@ -95,7 +100,11 @@ export interface GroupsApi {
     options?: CommitOptions,
   ): Promise<PartitionOutcome[]>;
   /** `partitions` null: all that have a position, sorted. A group that does not exist has none. */
-  fetchOffsets(groupId: string, partitions: readonly TopicPartition[] | null): Promise<FetchedOffsets>;
+  fetchOffsets(
+    groupId: string,
+    partitions: readonly TopicPartition[] | null,
+    options?: FetchOffsetsOptions,
+  ): Promise<FetchedOffsets>;
   /** The whole call's error, or each partition's. */
   deleteOffsets(groupId: string, partitions: readonly TopicPartition[]): Promise<ErrorCode | PartitionOutcome[]>;
 

@@ -205,8 +205,12 @@ export class GroupLeases {
   }
 
   #firstOffer(topic: string, partition: PartitionId): Offer {
-    const from = this.#offsets.get(topic, partition)?.offset ?? 0;
-    return { kind: "new", from, recordsMax: LIMITS.leasedPartitionRecordsMax };
+    return { kind: "new", from: this.#startOffset(topic, partition), recordsMax: LIMITS.leasedPartitionRecordsMax };
+  }
+
+  /** A negative committed offset counts as none. */
+  #startOffset(topic: string, partition: PartitionId): number {
+    return Math.max(0, this.#offsets.get(topic, partition)?.offset ?? 0);
   }
 
   #getOrMake(topic: string, partition: PartitionId): LeasedPartition {
@@ -214,7 +218,7 @@ export class GroupLeases {
     if (partitions === undefined) this.#partitions.set(topic, partitions = new Map());
     let leased = partitions.get(partition);
     if (leased === undefined) {
-      leased = new LeasedPartition(topic, partition, this.#offsets.get(topic, partition)?.offset ?? 0, this.#totals);
+      leased = new LeasedPartition(topic, partition, this.#startOffset(topic, partition), this.#totals);
       partitions.set(partition, leased);
     }
     return leased;

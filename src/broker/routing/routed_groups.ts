@@ -17,6 +17,7 @@ import type {
   CommitOptions,
   CommitPartition,
   FetchedOffsets,
+  FetchOffsetsOptions,
   GroupLag,
   GroupList,
   GroupsApi,
@@ -96,8 +97,12 @@ export class RoutedGroups implements GroupsApi {
     return this.#askGroup("commitOffsets", [groupId, claim, partitions, options], REPEATABLE);
   }
 
-  fetchOffsets(groupId: string, partitions: readonly TopicPartition[] | null): Promise<FetchedOffsets> {
-    return this.#askGroup("fetchOffsets", [groupId, partitions], REPEATABLE);
+  fetchOffsets(
+    groupId: string,
+    partitions: readonly TopicPartition[] | null,
+    options?: FetchOffsetsOptions,
+  ): Promise<FetchedOffsets> {
+    return this.#askGroup("fetchOffsets", [groupId, partitions, options ?? {}], REPEATABLE);
   }
 
   deleteOffsets(groupId: string, partitions: readonly TopicPartition[]): Promise<ErrorCode | PartitionOutcome[]> {

@@ -106,7 +106,7 @@ test("a commit must name a valid offset of an existing partition", async () => {
   const outcomes = await groups.commitOffsets("g", NOBODY, [
     position("t", 99, 1),
     position("nothing", 0, 1),
-    position("t", 0, -7),
+    position("t", 0, 2 ** 53),
     position("t", 1, 1, "m".repeat(4_097)),
     position("t", 2, 1, "m".repeat(4_096)),
   ]);

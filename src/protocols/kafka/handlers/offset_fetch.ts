@@ -14,6 +14,8 @@ const BATCH_VERSION = 8;
 /** From here on topics are named by their ids. */
 const TOPIC_ID_VERSION = 10;
 const NO_TOPIC_ID = formatUuid(new Uint8Array(16));
+/** Kafka returns a negative offset as it was committed. */
+const AS_COMMITTED = { includeNegative: true };
 
 type GroupRequest = OffsetFetchRequest["groups"][number];
 type GroupResponse = NonNullable<OffsetFetchResponse["groups"]>[number];
@@ -33,7 +35,7 @@ export const offsetFetchHandler = defineHandler(offsetFetchApi, {
     const wanted = topics === null
       ? null
       : topics.flatMap(({ name, partitionIndexes }) => partitionsOf(name, partitionIndexes));
-    const fetched = await broker.groups.fetchOffsets(groupId, wanted);
+    const fetched = await broker.groups.fetchOffsets(groupId, wanted, AS_COMMITTED);
     const errorCode = errorCodeOf(fetched.error);
     if (fetched.error === null) return { throttleTimeMs: 0, errorCode, topics: byTopic(fetched.offsets), groups: [] };
     const isInPartitions = apiVersion < GROUP_ERROR_VERSION && topics !== null;
@@ -57,7 +59,7 @@ async function groupResponse(
 ): Promise<GroupResponse> {
   const isById = apiVersion >= TOPIC_ID_VERSION;
   if (topics === null) {
-    const fetched = await broker.groups.fetchOffsets(groupId, null);
+    const fetched = await broker.groups.fetchOffsets(groupId, null, AS_COMMITTED);
     const answered = fetched.error === null ? byTopic(fetched.offsets) : [];
     // A topic that is gone has no id: a request by id cannot mean it.
     const named = answered.map((topic) => ({ ...topic, topicId: topicIdOf(topic.name, fetched, broker) }));
@@ -72,7 +74,7 @@ async function groupResponse(
     const name = names[at];
     return name == null ? [] : partitionsOf(name, partitionIndexes);
   });
-  const fetched = await broker.groups.fetchOffsets(groupId, wanted);
+  const fetched = await broker.groups.fetchOffsets(groupId, wanted, AS_COMMITTED);
   if (fetched.error !== null) return { groupId, topics: [], errorCode: errorCodeOf(fetched.error) };
   let next = 0;
   const answered = topics.map(({ name, topicId, partitionIndexes }, at) => {

@@ -221,6 +221,12 @@ export const groupsScript: Script = {
       },
     },
     {
+      name: "commit negative offsets",
+      api: OFFSET_COMMIT,
+      request: (context) => commit(context, "reset", "", -1, [[0, -2, "earliest"], [1, -1, ""]]),
+    },
+    { name: "fetch negative offsets", api: OFFSET_FETCH, request: (context) => fetchOffsets(context, "reset", false) },
+    {
       name: "delete offsets of no group",
       api: OFFSET_DELETE,
       request: { GroupId: "nowhere", Topics: [{ Name: "grouped", Partitions: [{ PartitionIndex: 0 }] }] },
