@@ -41,7 +41,9 @@ export const describeClientQuotasHandler = defineHandler(describeClientQuotasApi
     if (fault !== null) return { throttleTimeMs: 0, ...fault, entries: null };
     const entries = quotas.filter((quota) => isFound(quota, components, strict)).map((quota) => ({
       entity: entityOf(quota),
-      values: Object.entries(quota.limits).map(([key, value]) => ({ key, value })),
+      values: Object.entries(quota.limits).map(([key, value]) => ({ key, value })).sort((a, b) =>
+        a.key < b.key ? -1 : 1
+      ),
     }));
     return { throttleTimeMs: 0, errorCode: KAFKA_ERRORS.NONE, errorMessage: "", entries };
   },
@@ -57,7 +59,9 @@ export const alterClientQuotasHandler = defineHandler(alterClientQuotasApi, {
     const checked = entries.map(changeOf);
     // Also where nothing is left to do: whether the caller may do this at all comes before what is wrong with it.
     await broker.access.alterQuotas(validateOnly ? [] : checked.filter((each) => "limits" in each));
-    const results = checked.map((each, at) => ({ ...("limits" in each ? NONE : each), entity: entries[at]!.entity }));
+    const results = checked.map((each, at) =>
+      "limits" in each ? { ...NONE, entity: entityOf(each) } : { ...each, entity: entries[at]!.entity }
+    );
     return { throttleTimeMs: 0, entries: results };
   },
   fail: ({ entries }, error) => ({ throttleTimeMs: 0, entries: entries.map(({ entity }) => ({ ...error, entity })) }),
@@ -74,12 +78,13 @@ function isFound(quota: Quota, components: readonly Component[], strict: boolean
   });
 }
 
+/** Lists the client id before the user, as Kafka does. */
 function entityOf(
   { user, clientId }: QuotaEntity,
 ): { readonly entityType: string; readonly entityName: string | null }[] {
   return [
-    ...(user === undefined ? [] : [{ entityType: USER, entityName: user }]),
     ...(clientId === undefined ? [] : [{ entityType: CLIENT_ID, entityName: clientId }]),
+    ...(user === undefined ? [] : [{ entityType: USER, entityName: user }]),
   ];
 }
 

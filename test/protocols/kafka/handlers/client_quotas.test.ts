@@ -41,7 +41,8 @@ test("quotas are found by their entities, strictly or with what else they have",
   await using session = await openAdminSession();
   const entities: readonly Entity[] = [
     { "user": "bob" },
-    { "user": "bob", "client-id": null },
+    // The comparison is sensitive to this order, which is Kafka's.
+    { "client-id": null, "user": "bob" },
     { "user": null },
     { "client-id": "a" },
   ];
