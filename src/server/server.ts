@@ -120,9 +120,9 @@ export async function startServer(
 /** Clients are told the address of `--cluster` that leads to this node. */
 function settingsOfNode(settings: Settings, { directory: { nodeId }, founders }: FormedNode): Settings {
   const peer = founders.find(({ id }) => id === nodeId)?.address;
-  if (peer === undefined || (isLoopbackHost(peer.host) && isLoopbackHost(settings.host))) {
-    return { ...settings, nodeId };
-  }
+  // A loopback IP is replaced by the bound address. The name localhost is kept: TLS clients verify the advertised host.
+  const isLoopbackIp = peer !== undefined && peer.host !== "localhost" && isLoopbackHost(peer.host);
+  if (peer === undefined || (isLoopbackIp && isLoopbackHost(settings.host))) return { ...settings, nodeId };
   return { ...settings, nodeId, advertise: settings.advertise ?? clientAddressOf(peer) };
 }
 

@@ -116,3 +116,10 @@ deepTest("in a cluster a listener names those of its name on the other nodes, an
     await Promise.all(servers.map((server) => server.stop(1_000)));
   }
 });
+
+deepTest("a node that --cluster lists as localhost advertises that name", async () => {
+  const [port] = await freeClusterPorts(platform.network, 1);
+  await using server = await open({ port, cluster: `localhost:${port}` });
+  await server.whenReady();
+  equal((await toldAt(server.binary))[0], `localhost:${port}`);
+});
