@@ -11,7 +11,7 @@ import { BufferPool } from "../bytes/buffer_pool.ts";
 import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../base/ids.ts";
 import type { ClusterMember } from "../cluster/cluster_member.ts";
 import type { MetadataLog } from "../cluster/metadata_log.ts";
-import { assertLeads } from "../cluster/offline_replica.ts";
+import { assertHasLog, assertLeads } from "../cluster/offline_replica.ts";
 import type { Replica } from "../cluster/replica.ts";
 import type { Address } from "../platform/network.ts";
 import type { Platform } from "../platform/platform.ts";
@@ -26,6 +26,7 @@ import type { BrokerApi, KeyedOutcome, ProduceOutcome, RoutedRecord } from "./br
 import type { ConfigEntry } from "./topics/config_entry.ts";
 import { describeBrokerConfig, describeTopicConfig } from "./topics/describe_config.ts";
 import { describeReplicas, describeTopic } from "./topics/describe_topic.ts";
+import { type BrokerConfigChange, DYNAMIC_BROKER_CONFIGS } from "./topics/dynamic_broker_configs.ts";
 import { Fetching } from "./fetch/fetching.ts";
 import { Groups } from "./groups/groups.ts";
 import type { GroupsApi } from "./groups/groups_api.ts";
@@ -83,6 +84,13 @@ import type {
   TopicPlan,
   WholeTopic,
 } from "./types.ts";
+
+const RAISE_MESSAGE_LIMIT = `set max.message.bytes above ${LIMITS.batchBytesMax}`;
+
+/** Version 0.2.0 does not cap max.message.bytes, and could write a batch that storage cannot read back. */
+function exceedsOldLimit(config: Readonly<Record<string, unknown>> | undefined): boolean {
+  return Number(config?.["max.message.bytes"]) > LIMITS.batchBytesMax;
+}
 
 export class Broker implements BrokerApi {
   readonly counters: BrokerCounters = noCounts();
@@ -303,7 +311,10 @@ export class Broker implements BrokerApi {
   }
 
   async describeProducers(topic: string, partition: PartitionId): Promise<readonly ProducerDescription[]> {
-    return this.#led(topic, partition).producers().map(({ producerId, epoch, batches }) => {
+    // As in Kafka, a follower reports its own producer state.
+    const replica = replicaOf(mustGet(this.#topics, topic), partition);
+    assertHasLog(replica);
+    return replica.producers().map(({ producerId, epoch, batches }) => {
       const { lastSequence, timestamp: lastTimestamp } = batches.at(-1)!;
       return { producerId, epoch, lastSequence, lastTimestamp };
     });
@@ -370,6 +381,7 @@ export class Broker implements BrokerApi {
   async createTopic(name: string, options: CreateTopicOptions = {}): Promise<WholeTopic> {
     this.#assertRunning();
     assertNotInternal(name);
+    if (exceedsOldLimit(options.config)) await this.#changes.assertUpgraded(RAISE_MESSAGE_LIMIT);
     await this.#counted(this.#changes.change("createTopic", [name, options], false));
     return await this.#changedTopic(name);
   }
@@ -393,6 +405,7 @@ export class Broker implements BrokerApi {
     this.#assertRunning();
     // With other partitions, groups would be looked for where they are not.
     if (change.partitions !== undefined) assertNotInternal(name);
+    if (exceedsOldLimit(change.config)) await this.#changes.assertUpgraded(RAISE_MESSAGE_LIMIT);
     await this.#counted(this.#changes.change("alterTopic", [name, change], false));
     this.#keyIndexes.removeUnwanted();
     return await this.#changedTopic(name);
@@ -444,16 +457,32 @@ export class Broker implements BrokerApi {
 
   describeTopicConfig(name: string): readonly ConfigEntry[] | null {
     const topic = this.#topics.get(name);
-    return topic === undefined ? null : this.describeConfig(topic.config);
+    if (topic === undefined) return null;
+    return isInternalTopic(name)
+      ? describeTopicConfig(topic.config, this.#topics.configDefaults)
+      : this.describeConfig(topic.config);
   }
 
   describeConfig(config: TopicConfig): readonly ConfigEntry[] {
-    return describeTopicConfig(config, this.#topics.configDefaults);
+    return describeTopicConfig(config, this.#topics.configDefaults, this.#topics.brokerConfigs);
   }
 
   describeBrokerConfig(): readonly ConfigEntry[] {
     const advertised = this.#node.port === 0 ? null : this.#node;
-    return describeBrokerConfig(this.#settings, { advertised, listens: this.#listens });
+    const endpoints = { advertised, listens: this.#listens, nodeCount: this.#member?.nodes.length ?? 1 };
+    return describeBrokerConfig(this.#settings, endpoints, this.#topics.brokerConfigs);
+  }
+
+  async alterBrokerConfig(change: BrokerConfigChange, { validateOnly = false } = {}): Promise<void> {
+    this.#assertRunning();
+    this.#topics.brokerConfigs.recordFor(change, this.#topics.configDefaults);
+    // Tools remove configs that were never set, such as replication throttles after a reassignment.
+    const isNoOp = !change.replacesConfig &&
+      !Object.keys(change.config).some((name) => DYNAMIC_BROKER_CONFIGS.has(name));
+    if (validateOnly || isNoOp) return;
+    await this.#changes.assertUpgraded("alter broker configs");
+    await this.#counted(this.#changes.change("alterBrokerConfig", [change], true));
+    await this.#calls.whenOthersKnow();
   }
 
   async describeLogDirectory(): Promise<LogDirectoryDescription> {
@@ -511,7 +540,9 @@ export class Broker implements BrokerApi {
   // -- Inside -------------------------------------------------------------------------------------------------------
 
   #described(topic: Topic): TopicDescription {
-    return describeTopic(topic, this.#settings.nodeId, this.#member?.view ?? null);
+    const description = describeTopic(topic, this.#settings.nodeId, this.#member?.view ?? null);
+    const inheritedConfig = this.#topics.brokerConfigs.inheritedBy(description.name);
+    return Object.keys(inheritedConfig).length === 0 ? description : { ...description, inheritedConfig };
   }
 
   async #closeTree(): Promise<void> {
@@ -524,6 +555,8 @@ export class Broker implements BrokerApi {
 
   async #changedTopic(name: string): Promise<WholeTopic> {
     await this.#topics.whenLed(name);
+    // The client may send its next Metadata request to any node. A slow node must not fail a committed change.
+    await this.#calls.callOthers("waitForLeaders", [name]);
     return await wholeTopic(this, this.#described(mustGet(this.#topics, name)));
   }
 

@@ -14,6 +14,7 @@ import type { KeysApi } from "./key_index/keys_api.ts";
 import type { AccessApi } from "./access/access_api.ts";
 import type { LatencyHistogram, StepTimes } from "./counters.ts";
 import type { PlacementApi } from "./placement/placement_api.ts";
+import type { BrokerConfigChange } from "./topics/dynamic_broker_configs.ts";
 import type { TopicConfig } from "./topics/topic_config.ts";
 import type {
   BrokerCounters,
@@ -197,6 +198,8 @@ export interface TopicsApi {
 export interface NodeApi {
   /** Every setting of this broker that is true, sorted by name. */
   describeBrokerConfig(): readonly ConfigEntry[];
+  /** Alters dynamic broker configs. Throws `invalid_request` for a read-only config or an invalid value. */
+  alterBrokerConfig(change: BrokerConfigChange, options?: { readonly validateOnly?: boolean }): Promise<void>;
   describeLogDirectory(): Promise<LogDirectoryDescription>;
   /** False until recovery is done and after a stop began. */
   readonly isReady: boolean;

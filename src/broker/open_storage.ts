@@ -17,6 +17,7 @@ import { Access } from "./access/access.ts";
 import { MetadataTables } from "./metadata_tables.ts";
 import { ClusterNodes } from "./placement/cluster_nodes.ts";
 import { ProducerIds } from "./produce/producer_ids.ts";
+import { DynamicBrokerConfigs } from "./topics/dynamic_broker_configs.ts";
 import { LocalPartitions } from "./topics/local_partitions.ts";
 import { isInBucket } from "./topics/remote_storage.ts";
 import { TopicChanges } from "./topics/topic_changes.ts";
@@ -82,11 +83,12 @@ export async function openStorage(
     };
     const nodes = member === null ? null : new ClusterNodes({ member, metadata });
     const table = new TopicTable(member?.founders[0]?.id);
-    const parts = { ...node, ...told, store, table, metadata, partitionsDefault, configDefaults };
+    const brokerConfigs = new DynamicBrokerConfigs(settings.nodeId);
+    const parts = { ...node, ...told, store, table, metadata, partitionsDefault, configDefaults, brokerConfigs };
     const [local, changes] = [new LocalPartitions(parts), new TopicChanges(parts)];
     const controller = new TopicController({ metadata, local, changes, isAlone: member === null });
     topics = new Topics({ ...parts, local, changes, controller });
-    const tables = new MetadataTables({ table, producerIds, access, nodes });
+    const tables = new MetadataTables({ table, producerIds, access, nodes, brokerConfigs });
     await metadata.follow((records) => {
       tables.apply(records);
       local.follow();

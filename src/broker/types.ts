@@ -197,8 +197,10 @@ export interface PartitionState {
 export interface TopicDescription {
   readonly name: string;
   readonly topicId: string;
-  /** Settings that differ from the defaults, Kafka's names, values as strings. */
+  /** The configs that are set on the topic, with Kafka's names and string values. */
   readonly config: Readonly<Record<string, string>>;
+  /** Defaults from dynamic broker configs, which `config` overrides. Absent if there are none. */
+  readonly inheritedConfig?: Readonly<Record<string, string>>;
   readonly partitions: readonly PartitionDescription[];
 }
 

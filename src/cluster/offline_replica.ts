@@ -120,3 +120,8 @@ export function assertLeads(replica: Replica): void {
   if (replica.isLeader) return;
   throw replica instanceof ReplicaWithoutLog ? replica.refusal : notLeader(replica);
 }
+
+/** Throws `not_leader` if this node has no replica of the partition, or the storage error if its replica is offline. */
+export function assertHasLog(replica: Replica): void {
+  if (replica instanceof ReplicaWithoutLog) throw replica.refusal;
+}

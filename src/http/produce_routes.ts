@@ -181,8 +181,12 @@ function doneKeysOf(exchange: Exchange): readonly string[] {
 
 /** One value may be as large as the topic takes it: the broker counts exactly, with the batch around it. */
 function rawBound(app: HttpAppContext, topic: string): BodyBound {
-  const bytesMax = app.broker.describeTopic(topic)?.config["max.message.bytes"] ?? LIMITS.batchBytesDefaultMax;
-  return { bytesMax: Number(bytesMax), name: `max.message.bytes of topic ${topic}` };
+  const description = app.broker.describeTopic(topic);
+  const configured = description === null
+    ? app.broker.describeConfig({}).find(({ name }) => name === "max.message.bytes")?.value
+    : description.config["max.message.bytes"] ?? description.inheritedConfig?.["max.message.bytes"];
+  const bytesMax = Math.min(Number(configured ?? LIMITS.batchBytesDefaultMax), LIMITS.batchBytesMax);
+  return { bytesMax, name: `max.message.bytes of topic ${topic}` };
 }
 
 /** What the parameter `headers` lists. */

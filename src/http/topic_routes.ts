@@ -143,7 +143,7 @@ function differenceBetween(app: HttpAppContext, existing: TopicDescription, want
     return `it has ${replicas} replicas, not ${wanted.replicas}`;
   }
   if (wanted.config === undefined) return null;
-  // A setting that says the default is the same as none. The broker checks the lower bounds.
+  // Compare effective values, so that an explicit default equals an absent config. The broker checks the lower bounds.
   const durability = app.durability === "os" || app.durability === "interval" ? app.durability : "fsync";
   const defaults = app.broker.describeConfig({});
   const engine = defaults.find(({ name }) => name === "storage.engine")?.value === "lsm" ? "lsm" : "log";
@@ -152,7 +152,10 @@ function differenceBetween(app: HttpAppContext, existing: TopicDescription, want
     const [is, should] = [existing.config[name], config[name]];
     // A broker with a bucket sets this one by itself.
     if (name === REMOTE_STORAGE && (should === undefined || should === String(isInBucket(existing)))) continue;
-    if (is !== should) return `its ${name} is ${is ?? "the default"}, not ${should ?? "the default"}`;
+    const fallback = defaults.find((entry) => entry.name === name)?.value;
+    if ((is ?? fallback) !== (should ?? fallback)) {
+      return `its ${name} is ${is ?? "the default"}, not ${should ?? "the default"}`;
+    }
   }
   return null;
 }

@@ -97,6 +97,15 @@ test("a restore has settings, records and offsets; a group that was further goes
   }
 });
 
+test("restore keeps the retention that a topic inherited from a dynamic broker config", async () => {
+  const world = await LoneWorld.with("a");
+  const config = { "log.retention.ms": "-1" };
+  await world.done(world.broker.alterBrokerConfig({ node: null, config, replacesConfig: false }));
+  await world.pass(3_000);
+  await world.restart({ restore: true }, new FaultyDisk());
+  assert.equal(world.broker.describeTopic("orders")!.config["retention.ms"], "-1");
+});
+
 deepTest("retention is about the whole log, and objects without a manifest go after a day", async () => {
   const world = await LoneWorld.with("a", "b", "c");
   const sweepAfter = async (durationMs: number): Promise<number> => {

@@ -8,6 +8,7 @@ import type { GroupsApi } from "../../src/broker/groups/groups_api.ts";
 import type { PlacementApi } from "../../src/broker/placement/placement_api.ts";
 import type { BrokerApi, KeyedOutcome, ProduceOutcome, RoutedRecord } from "../../src/broker/broker_api.ts";
 import type { KeyIndexProgress, KeyLookup, KeyLookupRequest, KeysApi } from "../../src/broker/key_index/keys_api.ts";
+import { describeTopicConfig } from "../../src/broker/topics/describe_config.ts";
 import { wholeTopic } from "../../src/broker/topics/whole_topic.ts";
 import { LatencyHistogram, StepTimes } from "../../src/broker/counters.ts";
 import { noCounts } from "../../src/broker/counters.ts";
@@ -417,9 +418,11 @@ export class FakeBroker implements BrokerApi {
     return null;
   }
 
-  describeConfig(): [] {
-    return [];
+  describeConfig(config: Readonly<Record<string, string>>): ReturnType<BrokerApi["describeConfig"]> {
+    return describeTopicConfig(config, { durability: "fsync", engine: "log", segmentBytesMin: 1 });
   }
+
+  async alterBrokerConfig(): Promise<void> {}
 
   describeBrokerConfig(): [] {
     return [];

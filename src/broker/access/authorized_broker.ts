@@ -15,6 +15,7 @@ import type { GroupsApi } from "../groups/groups_api.ts";
 import type { KeyIndexProgress, KeyLookup, KeyLookupRequest, KeysApi } from "../key_index/keys_api.ts";
 import type { PlacementApi } from "../placement/placement_api.ts";
 import type { ConfigEntry } from "../topics/config_entry.ts";
+import type { BrokerConfigChange } from "../topics/dynamic_broker_configs.ts";
 import type { TopicConfig } from "../topics/topic_config.ts";
 import type {
   BrokerCounters,
@@ -293,6 +294,11 @@ export class AuthorizedBroker implements BrokerApi {
   describeBrokerConfig(): readonly ConfigEntry[] {
     this.#needCluster("describe_configs");
     return this.#broker.describeBrokerConfig();
+  }
+
+  async alterBrokerConfig(change: BrokerConfigChange, options?: { readonly validateOnly?: boolean }): Promise<void> {
+    this.#needCluster("alter_configs");
+    await this.#broker.alterBrokerConfig(change, options);
   }
 
   async describeLogDirectory(): Promise<LogDirectoryDescription> {

@@ -181,7 +181,8 @@ export class Producing {
   #settingsOfNew(name: string): TopicSettings {
     assertTopicName(name);
     if (!this.#options.autoCreate) throw new SentinelError("unknown_topic", `The topic ${name} does not exist`);
-    return topicSettings({}, this.#options.topics.configDefaults);
+    const { brokerConfigs, configDefaults } = this.#options.topics;
+    return topicSettings(brokerConfigs.inheritedBy(name), configDefaults);
   }
 
   /** Sorts records by partition; those of one call without key and partition stay together. */

@@ -1,3 +1,4 @@
+import { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { MetadataLog } from "../../cluster/metadata_log.ts";
@@ -34,6 +35,16 @@ export class MetadataChanges {
     const { calls, metadata } = this.#options;
     const controller = { of: "The cluster", node: (): NodeId | null => metadata.controller };
     return calls.ask(controller, method, args, { isRepeatable });
+  }
+
+  /** Rejects a change that a node of version 0.2.0 would mishandle, unless every node that is up is newer. */
+  async assertUpgraded(action: string): Promise<void> {
+    const [failure] = await this.#options.calls.callOthers("probeUpgraded", []);
+    if (failure === undefined) return;
+    const { node, error } = failure;
+    throw error instanceof SentinelError && error.code === "unsupported_version"
+      ? new SentinelError("invalid_request", `Cannot ${action}: node ${node} runs an older version. Upgrade it first`)
+      : new SentinelError("timed_out", `Cannot ${action}: node ${node} did not report its version. Retry shortly`);
   }
 
   /** A newcomer asks again by itself, and says meanwhile what it was told. */

@@ -133,11 +133,22 @@ export class NodeCalls {
 
   /** Resolves when the nodes that are up know the metadata as far as this one, or after `metadataLagMsMax`. */
   async whenOthersKnow(): Promise<void> {
-    const others = this.#options.view?.nodes.filter(({ id }) => id !== this.node) ?? [];
     // No question is answered before that, and this one costs nothing.
-    await Promise.all(
-      others.map(({ id }) => this.call(id, "ownPartitions", [[]], LIMITS.metadataLagMsMax).result.catch(() => {})),
+    await this.callOthers("ownPartitions", [[]]);
+  }
+
+  /** Calls every other node that is up, waiting `metadataLagMsMax` at most. Returns the calls that failed. */
+  async callOthers<Method extends MethodName>(
+    method: Method,
+    args: Arguments<Method>,
+  ): Promise<{ readonly node: NodeId; readonly error: unknown }[]> {
+    const others = this.#options.view?.nodes.filter(({ id }) => id !== this.node) ?? [];
+    const failures = await Promise.all(
+      others.map(({ id: node }) =>
+        this.call(node, method, args, LIMITS.metadataLagMsMax).result.then(() => [], (error) => [{ node, error }])
+      ),
     );
+    return failures.flat();
   }
 
   /** `not_leader`, with the nodes that are down. */
@@ -220,6 +231,7 @@ const CHANGES: ReadonlySet<MethodName> = new Set<MethodName>([
   "getOrCreateTopic",
   "deleteTopic",
   "alterTopic",
+  "alterBrokerConfig",
   "reassign",
   "removeNode",
   "createToken",

@@ -23,6 +23,7 @@ import type { NodeKeeper } from "../placement/node_keeper.ts";
 import type { PreferredElection, ReplicaTrouble } from "../placement/placement_api.ts";
 import type { ProducerIds } from "../produce/producer_ids.ts";
 import { describeTroubles } from "../topics/describe_topic.ts";
+import type { BrokerConfigChange } from "../topics/dynamic_broker_configs.ts";
 import { mustGet, type Topics, type WantedMove } from "../topics/topics.ts";
 import type {
   CreateTopicOptions,
@@ -212,6 +213,16 @@ export class NodeService {
     return this.#options.broker.groups.leases.retryDeadLetters(groupId, topic);
   }
 
+  // -- Any node -------------------------------------------------------------------------------------------------------
+
+  /** Resolves when this node knows a leader for every partition of the topic, or after a timeout. */
+  async waitForLeaders(topic: string): Promise<void> {
+    await this.#options.topics.whenLed(topic);
+  }
+
+  /** Does nothing. A node of version 0.2.0 lacks this method and responds with `unsupported_version`. */
+  probeUpgraded(): void {}
+
   // -- The controller -------------------------------------------------------------------------------------------------
 
   /** Does nothing. Afterwards the calling node knows all earlier changes. `isConfirmed`: no deposed controller answers. */
@@ -238,6 +249,11 @@ export class NodeService {
 
   async alterTopic(name: string, change: TopicChange): Promise<void> {
     await this.#options.topics.controller.alter(name, change);
+  }
+
+  async alterBrokerConfig(change: BrokerConfigChange): Promise<void> {
+    const { controller, brokerConfigs, configDefaults } = this.#options.topics;
+    await controller.alterBrokerConfig(() => brokerConfigs.recordFor(change, configDefaults));
   }
 
   async reassign(topic: string, wanted: readonly WantedMove[]): Promise<void> {

@@ -23,6 +23,7 @@ import { FirstBatches } from "../produce/first_batches.ts";
 import { TopicTurns } from "../produce/produce_turns.ts";
 import { isOffsetMismatch, type Producing } from "../produce/producing.ts";
 import type { ConfigEntry } from "../topics/config_entry.ts";
+import type { BrokerConfigChange } from "../topics/dynamic_broker_configs.ts";
 import type { TopicConfig } from "../topics/topic_config.ts";
 import type { Topic, Topics } from "../topics/topics.ts";
 import { wholeTopic } from "../topics/whole_topic.ts";
@@ -294,6 +295,10 @@ export class RoutedBroker implements BrokerApi, Leaders {
 
   describeBrokerConfig(): readonly ConfigEntry[] {
     return this.#broker.describeBrokerConfig();
+  }
+
+  alterBrokerConfig(change: BrokerConfigChange, options?: { readonly validateOnly?: boolean }): Promise<void> {
+    return this.#broker.alterBrokerConfig(change, options);
   }
 
   describeLogDirectory(): Promise<LogDirectoryDescription> {

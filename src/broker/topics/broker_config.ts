@@ -7,10 +7,13 @@ import { nameOf, optionDetails } from "../../base/option.ts";
 import { SETTINGS, type Settings } from "../../base/settings.ts";
 import { type Address, formatAddress, type NamedAddress } from "../../base/address.ts";
 import type { ConfigType } from "./config_entry.ts";
+import { REPLICAS_DEFAULT, safeReplicas } from "./replica_count.ts";
 import { OFFSETS_TOPIC_CONFIG } from "../coordinator/internal_topics.ts";
 
 /** Where a broker listens, and what clients are told; null before it listens. */
 export interface BrokerAddresses {
+  /** Nodes of the cluster, up or down. Default 1. */
+  readonly nodeCount?: number;
   readonly listens: Address | null;
   readonly advertised: (Address & { readonly listeners?: readonly NamedAddress[] }) | null;
 }
@@ -41,13 +44,15 @@ export function brokerSettingRows(
   addresses: BrokerAddresses,
   limits: typeof LIMITS,
 ): BrokerSettingRow[] {
+  // Debezium, among others, reads the default replication factor to create its own topics.
+  const replicas = String(Math.min(REPLICAS_DEFAULT, safeReplicas(addresses.nodeCount ?? 1)));
   const rows: readonly Row[] = [
     ...optionRows(settings),
     ...processRows(settings, addresses, limits),
-    ...topicRows(limits),
+    ...topicRows(limits, replicas),
     ...logRows(),
     ...compactionRows(settings),
-    ...coordinatorRows(settings, limits),
+    ...coordinatorRows(settings, limits, replicas),
   ];
   return rows.map(([name, type, value, kafkaDefault, documentation]) => ({
     name,
@@ -111,10 +116,10 @@ function listenersOf(first: Address | null, named: readonly NamedAddress[]): str
   return [{ ...first, name: "PLAINTEXT" }, ...named].map((each) => `${each.name}://${formatAddress(each)}`).join(",");
 }
 
-function topicRows(limits: typeof LIMITS): Row[] {
+function topicRows(limits: typeof LIMITS, replicas: string): Row[] {
   return [
     ["delete.topic.enable", "boolean", "true", "true", "Whether topics can be deleted"],
-    ["default.replication.factor", "int", "1", "1", "Replicas of a new topic"],
+    ["default.replication.factor", "int", replicas, "1", "Replicas of a new topic"],
     ["min.insync.replicas", "int", "1", "1", "Replicas that must have a record before acks=all is answered"],
     ["message.max.bytes", "int", String(limits.batchBytesDefaultMax), "1048588", "The largest record batch"],
     ["compression.type", "string", "producer", "producer", "The codec of stored batches"],
@@ -137,11 +142,11 @@ function logRows(): Row[] {
     ["log.retention.bytes", "long", "-1", "-1", "Bytes of a partition that are kept"],
     ["log.retention.hours", "int", "168", "168", "How long records are kept"],
     ["log.retention.minutes", "int", null, null, "The same in minutes; not set"],
-    ["log.retention.ms", "long", null, null, "The same in milliseconds; not set"],
+    ["log.retention.ms", "long", null, null, "The same in milliseconds; takes precedence"],
     ["log.roll.hours", "int", "168", "168", "Span of time after which a segment is sealed"],
-    ["log.roll.ms", "long", null, null, "The same in milliseconds; not set"],
+    ["log.roll.ms", "long", null, null, "The same in milliseconds; takes precedence"],
     ["log.roll.jitter.hours", "int", "0", "0", "Random time by which segments are sealed earlier"],
-    ["log.roll.jitter.ms", "long", null, null, "The same in milliseconds; not set"],
+    ["log.roll.jitter.ms", "long", null, null, "The same in milliseconds; takes precedence"],
     ["log.segment.bytes", "int", String(1024 ** 3), "1073741824", "Size at which a segment is sealed"],
     ["log.local.retention.bytes", "long", "-2", "-2", "Bytes kept here of a topic in tiers"],
     ["log.local.retention.ms", "long", "-2", "-2", "Time kept here of a topic in tiers"],
@@ -165,7 +170,7 @@ function compactionRows({ compactionCheckMs }: Settings): Row[] {
   ];
 }
 
-function coordinatorRows({ offsetsExpiryCheckMs }: Settings, limits: typeof LIMITS): Row[] {
+function coordinatorRows({ offsetsExpiryCheckMs }: Settings, limits: typeof LIMITS, replicas: string): Row[] {
   const metadataBytesMax = String(limits.offsetMetadataBytesMax);
   const expirationMs = String(limits.producerIdExpirationMs);
   const segmentBytes = OFFSETS_TOPIC_CONFIG["segment.bytes"]!;
@@ -178,7 +183,7 @@ function coordinatorRows({ offsetsExpiryCheckMs }: Settings, limits: typeof LIMI
       "600000",
       "How often old offsets are looked for",
     ],
-    ["offsets.topic.replication.factor", "short", "1", "3", "Replicas of the offsets topic"],
+    ["offsets.topic.replication.factor", "short", replicas, "3", "Replicas of the offsets topic"],
     ["offsets.topic.segment.bytes", "int", segmentBytes, "104857600", "Segments of the offsets topic"],
     ["producer.id.expiration.ms", "int", expirationMs, "86400000", "A silent producer is forgotten"],
   ];

@@ -4,10 +4,11 @@
 export type ConfigType = "boolean" | "string" | "int" | "short" | "long" | "double" | "list";
 
 /**
- * Where a value comes from. `topic`: set on the topic; `static-broker`: how this broker was started or built;
+ * Where a value comes from. `topic`: set on the topic; `dynamic-broker`, `dynamic-cluster`: set at runtime for this
+ * node or for all nodes; `static-broker`: how this broker was started or built;
  * `default`: Kafka's own default, which is also ours.
  */
-export type ConfigSource = "topic" | "static-broker" | "default";
+export type ConfigSource = "topic" | "dynamic-broker" | "dynamic-cluster" | "static-broker" | "default";
 
 /** A place that a value could come from, with what it says there. */
 export interface ConfigSynonym {

@@ -15,6 +15,7 @@ import type { Clock } from "../../platform/clock.ts";
 import { inParallel } from "../../storage/in_parallel.ts";
 import { Turns } from "../../storage/turns.ts";
 import { isDone, partitionsOf, ReplicaFiles, type ReplicaFilesOptions, storageError } from "./replica_files.ts";
+import type { DynamicBrokerConfigs } from "./dynamic_broker_configs.ts";
 import { shownConfig } from "./storage_engine.ts";
 import { type TopicConfigDefaults, type TopicSettings, topicSettings } from "./topic_config.ts";
 import type { TopicEntry } from "./topic_table.ts";
@@ -23,6 +24,7 @@ import type { OpenReport, Topic } from "./topics.ts";
 export interface LocalPartitionsOptions extends ReplicaFilesOptions {
   readonly clock: Clock;
   readonly configDefaults: TopicConfigDefaults;
+  readonly brokerConfigs: DynamicBrokerConfigs;
   /** Something was set aside after the start. */
   readonly onError?: (error: SentinelError) => void;
 }
@@ -215,8 +217,9 @@ export class LocalPartitions {
     return new RemoteReplica(name, partition, () => this.#options.member?.view.leaderOf(topicId, partition) ?? null);
   }
 
-  #settingsOf({ config }: TopicEntry): TopicSettings {
-    return topicSettings(config, this.#options.configDefaults);
+  #settingsOf({ name, config }: TopicEntry): TopicSettings {
+    const { brokerConfigs, configDefaults } = this.#options;
+    return topicSettings({ ...brokerConfigs.inheritedBy(name), ...config }, configDefaults);
   }
 
   // -- Files, in turn -------------------------------------------------------------------------------------------------

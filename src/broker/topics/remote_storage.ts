@@ -31,7 +31,10 @@ export function withRemoteStorage(
     throw new SentinelError("invalid_config", detail, { errors: [{ pointer: `/config/${REMOTE_STORAGE}`, detail }] });
   };
   const obstacle = bucketObstacle(after);
-  const value = after.config[REMOTE_STORAGE] ?? before[REMOTE_STORAGE] ?? (hasBucket && !obstacle ? "true" : null);
+  // Without tiered storage, "false" is an ordinary override that can be removed again.
+  const isSticky = hasBucket || isInBucket({ config: before }) || before[DELETE_ON_DISABLE] === "true";
+  const previous = isSticky ? before[REMOTE_STORAGE] : undefined;
+  const value = after.config[REMOTE_STORAGE] ?? previous ?? (hasBucket && !obstacle ? "true" : null);
   if (value === null) return after;
   const config: Record<string, string> = { ...after.config, [REMOTE_STORAGE]: value };
   if (value === "true" && obstacle !== null) refuse(`cannot have ${obstacle} and be in a bucket`);

@@ -21,7 +21,7 @@ export function storedSettings(normalized: TopicConfig, { engine }: TopicConfigD
   return { engine: named as StorageEngine, config };
 }
 
-/** The settings of a topic that are not this broker's defaults. */
+/** A topic's explicit configs, plus its engine if that is not this broker's default. */
 export function shownConfig({ engine, config }: StoredSettings, defaults: TopicConfigDefaults): TopicConfig {
   return engine === defaults.engine ? config : { ...config, [SETTING]: engine };
 }

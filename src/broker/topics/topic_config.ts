@@ -4,6 +4,7 @@
  * which its tools' users know.
  */
 import { SentinelError } from "../../base/errors.ts";
+import { LIMITS } from "../../base/limits.ts";
 import type { StorageEngine } from "../../cluster/partition_store.ts";
 import type { Durability } from "../../cluster/commit_rule.ts";
 import type { ReplicaSettings } from "../../cluster/replica.ts";
@@ -14,7 +15,7 @@ import { isInBucket, REMOTE_STORAGE } from "./remote_storage.ts";
 import { INT32_MAX, INT32_MIN, INT64_MAX, INT64_MIN, TOPIC_SETTINGS, topicSettingRow } from "./topic_settings.ts";
 import type { SettingRow, SettingType, TopicSettingName } from "./topic_settings.ts";
 
-/** Settings that are not the default. */
+/** The configs that are set explicitly, even if to their default value. */
 export type TopicConfig = Readonly<Record<string, string>>;
 
 /** What the broker itself decides where a topic says nothing. */
@@ -79,6 +80,7 @@ export function topicSettingFault(name: string, value: string, defaults: TopicCo
     case "choice":
       return choiceFault(name, value, type);
     case "list": {
+      if (value.trim() === "") return null;
       const wrong = listOf(value).find((item) => !type.values.includes(item));
       return wrong === undefined ? null : `${badValue(name, wrong)}: String must be one of: ${type.values.join(", ")}`;
     }
@@ -159,12 +161,12 @@ function ratioOf(value: string): number | null {
   return /^[+-]?(\d{1,40}(\.\d{0,40})?|\.\d{1,40})(e[+-]?\d{1,3})?$/i.test(text) ? Number(text) : null;
 }
 
-/** A list's items; one that is empty has an item that no setting allows. */
+/** A list's items. An empty string yields one empty item, which matches no allowed value. */
 function listOf(value: string): string[] {
   return value.split(",").map((item) => item.trim());
 }
 
-/** Checks settings and drops those that are the default. Fails with `invalid_config`, one fault for each bad setting. */
+/** Validates configs and converts their values to canonical form. Fails with `invalid_config`, one fault for each bad setting. */
 export function normalizeTopicConfig(
   config: Readonly<Record<string, string>>,
   defaults: TopicConfigDefaults,
@@ -176,10 +178,7 @@ export function normalizeTopicConfig(
     if (fault !== null) {
       faults.push({ pointer: `/config/${name.replaceAll("~", "~0").replaceAll("/", "~1")}`, detail: fault });
     } else {
-      const written = canonical(name as TopicSettingName, value);
-      // With a bucket, to say no is not the same as to say nothing.
-      const isChoice = name === REMOTE_STORAGE && defaults.hasBucket;
-      if (isChoice || written !== defaultOf(name as TopicSettingName, defaults)) kept[name] = written;
+      kept[name] = canonical(name as TopicSettingName, value);
     }
   }
   if (faults.length === 0) faults.push(...lagFaults(kept), ...flushFaults(kept, defaults));
@@ -209,7 +208,9 @@ function lagFaults(config: TopicConfig): { pointer: string; detail: string }[] {
 function flushFaults(config: TopicConfig, defaults: TopicConfigDefaults): { pointer: string; detail: string }[] {
   const durability = config["durability"] ?? defaults.durability;
   if (durability === "fsync") return [];
-  return ["flush.messages", "flush.ms"].filter((name) => config[name] !== undefined).map((name) => ({
+  const requestsSync = (name: TopicSettingName): boolean =>
+    name in config && config[name] !== defaultOf(name, defaults);
+  return (["flush.messages", "flush.ms"] as const).filter(requestsSync).map((name) => ({
     pointer: `/config/${name}`,
     detail: `${badValue(name, config[name]!)}: The topic's durability is ${durability}, with which nothing is synced ` +
       `for ${name}; set durability=fsync or leave ${name} out`,
@@ -241,7 +242,7 @@ export function topicSettings(config: TopicConfig, defaults: TopicConfigDefaults
   const log = logSettings(number, isCompacted, policies.includes("delete"));
   const hasLevel = codec === "gzip" || codec === "zstd";
   return {
-    batchBytesMax: number("max.message.bytes"),
+    batchBytesMax: log.batchBytesMax,
     isCompacted,
     codec: codec as TopicSettings["codec"],
     codecLevel: hasLevel ? number(`compression.${codec}.level`) : undefined,
@@ -275,7 +276,8 @@ function logSettings(
     indexIntervalBytes: number("index.interval.bytes"),
     retentionMs: isDeleted ? number("retention.ms") : -1,
     retentionBytes: isDeleted ? number("retention.bytes") : -1,
-    batchBytesMax: number("max.message.bytes"),
+    // As with Kafka's socket.request.max.bytes, a topic may allow more than the broker can accept.
+    batchBytesMax: Math.min(number("max.message.bytes"), LIMITS.batchBytesMax),
   };
   if (!isCompacted) return settings;
   const compaction = {
@@ -288,7 +290,7 @@ function logSettings(
 }
 
 /** One way to write each value: `007` is 7, and must be found equal to it. */
-function canonical(name: TopicSettingName, value: string): string {
+export function canonical(name: TopicSettingName, value: string): string {
   switch (TOPIC_SETTINGS[name].type.kind) {
     case "integer":
       return String(integerOf(value));

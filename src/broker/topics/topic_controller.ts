@@ -91,6 +91,12 @@ export class TopicController {
     return this.#assign(name, ({ entry }) => this.#options.changes.finishedMoves(entry, finished));
   }
 
+  /** Commits the broker config record that `decide` derives from the current metadata. */
+  alterBrokerConfig(decide: () => MetadataRecord): Promise<void> {
+    // No topic has the empty name, so these changes queue only behind each other.
+    return this.#inTurn("", () => this.#commit(decide));
+  }
+
   /** Resolves when the changes that were asked for so far have ended. */
   whenIdle(): Promise<void> {
     return this.#turns.whenAllDone();

@@ -9,9 +9,10 @@
  *   Kafka Streams copy settings from topic to topic, so that a setting without effect here is accepted, kept and
  *   described when the broker already does more than it asks for. A setting is refused only when it would be a false
  *   promise: a bucket that is not there, or `flush.messages` where nothing is synced before an acknowledgement.
- * - A broker's settings are how it was started: those that are true are listed, all read-only
- *   (`broker/topics/broker_config.ts`). Changing one is refused as Kafka refuses what is not dynamic.
- * - A setting that is set to its default is not kept, so that it is told as the default; a number is told in one form.
+ * - Broker configs are listed in `broker/topics/broker_config.ts`. Those that are defaults of topic configs can be
+ *   altered at runtime (`broker/topics/dynamic_broker_configs.ts`); the others are read-only.
+ * - A config that is explicitly set to its default value is stored and reported as a topic override, as in Kafka.
+ *   Values are stored in canonical form.
  * - An administrative request without time is not begun; one whose time is over is answered, and its work goes on.
  * - Without a secret, ACLs, SCRAM users and SASL are answered as what is disabled: clients that do not ask for
  *   ApiVersions first would lose their connection and try again for ever. What would be neither true nor useful to a
@@ -27,7 +28,7 @@ export type SettingType =
   | { readonly kind: "integer"; readonly min: number; readonly max: number }
   | { readonly kind: "ratio" }
   | { readonly kind: "boolean" }
-  /** One or more of the values, with commas. */
+  /** Zero or more of the values, with commas. */
   | { readonly kind: "list"; readonly values: readonly string[] }
   /** `PARTITION:BROKER` with commas, `*` for all, or nothing. */
   | { readonly kind: "replicas" }
@@ -159,10 +160,10 @@ export const TOPIC_SETTINGS = {
     documentation: "How long a record of a compacted topic may stay uncompacted",
   },
   "max.message.bytes": {
-    type: int(0, LIMITS.batchBytesMax),
+    type: int(0),
     default: String(LIMITS.batchBytesDefaultMax),
     brokerName: "message.max.bytes",
-    documentation: "The largest record batch that is accepted",
+    documentation: "The largest record batch that is accepted; values above 64 MiB count as 64 MiB",
   },
   "message.timestamp.after.max.ms": {
     type: long(0),
@@ -226,10 +227,10 @@ export const TOPIC_SETTINGS = {
     documentation: "Keeps the log's past in the bucket; a broker with --bucket sets it, one without refuses it",
   },
   "retention.bytes": {
-    type: long(-1),
+    type: long(Number(INT64_MIN)),
     default: "-1",
     brokerName: "log.retention.bytes",
-    documentation: "Bytes of a partition that are kept; -1 without bound",
+    documentation: "Bytes of a partition that are kept; a negative value means no limit",
   },
   "retention.ms": {
     type: long(-1),

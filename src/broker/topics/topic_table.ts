@@ -96,6 +96,11 @@ export class TopicTable {
     return changed;
   }
 
+  /** Marks every topic as changed, because the defaults that topics inherit have changed. */
+  markAllChanged(): void {
+    for (const name of this.#byName.keys()) this.#changed.add(name);
+  }
+
   /** Sorted by name. */
   names(): string[] {
     return [...this.#byName.keys()].sort((left, right) => (left < right ? -1 : left > right ? 1 : 0));
@@ -124,7 +129,7 @@ export class TopicTable {
   apply(record: MetadataRecord): void {
     switch (record.type) {
       case "snapshot":
-        for (const name of this.#byName.keys()) this.#changed.add(name);
+        this.markAllChanged();
         this.#byName.clear();
         this.#nameById.clear();
         this.#twins.clear();

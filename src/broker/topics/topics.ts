@@ -8,6 +8,7 @@ import type { NodeId, PartitionId } from "../../base/ids.ts";
 import type { Replica } from "../../cluster/replica.ts";
 import type { Scrubbing } from "../../storage/scrubbing.ts";
 import type { CreateTopicOptions } from "../types.ts";
+import type { DynamicBrokerConfigs } from "./dynamic_broker_configs.ts";
 import type { LocalPartitions, LocalPartitionsOptions } from "./local_partitions.ts";
 import type { TopicChanges, TopicChangesOptions } from "./topic_changes.ts";
 import type { TopicConfig, TopicConfigDefaults, TopicSettings } from "./topic_config.ts";
@@ -18,13 +19,14 @@ import { whenAllLed } from "./when_all_led.ts";
 /** A topic that is there, with its replicas. */
 export interface Topic {
   readonly entry: TopicEntry;
-  /** The settings that differ from this broker's defaults. */
+  /** The configs that are set on the topic itself. */
   readonly config: TopicConfig;
   readonly settings: TopicSettings;
   readonly replicas: readonly Replica[];
 }
 
-export interface TopicsOptions extends TopicChangesOptions, Pick<LocalPartitionsOptions, "metadata" | "clock"> {
+export interface TopicsOptions
+  extends TopicChangesOptions, Pick<LocalPartitionsOptions, "metadata" | "clock" | "brokerConfigs"> {
   readonly local: LocalPartitions;
   readonly changes: TopicChanges;
   readonly controller: TopicController;
@@ -127,6 +129,10 @@ export class Topics {
 
   get configDefaults(): TopicConfigDefaults {
     return this.#options.configDefaults;
+  }
+
+  get brokerConfigs(): DynamicBrokerConfigs {
+    return this.#options.brokerConfigs;
   }
 
   /** Whether the files of all topics are as the table says. */

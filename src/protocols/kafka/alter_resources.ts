@@ -1,6 +1,6 @@
 /**
  * What AlterConfigs and IncrementalAlterConfigs have in common: which resources have settings that can be changed, and
- * how each is answered. Only topics have any: the broker's are how it was started. Faults in Kafka's order and words
+ * how each is answered. Topics and brokers have such configs. Errors follow Kafka's order and wording
  * (ConfigAdminManager, ConfigurationControlManager).
  */
 import type { TopicChange } from "../../broker/types.ts";
@@ -27,9 +27,8 @@ export interface ConfigChangeRules<Resource extends AlteredResource> {
   needsValue(config: Resource["configs"][number]): boolean;
   /** What is wrong with the changes themselves, before anyone asks whether there is such a topic. */
   fault(resource: Resource): Fault | null;
-  /** Names of a broker's settings that would change. */
-  brokerChanges(resource: Resource): readonly string[];
-  topicChange(resource: Resource): TopicChange;
+  /** The requested config changes, in the same form for topics and brokers. */
+  change(resource: Resource): TopicChange;
 }
 
 export interface ResourceAnswer extends Fault {
@@ -72,9 +71,9 @@ async function alterResource<Resource extends AlteredResource>(
   if (nulls.length > 0) return invalid(`Null value not supported for : ${nulls.join(", ")}`);
   if (resourceType === RESOURCE_TYPES.topic) {
     return rules.fault(resource) ??
-      await alterTopic(resource.resourceName, rules.topicChange(resource), rules, context);
+      await alterTopic(resource.resourceName, rules.change(resource), rules, context);
   }
-  if (resourceType === RESOURCE_TYPES.broker) return brokerFault(resource, rules, context.nodeId) ?? NO_FAULT;
+  if (resourceType === RESOURCE_TYPES.broker) return await alterBroker(resource, rules, context);
   if (resourceType === RESOURCE_TYPES.brokerLogger && rules.takesLoggers) {
     return loggerFault(resource, context.nodeId) ?? NO_FAULT;
   }
@@ -104,20 +103,38 @@ async function alterTopic(
   }
 }
 
-/** Nothing is set while it runs, so that returning to the default changes nothing. */
-function brokerFault<Resource extends AlteredResource>(
+/** An empty resource name stands for the cluster-wide defaults. */
+async function alterBroker<Resource extends AlteredResource>(
   resource: Resource,
   rules: ConfigChangeRules<Resource>,
-  nodeId: number,
-): Fault | null {
+  context: RequestContext,
+): Promise<Fault> {
   const { resourceName } = resource;
+  const { broker, nodeId } = context;
   if (resourceName !== "") {
     const asked = nodeIdOf(resourceName);
     if (asked === null) return invalid(`Node id must be an integer, but it is: ${resourceName}`);
     if (asked !== nodeId) return invalid(`Unexpected broker id, expected ${nodeId}, but received ${resourceName}`);
   }
-  const names = rules.brokerChanges(resource);
-  return names.length === 0 ? null : invalid(`Cannot update these configs dynamically: [${names.join(", ")}]`);
+  const { config: changes = {}, replacesConfig = false } = rules.change(resource);
+  const entries: [string, string | null][] = [];
+  for (const [name, change] of Object.entries(changes)) {
+    if (change !== null && typeof change !== "string") {
+      // No dynamic broker config is a list.
+      const errorMessage = `Config value ${
+        "append" in change ? "append" : "subtract"
+      } is not allowed for config key: ${name}`;
+      return { errorCode: KAFKA_ERRORS.INVALID_CONFIG, errorMessage };
+    }
+    entries.push([name, change]);
+  }
+  const change = { node: resourceName === "" ? null : nodeId, config: Object.fromEntries(entries), replacesConfig };
+  try {
+    await broker.alterBrokerConfig(change, { validateOnly: rules.validateOnly });
+    return NO_FAULT;
+  } catch (thrown) {
+    return adminFault(thrown, context);
+  }
 }
 
 function loggerFault({ resourceName, configs }: AlteredResource, nodeId: number): Fault | null {

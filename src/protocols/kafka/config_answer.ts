@@ -5,7 +5,13 @@ import type { ConfigEntry, ConfigSource, ConfigType } from "../../broker/topics/
 export const RESOURCE_TYPES = { topic: 2, broker: 4, brokerLogger: 8, clientMetrics: 16, group: 32 } as const;
 
 /** Kafka's DescribeConfigsResponse.ConfigSource. */
-export const CONFIG_SOURCES: Readonly<Record<ConfigSource, number>> = { "topic": 1, "static-broker": 4, "default": 5 };
+export const CONFIG_SOURCES: Readonly<Record<ConfigSource, number>> = {
+  "topic": 1,
+  "dynamic-broker": 2,
+  "dynamic-cluster": 3,
+  "static-broker": 4,
+  "default": 5,
+};
 
 /** Kafka's DescribeConfigsResponse.ConfigType. */
 export const CONFIG_TYPES: Readonly<Record<ConfigType, number>> = {

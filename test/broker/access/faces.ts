@@ -88,6 +88,8 @@ export async function askKafka(view: BrokerApi, api: KafkaApi, version: number, 
     // Words of ACLs that there are.
     if (type === "int8" && /(?:TypeFilter|PatternType|operation|permissionType)$/.test(name)) return 3;
     if (name === "resourceType") return random.pick([2, 4]);
+    // AlterConfigs rejects null values and repeated config names before it checks any permission.
+    if (api.name === "AlterConfigs" && (name === "name" || name === "value")) return String(random.below(1_000));
     if (name === "value" && type === "string") return null;
     if (name === "records") return batchOf(["a"]);
     if (type === "uuid") return topicId;

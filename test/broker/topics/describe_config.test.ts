@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { settingsWith } from "../../../src/base/settings.ts";
 import { describeBrokerConfig, describeTopicConfig } from "../../../src/broker/topics/describe_config.ts";
+import { DYNAMIC_BROKER_CONFIGS } from "../../../src/broker/topics/dynamic_broker_configs.ts";
 
 const DEFAULTS = { durability: "interval", engine: "log", segmentBytesMin: LIMITS.segmentBytesMin } as const;
 
@@ -42,7 +43,7 @@ test("describeTopicConfig() tells each value, where it comes from, and what it w
   assert.deepEqual([entry("preallocate").isReadOnly, entry("preallocate").source], [false, "default"]);
 });
 
-test("describeBrokerConfig() tells how the broker was started, and nothing that could be changed", () => {
+test("describeBrokerConfig() reports startup settings, and marks all but the dynamic configs read-only", () => {
   const entries = describeBrokerConfig(SETTINGS, ADDRESSES);
   const values = Object.fromEntries(entries.map(({ name, value, source }) => [name, [value, source]]));
   assert.deepEqual(values["node.id"], ["7", "static-broker"]);
@@ -58,8 +59,10 @@ test("describeBrokerConfig() tells how the broker was started, and nothing that 
   ]);
   const names = entries.map(({ name }) => name);
   assert.deepEqual(names, [...new Set(names)].sort());
+  const writable = entries.filter(({ isReadOnly }) => !isReadOnly).map(({ name }) => name);
+  assert.deepEqual(writable, [...DYNAMIC_BROKER_CONFIGS.keys()]);
   for (const entry of entries) {
-    assert.ok(entry.isReadOnly && entry.documentation.length > 10, entry.name);
+    assert.ok(entry.documentation.length > 10, entry.name);
     // The value is what its first source says.
     assert.equal(entry.synonyms[0]?.value ?? null, entry.value, entry.name);
   }

@@ -16,17 +16,11 @@ const LONG_MAX = "9223372036854775807";
 test("each integer setting is taken at its bounds and refused beside them, in Kafka's words", () => {
   const bounds: readonly (readonly [string, string, string, string, string])[] = [
     ["index.interval.bytes", "0", "2147483647", "Value must be at least 0", "Not a number of type INT"],
-    [
-      "max.message.bytes",
-      "0",
-      String(LIMITS.batchBytesMax),
-      "Value must be at least 0",
-      `Value must be no more than ${LIMITS.batchBytesMax}`,
-    ],
+    ["max.message.bytes", "0", "2147483647", "Value must be at least 0", "Not a number of type INT"],
     ["message.timestamp.after.max.ms", "0", LONG_MAX, "Value must be at least 0", "Not a number of type LONG"],
     ["message.timestamp.before.max.ms", "0", LONG_MAX, "Value must be at least 0", "Not a number of type LONG"],
     ["min.insync.replicas", "1", "2147483647", "Value must be at least 1", "Not a number of type INT"],
-    ["retention.bytes", "-1", LONG_MAX, "Value must be at least -1", "Not a number of type LONG"],
+    ["retention.bytes", "-9223372036854775808", LONG_MAX, "Not a number of type LONG", "Not a number of type LONG"],
     ["retention.ms", "-1", LONG_MAX, "Value must be at least -1", "Not a number of type LONG"],
     ["segment.bytes", "1048576", "2147483647", "Value must be at least 1048576", "Not a number of type INT"],
     ["segment.ms", "1", LONG_MAX, "Value must be at least 1", "Not a number of type LONG"],

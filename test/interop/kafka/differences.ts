@@ -29,7 +29,7 @@ const NOT_SERVED: Readonly<Record<number, string>> = {
   39: "delegation tokens are not built",
   40: "delegation tokens are not built",
   41: "delegation tokens are not built",
-  55: "the metadata log is no Raft log yet",
+  55: "DescribeQuorum is not implemented; `sentinel cluster status` reports the quorum",
   57: "features cannot be changed",
   64: "there is no other broker to unregister",
   65: "transactions are not built",
@@ -134,11 +134,11 @@ const OWN_NUMBERS = "max\\.connections|fetch\\.max\\.bytes|group\\.max\\.size|of
 const SETTINGS: readonly ExpectedDifference[] = [
   ...UNLISTED_BROKER_SETTINGS.map(unlisted),
   {
-    step: ANY,
+    step: /^describe the broker$/,
     path: /^Results\[4\/1\]\.Configs\[[\w.]+\]\.ReadOnly$/,
     kafka: /^false$/,
     ours: /^true$/,
-    reason: "a broker's settings are how it was started; none can be changed while it runs",
+    reason: "only defaults of topic configs are dynamic; listeners, connection limits and log.cleanup.policy are not",
   },
   {
     step: ANY,
@@ -162,17 +162,6 @@ const SETTINGS: readonly ExpectedDifference[] = [
     step: /^describe the broker$/,
     path: /\.Configs\[(?:listeners|advertised\.listeners|log\.dirs)\]\.(?:Value|Synonyms\[0\]\.Value)$/,
     reason: "each listens at its own address and has its own directory",
-  },
-  {
-    step: /^create topics with bad settings$/,
-    path: /^Topics\[bad-config-8\]\./,
-    reason: "a negative retention.bytes other than -1 is refused: Kafka takes any",
-  },
-  {
-    step: /^list resources \[2\]$/,
-    path: /^ConfigResources\[2\/bad-config-8\]$/,
-    ours: ABSENT,
-    reason: "a negative retention.bytes other than -1 is refused: Kafka takes any",
   },
   {
     step: /^alter by increments: 2\/settings retention\.ms (?:4|-1) 5$/,

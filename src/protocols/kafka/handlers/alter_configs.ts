@@ -10,8 +10,7 @@ export const alterConfigsHandler = defineHandler(alterConfigsApi, {
       takesLoggers: false,
       needsValue: () => true,
       fault: () => null,
-      brokerChanges: ({ configs }) => configs.map(({ name }) => name),
-      topicChange: ({ configs }) => ({
+      change: ({ configs }) => ({
         config: Object.fromEntries(configs.map(({ name, value }) => [name, value])),
         replacesConfig: true,
       }),

@@ -4,6 +4,7 @@
  */
 import { LIMITS } from "../../../base/limits.ts";
 import type { ConfigEntry } from "../../../broker/topics/config_entry.ts";
+import { clusterWideConfigs } from "../../../broker/topics/describe_config.ts";
 import { topicNameFault } from "../../../broker/topics/topic_name.ts";
 import { adminFault, NO_FAULT } from "../admin_fault.ts";
 import type { Fault } from "../admin_fault.ts";
@@ -80,8 +81,8 @@ function entriesOf(
         : { errorCode: KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION, errorMessage: nameFault };
     }
     case RESOURCE_TYPES.broker:
-      // Without a name: what is set for all brokers at once, which is nothing.
-      if (resourceName === "") return [];
+      // Without a name: what is set for all brokers at once.
+      if (resourceName === "") return clusterWideConfigs(broker.describeBrokerConfig());
       return nodeFault(resourceName, `Unexpected broker id, expected ${nodeId} or empty string,`, nodeId) ??
         [...broker.describeBrokerConfig()];
     case RESOURCE_TYPES.brokerLogger:

@@ -24,9 +24,7 @@ export const incrementalAlterConfigsHandler = defineHandler(incrementalAlterConf
       takesLoggers: true,
       needsValue: ({ configOperation }) => configOperation !== DELETE,
       fault: operationFault,
-      brokerChanges: ({ configs }) =>
-        configs.filter(({ configOperation }) => configOperation !== DELETE).map(({ name }) => name),
-      topicChange: ({ configs }) => ({
+      change: ({ configs }) => ({
         config: Object.fromEntries(configs.map((config) => [config.name, changeOf(config)])),
       }),
     }, context);

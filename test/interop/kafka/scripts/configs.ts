@@ -70,6 +70,9 @@ const BAD_INCREMENTS: readonly (readonly [number, string, readonly Config[]])[] 
   [TOPIC, "settings", [["cleanup.policy", 2, "nope"]]],
   [BROKER, "1", [["num.partitions", 0, "5"], ["broker.id", 0, "5"]]],
   [BROKER, "", [["num.partitions", 0, "5"]]],
+  [BROKER, "", [["log.retention.ms", 0, "x"]]],
+  [BROKER, "1", [["message.max.bytes", 0, "-1"]]],
+  [BROKER, "1", [["log.retention.ms", 2, "5"]]],
   [BROKER, "7", []],
   [BROKER, "x", []],
   [LOGGER, "1", [["no.such", 0, "INFO"]]],
@@ -86,6 +89,7 @@ const GOOD_INCREMENTS: readonly (readonly [number, string, readonly Config[]])[]
   [TOPIC, "settings", [["cleanup.policy", 3, "compact"]]],
   [TOPIC, "settings", [["min.insync.replicas", 0, "3"], ["unclean.leader.election.enable", 0, "true"]]],
   [TOPIC, "settings", [["leader.replication.throttled.replicas", 2, "0:1"]]],
+  [TOPIC, "settings", [["cleanup.policy", 0, ""], ["max.message.bytes", 0, "2147483647"]]],
   [BROKER, "1", []],
   [BROKER, "1", [["num.partitions", 1, null]]],
   [BROKER, "", []],
@@ -239,6 +243,33 @@ export const configsScript: Script = {
       api: DESCRIBE_CONFIGS,
       isRead: true,
       request: describe([[BROKER, "01", ["node.id", "no.such"]], [BROKER, "", ["node.id"]]]),
+    },
+    {
+      name: "set dynamic broker configs, and a topic config to its default",
+      api: INCREMENTAL_ALTER_CONFIGS,
+      request: incremental([
+        [BROKER, "", [["message.max.bytes", 0, "2000000"], ["log.retention.bytes", 0, "9000000000"]]],
+        [BROKER, "1", [["message.max.bytes", 0, "3000000"]]],
+        [TOPIC, "settings", [["cleanup.policy", 0, "delete"]]],
+      ]),
+    },
+    {
+      name: "describe dynamic broker configs",
+      api: DESCRIBE_CONFIGS,
+      isRead: true,
+      request: describe([
+        [BROKER, "", ["message.max.bytes", "log.retention.bytes"]],
+        [BROKER, "1", ["message.max.bytes", "log.retention.bytes"]],
+        [TOPIC, "settings", ["max.message.bytes", "retention.bytes", "cleanup.policy"]],
+      ], EVERYTHING),
+    },
+    {
+      name: "delete dynamic broker configs",
+      api: INCREMENTAL_ALTER_CONFIGS,
+      request: incremental([
+        [BROKER, "", [["message.max.bytes", 1, null], ["log.retention.bytes", 1, null]]],
+        [BROKER, "1", [["message.max.bytes", 1, null]]],
+      ]),
     },
     ...[[TOPIC], [BROKER], [METRICS], [GROUP], [BROKER, BROKER], [0], [3], [99], [BROKER, 99]].map((types): Step => ({
       name: `list resources ${JSON.stringify(types)}`,

@@ -1,5 +1,5 @@
 /** DescribeConfigs, AlterConfigs, IncrementalAlterConfigs and ListConfigResources, as frames over a broker in memory. */
-import { deepEqual, equal, ok } from "node:assert/strict";
+import { deepEqual, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../../src/base/limits.ts";
 import { alterConfigsApi } from "../../../../src/protocols/kafka/wire/messages/alter_configs.ts";
@@ -207,9 +207,9 @@ test("IncrementalAlterConfigs adds to a list and takes from it", async () => {
   await session.broker.createTopic("orders");
   deepEqual(await alter(session, TOPIC, "orders", [["cleanup.policy", APPEND!, "delete"]]), [0, null]);
   deepEqual(await alter(session, TOPIC, "orders", [["cleanup.policy", SUBTRACT!, "compact"]]), [0, null]);
-  deepEqual(session.broker.describeTopic("orders")!.config, {});
-  const [errorCode] = await alter(session, TOPIC, "orders", [["cleanup.policy", SUBTRACT!, "delete"]]);
-  equal(errorCode, 40);
+  deepEqual(session.broker.describeTopic("orders")!.config, { "cleanup.policy": "delete" });
+  deepEqual(await alter(session, TOPIC, "orders", [["cleanup.policy", SUBTRACT!, "delete"]]), [0, null]);
+  deepEqual(session.broker.describeTopic("orders")!.config, { "cleanup.policy": "" });
 });
 
 test("IncrementalAlterConfigs says in Kafka's words and order what is wrong, and changes nothing then", async () => {

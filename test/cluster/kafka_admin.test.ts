@@ -1,0 +1,67 @@
+/** Kafka admin operations on a cluster, where the client may reach any node. */
+import { deepEqual, equal, rejects } from "node:assert/strict";
+import { test } from "node:test";
+import { NodeService } from "../../src/broker/routing/node_service.ts";
+import { sequencedBatch } from "../storage/log_fixture.ts";
+import { OperatedWorld } from "./operated_world.ts";
+
+const LONGER_RETENTION = { node: null, config: { "log.retention.ms": "999999999" }, replacesConfig: false };
+
+test("every node knows the leaders of a new topic or partition when the request returns", async () => {
+  const world = new OperatedWorld();
+  const nodes = Object.values(await world.found("n1,n2,n3,n4")).slice(1);
+  const unawareOf = (topic: string, partitions: number): string[] =>
+    nodes.filter(({ broker }) =>
+      broker.describeTopic(topic)?.partitions.filter(({ leader }) => leader !== null).length !== partitions
+    )
+      .map(({ name }) => name);
+  for (const { broker, name } of nodes) {
+    deepEqual(await world.done(broker.createTopic(name, { partitions: 1 }).then(() => unawareOf(name, 1))), []);
+    deepEqual(await world.done(broker.alterTopic(name, { partitions: 2 }).then(() => unawareOf(name, 2))), []);
+  }
+});
+
+test("describeProducers succeeds on a follower and fails on a node without a replica", async () => {
+  const world = new OperatedWorld();
+  const nodes = await world.found("n1,n2,n3");
+  await world.done(nodes[1].broker.createTopic("orders", { assignment: [[1, 2]] }));
+  await world.done(
+    nodes[1].broker.routed.produceBatch("orders", 0, sequencedBatch(0, { id: 7, sequence: 0 }), { acks: "all" }),
+  );
+  for (const { broker } of [nodes[1], nodes[2]]) {
+    deepEqual((await broker.describeProducers("orders", 0)).map(({ producerId }) => producerId), [7n]);
+  }
+  await rejects(nodes[3].broker.describeProducers("orders", 0), { code: "not_leader" });
+});
+
+test("describeBrokerConfig reports the replication factor that new topics get", async () => {
+  const { broker } = (await new OperatedWorld().found("n1,n2,n3"))[1];
+  equal(broker.describeBrokerConfig().find(({ name }) => name === "default.replication.factor")!.value, "3");
+});
+
+test("alterBrokerConfig applies a cluster-wide config to every node and a per-node config to that node", async () => {
+  const world = new OperatedWorld();
+  const nodes = Object.values(await world.found("n1,n2,n3")).slice(1);
+  const { broker } = nodes[1]!;
+  await world.done(broker.createTopic("orders"));
+  await world.done(broker.alterBrokerConfig(LONGER_RETENTION));
+  await world.done(broker.alterBrokerConfig({ node: 2, config: { "log.retention.ms": "-1" }, replacesConfig: false }));
+  deepEqual(
+    nodes.map(({ broker }) => broker.describeTopicConfig("orders")!.find(({ name }) => name === "retention.ms")!.value),
+    ["999999999", "-1", "999999999"],
+  );
+});
+
+test("changes that an older node would mishandle are rejected during a rolling upgrade", async () => {
+  const world = new OperatedWorld();
+  const { broker } = (await world.found("n1,n2,n3"))[1];
+  const probe = Object.getOwnPropertyDescriptor(NodeService.prototype, "probeUpgraded")!;
+  Reflect.deleteProperty(NodeService.prototype, "probeUpgraded");
+  try {
+    await rejects(world.done(broker.alterBrokerConfig(LONGER_RETENTION)), /node 2 runs an older version/);
+    const config = { "max.message.bytes": "104857600" };
+    await rejects(world.done(broker.createTopic("orders", { config })), /node 2 runs an older version/);
+  } finally {
+    Object.defineProperty(NodeService.prototype, "probeUpgraded", probe);
+  }
+});
