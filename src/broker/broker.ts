@@ -425,6 +425,10 @@ export class Broker implements BrokerApi {
       : this.#changes.learn();
   }
 
+  waitForFirstLeaders(topic: string): Promise<void> | null {
+    return this.#topics.waitForFirstLeaders(topic);
+  }
+
   describeTopic(name: string): TopicDescription | null {
     const topic = this.#topics.get(name);
     return topic === undefined ? null : this.#described(topic);

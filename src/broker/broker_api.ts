@@ -172,6 +172,11 @@ export interface TopicsApi {
    * there is no other node to ask.
    */
   learnTopics(names: readonly string[]): Promise<void> | null;
+  /**
+   * Resolves when the partitions of a just created or expanded topic have elected leaders, at the latest
+   * `topicLeadersMsMax` after that change. Null if there is nothing to wait for.
+   */
+  waitForFirstLeaders(topic: string): Promise<void> | null;
   /** Null when there is no such topic. */
   describeTopic(name: string): TopicDescription | null;
   /** What the leaders of each topic's partitions know, in the order of both; nothing of a topic that does not exist. */

@@ -2,6 +2,8 @@
 import { deepEqual, equal, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { NodeService } from "../../src/broker/routing/node_service.ts";
+import { metadataApi } from "../../src/protocols/kafka/wire/messages/metadata.ts";
+import { sessionOf } from "../protocols/kafka/handlers/admin_session.ts";
 import { sequencedBatch } from "../storage/log_fixture.ts";
 import { OperatedWorld } from "./operated_world.ts";
 
@@ -19,6 +21,25 @@ test("every node knows the leaders of a new topic or partition when the request 
     deepEqual(await world.done(broker.createTopic(name, { partitions: 1 }).then(() => unawareOf(name, 1))), []);
     deepEqual(await world.done(broker.alterTopic(name, { partitions: 2 }).then(() => unawareOf(name, 2))), []);
   }
+});
+
+test("Metadata waits for the first leaders of a topic that is being created", async () => {
+  const world = new OperatedWorld();
+  const nodes = await world.found("n1,n2,n3");
+  const { clock, gate } = nodes[3];
+  // With its preferred leader paused, the topic has no leader until an election timeout.
+  gate.stop();
+  const creating = nodes[1].broker.createTopic("orders", { assignment: [[3, 1, 2]] });
+  await world.until(() => nodes[2].broker.describeTopic("orders") !== null, "the topic");
+  equal(nodes[2].broker.describeTopic("orders")!.partitions[0]!.leader, null);
+  const response = sessionOf(nodes[2].broker, 2, clock, [])(metadataApi, 1, {
+    topics: [{ name: "orders" }],
+    includeClusterAuthorizedOperations: false,
+    includeTopicAuthorizedOperations: false,
+  });
+  gate.goOn();
+  equal((await world.done(response)).topics[0]!.partitions[0]!.errorCode, 0);
+  await world.done(creating);
 });
 
 test("describeProducers succeeds on a follower and fails on a node without a replica", async () => {

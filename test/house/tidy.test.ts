@@ -14,7 +14,7 @@ import {
 
 /** Files that are one concept, and longer. */
 const LONG_FILES: Readonly<Record<string, number>> = {
-  "src/broker/broker.ts": 633, // the facade that wires the broker together
+  "src/broker/broker.ts": 637, // the facade that wires the broker together
   "src/raft/raft_group.ts": 751, // an algorithm that is read in one piece
   "src/storage/partition_log.ts": 685, // the same
 };

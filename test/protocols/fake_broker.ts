@@ -422,6 +422,10 @@ export class FakeBroker implements BrokerApi {
     return describeTopicConfig(config, { durability: "fsync", engine: "log", segmentBytesMin: 1 });
   }
 
+  waitForFirstLeaders(): null {
+    return null;
+  }
+
   async alterBrokerConfig(): Promise<void> {}
 
   describeBrokerConfig(): [] {

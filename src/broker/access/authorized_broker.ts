@@ -235,6 +235,11 @@ export class AuthorizedBroker implements BrokerApi {
     return this.#broker.learnTopics(names);
   }
 
+  waitForFirstLeaders(topic: string): Promise<void> | null {
+    this.#needTopic("describe", topic);
+    return this.#broker.waitForFirstLeaders(topic);
+  }
+
   describeTopic(name: string): TopicDescription | null {
     this.#needTopic("describe", name);
     return this.#broker.describeTopic(name);

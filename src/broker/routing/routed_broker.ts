@@ -255,6 +255,10 @@ export class RoutedBroker implements BrokerApi, Leaders {
     this.#broker.checkTopicChange(name, change);
   }
 
+  waitForFirstLeaders(topic: string): Promise<void> | null {
+    return this.#broker.waitForFirstLeaders(topic);
+  }
+
   describeTopic(name: string): TopicDescription | null {
     return this.#broker.describeTopic(name);
   }

@@ -44,6 +44,7 @@ export class LocalPartitions {
   readonly #files: ReplicaFiles;
   readonly #topics = new Map<string, Topic>();
   /** The ids of these, and of those whose files are still being removed. */
+  readonly #grownMs = new Map<string, number>();
   readonly #heldIds = new Set<string>();
   /** Work on the files of a topic's name, one piece after another. */
   readonly #turns = new Turns();
@@ -64,6 +65,11 @@ export class LocalPartitions {
   /** By their names. */
   get topics(): ReadonlyMap<string, Topic> {
     return this.#topics;
+  }
+
+  /** When this node saw the topic created or its partitions increased, by the monotonic clock, unless that was before startup. */
+  grownMs(name: string): number | undefined {
+    return this.#grownMs.get(name);
   }
 
   /** Whether the files of all topics are as the table says. */
@@ -159,6 +165,8 @@ export class LocalPartitions {
     const prepared = this.#prepared.get(name) ?? [];
     this.#prepared.delete(name);
     this.#heldIds.add(entry.topicId);
+    const hasGrown = entry.partitions > (this.#topics.get(name)?.entry.partitions ?? 0);
+    if (hasGrown) this.#grownMs.set(name, this.#options.clock.monotonicMs());
     const there = [...this.#topics.get(name)?.replicas ?? [], ...prepared];
     const topic = this.#publish(entry, this.#settingsOf(entry), (partition) => there[partition]);
     for (const replica of there) configure(replica, topic);
@@ -174,6 +182,7 @@ export class LocalPartitions {
   #end({ entry, replicas }: Topic): void {
     const { name, topicId, partitions } = entry;
     this.#topics.delete(name);
+    this.#grownMs.delete(name);
     this.#turns.take(name, async () => {
       const gone = new SentinelError("unknown_topic", `The topic ${name} was deleted`);
       await Promise.all(replicas.map((replica) => isDone(() => replica.close(gone))));

@@ -5,6 +5,7 @@
  */
 import { SentinelError } from "../../base/errors.ts";
 import type { NodeId, PartitionId } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
 import type { Replica } from "../../cluster/replica.ts";
 import type { Scrubbing } from "../../storage/scrubbing.ts";
 import type { CreateTopicOptions } from "../types.ts";
@@ -145,6 +146,16 @@ export class Topics {
     const { member, clock } = this.#options;
     await this.#options.local.whenSettled(name);
     if (member !== null) await whenAllLed(this.#open.get(name)?.replicas ?? [], member.view, clock);
+  }
+
+  /** See `BrokerApi.waitForFirstLeaders`. */
+  waitForFirstLeaders(name: string): Promise<void> | null {
+    const { member, clock, local } = this.#options;
+    const remainingMs = (local.grownMs(name) ?? -Infinity) + LIMITS.topicLeadersMsMax - clock.monotonicMs();
+    if (member === null || remainingMs <= 0) return null;
+    const electing =
+      this.#open.get(name)?.replicas.filter(({ leader, failure }) => leader === null && failure === null) ?? [];
+    return electing.length === 0 ? null : whenAllLed(electing, member.view, clock, remainingMs);
   }
 
   /** Closes every log, whatever becomes of the others; later appends fail with `reason`. Fails with the first failure. */

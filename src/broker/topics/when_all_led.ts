@@ -3,8 +3,13 @@ import type { ClusterView } from "../../cluster/cluster_view.ts";
 import type { Replica } from "../../cluster/replica.ts";
 import type { Clock } from "../../platform/clock.ts";
 
-/** Resolves when each partition has a leader that is known here, or after `topicLeadersMsMax` without. */
-export async function whenAllLed(replicas: readonly Replica[], view: ClusterView, clock: Clock): Promise<void> {
+/** Resolves when each partition has a leader that is known here, or after `timeoutMs` without. */
+export async function whenAllLed(
+  replicas: readonly Replica[],
+  view: ClusterView,
+  clock: Clock,
+  timeoutMs: number = LIMITS.topicLeadersMsMax,
+): Promise<void> {
   const isLed = (): boolean => replicas.every(({ leader }) => leader !== null);
   if (isLed()) return;
   await new Promise<void>((resolve) => {
@@ -17,7 +22,7 @@ export async function whenAllLed(replicas: readonly Replica[], view: ClusterView
     const look = (): void => {
       if (isLed()) end();
     };
-    const cancel = clock.after(LIMITS.topicLeadersMsMax, end);
+    const cancel = clock.after(timeoutMs, end);
     view.onChange.add(look);
     for (const replica of replicas) replica.onRole.add(look);
   });

@@ -95,6 +95,9 @@ async function describe(
     return topic === null ? unknown(null, topicId, KAFKA_ERRORS.UNKNOWN_TOPIC_ID) : known(topic, request, broker);
   }
   try {
+    // Kafka assigns leaders when it creates partitions, so clients treat a new topic without one as an error.
+    const electing = broker.waitForFirstLeaders(name);
+    if (electing !== null) await electing;
     const topic = broker.describeTopic(name);
     if (topic !== null) return known(topic, request, broker);
     const mayCreate = apiVersion < AUTO_CREATION_FLAG_VERSION || request.allowAutoTopicCreation;
