@@ -11,7 +11,7 @@ test("raw HTTP produce honors a message.max.bytes that was raised at runtime", a
     const config = { "message.max.bytes": "2000000" };
     await server.broker.alterBrokerConfig({ node: null, config, replacesConfig: false });
     for (const topicState of ["missing", "existing"]) {
-      const response = await fetch(`http://127.0.0.1:${server.http.port}/v1/topics/photos/records`, {
+      const response = await fetch(`http://127.0.0.1:${server.http.port}/v1/topics/photos/raw`, {
         method: "POST",
         headers: { "content-type": "application/octet-stream" },
         body: new Uint8Array(1_500_000),

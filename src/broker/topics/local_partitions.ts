@@ -67,7 +67,7 @@ export class LocalPartitions {
     return this.#topics;
   }
 
-  /** When this node saw the topic created or its partitions increased, by the monotonic clock, unless that was before startup. */
+  /** The monotonic time at which this running node last saw the topic created or expanded. */
   grownMs(name: string): number | undefined {
     return this.#grownMs.get(name);
   }
