@@ -4,12 +4,14 @@ import type { Access } from "./access/access.ts";
 import { failClosed, type Fallback } from "./access/fail_closed.ts";
 import type { ClusterNodes } from "./placement/cluster_nodes.ts";
 import type { ProducerIds } from "./produce/producer_ids.ts";
+import type { DynamicBrokerConfigs } from "./topics/dynamic_broker_configs.ts";
 import type { TopicTable } from "./topics/topic_table.ts";
 
 interface Tables {
   readonly table: TopicTable;
   readonly producerIds: ProducerIds;
   readonly access: Access;
+  readonly brokerConfigs: DynamicBrokerConfigs;
   /** Null: the broker is alone. */
   readonly nodes: ClusterNodes | null;
   /** Reports an invalid committed record. */
@@ -30,9 +32,10 @@ export class MetadataTables implements MetadataState {
 
   /** Returns why `apply` would reject the record in the current state, or null. Changes nothing. */
   validate(record: MetadataRecord): string | null {
-    const { table, producerIds, access, nodes } = this.#tables;
+    const { table, producerIds, access, nodes, brokerConfigs } = this.#tables;
     try {
-      const isHandled = producerIds.validate(record) || access.validate(record) || nodes?.validate(record) === true;
+      const isHandled = brokerConfigs.validate(record) || producerIds.validate(record) || access.validate(record) ||
+        nodes?.validate(record) === true;
       if (!isHandled) table.validate(record);
       return null;
     } catch (thrown) {
@@ -59,12 +62,19 @@ export class MetadataTables implements MetadataState {
   }
 
   records(): readonly MetadataRecord[] {
-    const { table, producerIds, access, nodes } = this.#tables;
-    return [...table.snapshot(), ...producerIds.snapshot(), ...access.snapshot(), ...nodes?.snapshot() ?? []];
+    const { table, producerIds, access, nodes, brokerConfigs } = this.#tables;
+    return [
+      ...brokerConfigs.snapshot(),
+      ...table.snapshot(),
+      ...producerIds.snapshot(),
+      ...access.snapshot(),
+      ...nodes?.snapshot() ?? [],
+    ];
   }
 
   #applyRecord(record: MetadataRecord): void {
-    const { table, producerIds, access, nodes } = this.#tables;
+    const { table, producerIds, access, nodes, brokerConfigs } = this.#tables;
+    if (brokerConfigs.apply(record)) return table.markAllChanged();
     const isTaken = producerIds.apply(record) || access.apply(record) || nodes?.apply(record) === true;
     if (!isTaken) table.apply(record);
   }

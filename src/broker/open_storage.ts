@@ -18,6 +18,7 @@ import { Access } from "./access/access.ts";
 import { MetadataTables } from "./metadata_tables.ts";
 import { ClusterNodes } from "./placement/cluster_nodes.ts";
 import { ProducerIds } from "./produce/producer_ids.ts";
+import { DynamicBrokerConfigs } from "./topics/dynamic_broker_configs.ts";
 import { LocalPartitions } from "./topics/local_partitions.ts";
 import { isInBucket } from "./topics/remote_storage.ts";
 import { TopicChanges } from "./topics/topic_changes.ts";
@@ -85,12 +86,13 @@ export async function openStorage(
     };
     const nodes = member === null ? null : new ClusterNodes({ member, metadata });
     const table = new TopicTable(member?.founders[0]?.id);
-    const parts = { ...node, ...told, store, table, metadata, partitionsDefault, configDefaults };
+    const brokerConfigs = new DynamicBrokerConfigs(settings.nodeId);
+    const parts = { ...node, ...told, store, table, metadata, partitionsDefault, configDefaults, brokerConfigs };
     const [local, changes] = [new LocalPartitions(parts), new TopicChanges(parts)];
     const controller = new TopicController({ metadata, local, changes, isAlone: member === null });
     topics = new Topics({ ...parts, local, changes, controller });
     if (member !== null) repairFromPeers({ member, store, tree, metadata, local });
-    const tables = new MetadataTables({ table, producerIds, access, nodes, ...told });
+    const tables = new MetadataTables({ table, producerIds, access, nodes, brokerConfigs, ...told });
     metadata.validate = (record) => tables.validate(record);
     await metadata.follow((records) => {
       tables.apply(records);

@@ -16,6 +16,7 @@ import type { Clock } from "../../platform/clock.ts";
 import { inParallel } from "../../storage/in_parallel.ts";
 import { Turns } from "../../storage/turns.ts";
 import { isDone, partitionsOf, ReplicaFiles, type ReplicaFilesOptions, storageError } from "./replica_files.ts";
+import type { DynamicBrokerConfigs } from "./dynamic_broker_configs.ts";
 import { shownConfig } from "./storage_engine.ts";
 import { type TopicConfigDefaults, type TopicSettings, topicSettings } from "./topic_config.ts";
 import type { TopicEntry } from "./topic_table.ts";
@@ -24,6 +25,7 @@ import type { OpenReport, Topic } from "./topics.ts";
 export interface LocalPartitionsOptions extends ReplicaFilesOptions {
   readonly clock: Clock;
   readonly configDefaults: TopicConfigDefaults;
+  readonly brokerConfigs: DynamicBrokerConfigs;
   /** Something was set aside after the start. */
   readonly onError?: (error: SentinelError) => void;
 }
@@ -43,6 +45,7 @@ export class LocalPartitions {
   readonly #files: ReplicaFiles;
   readonly #topics = new Map<string, Topic>();
   /** The ids of these, and of those whose files are still being removed. */
+  readonly #grownMs = new Map<string, number>();
   readonly #heldIds = new Set<string>();
   /** Work on the files of a topic's name, one piece after another. */
   readonly #turns = new Turns();
@@ -63,6 +66,11 @@ export class LocalPartitions {
   /** By their names. */
   get topics(): ReadonlyMap<string, Topic> {
     return this.#topics;
+  }
+
+  /** The monotonic time at which this running node last saw the topic created or expanded. */
+  grownMs(name: string): number | undefined {
+    return this.#grownMs.get(name);
   }
 
   /** Whether the files of all topics are as the table says. */
@@ -180,6 +188,8 @@ export class LocalPartitions {
     const prepared = this.#prepared.get(name) ?? [];
     this.#prepared.delete(name);
     this.#heldIds.add(entry.topicId);
+    const hasGrown = entry.partitions > (this.#topics.get(name)?.entry.partitions ?? 0);
+    if (hasGrown) this.#grownMs.set(name, this.#options.clock.monotonicMs());
     const there = [...this.#topics.get(name)?.replicas ?? [], ...prepared];
     const topic = this.#publish(entry, this.#settingsOf(entry), (partition) => there[partition]);
     for (const replica of there) configure(replica, topic);
@@ -195,6 +205,7 @@ export class LocalPartitions {
   #end({ entry, replicas }: Topic): void {
     const { name, topicId, partitions } = entry;
     this.#topics.delete(name);
+    this.#grownMs.delete(name);
     this.#turns.take(name, async () => {
       const gone = new SentinelError("unknown_topic", `The topic ${name} was deleted`);
       await Promise.all(replicas.map((replica) => isDone(() => replica.close(gone))));
@@ -238,8 +249,9 @@ export class LocalPartitions {
     return new RemoteReplica(name, partition, () => this.#options.member?.view.leaderOf(topicId, partition) ?? null);
   }
 
-  #settingsOf({ config }: TopicEntry): TopicSettings {
-    return topicSettings(config, this.#options.configDefaults);
+  #settingsOf({ name, config }: TopicEntry): TopicSettings {
+    const { brokerConfigs, configDefaults } = this.#options;
+    return topicSettings({ ...brokerConfigs.inheritedBy(name), ...config }, configDefaults);
   }
 
   // -- Files, in turn -------------------------------------------------------------------------------------------------

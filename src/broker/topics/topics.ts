@@ -5,8 +5,10 @@
  */
 import { SentinelError } from "../../base/errors.ts";
 import type { NodeId, PartitionId } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
 import type { Replica } from "../../cluster/replica.ts";
 import type { CreateTopicOptions } from "../types.ts";
+import type { DynamicBrokerConfigs } from "./dynamic_broker_configs.ts";
 import type { LocalPartitions, LocalPartitionsOptions } from "./local_partitions.ts";
 import type { TopicChanges, TopicChangesOptions } from "./topic_changes.ts";
 import type { TopicConfig, TopicConfigDefaults, TopicSettings } from "./topic_config.ts";
@@ -17,13 +19,14 @@ import { whenAllLed } from "./when_all_led.ts";
 /** A topic that is there, with its replicas. */
 export interface Topic {
   readonly entry: TopicEntry;
-  /** The settings that differ from this broker's defaults. */
+  /** The configs that are set on the topic itself. */
   readonly config: TopicConfig;
   readonly settings: TopicSettings;
   readonly replicas: readonly Replica[];
 }
 
-export interface TopicsOptions extends TopicChangesOptions, Pick<LocalPartitionsOptions, "metadata" | "clock"> {
+export interface TopicsOptions
+  extends TopicChangesOptions, Pick<LocalPartitionsOptions, "metadata" | "clock" | "brokerConfigs"> {
   readonly local: LocalPartitions;
   readonly changes: TopicChanges;
   readonly controller: TopicController;
@@ -128,6 +131,10 @@ export class Topics {
     return this.#options.configDefaults;
   }
 
+  get brokerConfigs(): DynamicBrokerConfigs {
+    return this.#options.brokerConfigs;
+  }
+
   /** Whether the files of all topics are as the table says. */
   get isSettled(): boolean {
     return this.#options.local.isSettled;
@@ -138,6 +145,16 @@ export class Topics {
     const { member, clock } = this.#options;
     await this.#options.local.whenSettled(name);
     if (member !== null) await whenAllLed(this.#open.get(name)?.replicas ?? [], member.view, clock);
+  }
+
+  /** See `BrokerApi.waitForFirstLeaders`. */
+  waitForFirstLeaders(name: string): Promise<void> | null {
+    const { member, clock, local } = this.#options;
+    const remainingMs = (local.grownMs(name) ?? -Infinity) + LIMITS.topicLeadersMsMax - clock.monotonicMs();
+    if (member === null || remainingMs <= 0) return null;
+    const electing =
+      this.#open.get(name)?.replicas.filter(({ leader, failure }) => leader === null && failure === null) ?? [];
+    return electing.length === 0 ? null : whenAllLed(electing, member.view, clock, remainingMs);
   }
 
   /** Closes every log, whatever becomes of the others; later appends fail with `reason`. Fails with the first failure. */
