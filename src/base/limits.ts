@@ -494,6 +494,8 @@ export const LIMITS = {
    * older version and forces an election. High enough that message loss does not reach it.
    */
   raftRepairRequestsMax: 12,
+  /** Raft: how often a node stores how far its replicas are committed. All of them share the two syncs. */
+  raftCommitStoreMs: 2_000,
 
   /** `node-state`: 512 bytes for each replica of a node, in steps that double; as many again may wait for removal. */
   slotFileBytesMax: 256 * MIB,

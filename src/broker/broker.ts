@@ -242,12 +242,12 @@ export class Broker implements BrokerApi {
 
   /**
    * A node of a cluster is ready when it knows what the others have decided and its replicas have caught up: a rolling
-   * restart waits for it. Once true, it stays so until the stop.
+   * restart waits for it. Once true, it stays so until the stop, except while its copy of the metadata log is offline.
    */
   get isReady(): boolean {
     this.#isCurrent ||= this.#metadata.controller !== null && this.#topics.isSettled &&
       this.accounts.doubt === null && (this.#member?.hasCaughtUp ?? true);
-    return this.#isReady && this.#isCurrent;
+    return this.#isReady && this.#isCurrent && (this.#member === null || this.#metadata.failure === null);
   }
 
   /** Resolves when it is ready, or stops before. */

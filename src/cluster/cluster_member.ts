@@ -30,7 +30,7 @@ export interface ReplicatedPartition {
 }
 
 export class ClusterMember {
-  /** Called when a lost replica can be rebuilt, with `<topic id>-<partition>`. See `GroupDriver.markLost`. */
+  /** Called when a corrupt replica can be rebuilt, with `<topic id>-<partition>`. See `GroupDriver.markCorrupt`. */
   onRebuild: (group: string) => void = () => {};
   readonly node: NodeId;
   readonly founders: readonly Founder[];
@@ -42,6 +42,8 @@ export class ClusterMember {
   readonly #clock: Clock;
   readonly #votes: VoteStore;
   #nodes: readonly NodeId[];
+  /** Nodes that are being removed from the cluster, or have been. */
+  #removed: readonly NodeId[] = [];
   #metadata: CommitRule | null = null;
 
   constructor(cluster: ClusterNode, votes: VoteStore, options: ClusterMemberOptions) {
@@ -60,7 +62,9 @@ export class ClusterMember {
     // After a crash the metadata are older than they were: a leader would undo the moves that it has forgotten.
     const knowsMembers = (): boolean => this.#metadata?.isCurrent ?? true;
     const onRebuild = (group: string): void => this.onRebuild(group);
-    this.#driver = new GroupDriver({ ...options, node: this.node, votes, peers, knowsMembers, onRebuild });
+    const isAbandoned = (node: NodeId): boolean => this.#removed.includes(node) && !peers.isUp(node);
+    const hooks = { knowsMembers, onRebuild, isAbandoned };
+    this.#driver = new GroupDriver({ ...options, ...hooks, node: this.node, votes, peers });
   }
 
   /** The nodes that take new replicas: all of the cluster but those that leave it. */
@@ -71,6 +75,7 @@ export class ClusterMember {
   /** Nodes have come or gone. */
   setNodes(nodes: readonly PeerAddress[], leaving: readonly NodeId[], gone: readonly NodeId[]): void {
     this.#nodes = nodes.map(({ id }) => id).filter((id) => !leaving.includes(id));
+    this.#removed = [...leaving, ...gone];
     const others = nodes.filter(({ id }) => id !== this.node);
     this.view.setOthers(others);
     this.clusterClock.setOthers(others.map(({ id }) => id));
@@ -106,9 +111,9 @@ export class ClusterMember {
     return this.#cluster.isRecovering === true;
   }
 
-  /** See `GroupDriver.markLost`. */
-  markLost(group: string, committedOffset: Offset): void {
-    this.#driver.markLost(group, committedOffset);
+  /** See `GroupDriver.markCorrupt`. */
+  markCorrupt(group: string, committedOffset: Offset): void {
+    this.#driver.markCorrupt(group, committedOffset);
   }
 
   /**
@@ -124,7 +129,7 @@ export class ClusterMember {
     const { epoch = 0, voters = null } = this.#votes.get(group.id) ?? {};
     const isAlone = nodes.length === 1 && nodes[0] === this.node && (voters ?? began).length === 1;
     if (isAlone && epoch === 0 && log.epochs.latest <= 0) return null;
-    if (this.#cluster.goesOnAlone !== undefined) this.#recover(group.id, log);
+    if (this.#cluster.goesOnAlone !== undefined) this.#recover(group.id, log, nodes.length === 0);
     const rule = this.#driver.join(group, log, nodes, began);
     // Only the metadata log joins without nodes: it names them itself.
     if (nodes.length === 0) this.#metadata = rule;
@@ -132,16 +137,15 @@ export class ClusterMember {
   }
 
   /** Appends what no leader would: a voter set that no majority of the old one has agreed to. */
-  #recover(group: string, log: PartitionLog): void {
-    const { epoch, votedFor, incarnation, voters, integrity, minEndOffset = 0 } = this.#votes.get(group)!;
+  #recover(group: string, log: PartitionLog, isMetadata: boolean): void {
+    const { epoch, votedFor, incarnation, voters, minEndOffset = 0 } = this.#votes.get(group)!;
     const raftLog = new ReplicatedLog(log, voters, this.#clock);
-    const nodes = raftLog.voters.map(({ node }) => node);
-    const isAlone = this.#cluster.goesOnAlone!(nodes);
-    const waitsForLost = integrity === "suspect" && log.endOffset >= minEndOffset &&
-      nodes.some((node) => this.#cluster.lostNodes?.includes(node));
-    if (isAlone || waitsForLost) {
+    const isAlone = this.#cluster.goesOnAlone!(raftLog.voters.map(({ node }) => node));
+    // Other partitions stop waiting for a node when it is removed, but removing it needs a controller.
+    if (isAlone || isMetadata) {
       // The operator has accepted this log as it is. If the write fails, the recovery can be repeated.
-      this.#votes.put(group, { epoch, votedFor, incarnation, voters }).catch((thrown: unknown) => {
+      const accepted = { epoch, votedFor, incarnation, voters, minEndOffset: isAlone ? 0 : minEndOffset };
+      this.#votes.put(group, accepted).catch((thrown: unknown) => {
         if (!(thrown instanceof PlatformError)) throw thrown;
       });
     }

@@ -21,8 +21,6 @@ export interface ClusterNode {
   readonly peers: Peers;
   /** Set by `sentinel cluster recover`, which opens the directory without peers. */
   readonly isRecovering?: boolean;
-  /** Only in a recovery: nodes that will never report again. Suspect replicas stop waiting for them. Not safe. */
-  readonly lostNodes?: readonly NodeId[];
   /** Only in a recovery: whether this node's replica becomes the only voter of a group that has these voters. Not safe. */
   readonly goesOnAlone?: (voters: readonly NodeId[]) => boolean;
   /** From now on `events` hears what comes. Frames that came before are lost, questions have waited. */

@@ -44,7 +44,7 @@ export interface CommitRule {
   /** See `Replica`. */
   readonly isSuspect?: boolean;
   /** See `Replica`. */
-  readonly isLost?: boolean;
+  readonly isCorrupt?: boolean;
   /** See `Replica`. */
   onCorruption?(error: SentinelError): void;
   /** See `Replica`. */

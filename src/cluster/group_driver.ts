@@ -20,7 +20,7 @@ import type { StoredReplica } from "../storage/node_state.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import type { CommitRule, PartitionMembers } from "./commit_rule.ts";
 import { fillGaps } from "./fill_gaps.ts";
-import { LostReplica } from "./lost_replica.ts";
+import { CorruptReplica } from "./corrupt_replica.ts";
 import { MajorityWaits } from "./majority_waits.ts";
 import type { Peers } from "./peers.ts";
 import { batchesOf, decodeRaftFrame } from "./raft_frames.ts";
@@ -43,7 +43,9 @@ export interface GroupDriverOptions {
   readonly peers: Pick<Peers, "hasRoom" | "send">;
   /** False: what this node says of where replicas belong may be out of date, so no voters are changed. */
   readonly knowsMembers?: () => boolean;
-  /** A lost replica of the group with this id has heard from a leader: its log should be rebuilt and `join` again. */
+  /** See `RaftGroup.isAbandoned`. */
+  readonly isAbandoned?: (node: NodeId) => boolean;
+  /** A corrupt replica of the group with this id has heard from a leader: its log should be rebuilt and `join` again. */
   readonly onRebuild?: (group: string) => void;
   /** A replica has gone offline: `storage_error` for corruption, `internal` for a violated invariant. */
   readonly onError?: ((error: SentinelError) => void) | undefined;
@@ -60,8 +62,9 @@ export class GroupDriver {
   readonly #options: MemberOptions;
   readonly #members = new Map<string, GroupMember>();
   /** Groups whose log this node has lost, and the time by which a leader should have made contact. */
-  readonly #lost = new Map<string, { readonly replica: LostReplica; readonly untilMs: number }>();
+  readonly #corrupt = new Map<string, { readonly replica: CorruptReplica; readonly untilMs: number }>();
   #timer: Cancel | null = null;
+  #commitsStoredMs = 0;
 
   constructor(options: GroupDriverOptions) {
     this.#options = { ...options, outbox: new RaftOutbox(options.peers) };
@@ -74,9 +77,9 @@ export class GroupDriver {
   join(group: GroupName, log: PartitionLog, nodes: readonly NodeId[], began = nodes): CommitRule {
     const stored = this.#options.votes.get(group.id) ?? firstReplica(began);
     const onClose = (): void => void this.#members.delete(group.id);
-    const onLost = (): void => this.markLost(group.id, log.committedOffset);
-    const member = new GroupMember(group, { log, nodes, stored, onClose, onLost }, this.#options);
-    this.#lost.delete(group.id);
+    const onCorrupt = (): void => this.markCorrupt(group.id, log.committedOffset);
+    const member = new GroupMember(group, { log, nodes, stored, onClose, onCorrupt }, this.#options);
+    this.#corrupt.delete(group.id);
     this.#members.set(group.id, member);
     this.#timer ??= this.#options.clock.after(LIMITS.raftTickMs, () => this.#tick());
     return member;
@@ -86,6 +89,10 @@ export class GroupDriver {
     this.#timer = null;
     const nowMs = this.#options.clock.monotonicMs();
     for (const member of this.#members.values()) member.tick(nowMs);
+    if (nowMs - this.#commitsStoredMs >= LIMITS.raftCommitStoreMs) {
+      this.#commitsStoredMs = nowMs;
+      for (const member of this.#members.values()) member.storeCommittedOffset();
+    }
     if (this.#members.size > 0) this.#timer = this.#options.clock.after(LIMITS.raftTickMs, () => this.#tick());
   }
 
@@ -93,24 +100,24 @@ export class GroupDriver {
   receive(from: NodeId, bytes: Uint8Array, lease: Lease | null = null): void {
     for (const { group, fromIncarnation, toIncarnation, message } of decodeRaftFrame(bytes)) {
       for (const batch of batchesOf(message)) batch.lieIn(lease);
-      const replica = this.#members.get(group) ?? this.#lost.get(group)?.replica;
+      const replica = this.#members.get(group) ?? this.#corrupt.get(group)?.replica;
       replica?.receive({ node: from, incarnation: fromIncarnation }, toIncarnation, message);
     }
   }
 
   /**
    * This node's log of the group is corrupt or missing. `onRebuild` is called when a leader makes contact; see
-   * `LostReplica`. `committedOffset`: how far the lost log is known to have been committed, or 0.
+   * `CorruptReplica`. `committedOffset`: how far the lost log is known to have been committed, or 0.
    */
-  markLost(group: string, committedOffset: Offset): void {
+  markCorrupt(group: string, committedOffset: Offset): void {
     const { votes, outbox, clock, onRebuild } = this.#options;
-    const replica = new LostReplica({
+    const replica = new CorruptReplica({
       ...{ group, votes, committedOffset },
       send: (to, fromIncarnation, message) =>
         outbox.send(to.node, { group, fromIncarnation, toIncarnation: to.incarnation, message }),
       onLeader: () => onRebuild?.(group),
     });
-    this.#lost.set(group, { replica, untilMs: electedUntilMs(clock) });
+    this.#corrupt.set(group, { replica, untilMs: electedUntilMs(clock) });
   }
 
   /** The process on that node has ended: its connections have closed, and new ones are refused. */
@@ -138,7 +145,7 @@ export class GroupDriver {
   /** Whether each replica of this node has had what its leader knew to be committed. */
   get hasCaughtUp(): boolean {
     const nowMs = this.#options.clock.monotonicMs();
-    return [...this.#lost.values()].every(({ untilMs }) => nowMs >= untilMs) &&
+    return [...this.#corrupt.values()].every(({ untilMs }) => nowMs >= untilMs) &&
       [...this.#members.values()].every((member) => member.hasCaughtUp);
   }
 
@@ -146,7 +153,7 @@ export class GroupDriver {
     this.#timer?.();
     this.#timer = null;
     this.#members.clear();
-    this.#lost.clear();
+    this.#corrupt.clear();
   }
 }
 
@@ -156,7 +163,7 @@ interface JoiningReplica {
   readonly stored: StoredReplica;
   readonly onClose: () => void;
   /** The log has turned out to be corrupt. */
-  readonly onLost: () => void;
+  readonly onCorrupt: () => void;
 }
 
 /** The commit rule of a partition with several replicas. */
@@ -171,7 +178,7 @@ class GroupMember implements CommitRule {
   readonly #raftLog: ReplicatedLog;
   readonly #options: MemberOptions;
   readonly #onClose: () => void;
-  readonly #onLost: () => void;
+  readonly #onCorrupt: () => void;
   #group: RaftGroup;
   /** While a vote is stored, messages wait. More than so many are dropped, as a network may do. */
   #waiting: (() => void)[] | null = null;
@@ -183,8 +190,9 @@ class GroupMember implements CommitRule {
   /** Leader: those that get the log and do not vote yet. */
   #learners: readonly ReplicaId[] = [];
   #stored: StoredReplica;
-  /** Where the newest voter set ends of which the vote store knows. */
-  #storedVotersOffset: Offset;
+  /** The end of the newest committed voter set that was given to the vote store. */
+  #storedVotersOffset: Offset = 0;
+  #isStoringVoters = false;
   /** Followers for whom a part of the log is being read from the disk. */
   readonly #reading = new Set<NodeId>();
   #isFeedDue = false;
@@ -207,8 +215,8 @@ class GroupMember implements CommitRule {
   #isOffline = false;
 
   constructor({ id, name }: GroupName, joining: JoiningReplica, options: MemberOptions) {
-    const { log, nodes, stored, onClose, onLost } = joining;
-    const { node, clock, random } = options;
+    const { log, nodes, stored, onClose, onCorrupt } = joining;
+    const { node, clock } = options;
     this.#id = id;
     this.#name = name;
     this.#me = { node, incarnation: stored.incarnation };
@@ -217,15 +225,22 @@ class GroupMember implements CommitRule {
     this.#log = log;
     this.#options = options;
     this.#onClose = onClose;
-    this.#onLost = onLost;
+    this.#onCorrupt = onCorrupt;
     this.#raftLog = new ReplicatedLog(log, stored.voters, clock);
-    this.#storedVotersOffset = Math.min(this.#raftLog.votersOffset, stored.minEndOffset ?? 0);
+    this.#raftLog.storedMinEndOffset = this.#minEndOffset;
     this.#electedUntilMs = electedUntilMs(clock);
-    this.#group = new RaftGroup(this.#me, this.#raftLog, stored, random, clock.monotonicMs());
+    this.#group = this.#newGroup();
     log.unsentOffset = () => this.#unsentOffset;
-    if (this.isSuspect) this.#logSuspect();
+    if (stored.integrity !== undefined) this.#logSuspect();
     if (this.#isFirstVoter) this.#input(() => this.#group.campaign(clock.monotonicMs()));
     else this.#drive();
+  }
+
+  #newGroup(): RaftGroup {
+    const { random, clock, isAbandoned } = this.#options;
+    const group = new RaftGroup(this.#me, this.#raftLog, this.#stored, random, clock.monotonicMs());
+    if (isAbandoned !== undefined) group.isAbandoned = isAbandoned;
+    return group;
   }
 
   get isLeader(): boolean {
@@ -248,7 +263,7 @@ class GroupMember implements CommitRule {
     return this.#group.isSuspect;
   }
 
-  get isLost(): boolean {
+  get isCorrupt(): boolean {
     return this.#isOffline && this.#stored.integrity === "corrupt";
   }
 
@@ -409,10 +424,7 @@ class GroupMember implements CommitRule {
     if (isLeaders(message)) this.leaderMessages += 1;
     // A log that has failed cannot follow. Heartbeats tell the leader so.
     if (this.#log.failure !== null && changesLog(message)) return;
-    if (message.kind === "AppendEntries" && this.#mayMissTombstones(message)) {
-      const detail = "it may have lost tombstones that the leader has since removed by compaction";
-      return this.#loseLog(new SentinelError("storage_error", detail));
-    }
+    if (message.kind === "AppendEntries" && this.#mayMissTombstones(message)) this.#discardLog();
     // First: the new leader's message may commit other records at the offsets that producers wait for here.
     if (isLeaders(message) && message.epoch > this.epoch) this.#endLeadership();
     this.#group.receive(from, message, this.#options.clock.monotonicMs());
@@ -437,17 +449,20 @@ class GroupMember implements CommitRule {
       );
   }
 
-  onCorruption(error: SentinelError): void {
-    if (!this.#isClosed && !isSoleVoter(this.#raftLog, this.#me.node)) this.#loseLog(error);
+  /** Empties a suspect's log, so that it is copied again from the start. */
+  #discardLog(): void {
+    this.storeCommittedOffset();
+    this.#raftLog.resetTo(this.#raftLog.takeSnapshot());
+    this.#group = this.#newGroup();
   }
 
-  /** The mark is stored, because opening the log after a restart does not read enough of it to find the corruption. */
-  #loseLog(cause: SentinelError): void {
-    const minEndOffset = Math.max(this.#stored.minEndOffset ?? 0, this.#log.committedOffset);
-    this.#storeLater({ integrity: "corrupt", minEndOffset });
+  /** The mark is stored, because a normal start does not read enough of the log to find the corruption again. */
+  onCorruption(cause: SentinelError): void {
+    if (this.#isClosed || isSoleVoter(this.#raftLog, this.#me.node)) return;
+    this.#storeLater({ integrity: "corrupt", minEndOffset: Math.max(this.#minEndOffset, this.#log.committedOffset) });
     const detail = `The replica of ${this.#name} is offline until it is rebuilt from the leader: ${cause.message}`;
     this.#goOffline(new SentinelError("storage_error", detail, { cause }));
-    this.#onLost();
+    this.#onCorrupt();
   }
 
   /** From now on this replica sends nothing and serves nothing. */
@@ -464,10 +479,10 @@ class GroupMember implements CommitRule {
    * again while it copies those times, without the records that it has answered.
    */
   #becomeAnother(forgets: () => void): void {
-    const { node, clock, random } = this.#options;
+    const { node, random } = this.#options;
     this.#stored = { ...newReplica(random), epoch: this.epoch };
     this.#me = { node, incarnation: this.#stored.incarnation };
-    this.#group = new RaftGroup(this.#me, this.#raftLog, this.#stored, random, clock.monotonicMs());
+    this.#group = this.#newGroup();
     this.#learners = [];
     this.#waiting = [forgets];
     void this.#storeVote({ epoch: this.epoch, votedFor: null }, () => {});
@@ -517,7 +532,7 @@ class GroupMember implements CommitRule {
 
   /**
    * A violated invariant takes the replica offline before its messages are sent. It is not rebuilt automatically: its
-   * log may be the correct one.
+   * log may be the correct one. After a restart it is suspect.
    */
   #input(give: () => void): void {
     if (this.#isClosed) return;
@@ -526,6 +541,7 @@ class GroupMember implements CommitRule {
       if (!this.#isClosed) this.#drive();
     } catch (thrown) {
       if (!(thrown instanceof AssertionError)) throw thrown;
+      this.#storeLater({ integrity: this.#stored.integrity ?? "suspect" });
       const detail =
         `The replica of ${this.#name} is offline because a replication invariant failed: ${thrown.message}`;
       this.#goOffline(new SentinelError("internal", detail, { cause: thrown }));
@@ -546,6 +562,7 @@ class GroupMember implements CommitRule {
     }
     this.#tellRole();
     this.#storeVoters();
+    if (this.#group.role === "leader") this.#storePendingVoters();
     this.#storeIntegrity();
     this.#trims.settle();
     this.#confirmations.settle();
@@ -555,15 +572,45 @@ class GroupMember implements CommitRule {
     this.#restsUntilMs = isCalm ? this.#group.dueMs : 0;
   }
 
-  /**
-   * Notes who votes, for a start that finds the log damaged. A write that finds no room is tried again with the next
-   * set.
-   */
+  /** Stores the committed voters outside the log, for a start that finds the log corrupt. */
   #storeVoters(): void {
-    const { votersOffset, committedOffset, voters } = this.#raftLog;
-    if (votersOffset === this.#storedVotersOffset || votersOffset > committedOffset) return;
+    const { votersOffset, committedOffset, durableOffset, voters } = this.#raftLog;
+    if (votersOffset === this.#storedVotersOffset || votersOffset > Math.min(committedOffset, durableOffset)) return;
     this.#storedVotersOffset = votersOffset;
-    this.#storeLater({ voters, minEndOffset: Math.max(this.#stored.minEndOffset ?? 0, votersOffset) });
+    const minEndOffset = Math.max(this.#minEndOffset, votersOffset);
+    const isStored = minEndOffset === this.#minEndOffset && voters.length === this.#stored.voters.length &&
+      voters.every((voter) => isIn(this.#stored.voters, voter));
+    if (!isStored) this.#storeLater({ voters, minEndOffset });
+  }
+
+  /** See `ReplicatedLog.isStoringVoters`. A failed write is retried. */
+  #storePendingVoters(): void {
+    const raftLog = this.#raftLog;
+    const { votersOffset } = raftLog;
+    if (this.#isStoringVoters || !raftLog.isStoringVoters || votersOffset > raftLog.durableOffset) return;
+    this.#isStoringVoters = true;
+    this.#storeLater({ minEndOffset: Math.max(this.#minEndOffset, votersOffset) }, (isStored) => {
+      if (isStored) raftLog.storedMinEndOffset = votersOffset;
+      this.#options.clock.after(isStored ? 0 : LIMITS.raftElectionMs, () => {
+        this.#isStoringVoters = false;
+        this.logAdvanced();
+      });
+    });
+  }
+
+  get #minEndOffset(): Offset {
+    return this.#stored.minEndOffset ?? 0;
+  }
+
+  /**
+   * Stores how far the log is committed outside the log's files. If they are lost, this replica then does not vote for a
+   * log that lacks those records. A sole voter has nobody else to vote for.
+   */
+  storeCommittedOffset(): void {
+    const minEndOffset = Math.min(this.#log.committedOffset, this.#log.durableOffset);
+    if (minEndOffset > this.#minEndOffset && !isSoleVoter(this.#raftLog, this.#me.node)) {
+      this.#storeLater({ minEndOffset });
+    }
   }
 
   #storeIntegrity(): void {
@@ -584,10 +631,11 @@ class GroupMember implements CommitRule {
   }
 
   /** Nothing waits for this write. If it fails, the change is stored with the next one. */
-  #storeLater(change: Partial<StoredReplica>): void {
+  #storeLater(change: Partial<StoredReplica>, onDone?: (isStored: boolean) => void): void {
     this.#stored = { ...this.#stored, ...change };
-    this.#options.votes.put(this.#id, this.#stored).catch((thrown: unknown) => {
+    this.#options.votes.put(this.#id, this.#stored).then(() => onDone?.(true), (thrown: unknown) => {
       if (!(thrown instanceof PlatformError)) throw thrown;
+      onDone?.(false);
     });
   }
 
@@ -697,6 +745,7 @@ class GroupMember implements CommitRule {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.storeCommittedOffset();
     this.#endWaits(new SentinelError("not_leader", `${this.#name} is closed here`));
     this.#onClose();
   }

@@ -295,8 +295,8 @@ export class LocalReplica implements Replica, LogOwner {
     return this.#rule.isSuspect ?? false;
   }
 
-  get isLost(): boolean {
-    return this.#rule.isLost ?? false;
+  get isCorrupt(): boolean {
+    return this.#rule.isCorrupt ?? false;
   }
 
   setMembers(nodes: readonly NodeId[], observers?: readonly NodeId[]): void {

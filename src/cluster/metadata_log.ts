@@ -258,7 +258,7 @@ export class MetadataLog {
 
   #fail(thrown: unknown): void {
     if (thrown instanceof Error && thrown.name === "AssertionError") throw thrown;
-    if (this.#partition.isLost === true) return void (this.#awaitsRebuild = true);
+    if (this.#partition.isCorrupt === true) return void (this.#awaitsRebuild = true);
     const error = this.#failure = asSentinelError(thrown);
     for (const { reject } of this.#waiters.splice(0)) reject(error);
   }

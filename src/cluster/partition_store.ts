@@ -2,9 +2,10 @@
  * The partitions of a data directory: making, opening, setting aside and removing them. Those of engine `log` have a
  * directory each, those of engine `lsm` lie in the node's tree.
  */
-import { asSentinelError, isPlatformError, PlatformError, SentinelError } from "../base/errors.ts";
+import { asSentinelError, isPlatformError, SentinelError } from "../base/errors.ts";
 import { parseUuid, partitionName } from "../base/ids.ts";
 import type { NodeId, Offset, PartitionId } from "../base/ids.ts";
+import { LIMITS } from "../base/limits.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
 import type { Random } from "../platform/random.ts";
@@ -88,6 +89,12 @@ export interface OpenedPartition {
   readonly report: RecoveryReport | null;
 }
 
+interface OpenedLog {
+  readonly log: PartitionLog;
+  readonly storage?: SegmentStorage;
+  readonly report: RecoveryReport | null;
+}
+
 /** What the metadata say: for a directory by the topic's name, for the tree by its id alone. */
 export interface KnownPartitions {
   /** `topicId` empty: it cannot be read. */
@@ -159,7 +166,7 @@ export class PartitionStore {
 
   /**
    * Opens a partition. One that is corrupt or missing comes back offline with the reason. In a cluster it then waits for
-   * a leader, see `GroupDriver.markLost`.
+   * a leader, see `GroupDriver.markCorrupt`.
    */
   async open(key: PartitionKey, settings: ReplicaSettings): Promise<OpenedPartition> {
     try {
@@ -174,23 +181,23 @@ export class PartitionStore {
         }`,
         { cause: thrown },
       );
-      if (isLost(error)) await this.#markLost(key);
+      if (isCorruptOrMissing(error)) await this.#markCorrupt(key);
       return { replica: new OfflineReplica(key.topic, key.partition, asSentinelError(error)), report: null };
     }
   }
 
-  async #markLost(key: PartitionPlace): Promise<void> {
+  async #markCorrupt(key: PartitionPlace): Promise<void> {
     const { disk, member } = this.#options;
     if (member === null) return;
     const { directory, identity } = this.#locate(key);
     const point = await readRecoveryPoint(disk, directory, identity).catch(() => null);
-    member.markLost(partitionName(key.topicId, key.partition), point?.endOffset ?? 0);
+    member.markCorrupt(partitionName(key.topicId, key.partition), point?.endOffset ?? 0);
   }
 
   /**
-   * Replaces a lost replica's closed log with an empty one, which the leader then fills. The old directory is
-   * quarantined. The replica keeps its id and its vote record, and is suspect until it has caught up. A crash at any
-   * step leaves it marked corrupt, so the rebuild starts over.
+   * Replaces a corrupt replica's closed log with an empty one, which the leader then fills. The old directory is
+   * quarantined. The replica keeps its id and its vote record, and is suspect until it has caught up. It is marked
+   * corrupt first, so that a crash at any step cannot leave a partial log that looks intact.
    */
   async rebuild(key: PartitionKey): Promise<void> {
     const { state, tree } = this.#options;
@@ -234,17 +241,26 @@ export class PartitionStore {
     return replica;
   }
 
-  async #openLog(
-    key: PartitionKey,
-    settings: ReplicaSettings,
-  ): Promise<
-    { readonly log: PartitionLog; readonly storage?: SegmentStorage; readonly report: RecoveryReport | null }
-  > {
+  /**
+   * A log that is marked corrupt is read completely. If that succeeds, the operator has restored its files or a rebuild
+   * was interrupted, and the replica continues as a suspect.
+   */
+  async #openLog(key: PartitionKey, settings: ReplicaSettings): Promise<OpenedLog> {
     const { state, member } = this.#options;
-    if (state.get(partitionName(key.topicId, key.partition))?.integrity === "corrupt" && !member?.isRecovering) {
-      const detail = `The replica of ${partitionName(key.topic, key.partition)} is corrupt and must be rebuilt`;
-      throw new SentinelError("storage_error", detail);
+    const group = partitionName(key.topicId, key.partition);
+    const opened = await this.#openFiles(key, settings);
+    if (state.get(group)?.integrity !== "corrupt" || member?.isRecovering === true) return opened;
+    try {
+      await readCompletely(opened.log);
+      await state.put(group, { ...state.get(group)!, integrity: "suspect" });
+      return opened;
+    } catch (thrown) {
+      await opened.log.close();
+      throw thrown;
     }
+  }
+
+  async #openFiles(key: PartitionKey, settings: ReplicaSettings): Promise<OpenedLog> {
     if (key.engine === "lsm") {
       const budgets = { tail: this.#tailCaches, producers: this.#producers };
       return { log: await this.#inTree.open(key, settings.log, budgets), report: null };
@@ -366,8 +382,8 @@ export class PartitionStore {
       ({ log } = await this.#openLog(key, settings));
     } catch (thrown) {
       const stored = member === null || member.isRecovering ? null : state.get(METADATA_GROUP);
-      if (stored === null || isSoleVoter(stored, node) || !isLost(thrown)) throw thrown;
-      await this.#markLost(key);
+      if (stored === null || isSoleVoter(stored, node) || !isCorruptOrMissing(thrown)) throw thrown;
+      await this.#markCorrupt(key);
       return new OfflineReplica(METADATA_TOPIC, 0, asSentinelError(thrown));
     }
     if (state.get(METADATA_GROUP) === null) {
@@ -418,10 +434,19 @@ export class PartitionStore {
   }
 }
 
-/** Whether a log could not be opened because its files are corrupt or missing. Other I/O errors may be transient. */
-function isLost(thrown: unknown): boolean {
-  if (!(thrown instanceof Error) || thrown.name === "AssertionError") return false;
-  return ![thrown, thrown.cause].some((each) => each instanceof PlatformError && !isPlatformError(each, "not_found"));
+/** Whether a log could not be opened because its files are corrupt or missing. Other errors may be transient, or a bug. */
+function isCorruptOrMissing(thrown: unknown): boolean {
+  if (!(thrown instanceof SentinelError)) return isPlatformError(thrown, "not_found");
+  return thrown.cause === undefined || isCorruptOrMissing(thrown.cause);
+}
+
+/** Fails with `storage_error` at the first corrupt batch. */
+async function readCompletely(log: PartitionLog): Promise<void> {
+  for (let next = log.startOffset; next < log.endOffset;) {
+    const batches = await log.read(next, { maxBytes: LIMITS.segmentReadBytes, upTo: log.endOffset });
+    next = batches.at(-1)?.endOffset ?? log.endOffset;
+    for (const batch of batches) batch.lease?.release();
+  }
 }
 
 function identityOf(topicId: string, partition: PartitionId): Uint8Array {

@@ -132,7 +132,7 @@ export interface Replica {
   /** It may lack records that it acknowledged, and its vote does not count until a leader has repaired it. */
   readonly isSuspect?: boolean;
   /** Its log has turned out to be corrupt, and will be rebuilt when a leader makes contact. */
-  readonly isLost?: boolean;
+  readonly isCorrupt?: boolean;
   /**
    * Reports corruption in the log's files. If the partition has other replicas, this one goes offline and is rebuilt
    * from them. A sole replica keeps serving what it can.

@@ -25,6 +25,8 @@ export class ReplicatedLog implements RaftLog {
   readableFrom: Offset = 0;
   /** As the leader: other replicas should trim up to here first. */
   wantedStart: Offset = 0;
+  /** The vote store is known to have at least this `minEndOffset` durably. */
+  storedMinEndOffset: Offset = 0;
   #isTrimming = false;
 
   constructor(log: PartitionLog, firstVoters: VoterSet, clock: Clock) {
@@ -73,6 +75,19 @@ export class ReplicatedLog implements RaftLog {
 
   get votersOffset(): Offset {
     return this.#log.epochs.voterSets.at(-1)?.endOffset ?? 0;
+  }
+
+  /**
+   * A voter set that grows one of one or two voters needs care. If corruption removed it from the leader's log, the old
+   * voters could elect a leader without asking the new ones, which may have committed records by then. So the leader
+   * raises its `minEndOffset` to the set before sending it. That is safe although the set is not committed: an election
+   * among the old voters needs this replica's vote, so every future leader has the set.
+   */
+  get isStoringVoters(): boolean {
+    const { votersOffset } = this;
+    if (votersOffset <= Math.max(this.storedMinEndOffset, this.committedOffset)) return false;
+    const before = this.votersAt(votersOffset - 1).length;
+    return before <= 2 && this.voters.length > before;
   }
 
   votersAt(offset: Offset): VoterSet {

@@ -28,6 +28,8 @@ import { Repair } from "./repair.ts";
 export type Role = "follower" | "prospective" | "candidate" | "leader";
 
 export class RaftGroup {
+  /** Whether the operator has given up a node, so that an election no longer waits for its report. */
+  isAbandoned: (node: NodeId) => boolean = () => false;
   readonly #me: ReplicaId;
   readonly #log: RaftLog;
   readonly #random: { uint32(): number };
@@ -60,7 +62,7 @@ export class RaftGroup {
   /** Voters whose node replied in this election that they no longer exist. */
   #replacedVoters: ReplicaId[] = [];
   /** We rejected a candidate with an older log, and have not heard from a leader since. */
-  #blocksElection = false;
+  #rejectedStaleCandidate = false;
 
   /** Set while this replica may lack records that it acknowledged. */
   #repair: Repair | null = null;
@@ -98,7 +100,7 @@ export class RaftGroup {
     this.#hasNewVote = this.#epoch !== vote.epoch;
     this.#matched = log.committedOffset;
     this.#minEndOffset = vote.minEndOffset ?? 0;
-    if (vote.integrity !== undefined) this.#suspectLoss();
+    if (vote.integrity !== undefined || log.endOffset < this.#minEndOffset) this.#suspectLoss();
     this.#postponeElection();
   }
 
@@ -264,13 +266,14 @@ export class RaftGroup {
    */
   get #mayCampaign(): boolean {
     const log = this.#log;
-    if (log.health === "failed" || !this.#hasKnownCommits(log.endOffset)) return false;
-    return this.#isVoter(this.#me) || (this.#blocksElection && isIn(log.votersAt(log.votersOffset - 1), this.#me) &&
-      log.votersOffset > log.committedOffset);
+    if (log.health === "failed" || !this.#coversMinEndOffset(log.endOffset)) return false;
+    return this.#isVoter(this.#me) ||
+      (this.#rejectedStaleCandidate && isIn(log.votersAt(log.votersOffset - 1), this.#me) &&
+        log.votersOffset > log.committedOffset);
   }
 
-  /** A suspect's own log is no measure of what is committed, so it also applies the limit that it has stored. */
-  #hasKnownCommits(endOffset: Offset): boolean {
+  /** A suspect votes only for a log that reaches `minEndOffset`. */
+  #coversMinEndOffset(endOffset: Offset): boolean {
     return !this.isSuspect || endOffset >= this.#minEndOffset;
   }
 
@@ -296,10 +299,10 @@ export class RaftGroup {
   #onRequestVote(from: ReplicaId, request: RequestVote): void {
     const { endOffset } = this.#log;
     const lastEpoch = this.#log.epochBefore(endOffset);
-    const isAsNew = request.lastEpoch > lastEpoch ||
+    const isLogUpToDate = request.lastEpoch > lastEpoch ||
       (request.lastEpoch === lastEpoch && request.endOffset >= endOffset);
-    const isUpToDate = isAsNew && this.#hasKnownCommits(request.endOffset);
-    this.#blocksElection ||= !isAsNew;
+    const isUpToDate = isLogUpToDate && this.#coversMinEndOffset(request.endOffset);
+    this.#rejectedStaleCandidate ||= !isLogUpToDate;
     const hasLeader = !request.isTransfer &&
       (this.#role === "leader" || this.#nowMs - this.#heardMs < LIMITS.raftElectionMs);
     let isGranted = isUpToDate && !hasLeader && request.epoch > this.#epoch;
@@ -360,12 +363,14 @@ export class RaftGroup {
   /**
    * A candidate wins with a majority of intact voters, as in Raft. Suspects can make such a majority impossible, for
    * example after a power loss of all nodes. The candidate then needs the vote of every voter that still exists: that
-   * proves that its log is the most complete one, so it has every committed record of which any copy is left.
+   * proves that its log is at least as up to date as all of theirs, which is enough if only a minority lost records.
    */
   #finishElection(): void {
     const { voters } = this.#log;
     if (!isMajority(this.#votes.length, voters.length)) return;
-    const isUnanimous = voters.every((voter) => isIn(this.#votes, voter) || isIn(this.#replacedVoters, voter));
+    const isUnanimous = voters.every((voter) =>
+      isIn(this.#votes, voter) || isIn(this.#replacedVoters, voter) || this.isAbandoned(voter.node)
+    );
     if (!isUnanimous && !isMajority(this.#votes.length - this.#suspectVotes.length, voters.length)) return;
     if (this.#role === "prospective") this.#standForElection(false);
     else if (this.#log.health !== "failed") this.#lead();
@@ -429,7 +434,7 @@ export class RaftGroup {
       () => `Nodes ${this.#leader?.node} and ${from.node} both lead epoch ${epoch}`,
     );
     this.#follow(epoch, from);
-    this.#blocksElection = false;
+    this.#rejectedStaleCandidate = false;
     this.#heardMs = this.#nowMs;
     this.#hurryUntilMs = -Infinity;
     this.#postponeElection();
@@ -603,7 +608,7 @@ export class RaftGroup {
     );
     // The election has shown that no voter has a more complete log.
     this.#repair = null;
-    this.#blocksElection = false;
+    this.#rejectedStaleCandidate = false;
     this.#role = "leader";
     this.#leader = this.#me;
     this.#electedAt = log.endOffset;
@@ -676,7 +681,9 @@ export class RaftGroup {
     const follower = this.#followerOf(to);
     if (follower === null || !follower.hasRoom) return null;
     const from = follower.nextOffset;
-    const upTo = this.#mayForgetVoters ? this.#log.durableOffset : this.#log.endOffset;
+    const upTo = this.#mayForgetVoters
+      ? Math.min(this.#log.durableOffset, this.#log.votersOffset - 1)
+      : this.#log.endOffset;
     if (from < this.#log.startOffset || from >= upTo) return null;
     return { to: follower.replica, epoch: this.#epoch, from, upTo, maxBytes: LIMITS.raftAppendBytesMax };
   }
@@ -862,6 +869,7 @@ export class RaftGroup {
    */
   get #mayForgetVoters(): boolean {
     const log = this.#log;
+    if (log.isStoringVoters === true) return true;
     return log.votersOffset > log.durableOffset && log.votersAt(log.durableOffset).length === 1;
   }
 

@@ -53,6 +53,8 @@ export interface RaftLog {
   readonly voters: VoterSet;
   /** One past the batch that holds `voters`; 0 for the set with which the log began. */
   readonly votersOffset: Offset;
+  /** The newest voter set must not be sent or committed yet: the driver is still recording outside the log that it exists. */
+  readonly isStoringVoters?: boolean;
   /** The voter set of a log that ends at `endOffset`. */
   votersAt(endOffset: Offset): VoterSet;
 

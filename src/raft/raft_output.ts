@@ -15,7 +15,10 @@ export interface StoredLoss {
    * used again. Absent: no loss is known.
    */
   readonly integrity?: "suspect" | "corrupt" | undefined;
-  /** Records below it are known to be committed. A suspect replica supports no candidate with less, including itself. */
+  /**
+   * Every future leader has the records below it. A replica with a shorter log is suspect, and a suspect supports no
+   * candidate with a shorter log, including itself.
+   */
   readonly minEndOffset?: Offset;
 }
 

@@ -9,8 +9,8 @@ import { produce, values } from "../broker/broker_fixture.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { deepTest } from "../test_size.ts";
 import { TestCluster } from "./cluster_fixture.ts";
+import { corrupt } from "./corrupt_file.ts";
 
-const SEGMENT = "00000000000000000000.log";
 const ONE_INTERNAL_PARTITION = { offsetsTopicPartitions: 1 };
 
 /** Retries until some node serves the request. */
@@ -33,23 +33,6 @@ const readAll = (cluster: TestCluster) => onAnyNode(cluster, (node) => values(no
 function rolesOf(cluster: TestCluster): [NodeId, NodeId, NodeId] {
   const leader = cluster.brokers[0]!.describeTopic("orders")!.partitions[0]!.leader!;
   return [leader, leader % 3 + 1, (leader + 1) % 3 + 1];
-}
-
-/** Flips a bit in the last occurrence of `text` in the first file of the directory that has it. */
-async function corrupt(disk: Disk, directory: string, text: string): Promise<void> {
-  for (const name of await disk.list(directory)) {
-    const file = await disk.open(`${directory}/${name}`, "write");
-    const bytes = new Uint8Array(await file.sizeBytes());
-    await file.readAt(0, bytes);
-    const at = Array.from(bytes, (byte) => String.fromCharCode(byte)).join("").lastIndexOf(text);
-    if (at >= 0) {
-      await file.writeAt(at, [Uint8Array.of(bytes[at]! ^ 1)]);
-      await file.sync();
-    }
-    await file.close();
-    if (at >= 0) return;
-  }
-  assert.fail(`No file in ${directory} contains ${text}`);
 }
 
 const kill = (cluster: TestCluster, node: NodeId) => cluster.crashNode(node, "kill", new SeededRandom(1));
@@ -78,7 +61,7 @@ for (const [storageEngine, directory] of [["log", "/data/orders-0"], ["lsm", "/d
     for (const node of [follower, stale]) await cluster.startNode(node);
     // The two have elected a controller, so they have had the time to elect a leader of the partition too.
     await cluster.until(() => cluster.brokers.every(({ isReady }) => isReady));
-    const waits = new RegExp(`^orders ${follower}: .* needs node ${leader}$`);
+    const waits = new RegExp(`^orders ${follower}: .* elected without node ${leader}$`);
     assert.equal((await problemsAt(cluster.broker(stale))).filter((problem) => waits.test(problem)).length, 1);
     await assert.rejects(produce(cluster.broker(stale), "orders", "rejected", 0), { code: "not_leader" });
 
@@ -178,22 +161,26 @@ deepTest("one of two replicas is rebuilt, although the other is no majority with
   assert.deepEqual(await readAll(cluster), ["first", "second"]);
 });
 
-deepTest("a stale replica does not win when the two that have the newest records are corrupt", async () => {
-  await using cluster = await TestCluster.start(3, { storageEngine: "log", ...ONE_INTERNAL_PARTITION });
-  await cluster.createTopic("orders");
-  await send(cluster, "first");
-  const [leader, follower, stale] = rolesOf(cluster);
-  await cluster.stopNode(stale);
-  await send(cluster, "acknowledged");
-  for (const node of [follower, leader]) {
-    await cluster.stopNode(node);
-    await corrupt(cluster.diskOf(node), "/data/orders-0", "first");
-  }
-  for (const node of [1, 2, 3]) await cluster.startNode(node);
-  await cluster.until(() => cluster.brokers.every(({ isReady }) => isReady));
-  await assert.rejects(produce(cluster.broker(stale), "orders", "rejected", 0), { code: "not_leader" });
-  for (const node of [leader, follower]) {
-    assert.deepEqual(await quarantined(cluster.diskOf(node)), []);
-    assert.notEqual((await cluster.diskOf(node).status(`/data/orders-0/${SEGMENT}`))!.sizeBytes, 0);
-  }
-});
+for (const [storageEngine, directory] of [["log", "/data/orders-0"], ["lsm", "/data/tree"]] as const) {
+  deepTest(
+    `${storageEngine}: a stale replica does not win when the two with the newest records are missing`,
+    async () => {
+      await using cluster = await TestCluster.start(3, { storageEngine, ...ONE_INTERNAL_PARTITION });
+      await cluster.createTopic("orders");
+      await send(cluster, "first");
+      const [leader, follower, stale] = rolesOf(cluster);
+      await cluster.stopNode(stale);
+      await send(cluster, "acknowledged");
+      for (const node of [leader, follower]) await cluster.stopNode(node);
+      for (const node of [leader, follower]) await cluster.diskOf(node).rename(directory, "/data/moved");
+      for (const node of [1, 2, 3]) await cluster.startNode(node);
+      await cluster.until(() => cluster.brokers.every(({ isReady }) => isReady));
+      await assert.rejects(produce(cluster.broker(stale), "orders", "rejected", 0), { code: "not_leader" });
+
+      await cluster.stopNode(leader);
+      await cluster.diskOf(leader).rename("/data/moved", directory);
+      await cluster.startNode(leader);
+      assert.deepEqual(await readAll(cluster), ["first", "acknowledged"]);
+    },
+  );
+}

@@ -6,10 +6,12 @@ import { immediateMacrotask } from "../../adapters/simulation/macrotask.ts";
 import { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { Scheduler } from "../../adapters/simulation/scheduler.ts";
 import { PlatformError, SentinelError } from "../../src/base/errors.ts";
+import { CorruptReplica } from "../../src/cluster/corrupt_replica.ts";
 import { GroupDriver } from "../../src/cluster/group_driver.ts";
 import { LocalReplica } from "../../src/cluster/local_replica.ts";
 import { decodeRaftFrame } from "../../src/cluster/raft_frames.ts";
 import { RaftOutbox } from "../../src/cluster/raft_outbox.ts";
+import { firstReplica } from "../../src/cluster/vote_store.ts";
 import type { AppendEntries, RaftMessage } from "../../src/raft/messages.ts";
 import type { RecordBatch } from "../../src/records/record_batch.ts";
 import { corruption } from "../../src/storage/corruption.ts";
@@ -154,7 +156,7 @@ test("a violated invariant takes the replica offline: it stops responding, keeps
   assert.deepEqual(sent, []);
   assert.deepEqual(errors.map(({ code }) => code), ["internal"]);
   assert.match(replica.failure!.message, /orders-0 is offline because a replication invariant failed: .* epoch 2 here/);
-  assert.deepEqual([replica.leader, stored.at(-1)!.integrity], [null, undefined]);
+  assert.deepEqual([replica.leader, stored.at(-1)!.integrity], [null, "suspect"]);
 });
 
 test("a follower stores a new epoch before it appends a record of it", async () => {
@@ -175,4 +177,40 @@ test("a leader that finds corruption steps down and stores the mark; a sole vote
   await sole.pass(100);
   sole.replica.onCorruption(found);
   assert.deepEqual([sole.replica.isLeader, sole.replica.failure], [true, null]);
+});
+
+test("a sole voter records outside its log that the voters grow, before it sends the new set", async () => {
+  const { replica, hear, sent, stored, log, pass } = await replicaAmong([1]);
+  await pass(100);
+  await replica.append([batchOf(1)]).acknowledged;
+  replica.setMembers([1, 2]);
+  const hasSentVoters = () =>
+    sent.some((message) =>
+      message.kind === "AppendEntries" && message.batches.some(({ endOffset }) => endOffset === 2)
+    );
+  const sentAtStore: boolean[] = [];
+  stored.push = ({ minEndOffset }) => minEndOffset === 2 ? sentAtStore.push(hasSentVoters()) : 0;
+  const offsets = { matchOffset: 1, endOffset: 1, startOffset: 0 };
+  for (let nowMs = 200; !hasSentVoters(); nowMs += 100) {
+    assert.ok(nowMs < 5_000);
+    await hear({ kind: "AppendReply", epoch: 1, round: nowMs, isFull: false, diverging: null, ...offsets });
+    await pass(nowMs);
+  }
+  assert.deepEqual([log.endOffset, sentAtStore], [2, [false]]);
+});
+
+test("a corrupt replica makes a leader of an older epoch step down, and is rebuilt only for a current one", async () => {
+  const sent: RaftMessage[] = [];
+  let leaders = 0;
+  const replica = new CorruptReplica({
+    ...{ group: "orders-0", committedOffset: 0, onLeader: () => leaders += 1 },
+    votes: { get: () => ({ ...firstReplica([1, 2, 3]), epoch: 3 }), put: async () => {} },
+    send: (_to, _incarnation, message) => sent.push(message),
+  });
+  const append = await firstAppend() as AppendEntries;
+  replica.receive({ node: 2, incarnation: 0 }, 0, append);
+  await immediateMacrotask();
+  assert.deepEqual([sent.map((message) => "epoch" in message && message.epoch), leaders], [[3], 0]);
+  replica.receive({ node: 2, incarnation: 0 }, 0, { ...append, epoch: 4 });
+  assert.equal(leaders, 1);
 });

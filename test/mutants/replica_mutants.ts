@@ -41,6 +41,11 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     "if (!hasPeers || leaderEpoch === 0) return true;",
     "return true;",
   ]),
+  mutant("a sole voter can forget that the voters have grown", "replicas-growth", [
+    GROUP,
+    "if (log.isStoringVoters === true) return true;",
+    "",
+  ], [DRIVER, `if (this.#group.role === "leader") this.#storePendingVoters();`, ""]),
   mutant("records are answered when they are written", "replicas", [
     "src/cluster/replicated_log.ts",
     "return this.#log.durableOffset;",

@@ -61,8 +61,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     "the longer log wins, whatever its epoch",
     "a_record_of_an_old_epoch_is_not_committed_by_counting",
     GROUP,
-    "const isAsNew = request.lastEpoch > lastEpoch ||",
-    "const isAsNew = request.endOffset > endOffset ||",
+    "const isLogUpToDate = request.lastEpoch > lastEpoch ||",
+    "const isLogUpToDate = request.endOffset > endOffset ||",
   ),
   planted(
     "half of the voters are a majority",
@@ -110,8 +110,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     "a learner campaigns",
     "a_learner_votes_and_does_not_campaign",
     GROUP,
-    "return this.#isVoter(this.#me) || (this.#blocksElection",
-    "return true || (this.#blocksElection",
+    "return this.#isVoter(this.#me) ||",
+    "return true ||",
   ),
   planted(
     "an old leader hears no newer epoch",
@@ -270,8 +270,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     "a set that leaves one voter is sent before it is durable",
     "one_voter_grows_to_three",
     GROUP,
-    "const upTo = this.#mayForgetVoters ? this.#log.durableOffset : this.#log.endOffset;",
-    "const upTo = this.#log.endOffset;",
+    "const upTo = this.#mayForgetVoters",
+    "const upTo = false",
   ),
   planted(
     "a set that leaves one voter counts before it is durable",

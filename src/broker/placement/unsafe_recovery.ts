@@ -75,8 +75,7 @@ export async function recoverUnsafely(
     const plan = await withStorage(platform, settings, node, async (storage) => planOf(storage, node, lost));
     if (!await confirm(plan)) return null;
     const goesOnAlone = (voters: readonly NodeId[]): boolean => isLeftAlone(plan, voters);
-    const recovering = { ...node, goesOnAlone, lostNodes: plan.lost };
-    await withStorage(platform, settings, recovering, (storage) => carryOut(platform, storage, plan));
+    await withStorage(platform, settings, { ...node, goesOnAlone }, (storage) => carryOut(platform, storage, plan));
     return plan;
   } finally {
     await lock.release();
@@ -127,10 +126,8 @@ function planOf(
       "Name no nodes, on the one that has most; the others join it with empty directories";
     throw new SentinelError("invalid_parameter", detail);
   }
-  const waitsForLost = (replica: Replica): boolean =>
-    replica.isSuspect === true && votersOf(replica).some((id) => lost.includes(id));
   const partitions = [...topics.values()].flatMap(({ replicas }) => replicas)
-    .filter((replica) => !replica.isLeader && (isLeftAlone(loss, votersOf(replica)) || waitsForLost(replica)))
+    .filter((replica) => !replica.isLeader && isLeftAlone(loss, votersOf(replica)))
     .map((replica) => ({ topic: replica.topic, partition: replica.partition, kept: keptOf(replica) }));
   return { clusterId, ...loss, isListWhole: metadata.unsureRecords === 0, partitions };
 }

@@ -62,7 +62,7 @@ export function describeTrouble(replica: Replica, node: NodeId, missing: readonl
   if (problem === null) return [];
   const isWaiting = (isSuspect || failure !== null) && leader === null && missing.length > 0;
   const nodes = `${missing.length === 1 ? "node" : "nodes"} ${missing.join(", ")}`;
-  const detail = isWaiting ? `${problem}; electing a leader without it needs ${nodes}` : problem;
+  const detail = isWaiting ? `${problem}; no leader can be elected without ${nodes}` : problem;
   return [{ topic, partition, node, detail }];
 }
 

@@ -31,10 +31,10 @@ export interface LocalPartitionsOptions extends ReplicaFilesOptions {
 }
 
 /**
- * What is to be done about this node's replica of a partition. `remake`: it is lost, and others have the partition.
+ * What is to be done about this node's replica of a partition. `rebuild`: it is lost, and others have the partition.
  * `leave`: it belongs elsewhere, and serves until its leader lets it go.
  */
-type Plan = "open" | "make" | "remake" | "leave" | "remove" | "none";
+type Plan = "open" | "make" | "rebuild" | "leave" | "remove" | "none";
 
 export class LocalPartitions {
   /** See `Topics.onChange`. */
@@ -52,7 +52,7 @@ export class LocalPartitions {
   /** Partitions that were made and opened before the record that announces them, by the topic's name. */
   readonly #prepared = new Map<string, readonly Replica[]>();
   /** Replicas whose files are damaged or missing, and whose leaders have spoken since. */
-  readonly #remade = new Set<string>();
+  readonly #pendingRebuilds = new Set<string>();
   readonly #stop = Promise.withResolvers<void>();
   /** Resolves when the metadata are current and what they do not know is cleared away, or at a stop. */
   #swept: Promise<void> = Promise.resolve();
@@ -145,11 +145,11 @@ export class LocalPartitions {
     }
   }
 
-  /** Rebuilds a lost replica in the background. `group` is `<topic id>-<partition>`. */
+  /** Rebuilds a corrupt replica in the background. `group` is `<topic id>-<partition>`. */
   rebuild(group: string): void {
     const name = this.#options.table.nameOf(group.slice(0, group.lastIndexOf("-")));
     if (name === undefined) return;
-    this.#remade.add(group);
+    this.#pendingRebuilds.add(group);
     this.#settleLater(name);
   }
 
@@ -158,12 +158,15 @@ export class LocalPartitions {
    * the only copy of a partition and must keep serving it.
    */
   onLsmCorruption(error: SentinelError): boolean {
-    const replicas = [...this.#topics.values()].filter(({ entry }) => entry.engine === "lsm")
-      .flatMap(({ replicas }) => replicas).filter((replica) => !(replica instanceof RemoteReplica));
-    const isOnlyCopy = (replica: Replica): boolean =>
-      !(replica instanceof OfflineReplica) && (!replica.members || isSoleVoter(replica.members, this.#options.node));
-    if (replicas.length === 0 || replicas.some(isOnlyCopy)) return false;
-    for (const replica of replicas) replica.onCorruption?.(error);
+    const local = [...this.#topics.values()].filter(({ entry }) => entry.engine === "lsm")
+      .flatMap(({ entry, replicas }) =>
+        replicas.flatMap((replica) => {
+          const row = this.#files.rowOf(entry, replica.partition);
+          return row === null ? [] : [{ replica, isOnlyCopy: isSoleVoter(replica.members ?? row, this.#options.node) }];
+        })
+      );
+    if (local.length === 0 || local.some(({ isOnlyCopy }) => isOnlyCopy)) return false;
+    for (const { replica } of local) replica.onCorruption?.(error);
     return true;
   }
 
@@ -263,7 +266,7 @@ export class LocalPartitions {
     if (row === null) return isWanted ? "make" : "none";
     if (row.isRemoved) return "remove";
     if (!isWanted && (entry.moves.get(partition) ?? null) === null) return "leave";
-    return this.#remade.has(row.group) ? "remake" : "open";
+    return this.#pendingRebuilds.has(row.group) ? "rebuild" : "open";
   }
 
   #planned(entry: TopicEntry, ...plans: Plan[]): PartitionId[] {
@@ -294,14 +297,14 @@ export class LocalPartitions {
     const closed = this.#planned(entry, "open").filter((partition) => replicas[partition] instanceof RemoteReplica);
     const missing = this.#planned(entry, "make");
     const failure = await this.#make(entry, missing);
-    for (const partition of this.#planned(entry, "remake")) {
+    for (const partition of this.#planned(entry, "rebuild")) {
       const reason = new SentinelError(
         "storage_error",
         `${partitionName(entry.name, partition)} is being rebuilt here`,
       );
       await isDone(() => replicas[partition]!.close(reason));
       if (await isDone(() => this.#files.rebuild(entry, partition))) {
-        this.#remade.delete(partitionName(entry.topicId, partition));
+        this.#pendingRebuilds.delete(partitionName(entry.topicId, partition));
         closed.push(partition);
       } else isWhole = false;
     }
@@ -346,7 +349,7 @@ export class LocalPartitions {
     let isWhole = gone.size === partitions.length;
     for (const partition of gone.keys()) {
       this.#options.member?.view.lead(entry.topicId, partition, null);
-      this.#remade.delete(partitionName(entry.topicId, partition));
+      this.#pendingRebuilds.delete(partitionName(entry.topicId, partition));
       if (!await this.#files.remove(entry, partition, partition + 1)) isWhole = false;
     }
     // While the leader was asked, the metadata may have brought a partition back.

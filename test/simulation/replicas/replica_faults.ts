@@ -9,9 +9,7 @@ export const REPLICA_CORRUPTION: Faults<ReplicasWorld> = {
   [CORRUPTION]: async (strike) => {
     const { world, host } = strike;
     const victims = new Set([...world.victims, host]);
-    if (!world.hasStableVoters || !world.members.includes(host.node) || 2 * victims.size >= world.members.length) {
-      return;
-    }
+    if (victims.size > world.corruptionsMax) return;
     world.victims.add(host);
     world.ledger.mayHaveLost(host.node);
     await corruptHost(strike, () => host.isCorrupt = true);

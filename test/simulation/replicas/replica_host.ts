@@ -40,7 +40,7 @@ export class ReplicaHost extends Host<RunningReplica> {
   #makes: "first" | "later" | null;
   /** The epoch of the last message that this process has sent. */
   #toldEpoch = -1;
-  /** Of the running process. It exists before `running` does, while a lost replica waits for a leader. */
+  /** Of the running process. It exists before `running` does, while a corrupt replica waits for a leader. */
   driver: GroupDriver | null = null;
   /** Its files may be corrupt. Cleared when they are replaced by a rebuild. */
   isCorrupt = false;
@@ -128,10 +128,13 @@ export class ReplicaHost extends Host<RunningReplica> {
       throw thrown;
     });
     if (engine === null) {
-      driver.markLost(GROUP.id, 0);
+      driver.markCorrupt(GROUP.id, 0);
       await leaderHeard.promise;
-      await this.#rebuild(process, votes);
-      engine = await openLog();
+      engine = await this.#rebuild(process, votes).then(openLog).catch((thrown: unknown) => {
+        // The new files were corrupted too. The next process starts over.
+        this.needsRestart ||= this.isCorrupt;
+        throw thrown;
+      });
     }
     const stored = votes.get(GROUP.id)!;
     watched = this.latest = new WatchedReplica(world, { node, incarnation: stored.incarnation }, engine.log, stored);
@@ -161,12 +164,11 @@ export class ReplicaHost extends Host<RunningReplica> {
 
   /** The steps of `PartitionStore.rebuild`, without the quarantine. */
   async #rebuild({ disk, clock }: SimulatedProcess, votes: VoteStore): Promise<void> {
-    const { configuration: { engine, log }, ledger, probes } = this.#world;
+    const { configuration: { engine, log }, probes } = this.#world;
     await votes.put(GROUP.id, { ...votes.get(GROUP.id)!, integrity: "corrupt" });
+    this.isCorrupt = false;
     for (const path of this.volume.filePaths()) if (!path.includes(NODE_STATE_FILE)) await disk.remove(path);
     await (await engine.open(disk, log, { clock, isNew: true })).close();
-    ledger.mayHaveLost(this.node);
-    this.isCorrupt = false;
     probes.sometimes("a corrupt replica was rebuilt");
     await votes.put(GROUP.id, { ...votes.get(GROUP.id)!, integrity: "suspect" });
   }

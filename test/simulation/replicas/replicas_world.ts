@@ -4,13 +4,15 @@
  */
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
+import { firstReplica } from "../../../src/cluster/vote_store.ts";
+import type { VoterSet } from "../../../src/raft/raft_log.ts";
 import { CORRUPTION_PROBES } from "../hosts/corruption.ts";
 import { HOST_PROBES } from "../hosts/host_faults.ts";
 import { HostsRun } from "../hosts/hosts_run.ts";
 import { Probes } from "../probes.ts";
 import type { Script } from "../script.ts";
 import { FrameNetwork } from "./frame_network.ts";
-import { Ledger, nameOf } from "./ledger.ts";
+import { entriesUpTo, Ledger, nameOf } from "./ledger.ts";
 import { playReplicas } from "./play_replicas.ts";
 import type { ReplicaChecker } from "./replica_checker.ts";
 import { REPLICA_CHECKERS } from "./replica_checkers.ts";
@@ -53,6 +55,7 @@ export class ReplicasWorld extends HostsRun {
   lostMs = -Infinity;
   /** Hosts that have had corruption in this run. It may stay undetected for long, so they remain a minority throughout. */
   readonly victims = new Set<ReplicaHost>();
+  readonly #firstVoters: VoterSet;
   readonly #checkers: readonly ReplicaChecker[];
   readonly #afterEachEvent: readonly ReplicaChecker[];
   readonly #audits = this.random.stream("audits");
@@ -63,6 +66,7 @@ export class ReplicasWorld extends HostsRun {
     super(script, random, configuration.networkTiming);
     this.configuration = configuration;
     this.members = Array.from({ length: configuration.replicas }, (_, at) => at + 1);
+    this.#firstVoters = firstReplica(this.members).voters;
     this.hosts = this.members.map((node) => new ReplicaHost(this, node, "first"));
     this.ledger = new Ledger("compaction" in configuration.log);
     this.#checkers = REPLICA_CHECKERS.map((make) => make(this.ledger));
@@ -119,6 +123,20 @@ export class ReplicasWorld extends HostsRun {
     return replicas.every((replica) =>
       replica?.voters.map(nameOf).sort().join() === names && replica.rule?.members?.isCommitted === true
     );
+  }
+
+  /**
+   * How many replicas can be corrupt and still be a minority, whatever becomes of the pending changes of voters. A
+   * replica need not know yet that the newest voter set is committed.
+   */
+  get corruptionsMax(): number {
+    const committed = entriesUpTo(this.ledger.committed.at(-1)).findLast(({ voters }) => voters !== null);
+    const voters = committed?.voters ?? this.#firstVoters;
+    const isPending = this.hosts.some(({ latest }) =>
+      (latest?.log.epochs.voterSets.at(-1)?.endOffset ?? 0) > (committed?.endOffset ?? 0)
+    );
+    const hasLostDisk = voters.some((voter) => this.hostOf(voter.node).latest?.name !== nameOf(voter));
+    return isPending || hasLostDisk ? 0 : (Math.min(voters.length, this.members.length) - 1) >> 1;
   }
 
   /** The partition should be on these nodes from now on. */

@@ -4,7 +4,9 @@ import { isLeaders, type RaftMessage, type RequestVote } from "../raft/messages.
 import type { StoredReplica } from "../storage/node_state.ts";
 import type { VoteStore } from "./vote_store.ts";
 
-export interface LostReplicaOptions {
+const EMPTY_REPLY = { matchOffset: 0, endOffset: 0, startOffset: 0, round: 0, isFull: true, diverging: null };
+
+export interface CorruptReplicaOptions {
   readonly group: string;
   readonly votes: VoteStore;
   /** The lost log had committed records below this offset; 0 if that is not known. */
@@ -21,11 +23,11 @@ export interface LostReplicaOptions {
  * records. Meanwhile it casts suspect votes, so that an election that needs every voter can finish without it having
  * a log. It never campaigns.
  */
-export class LostReplica {
-  readonly #options: LostReplicaOptions;
+export class CorruptReplica {
+  readonly #options: CorruptReplicaOptions;
   #hasLeader = false;
 
-  constructor(options: LostReplicaOptions) {
+  constructor(options: CorruptReplicaOptions) {
     this.#options = options;
   }
 
@@ -37,7 +39,11 @@ export class LostReplica {
     if (message.kind === "RequestVote") {
       if (toIncarnation === stored.incarnation) this.#vote(from, message, stored);
       else send(from, stored.incarnation, { kind: "Present" });
-    } else if (isLeaders(message) && message.epoch >= stored.epoch && !this.#hasLeader) {
+    } else if (isLeaders(message) && message.epoch < stored.epoch) {
+      // The reply's epoch makes the leader step down. Its successor can then repair this replica.
+      const reply = { kind: "AppendReply", epoch: stored.epoch, ...EMPTY_REPLY } as const;
+      this.#store(stored, () => send(from, stored.incarnation, reply));
+    } else if (isLeaders(message) && !this.#hasLeader) {
       this.#hasLeader = true;
       const commitOffset = message.kind === "AppendEntries" ? message.commitOffset : message.snapshot.startOffset;
       this.#store({ ...stored, minEndOffset: Math.max(stored.minEndOffset, commitOffset) }, () => {});
