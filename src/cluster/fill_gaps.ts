@@ -62,7 +62,7 @@ function fill(
       const set = baseOffset === endOffset - 1 ? voterSets.find((each) => each.endOffset === endOffset) : undefined;
       if (set === undefined) into.push(batchOfNothing({ baseOffset, endOffset, leaderEpoch }, maxTimestamp));
       else {
-        const batch = buildVotersBatch(set.voters, maxTimestamp);
+        const batch = buildVotersBatch(set.voters, maxTimestamp, leaderEpoch);
         batch.stamp(baseOffset, leaderEpoch);
         into.push(batch);
       }

@@ -1,12 +1,11 @@
 import type { Epoch, Offset, ReplicaId } from "../base/ids.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { LogBatch, LogHealth, RaftLog, VoterSet } from "../raft/raft_log.ts";
-import { buildRecordBatch } from "../records/build_batch.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import { controlRecordKey, LEADER_CHANGE_TYPE, leaderChange } from "../schema/internal/raft_records.ts";
 import type { LogSnapshot } from "../storage/log_snapshot.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
-import { buildVotersBatch } from "../storage/voters_batch.ts";
+import { buildRaftBatch, buildVotersBatch } from "../storage/voters_batch.ts";
 
 /**
  * A partition's log as Raft uses it.
@@ -123,13 +122,12 @@ export class ReplicatedLog implements RaftLog {
     const voters = this.voters.map((voter) => ({ voterId: voter.node }));
     const value = leaderChange.encode({ version: 0, leaderId: node, voters, grantingVoters: [] }, 0);
     const key = controlRecordKey.encodeVersioned({ type: LEADER_CHANGE_TYPE }, 0);
-    const batch = buildRecordBatch([{ key, value, headers: [] }], { nowMs: this.#clock.nowMs(), isControl: true });
-    this.#log.appendAsLeader(batch, epoch);
+    this.#log.appendAsLeader(buildRaftBatch(key, value, this.#clock.nowMs(), epoch), epoch);
     this.#log.requestSync();
   }
 
   appendVoters(epoch: Epoch, voters: VoterSet): void {
-    this.#log.appendAsLeader(buildVotersBatch(voters, this.#clock.nowMs()), epoch);
+    this.#log.appendAsLeader(buildVotersBatch(voters, this.#clock.nowMs(), epoch), epoch);
     this.#log.requestSync();
   }
 

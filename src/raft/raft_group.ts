@@ -76,6 +76,8 @@ export class RaftGroup {
   /** Leader: the newest heartbeat's number. Follower: the newest that it has heard of. */
   #round = 0;
   #everywhere: Offset = 0;
+  /** The highest `everywhereOffset` of any leader since this process started. */
+  #everywhereMax: Offset = 0;
 
   /** Leader: every other voter and learner. Empty in other roles. */
   followers: readonly Progress[] = [];
@@ -446,6 +448,7 @@ export class RaftGroup {
     const { prevOffset, prevEpoch, batches, commitOffset, startOffset } = message;
     this.#round = Math.max(this.#round, message.round);
     this.#everywhere = message.everywhereOffset;
+    this.#everywhereMax = Math.max(this.#everywhereMax, this.#everywhere);
     assert(prevEpoch <= message.epoch, () => `The leader of epoch ${message.epoch} has records of epoch ${prevEpoch}`);
     // We acknowledged more than we have: our files were replaced by an older copy.
     if (message.everywhereOffset > this.#log.endOffset) this.#suspectLoss();
@@ -661,8 +664,12 @@ export class RaftGroup {
     });
   }
 
-  #entriesFor({ nextOffset }: Progress, batches: readonly LogBatch[]): AppendEntries {
+  #entriesFor({ replica, nextOffset, hasAnswered }: Progress, batches: readonly LogBatch[]): AppendEntries {
     const { committedOffset, trimsTo } = this.#log;
+    const { everywhereOffset } = this;
+    this.#everywhereMax = Math.max(this.#everywhereMax, everywhereOffset);
+    // Lets a voter notice that it was restored from an old copy, also if an earlier leader saw it last.
+    const isFirstContact = !hasAnswered && this.#isVoter(replica);
     return {
       kind: "AppendEntries",
       epoch: this.#epoch,
@@ -671,7 +678,7 @@ export class RaftGroup {
       batches,
       commitOffset: committedOffset,
       startOffset: trimsTo,
-      everywhereOffset: this.everywhereOffset,
+      everywhereOffset: isFirstContact ? this.#everywhereMax : everywhereOffset,
       round: this.#round,
     };
   }

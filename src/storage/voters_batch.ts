@@ -2,7 +2,7 @@
  * The control batch that says which replicas count in a majority from here on. It is Kafka's VotersRecord; the last eight
  * bytes of a voter's directory id are the replica's incarnation.
  */
-import { formatUuid, parseUuid, type ReplicaId, type TimestampMs } from "../base/ids.ts";
+import { type Epoch, formatUuid, parseUuid, type ReplicaId, type TimestampMs } from "../base/ids.ts";
 import { ByteReader } from "../bytes/byte_reader.ts";
 import { int64At, putInt64 } from "../bytes/big_endian.ts";
 import { buildRecordBatch } from "../records/build_batch.ts";
@@ -11,7 +11,8 @@ import { RecordCursor } from "../records/record_cursor.ts";
 import { isSchemaFault } from "../schema/message_schema.ts";
 import { controlRecordKey, VOTERS_TYPE, votersRecord } from "../schema/internal/raft_records.ts";
 
-export function buildVotersBatch(voters: readonly ReplicaId[], nowMs: TimestampMs): RecordBatch {
+/** `epoch`: see `buildRaftBatch`. */
+export function buildVotersBatch(voters: readonly ReplicaId[], nowMs: TimestampMs, epoch: Epoch = -1): RecordBatch {
   const value = votersRecord.encode({
     version: 0,
     voters: voters.map(({ node, incarnation }) => {
@@ -22,7 +23,20 @@ export function buildVotersBatch(voters: readonly ReplicaId[], nowMs: TimestampM
     }),
   }, 0);
   const key = controlRecordKey.encodeVersioned({ type: VOTERS_TYPE }, 0);
-  return buildRecordBatch([{ key, value, headers: [] }], { nowMs, isControl: true });
+  return buildRaftBatch(key, value, nowMs, epoch);
+}
+
+/**
+ * A control batch with one record. The batch checksum does not cover the leader epoch field, so the epoch is repeated in
+ * the unused `baseSequence`, where recovery can verify it. Older versions write −1 there.
+ */
+export function buildRaftBatch(key: Uint8Array, value: Uint8Array, nowMs: TimestampMs, epoch: Epoch): RecordBatch {
+  return buildRecordBatch([{ key, value, headers: [] }], { nowMs, isControl: true, baseSequence: epoch });
+}
+
+/** Whether this is a batch of `buildRaftBatch` whose leader epoch has been corrupted. */
+export function hasCorruptEpoch(batch: RecordBatch): boolean {
+  return batch.isControl && !batch.hasProducerId && batch.baseSequence >= 0 && batch.baseSequence !== batch.leaderEpoch;
 }
 
 /** Null: the batch says nothing of voters. */

@@ -8,6 +8,7 @@ import { LIMITS } from "../../src/base/limits.ts";
 import { LocalReplica } from "../../src/cluster/local_replica.ts";
 import type { Disk } from "../../src/platform/disk.ts";
 import { LeaderEpochs, loadLeaderEpochs, storeLeaderEpochs } from "../../src/storage/leader_epochs.ts";
+import { buildVotersBatch } from "../../src/storage/voters_batch.ts";
 import { ManualClock } from "../manual_clock.ts";
 import { FaultyDisk } from "./faulty_disk.ts";
 import { type LogEngine, SEGMENTS, treeEngine } from "./log_engines.ts";
@@ -85,4 +86,14 @@ test("leader epoch checkpoint: no flipped bit changes the epochs or voters of a 
     const loaded = (await loadLeaderEpochs(disk, DIRECTORY))?.below(100);
     if (loaded !== undefined) assert.deepEqual([loaded.starts, loaded.voterSets], [epochs.starts, voterSets]);
   }
+});
+
+test("recovery: a control batch whose leader epoch is corrupt is truncated, although its checksum is valid", async () => {
+  const disk = new FaultyDisk();
+  const log = await newLog(disk, {}, new ManualClock(), false);
+  const { length } = await store(log, batchOf(1), 4);
+  await store(log, buildVotersBatch([{ node: 1, incarnation: 0 }], 0, 5), 5);
+  const image = disk.crash("kill");
+  await (await image.open(segmentPath(0), "write")).writeAt(length + 15, [Uint8Array.of(4)]);
+  assert.equal((await SEGMENTS.open(image, {}, { clock: new ManualClock() })).log.endOffset, 1);
 });

@@ -28,6 +28,7 @@ import type { RecoveryGuard } from "../recovery_guard.ts";
 import { isCleanStopOf, ONE_RUN, RecoveryPointFile } from "../recovery_point.ts";
 import type { RecoveryPoint, Run } from "../recovery_point.ts";
 import { replaceFile } from "../small_file.ts";
+import { hasCorruptEpoch } from "../voters_batch.ts";
 import { finishReset } from "./reset_log.ts";
 import { rewriteRange } from "./rewrite_range.ts";
 import { scanDirectory } from "./scan_directory.ts";
@@ -409,6 +410,7 @@ class SegmentRecovery {
     const { logStartOffset } = this.#trusted;
     // A trim has taken the history below the log start, and those records are never read.
     if (batch.endOffset <= logStartOffset) return null;
+    if (hasCorruptEpoch(batch)) return `epoch ${epoch} in a control batch of epoch ${batch.baseSequence}`;
     const known = this.epochs.epochAt(Math.max(batch.baseOffset, logStartOffset));
     if (epoch === known) return null;
     if (isTrusted || epoch < this.epochs.latest) return `epoch ${epoch} where the checkpoint says ${known}`;

@@ -3,6 +3,7 @@ import { afterPowerLoss } from "../../../adapters/simulation/power_loss.ts";
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { Volume } from "../../../adapters/simulation/volume.ts";
 import { PlatformError, SentinelError } from "../../../src/base/errors.ts";
+import { LIMITS } from "../../../src/base/limits.ts";
 import { TOOLS } from "../../storage/compaction/compaction_fixture.ts";
 import { readAll } from "../../storage/log_fixture.ts";
 import { CORRUPTION } from "../hosts/corruption.ts";
@@ -80,6 +81,8 @@ async function restore(world: ReplicasWorld, backup: Backup | null): Promise<voi
   if (backup === null || world.members.length < 3 || !world.members.includes(backup.host.node)) return;
   const { host, volume, membership } = backup;
   if (membership !== membershipOf(host) || !world.decides("restore", `${host.name} gets an old copy`)) return;
+  // A process that has just started learns from a heartbeat how much all replicas have.
+  await world.sleep(2 * LIMITS.raftElectionMs);
   host.kill();
   await world.within("the others elect no leader", () => world.leaders.length > 0);
   world.tell((checker) => checker.rolledBack?.(host.latest!.id));
