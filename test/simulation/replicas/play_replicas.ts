@@ -30,7 +30,7 @@ export async function playReplicas(world: ReplicasWorld): Promise<void> {
   await becomeEqual(world);
   for (const victim of world.victims) await exposeCorruption(world, victim);
   if (backup !== null) await restore(world, await backup);
-  for (const node of world.members) await world.hostOf(node).audit(random);
+  for (const node of world.members) await world.hostOf(node).audit(random, { isVerified: true });
   if (world.members.length >= 3 && random.chance(1, 2)) {
     breakForGood(world, world.hosts.find(({ isLeading }) => isLeading)!, random);
     for (let round = 0; round < 2; round += 1) await produceAll(world, producers, random);
@@ -52,7 +52,6 @@ async function exposeCorruption(world: ReplicasWorld, host: ReplicaHost): Promis
   await becomeEqual(world);
   await attempt(world, readAll(host.running!.watched.log).then(() => {}));
   await becomeEqual(world);
-  host.isCorrupt = false;
 }
 
 interface Backup {

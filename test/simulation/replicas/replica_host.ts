@@ -12,6 +12,7 @@ import { GroupDriver } from "../../../src/cluster/group_driver.ts";
 import { firstReplica, newReplica, recoveryGuardOf, type VoteStore } from "../../../src/cluster/vote_store.ts";
 import { LocalReplica } from "../../../src/cluster/local_replica.ts";
 import { decodeRaftFrame } from "../../../src/cluster/raft_frames.ts";
+import { isCorruption } from "../../../src/storage/corruption.ts";
 import { NODE_STATE_FILE, NodeState } from "../../../src/storage/node_state.ts";
 import type { StoredVote } from "../../../src/raft/raft_output.ts";
 import type { RecordBatch } from "../../../src/records/record_batch.ts";
@@ -76,17 +77,23 @@ export class ReplicaHost extends Host<RunningReplica> {
     this.start();
   }
 
-  /** Shows the checkers the log that a power loss of this moment would leave. It takes no virtual time. */
-  async audit(random: SimulatedRandom): Promise<void> {
-    if (this.running === null || this.isCorrupt) return;
+  /**
+   * Shows the checkers the log that a power loss of this moment would leave. It takes no virtual time. A host with
+   * corrupt files is skipped, unless all its records were read since (`isVerified`).
+   */
+  async audit(random: SimulatedRandom, { isVerified = false } = {}): Promise<void> {
+    if (this.running === null || (this.isCorrupt && !isVerified)) return;
     const { watched } = this.running;
     const { engine, log: settings } = this.#world.configuration;
     const image = afterPowerLoss(this.volume, powerLoss(random));
     image.capacityBytes = Infinity;
-    const { log } = await engine.open(new SimulatedDisk(image), settings, {
-      clock: new YieldingClock(),
-      commits: false,
+    const options = { clock: new YieldingClock(), commits: false };
+    const { log } = await engine.open(new SimulatedDisk(image), settings, options).catch((thrown: unknown) => {
+      // Reading does not find corruption below the log start. A start may, and then the replica is rebuilt.
+      if (this.isCorrupt && isCorruption(thrown)) return { log: null };
+      throw thrown;
     });
+    if (log === null) return;
     const batches: RecordBatch[] = [];
     for (let next = log.startOffset; next < log.endOffset; next = batches.at(-1)!.endOffset) {
       const read = await log.read(next, { maxBytes: 100_000, upTo: log.endOffset });
