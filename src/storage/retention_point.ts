@@ -96,10 +96,26 @@ async function assumedTime<Kind extends RetainedSegment>(
   // The time of an election must not delay the deletion of the records before it.
   for (let offset = endOffset - 2; last?.isRaftControl && offset >= firstOffset; offset -= 1) {
     last = await log.batchAt(offset);
-    // The offset is in a compaction gap, and the batches before the gap are unknown.
-    if (last !== undefined && last.baseOffset > offset) return log.met.get(baseOffset)!.sinceMs;
+    if (last !== undefined && last.baseOffset > offset) {
+      // The offset is in a compaction gap, so the batch before it cannot be found by reading backwards.
+      return await hasVisibleRecords(log, firstOffset, offset) ? log.met.get(baseOffset)!.sinceMs : -1;
+    }
   }
   if (last === undefined || !last.hasVisibleRecords) return -1;
   if (last.baseTimestamp >= 0) return last.baseTimestamp;
   return log.met.get(baseOffset)!.sinceMs;
+}
+
+/** Whether a batch that starts in `[from, to)` has records that clients can see. */
+async function hasVisibleRecords(
+  log: Pick<RetainedLog<RetainedSegment>, "batchAt">,
+  from: Offset,
+  to: Offset,
+): Promise<boolean> {
+  let batch = await log.batchAt(from);
+  while (batch !== undefined && batch.baseOffset < to) {
+    if (batch.hasVisibleRecords) return true;
+    batch = await log.batchAt(batch.endOffset);
+  }
+  return false;
 }

@@ -7,6 +7,7 @@ import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { buildVotersBatch } from "../../src/storage/voters_batch.ts";
 import { ManualClock } from "../manual_clock.ts";
 import { SeededRandom } from "../seeded_random.ts";
+import { boundsOf, COMPACTION, keyedBatch, TOOLS, YieldingClock } from "./compaction/compaction_fixture.ts";
 import { FaultyDisk } from "./faulty_disk.ts";
 import { batchOf, newLog, NOW_MS, openLog, readAll, segmentPath, sequencedBatch, store } from "./log_fixture.ts";
 import { ENGINES } from "./log_life.ts";
@@ -119,6 +120,19 @@ for (const engine of ENGINES) {
     assert.equal(log.startOffset, 0);
     await log.applyRetention(NOW_MS + 1_001);
     assert.equal(log.startOffset, 1);
+  });
+
+  test(`PartitionLog (${engine.name}): a segment that compaction reduced to control batches does not block retention`, async () => {
+    const settings = { ...RETENTION, segmentBytes: 1_000, compaction: COMPACTION };
+    const { log } = await engine.open(new FaultyDisk(), settings, { clock: new YieldingClock(), isNew: true });
+    const record = (key: string) => keyedBatch([{ key, value: "x".repeat(700) }]);
+    await append(log, await record("a"));
+    await elect(log);
+    for (const key of ["a", "b"]) await append(log, await record(key));
+    await log.compaction.compact(boundsOf(log.endOffset), TOOLS);
+    assert.deepEqual((await readAll(log)).map(({ baseOffset }) => baseOffset), [1, 2, 3]);
+    await log.applyRetention(ELECTION_MS);
+    assert.equal(log.startOffset, 4);
   });
 }
 
