@@ -29,10 +29,15 @@ function describeLoss(value: unknown, original: unknown): string | null {
   if (typeof value === "number") return Number.isFinite(value) ? null : String(value);
   if (value === null) return typeTag(original) === "Date" ? "an invalid Date" : null;
   if (typeof value !== "object" || typeTag(value) !== "Object") return `a value of type ${typeTag(value)}`;
-  const prototype = Object.getPrototypeOf(value);
-  const isPlain = prototype === null || Object.getPrototypeOf(prototype) === null;
   // Collections, streams and instances with only private state keep their data outside of enumerable properties.
   const isOpaque = Symbol.iterator in value || Symbol.asyncIterator in value ||
-    (!isPlain && Object.keys(value).length === 0);
+    (hasClassMembers(value) && Object.keys(value).length === 0);
   return isOpaque ? `a value of type ${value.constructor?.name ?? "Object"}` : null;
+}
+
+/** Whether the class of `value`, or a superclass other than `Object`, declares a method or an accessor. */
+function hasClassMembers(value: object): boolean {
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype === null || Object.getPrototypeOf(prototype) === null) return false;
+  return Reflect.ownKeys(prototype).some((name) => name !== "constructor") || hasClassMembers(prototype);
 }

@@ -72,8 +72,19 @@ for (const [name, codec] of Object.entries(CODECS)) {
     class Order {
       total = 9;
     }
+    class Options {
+      declare note?: string;
+    }
     const foreign = runInNewContext("({ list: [{}] })");
-    const value = { order: new Order(), url: new URL("http://a/"), absent: undefined, empty: {}, none: null, foreign };
+    const value = {
+      order: new Order(),
+      options: new Options(),
+      url: new URL("http://a/"),
+      absent: undefined,
+      empty: {},
+      none: null,
+      foreign,
+    };
     await log.produce("json", { value });
     assert.equal((await log.read("json")).records[0]!.text(), JSON.stringify(value));
   });
