@@ -81,9 +81,8 @@ export class CatalogKeeper {
     const { metadataOffset } = broker;
     const topics = this.entries.map(({ name, topicId, partitions, assignment, config, engine, growsTo }) => {
       const replicas = growsTo ?? assignment?.[0]?.length ?? null;
-      // A restored cluster has no dynamic broker configs, and must not fall back to a shorter retention.
-      const inherited = this.#tier.topics.brokerConfigs.inheritedBy(name);
-      return { name, topicId, partitions, replicas, config: { ...inherited, ...config, "storage.engine": engine } };
+      const restored = this.#tier.topics.brokerConfigs.configForRestore(name, config);
+      return { name, topicId, partitions, replicas, config: { ...restored, "storage.engine": engine } };
     });
     const after = { ...before, metadataOffset, topics, groups };
     if (JSON.stringify(after) !== JSON.stringify(before)) await document.store(after);

@@ -106,6 +106,36 @@ test("restore keeps the retention that a topic inherited from a dynamic broker c
   assert.equal(world.broker.describeTopic("orders")!.config["retention.ms"], "-1");
 });
 
+test("restore succeeds when an inherited compaction lag conflicts with the topic's own", async () => {
+  const world = await LoneWorld.with("a");
+  await world.alter({ "max.compaction.lag.ms": "1000" });
+  const config = { "log.cleaner.min.compaction.lag.ms": "2000" };
+  await world.done(world.broker.alterBrokerConfig({ node: null, config, replacesConfig: false }));
+  await world.pass(3_000);
+  await world.restart({ restore: true }, new FaultyDisk());
+  assert.equal(await world.values(), "a");
+  assert.equal(world.broker.describeTopic("orders")!.config["max.compaction.lag.ms"], "1000");
+});
+
+test("restore keeps the longest retention of any node, not that of the controller", async () => {
+  const world = await LoneWorld.with("a");
+  const configs = [
+    [null, { "log.retention.ms": "900000000", "log.retention.bytes": "5000" }],
+    [1, { "log.retention.ms": "60000", "log.retention.bytes": "1000", "message.max.bytes": "500" }],
+    [2, { "log.retention.bytes": "-1" }],
+  ] as const;
+  for (const [node, config] of configs) {
+    await world.done(world.broker.alterBrokerConfig({ node, config, replacesConfig: false }));
+  }
+  await world.pass(3_000);
+  await world.restart({ restore: true }, new FaultyDisk());
+  const { config } = world.broker.describeTopic("orders")!;
+  assert.deepEqual(
+    [config["retention.ms"], config["retention.bytes"], config["max.message.bytes"]],
+    ["900000000", "-1", undefined],
+  );
+});
+
 deepTest("retention is about the whole log, and objects without a manifest go after a day", async () => {
   const world = await LoneWorld.with("a", "b", "c");
   const sweepAfter = async (durationMs: number): Promise<number> => {

@@ -7,8 +7,8 @@ import type { NodeId } from "../../base/ids.ts";
 import type { MetadataRecord } from "../../cluster/metadata_log.ts";
 import { isInternalTopic } from "../coordinator/internal_topics.ts";
 import type { ConfigSynonym } from "./config_entry.ts";
-import { canonical, type TopicConfig, type TopicConfigDefaults, topicSettingFault } from "./topic_config.ts";
-import type { TopicSettingName } from "./topic_settings.ts";
+import { canonical, lagFaults, type TopicConfig, type TopicConfigDefaults, topicSettingFault } from "./topic_config.ts";
+import { TOPIC_SETTINGS, type TopicSettingName } from "./topic_settings.ts";
 
 /** Each dynamic broker config, with the topic config that it is the default of. */
 export const DYNAMIC_BROKER_CONFIGS: ReadonlyMap<string, TopicSettingName> = new Map([
@@ -66,6 +66,40 @@ export class DynamicBrokerConfigs {
   /** The topic configs that a topic inherits on this node. Internal topics inherit none: coordinators rely on theirs. */
   inheritedBy(topic: string): TopicConfig {
     return isInternalTopic(topic) ? {} : this.#topicDefaults;
+  }
+
+  /** Whether no config is set, for any node or for the cluster. */
+  get isEmpty(): boolean {
+    return this.#configs.size === 0;
+  }
+
+  /**
+   * The configs for restoring a topic into a cluster that has no dynamic broker configs: its own, over the cluster-wide
+   * defaults. The result is the same on every node. Per-node configs can only lengthen the retention, so that a restore
+   * deletes no record that some node would have kept.
+   */
+  configForRestore(topic: string, own: TopicConfig): TopicConfig {
+    if (isInternalTopic(topic)) return own;
+    const inherited: Record<string, string> = {};
+    for (const [name, topicName] of DYNAMIC_BROKER_CONFIGS) {
+      const isRetention = topicName === "retention.ms" || topicName === "retention.bytes";
+      const value = isRetention ? this.#longestRetention(name, topicName) : this.#configs.get(null)?.[name];
+      if (value !== undefined) inherited[topicName] = value;
+    }
+    // Topic creation would reject a conflicting pair, and with it the whole restore.
+    if (lagFaults({ ...inherited, ...own }).length > 0) {
+      delete inherited["min.compaction.lag.ms"];
+      delete inherited["max.compaction.lag.ms"];
+    }
+    return { ...inherited, ...own };
+  }
+
+  /** The highest limit that applies on any node, where a negative one is unlimited. Undefined if none is set. */
+  #longestRetention(name: string, topicName: "retention.ms" | "retention.bytes"): string | undefined {
+    const values = [...this.#configs.values()].flatMap((config) => config[name] ?? []);
+    if (values.length === 0) return undefined;
+    if (this.#configs.get(null)?.[name] === undefined) values.push(TOPIC_SETTINGS[topicName].default);
+    return values.find((value) => Number(value) < 0) ?? values.sort((left, right) => Number(right) - Number(left))[0];
   }
 
   /** The values that are set for a broker config, in order of precedence. */

@@ -202,7 +202,7 @@ function unknownFirst(config: Readonly<Record<string, string>>): (readonly [name
 }
 
 /** In Kafka's words. */
-function lagFaults(config: TopicConfig): { pointer: string; detail: string }[] {
+export function lagFaults(config: TopicConfig): { pointer: string; detail: string }[] {
   const min = config["min.compaction.lag.ms"] ?? TOPIC_SETTINGS["min.compaction.lag.ms"].default;
   const max = config["max.compaction.lag.ms"] ?? TOPIC_SETTINGS["max.compaction.lag.ms"].default;
   if (BigInt(min) <= BigInt(max)) return [];
