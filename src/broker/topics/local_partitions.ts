@@ -45,8 +45,9 @@ export class LocalPartitions {
   readonly #files: ReplicaFiles;
   readonly #topics = new Map<string, Topic>();
   /** The ids of these, and of those whose files are still being removed. */
-  readonly #grownMs = new Map<string, number>();
   readonly #heldIds = new Set<string>();
+  /** See `grownMs`. */
+  readonly #grownMs = new Map<string, number>();
   /** Work on the files of a topic's name, one piece after another. */
   readonly #turns = new Turns();
   /** Partitions that were made and opened before the record that announces them, by the topic's name. */
@@ -188,11 +189,14 @@ export class LocalPartitions {
 
   #take(entry: TopicEntry): void {
     const { name } = entry;
-    const prepared = this.#prepared.get(name) ?? [];
-    this.#prepared.delete(name);
     this.#heldIds.add(entry.topicId);
     const hasGrown = entry.partitions > (this.#topics.get(name)?.entry.partitions ?? 0);
-    if (hasGrown) this.#grownMs.set(name, this.#options.clock.monotonicMs());
+    // A broker config change can commit before the record that adds the prepared partitions.
+    const prepared = hasGrown ? this.#prepared.get(name) ?? [] : [];
+    if (hasGrown) {
+      this.#prepared.delete(name);
+      this.#grownMs.set(name, this.#options.clock.monotonicMs());
+    }
     const there = [...this.#topics.get(name)?.replicas ?? [], ...prepared];
     const topic = this.#publish(entry, this.#settingsOf(entry), (partition) => there[partition]);
     for (const replica of there) configure(replica, topic);

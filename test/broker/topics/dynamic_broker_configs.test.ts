@@ -2,6 +2,8 @@ import { deepEqual, equal } from "node:assert/strict";
 import { test } from "node:test";
 import { AccessTable } from "../../../src/broker/access/access_table.ts";
 import { DynamicBrokerConfigs } from "../../../src/broker/topics/dynamic_broker_configs.ts";
+import { LocalPartitions } from "../../../src/broker/topics/local_partitions.ts";
+import { IN_DIRECTORIES, openBroker, produce } from "../broker_fixture.ts";
 
 const DEFAULTS = { durability: "fsync", engine: "log", segmentBytesMin: 1 } as const;
 const CHANGE = { node: null, config: { "log.roll.ms": "007" }, replacesConfig: false };
@@ -20,4 +22,32 @@ test("a broker config record is a no-op token removal for a node that does not k
   equal(table.apply(configs.recordFor(CHANGE, DEFAULTS)), true);
   deepEqual(table.snapshot(), []);
   equal(configs.apply({ type: "token", id: "broker-config", removed: true }), false);
+});
+
+test("a broker config that commits while a topic is being expanded leaves no log open twice", async () => {
+  const { broker, disk } = await openBroker(IN_DIRECTORIES);
+  await broker.createTopic("orders", { partitions: 1 });
+  const isPrepared = Promise.withResolvers<void>();
+  const [prepare, open] = [LocalPartitions.prototype.prepare, disk.open.bind(disk)];
+  let openFiles = 0;
+  disk.open = async (path, mode) => {
+    const file = await open(path, mode);
+    if (!path.includes("/orders-1/")) return file;
+    const close = file.close.bind(file);
+    openFiles += 1;
+    return Object.assign(file, { close: () => (openFiles -= 1, close()) });
+  };
+  // Holds the broker config record back until the new partition is open and waits for its own record.
+  disk.before = ({ path }) => path.includes("__cluster_metadata") ? isPrepared.promise : undefined;
+  LocalPartitions.prototype.prepare = function (entry, from, commit) {
+    return prepare.call(this, entry, from, () => (isPrepared.resolve(), commit()));
+  };
+  try {
+    await Promise.all([broker.alterBrokerConfig(CHANGE), broker.alterTopic("orders", { partitions: 2 })]);
+  } finally {
+    LocalPartitions.prototype.prepare = prepare;
+  }
+  equal(await produce(broker, "orders", "a", 1), 0);
+  await broker.close();
+  equal(openFiles, 0);
 });
