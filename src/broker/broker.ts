@@ -485,6 +485,13 @@ export class Broker implements BrokerApi {
     const isNoOp = !change.replacesConfig &&
       !Object.keys(change.config).some((name) => DYNAMIC_BROKER_CONFIGS.has(name));
     if (validateOnly || isNoOp) return;
+    // A node of version 0.2.0 would return and apply the built-in retention. Existing configs prove that there is none.
+    const [down] = this.#member?.view.down ?? [];
+    if (down !== undefined && this.#topics.brokerConfigs.isEmpty) {
+      const detail = `Cannot set the first dynamic broker config: node ${down.id} is down and may run an older ` +
+        "version. Start or remove that node, or set the config on the topics";
+      throw new SentinelError("invalid_request", detail);
+    }
     await this.#changes.assertUpgraded("alter broker configs");
     await this.#counted(this.#changes.change("alterBrokerConfig", [change], true));
     await this.#calls.whenOthersKnow();

@@ -86,3 +86,21 @@ test("changes that an older node would mishandle are rejected during a rolling u
     Object.defineProperty(NodeService.prototype, "probeUpgraded", probe);
   }
 });
+
+test("the first broker config is rejected while a node of unknown version is down, but later ones are not", async () => {
+  const world = new OperatedWorld();
+  const nodes = await world.found("n1,n2,n3");
+  const { broker } = nodes[1];
+  const untilDown = (count: number) =>
+    world.until(() => broker.describeCluster().down.length === count, `${count} nodes down`);
+  const disk = await world.stop(nodes[3]);
+  await untilDown(1);
+  await rejects(world.done(broker.alterBrokerConfig(LONGER_RETENTION)), /node 3 is down/);
+
+  const restarted = await world.serve("n3", "n1,n2,n3", disk);
+  await untilDown(0);
+  await world.done(broker.alterBrokerConfig(LONGER_RETENTION));
+  await world.stop(restarted);
+  await untilDown(1);
+  await world.done(broker.alterBrokerConfig({ ...LONGER_RETENTION, config: { "log.retention.ms": "-1" } }));
+});
