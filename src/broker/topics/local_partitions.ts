@@ -46,8 +46,8 @@ export class LocalPartitions {
   readonly #topics = new Map<string, Topic>();
   /** The ids of these, and of those whose files are still being removed. */
   readonly #heldIds = new Set<string>();
-  /** See `grownMs`. */
-  readonly #grownMs = new Map<string, number>();
+  /** See `partitionsAddedMs`. */
+  readonly #partitionsAddedMs = new Map<string, number>();
   /** Work on the files of a topic's name, one piece after another. */
   readonly #turns = new Turns();
   /** Partitions that were made and opened before the record that announces them, by the topic's name. */
@@ -70,8 +70,8 @@ export class LocalPartitions {
   }
 
   /** The monotonic time at which this running node last saw the topic created or expanded. */
-  grownMs(name: string): number | undefined {
-    return this.#grownMs.get(name);
+  partitionsAddedMs(name: string): number | undefined {
+    return this.#partitionsAddedMs.get(name);
   }
 
   /** Whether the files of all topics are as the table says. */
@@ -195,7 +195,7 @@ export class LocalPartitions {
     const prepared = hasGrown ? this.#prepared.get(name) ?? [] : [];
     if (hasGrown) {
       this.#prepared.delete(name);
-      this.#grownMs.set(name, this.#options.clock.monotonicMs());
+      this.#partitionsAddedMs.set(name, this.#options.clock.monotonicMs());
     }
     const there = [...this.#topics.get(name)?.replicas ?? [], ...prepared];
     const topic = this.#publish(entry, this.#settingsOf(entry), (partition) => there[partition]);
@@ -212,7 +212,7 @@ export class LocalPartitions {
   #end({ entry, replicas }: Topic): void {
     const { name, topicId, partitions } = entry;
     this.#topics.delete(name);
-    this.#grownMs.delete(name);
+    this.#partitionsAddedMs.delete(name);
     this.#turns.take(name, async () => {
       const gone = new SentinelError("unknown_topic", `The topic ${name} was deleted`);
       await Promise.all(replicas.map((replica) => isDone(() => replica.close(gone))));

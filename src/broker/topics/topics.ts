@@ -150,7 +150,7 @@ export class Topics {
   /** See `BrokerApi.waitForFirstLeaders`. */
   waitForFirstLeaders(name: string): Promise<void> | null {
     const { member, clock, local } = this.#options;
-    const remainingMs = (local.grownMs(name) ?? -Infinity) + LIMITS.topicLeadersMsMax - clock.monotonicMs();
+    const remainingMs = (local.partitionsAddedMs(name) ?? -Infinity) + LIMITS.topicLeadersMsMax - clock.monotonicMs();
     if (member === null || remainingMs <= 0) return null;
     const electing =
       this.#open.get(name)?.replicas.filter(({ leader, failure }) => leader === null && failure === null) ?? [];
