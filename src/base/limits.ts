@@ -496,6 +496,8 @@ export const LIMITS = {
   raftRepairRequestsMax: 12,
   /** Raft: how often a node stores how far its replicas are committed. All of them share the two syncs. */
   raftCommitStoreMs: 2_000,
+  /** After a failed salvage of the LSM store, the next attempt waits this long: each one closes all its replicas. */
+  lsmSalvageRetryMs: 60_000,
 
   /** `node-state`: 512 bytes for each replica of a node, in steps that double; as many again may wait for removal. */
   slotFileBytesMax: 256 * MIB,

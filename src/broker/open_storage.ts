@@ -121,7 +121,9 @@ function repairFromPeers({ member, store, tree, metadata, local }: {
   readonly metadata: MetadataLog;
   readonly local: LocalPartitions;
 }): void {
-  tree.onCorruption = (error) => local.onLsmCorruption(error);
+  tree.onCorruption = () => {
+    if (tree.failure === null) local.salvageLsmStore();
+  };
   member.onRebuild = (group) => {
     if (group === METADATA_GROUP) metadata.rebuild(() => store.rebuildMetadataLog(METADATA_REPLICA_SETTINGS));
     else local.rebuild(group);

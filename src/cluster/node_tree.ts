@@ -8,7 +8,7 @@
  * - A node has one tree, in `<data>/tree/` (`cluster/node_tree.ts`), bound to the directory's id: opened at the start
  *   where it is, made when something first asks for it, closed behind all logs. It runs in mode `written`: a caller
  *   that promises a sync asks for one. One that is damaged takes offline what is in it, and nothing else. In a cluster
- *   it is then quarantined, and its replicas are rebuilt in a new one.
+ *   it is then replaced, and the replicas that it lost are rebuilt.
  * - A topic's engine is chosen when it is made and part of what it is, like its id: the metadata keep it beside the
  *   settings, so that another default changes nothing, and a change of it is refused. A partition in the tree has no
  *   directory; its state there says that it is there, and one that is missing is offline, not empty. The metadata
@@ -29,6 +29,7 @@ import type { Scrubbing } from "../storage/scrubbing.ts";
 import type { TreeSettings } from "../storage/lsm/tree_settings.ts";
 
 export const TREE_DIRECTORY = "tree";
+const SALVAGE_SUFFIX = ".salvage";
 
 /** A caller that must wait for the disk asks for a sync; the others do not wait. */
 function settings(memtableBytes: number): Partial<TreeSettings> {
@@ -53,8 +54,8 @@ export interface NodeTreeOptions {
 }
 
 export class NodeTree {
-  /** Notified of corruption found while the store is open. Returns whether the whole store must be rebuilt. */
-  onCorruption: (error: SentinelError) => boolean = () => false;
+  /** To be called by whoever finds a corrupt table in the open store. A node of a cluster then runs `salvage`. */
+  onCorruption: () => void = () => {};
   /** How often the store was replaced. Whatever was read from an earlier one is stale. */
   generation = 0;
   readonly #options: NodeTreeOptions;
@@ -107,33 +108,71 @@ export class NodeTree {
     }
   }
 
-  /** Reports corruption that a reader of the store has found. */
-  reportCorruption(error: SentinelError): void {
-    if (this.#failure === null && this.onCorruption(error)) this.#failure = error;
+  /**
+   * Replaces an open store that has a corrupt table. Partitions share tables, so the table can be neither repaired nor
+   * dropped. Instead `copy` writes what is still readable to a new store, and `quarantine` moves the old one away.
+   * Meanwhile the store is unavailable. If `copy` fails, the old store is used again.
+   */
+  async salvage(
+    copy: (from: KeyValueStore, to: KeyValueStore) => Promise<void>,
+    quarantine: (directory: string) => Promise<void>,
+  ): Promise<void> {
+    const { disk, path } = this.#options;
+    const [old, directory] = [this.#store!, `${this.#directory}${SALVAGE_SUFFIX}`];
+    const cause = new Error("a corrupt table was found");
+    this.#failure = new SentinelError("storage_error", `The LSM store ${this.#directory} is being salvaged`, { cause });
+    this.#store = this.#opening = null;
+    try {
+      await this.#copyTo(directory, (to) => copy(old, to));
+    } catch (thrown) {
+      [this.#store, this.#failure] = [old, null];
+      throw thrown;
+    }
+    this.generation += 1;
+    // Everything readable was copied, so an error of the last flush does not matter.
+    await old.close().catch(() => {});
+    try {
+      // A crash in between leaves no store, and all replicas are rebuilt from their leaders.
+      await quarantine(this.#directory);
+      await disk.rename(directory, this.#directory);
+      await disk.syncDirectory(path);
+      await this.#open();
+      this.#failure = null;
+    } catch (thrown) {
+      throw this.#failure = failureOf(thrown, this.#directory);
+    }
   }
 
-  /**
-   * If the store is corrupt, closes it and lets `quarantine` move its directory away. The next `store()` creates an
-   * empty one. Tables are shared between partitions, so a corrupt table cannot be repaired for one partition alone.
-   */
-  async replaceIfCorrupt(quarantine: (directory: string) => Promise<unknown>): Promise<void> {
+  async #copyTo(directory: string, copy: (to: KeyValueStore) => Promise<void>): Promise<void> {
+    const { disk } = this.#options;
+    const remove = async (): Promise<void> => {
+      if (await disk.status(directory) === null) return;
+      for (const name of await disk.list(directory)) await disk.remove(`${directory}/${name}`);
+      await disk.remove(directory);
+    };
+    await remove();
+    let store: LsmStore | null = null;
+    try {
+      store = await this.#openAt(directory);
+      await copy(store);
+      await store.sync();
+      await store.close();
+    } catch (thrown) {
+      await store?.close().catch(() => {});
+      await remove();
+      throw thrown;
+    }
+  }
+
+  /** If the store could not be opened because it is corrupt, `quarantine` moves it away. `store()` then creates one. */
+  async replaceIfCorrupt(quarantine: (directory: string) => Promise<void>): Promise<void> {
     if (!isCorruption(this.#failure)) return;
-    const replacing = this.#replacing ??= this.#replace(quarantine);
+    const replacing = this.#replacing ??= quarantine(this.#directory).then(() => void (this.#failure = null));
     try {
       await replacing;
     } finally {
       if (this.#replacing === replacing) this.#replacing = null;
     }
-  }
-
-  async #replace(quarantine: (directory: string) => Promise<unknown>): Promise<void> {
-    const store = this.#store;
-    this.#store = this.#opening = null;
-    this.generation += 1;
-    // Its content is given up, so an error of the last flush does not matter.
-    await store?.close().catch(() => {});
-    await quarantine(this.#directory);
-    this.#failure = null;
   }
 
   /** To be called when everything that uses it is closed. Idempotent. */
@@ -150,20 +189,23 @@ export class NodeTree {
   }
 
   async #openStore(guard?: RecoveryGuard): Promise<LsmStore> {
-    const { disk, clock, directoryId, memtableBytes = LIMITS.nodeTreeMemtableBytes, onError } = this.#options;
-    const identity = parseUuid(directoryId) ?? new Uint8Array(16);
     try {
-      const onBackgroundError = (error: SentinelError): void => {
-        onError?.(error);
-        if (isCorruption(error)) this.reportCorruption(error);
-      };
-      const location = { disk, clock, directory: this.#directory, identity, guard, onBackgroundError };
-      return this.#store = await LsmStore.open(location, settings(memtableBytes));
+      return this.#store = await this.#openAt(this.#directory, guard);
     } catch (thrown) {
       // On a disk that is full now there may be room the next time.
       this.#opening = null;
       throw thrown;
     }
+  }
+
+  #openAt(directory: string, guard?: RecoveryGuard): Promise<LsmStore> {
+    const { disk, clock, directoryId, memtableBytes = LIMITS.nodeTreeMemtableBytes, onError } = this.#options;
+    const identity = parseUuid(directoryId) ?? new Uint8Array(16);
+    const onBackgroundError = (error: SentinelError): void => {
+      onError?.(error);
+      if (isCorruption(error)) this.onCorruption();
+    };
+    return LsmStore.open({ disk, clock, directory, identity, guard, onBackgroundError }, settings(memtableBytes));
   }
 }
 

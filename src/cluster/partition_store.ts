@@ -17,6 +17,7 @@ import { NEW_LOG } from "../storage/log_snapshot.ts";
 import { loadPartitionMetadata, storePartitionMetadata } from "../storage/partition_metadata.ts";
 import { createLog, type LogLocation, type RecoveryReport } from "../storage/segments/recover_segments.ts";
 import { openSegmentLog, type SegmentStorage } from "../storage/segments/segment_storage.ts";
+import { copyPartition } from "../storage/tree/tree_partitions.ts";
 import { TailCacheBudget } from "../storage/tail_cache.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import { ProducerBudget } from "../storage/producer_budget.ts";
@@ -136,6 +137,23 @@ export class PartitionStore {
     await storePartitionMetadata(this.#options.disk, location.directory, key.topicId);
   }
 
+  /**
+   * Moves the readable partitions into a new LSM store; see `NodeTree.salvage`. The others are missing afterwards.
+   * `closeReplicas` must close every log in the store. `onStep` may throw to abort.
+   */
+  async salvageLsmStore(closeReplicas: () => Promise<void>, onStep: () => void): Promise<void> {
+    const { tree, state, log } = this.#options;
+    log?.("warn", "The LSM store has a corrupt table. Its replicas are offline while the intact ones are copied");
+    await tree.salvage(async (from, to) => {
+      await closeReplicas();
+      for (const { group } of state.rows()) {
+        const dash = group.lastIndexOf("-");
+        const place = { topicId: parseUuid(group.slice(0, dash))!, partition: Number(group.slice(dash + 1)) };
+        await copyPartition(from, to, place, onStep);
+      }
+    }, (directory) => this.#makeWay(directory));
+  }
+
   /** A single broker leaves a corrupt store where it is: no peer has its partitions. */
   async #replaceCorruptLsmStore(): Promise<void> {
     const { tree, member } = this.#options;
@@ -206,8 +224,8 @@ export class PartitionStore {
     if (key.engine === "lsm") {
       await this.#replaceCorruptLsmStore();
       await this.removeFromTree(key, key.partition, key.partition + 1).catch((thrown: unknown) => {
-        // The retry replaces the whole store.
-        if (isCorruption(thrown)) tree.reportCorruption(thrown);
+        // A table that other partitions share is corrupt. The retry comes after the salvage.
+        if (isCorruption(thrown)) tree.onCorruption();
         throw thrown;
       });
     }
@@ -215,7 +233,10 @@ export class PartitionStore {
     await this.syncEntries(key.engine);
     await state.put(group, { ...state.get(group)!, integrity: "suspect" });
     const name = partitionName(key.topic, key.partition);
-    this.#options.log?.("warn", `Rebuilding the replica of ${name} from the leader`);
+    this.#options.log?.(
+      "warn",
+      `Rebuilding the replica of ${name} from the leader. Quarantined files are kept in ${this.#options.path}/*${STRAY_SUFFIX}`,
+    );
   }
 
   #replicaOf(
@@ -274,8 +295,10 @@ export class PartitionStore {
     }
     const topicId = await loadPartitionMetadata(this.#options.disk, location.directory);
     if (topicId !== key.topicId) {
-      const found = topicId === null ? "has no readable partition.metadata" : `belongs to topic id ${topicId}`;
-      throw new SentinelError("storage_error", `The directory ${location.directory} ${found}, not to ${key.topicId}`);
+      const found = topicId === null
+        ? "is missing, or has no readable partition.metadata"
+        : `belongs to topic id ${topicId}, not to ${key.topicId}`;
+      throw new SentinelError("storage_error", `The directory ${location.directory} ${found}`);
     }
     return await openSegmentLog(location, settings.log, this.#tailCaches, this.#producers);
   }

@@ -460,7 +460,7 @@ function logFindings(report: OpenReport, hooks: ServerHooks): void {
   for (const name of report.setAside) {
     hooks.log("warn", setAsideText(name));
   }
-  for (const error of report.offline) hooks.log("error", `A partition is offline. ${error.message}`);
+  for (const error of report.offline) hooks.log("error", `A replica is offline. ${error.message}`);
 }
 
 /** Our own bug, for the log: the text that no caller sees. */

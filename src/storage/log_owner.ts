@@ -13,6 +13,6 @@ export interface LogOwner {
   onWriteRefused(error: SentinelError): void;
   /** The log takes no more writes until a restart: what is not durable now will never be. */
   onFailure(error: SentinelError): void;
-  /** The failure that `onFailure` has just reported is corruption. */
+  /** The failure that `onFailure` has just reported is corruption, or a missing file. */
   onCorruption?(error: SentinelError): void;
 }

@@ -19,7 +19,7 @@
  * nothing. The log takes no more writes until a restart has read what is there.
  */
 import { assert } from "../base/assert.ts";
-import { SentinelError } from "../base/errors.ts";
+import { isPlatformError, SentinelError } from "../base/errors.ts";
 import type { Epoch, Offset, TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Clock } from "../platform/clock.ts";
@@ -300,6 +300,8 @@ export class PartitionLog implements OpenLog {
   }
 
   #refuse(thrown: unknown): void {
+    // The log's directory was deleted. Unlike a full disk, that does not pass.
+    if (isPlatformError(thrown, "not_found")) return void this.fail(thrown);
     const error = notStored(this.#storage.name, thrown);
     this.#isRefused = this.isFull = true;
     this.#waiters.refuseFrom(this.#writtenOffset, error);
@@ -650,7 +652,7 @@ export class PartitionLog implements OpenLog {
     for (const trim of this.#trims.splice(0)) trim.reject(error);
     this.#waiters.refuseFrom(-1, error);
     this.owner?.onFailure(error);
-    if (isCorruption(error)) this.owner?.onCorruption?.(error);
+    if (isPlatformError(error.cause, "not_found") || isCorruption(error)) this.owner?.onCorruption?.(error);
     return error;
   }
 

@@ -84,3 +84,42 @@ deepTest("a corrupt metadata log is rebuilt when the controller is not one of th
   await world.ready(rebuilt);
   assert.deepEqual(await world.read(rebuilt, "orders"), ["first"]);
 });
+
+deepTest("corruption of a different LSM partition on each node is repaired, and spares sole replicas", async () => {
+  const world = new OperatedWorld();
+  const settings = {
+    storageEngine: "lsm",
+    scrubBytesPerSecond: 2 ** 30,
+    scrubCheckMs: 500,
+    scrubPeriodMs: 500,
+  } as const;
+  const nodes = await world.found(LIST, settings);
+  // Values larger than a block, so that the corrupt block is not next to another partition.
+  const valuesOf = (topic: string) =>
+    ["first", "second", "third"].map((name) => `${name} ${topic} ${"x".repeat(9_000)}`);
+  const topics = ["a", "b", "c", "sole"];
+  for (const topic of topics) {
+    await world.done(nodes[1].broker.routed.createTopic(topic, topic === "sole" ? { assignment: [[1]] } : {}));
+    for (const value of valuesOf(topic)) await world.send(nodes[1], topic, value);
+  }
+  await world.pass(1_000);
+  // A clean shutdown flushes the stores into tables.
+  const disks = [await world.stop(nodes[1]), await world.stop(nodes[2]), await world.stop(nodes[3])];
+  const started = disks.map((disk, at) => world.launch(topics[at]!, LIST, disk, settings));
+  for (const node of started) await world.ready(node);
+  for (const [at, { disk }] of started.entries()) await corrupt(disk, "/data/tree", `second ${topics[at]}`);
+  await world.pass(20_000);
+  for (const topic of topics) assert.deepEqual(await world.read(started[0]!, topic), valuesOf(topic));
+  assert.deepEqual((await world.done(started[0]!.broker.placement.status())).troubles, []);
+  for (const { disk } of started) assert.ok((await disk.list("/data")).includes("tree.0-stray"));
+});
+
+deepTest("a partition directory that is deleted on a running node is rebuilt", async () => {
+  const { world, nodes } = await clusterWithRecord({ ...SEGMENTS, segmentBytesMin: 100 }, { "segment.bytes": "200" });
+  await world.pass(3_000);
+  await nodes[2].disk.rename("/data/orders-0", "/data/deleted");
+  for (let at = 0; at < 6; at++) await world.send(nodes[1], "orders", `record ${at}`);
+  await world.pass(10_000);
+  assert.deepEqual((await world.done(nodes[1].broker.placement.status())).troubles, []);
+  assert.notEqual(await nodes[2].disk.status("/data/orders-0"), null);
+});

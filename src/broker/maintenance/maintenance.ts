@@ -65,8 +65,7 @@ export class Maintenance {
 function scrubSources(topics: Topics, tree: NodeTree): ScrubSource[] {
   const sources: ScrubSource[] = [];
   if (tree.scrubbing !== null) {
-    const onCorruption = (error: SentinelError): void => tree.reportCorruption(error);
-    sources.push({ name: TREE_DIRECTORY, scrubbing: tree.scrubbing, onCorruption });
+    sources.push({ name: TREE_DIRECTORY, scrubbing: tree.scrubbing, onCorruption: () => tree.onCorruption() });
   }
   for (const replica of [topics.metadataReplica, ...[...topics.values()].flatMap(({ replicas }) => replicas)]) {
     const { topic, partition, scrubbing } = replica;

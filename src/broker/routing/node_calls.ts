@@ -188,7 +188,8 @@ export class NodeCalls {
     const pending = begin(async () => {
       if (this.#isStopping) throw new SentinelError("not_leader", `Node ${this.node} is stopping`);
       const { method, args, metadataOffset } = decodeCall(request);
-      if (!(await this.#knows(metadataOffset, LIMITS.metadataLagMsMax))) {
+      // A node must be able to report that its metadata log is corrupt.
+      if (method !== "ownTroubles" && !(await this.#knows(metadataOffset, LIMITS.metadataLagMsMax))) {
         throw new SentinelError("not_leader", `Node ${this.node} does not know yet what the caller knows`);
       }
       if (isMethod(method)) return perform(service, method, args as never);

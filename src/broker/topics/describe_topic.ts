@@ -69,7 +69,7 @@ export function describeTrouble(replica: Replica, node: NodeId, missing: readonl
 function handicapOf({ handicap, isSuspect, sizeBytes }: Replica): string | null {
   if (handicap === "disk_full") return "its disk is full";
   if (handicap === "no_voter") return `it is being copied, ${sizeBytes} bytes so far`;
-  return isSuspect === true ? "it may have lost acknowledged records, and does not vote until it is repaired" : null;
+  return isSuspect === true ? "suspect: it may have lost acknowledged records, and its vote does not count" : null;
 }
 
 function offlineOf({ failure }: Replica): Pick<PartitionState, "offline"> {

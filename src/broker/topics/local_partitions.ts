@@ -36,6 +36,8 @@ export interface LocalPartitionsOptions extends ReplicaFilesOptions {
  */
 type Plan = "open" | "make" | "rebuild" | "leave" | "remove" | "none";
 
+const SALVAGING = "The replica is offline while the LSM store is salvaged";
+
 export class LocalPartitions {
   /** See `Topics.onChange`. */
   readonly onChange = new Set<(name: string) => void>();
@@ -58,6 +60,7 @@ export class LocalPartitions {
   /** Resolves when the metadata are current and what they do not know is cleared away, or at a stop. */
   #swept: Promise<void> = Promise.resolve();
   #isOpen = false;
+  #nextSalvageMs = -Infinity;
 
   constructor(options: LocalPartitionsOptions) {
     this.#options = options;
@@ -154,21 +157,53 @@ export class LocalPartitions {
     this.#settleLater(name);
   }
 
-  /**
-   * Takes all replicas in the LSM store offline, so that the store is rebuilt. False: there are none, or the store has
-   * the only copy of a partition and must keep serving it.
-   */
-  onLsmCorruption(error: SentinelError): boolean {
-    const local = [...this.#topics.values()].filter(({ entry }) => entry.engine === "lsm")
-      .flatMap(({ entry, replicas }) =>
-        replicas.flatMap((replica) => {
-          const row = this.#files.rowOf(entry, replica.partition);
-          return row === null ? [] : [{ replica, isOnlyCopy: isSoleVoter(replica.members ?? row, this.#options.node) }];
-        })
-      );
-    if (local.length === 0 || local.some(({ isOnlyCopy }) => isOnlyCopy)) return false;
-    for (const { replica } of local) replica.onCorruption?.(error);
-    return true;
+  /** Salvages the open LSM store in the background, unless no peer could replace what it has lost. */
+  salvageLsmStore(): void {
+    const { store, clock, onError, node } = this.#options;
+    const hasPeers = this.#lsmTopics.some(({ replicas }) =>
+      replicas.some(({ members }) => members && !isSoleVoter(members, node))
+    );
+    if (!hasPeers || this.#files.stopped !== null || clock.monotonicMs() < this.#nextSalvageMs) return;
+    this.#nextSalvageMs = Infinity;
+    const offline = (topic: Topic, partition: PartitionId): Replica =>
+      new OfflineReplica(topic.entry.name, partition, new SentinelError("storage_error", SALVAGING));
+    const abortIfStopped = (): void => {
+      if (this.#files.stopped !== null) throw this.#files.stopped;
+    };
+    const closeReplicas = async (): Promise<void> => {
+      await this.#replaceLsmReplicas(offline);
+      // After a stop, the replicas may not have been closed.
+      abortIfStopped();
+    };
+    const salvaged = store.salvageLsmStore(closeReplicas, abortIfStopped);
+    // No topic has this name.
+    this.#turns.take("", async () => {
+      const delayMs = await salvaged.then(() => 0, (thrown: unknown) => {
+        onError?.(asSentinelError(storageError(thrown, "The LSM store could not be salvaged")));
+        return LIMITS.lsmSalvageRetryMs;
+      });
+      await this.#replaceLsmReplicas(({ entry }, partition) => this.#remote(entry, partition));
+      for (const { entry } of this.#lsmTopics) this.#settleLater(entry.name);
+      this.#nextSalvageMs = clock.monotonicMs() + delayMs;
+    });
+  }
+
+  get #lsmTopics(): Topic[] {
+    return [...this.#topics.values()].filter(({ entry }) => entry.engine === "lsm");
+  }
+
+  /** Closes this node's replicas in the LSM store, and puts others in their place. */
+  async #replaceLsmReplicas(replacement: (topic: Topic, partition: PartitionId) => Replica): Promise<void> {
+    await Promise.all(this.#lsmTopics.map(({ entry }) =>
+      this.#turns.run(entry.name, async () => {
+        const topic = this.#current(entry);
+        if (topic === null) return;
+        const local = topic.replicas.filter((replica) => !(replica instanceof RemoteReplica));
+        await closeAll(local, new SentinelError("storage_error", SALVAGING));
+        for (const { partition } of local) this.#options.member?.view.lead(entry.topicId, partition, null);
+        this.#put(entry, new Map(local.map(({ partition }) => [partition, replacement(topic, partition)])));
+      })
+    ));
   }
 
   /** Begins no more work on files: it fails with `reason`, and the next start does what is left. */

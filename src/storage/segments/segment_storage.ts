@@ -532,6 +532,10 @@ export class SegmentStorage implements LogStorage {
     } catch (thrown) {
       if (isGone()) throw await this.#changed();
       if (!(thrown instanceof PlatformError)) throw thrown;
+      // While segments are being swapped, a file may be missing for a moment.
+      const isMissing = thrown.code === "not_found" &&
+        await this.segmentsMutex.run(async () => !isGone() && await this.disk.status(segment.logPath) === null);
+      if (isMissing) throw corruption(segment.logPath, 0, "the file is missing");
       // A process without free descriptors, or a device that does not answer: the next read may succeed.
       const detail = `The log ${this.name} could not be read: ${thrown.message}`;
       throw new SentinelError("storage_error", detail, { cause: thrown });

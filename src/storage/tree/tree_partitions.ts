@@ -3,8 +3,11 @@
  * when its state is: an empty log is not the same as none.
  */
 import type { PartitionId } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
+import { isCorruption } from "../corruption.ts";
 import type { KeyValueStore } from "../key_value_store.ts";
 import { LeaderEpochs } from "../leader_epochs.ts";
+import { WriteBatch } from "../write_batch.ts";
 import { PartitionKeys, TOPIC_ID_BYTES } from "./partition_keys.ts";
 import { encodePartitionState } from "./partition_state.ts";
 import { emptySegment } from "./tree_segment.ts";
@@ -49,6 +52,37 @@ export async function removePartitions(
   const count = await store.deleteRange({ from: first, to: last });
   if (count > 0) await store.sync();
   return count;
+}
+
+/**
+ * Copies everything of a partition to another store. Returns false if some of it is corrupt; nothing of it is left in
+ * `to` then. `onStep` is called between writes, and may throw to abort.
+ */
+export async function copyPartition(
+  from: KeyValueStore,
+  to: KeyValueStore,
+  { topicId, partition }: StoredPartition,
+  onStep: () => void,
+): Promise<boolean> {
+  const batch = new WriteBatch();
+  const scan = from.scan(new PartitionKeys(topicId, partition).all);
+  try {
+    for (let pair = await scan.next(); pair !== null; pair = await scan.next()) {
+      batch.put(pair.key, pair.value);
+      if (batch.bytes.length < LIMITS.segmentReadBytes && batch.count < LIMITS.storeDeleteStepKeysMax) continue;
+      await to.write(batch);
+      batch.clear();
+      onStep();
+    }
+    await to.write(batch);
+    return true;
+  } catch (thrown) {
+    if (!isCorruption(thrown)) throw thrown;
+    await removePartitions(to, topicId, partition, partition + 1);
+    return false;
+  } finally {
+    scan.close();
+  }
 }
 
 /** Every partition of which the store has anything, one look into the store each. */
