@@ -160,8 +160,11 @@ export class LocalPartitions {
   /** Salvages the open LSM store in the background, unless no peer could replace what it has lost. */
   salvageLsmStore(): void {
     const { store, clock, onError, node } = this.#options;
-    const hasPeers = this.#lsmTopics.some(({ replicas }) =>
-      replicas.some(({ members }) => members && !isSoleVoter(members, node))
+    const hasPeers = this.#lsmTopics.some(({ entry }) =>
+      partitionsOf(entry).some((partition) => {
+        const row = this.#files.rowOf(entry, partition);
+        return row !== null && !isSoleVoter(row, node);
+      })
     );
     if (!hasPeers || this.#files.stopped !== null || clock.monotonicMs() < this.#nextSalvageMs) return;
     this.#nextSalvageMs = Infinity;

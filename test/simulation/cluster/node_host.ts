@@ -14,6 +14,8 @@ import "./watch_calls.ts";
 import { watchedNodes } from "./watch_replicas.ts";
 
 const BINARY_PORT = 9092;
+/** Frequent scrubs, and a memtable so small that the LSM store has tables. */
+const WITH_CORRUPTION = { scrubCheckMs: 1_000, scrubPeriodMs: 3_000, treeMemtableBytes: 16_384 };
 
 export class NodeHost extends Host<Broker> {
   /** The hosts that its `--cluster` names. */
@@ -58,7 +60,7 @@ export class NodeHost extends Host<Broker> {
       offsetsTopicPartitions: 1,
       groupInitialRebalanceDelayMs: 0,
       groupMinSessionTimeoutMs: SESSION_MS,
-      ...world.hasFault(CORRUPTION) ? { scrubCheckMs: 1_000, scrubPeriodMs: 3_000 } : { scrubBytesPerSecond: 0 },
+      ...world.hasFault(CORRUPTION) ? WITH_CORRUPTION : { scrubBytesPerSecond: 0 },
       storageEngine: world.configuration.engine,
     });
     const cluster = await joinCluster(process.platform, settings, { log: () => {} });

@@ -29,7 +29,8 @@ export async function corruptHost({ world, host, random }: Strike, onCorrupt: ()
   if (logs.length > 0) {
     // The newest file of a directory has the records that the recovery point may not cover yet.
     const newest = logs.filter((path, at) => directoryOf(path) !== directoryOf(logs[at + 1] ?? ""));
-    const path = random.pick(random.pick([newest, newest, logs, paths]));
+    const tables = paths.filter((path) => path.endsWith(".sst"));
+    const path = random.pick(random.pick([newest, newest, logs, paths, tables.length > 0 ? tables : logs]));
     const losesTail = host.process === null && logs.includes(path) && random.chance(1, 2);
     onCorrupt();
     (losesTail ? loseTail : flipOneBit)(host.volume, path, random);
