@@ -160,7 +160,10 @@ export class Groups implements GroupsApi {
           leaderEpoch,
           metadata,
           commitTimestampMs: nowMs,
-          expireTimestampMs: retentionMs < 0 ? -1 : Math.min(nowMs + retentionMs, Number.MAX_SAFE_INTEGER),
+          // The record of a negative offset has no field for its own expiry.
+          expireTimestampMs: retentionMs < 0 || offset < 0
+            ? -1
+            : Math.min(nowMs + retentionMs, Number.MAX_SAFE_INTEGER),
           topicId: this.#options.topics.get(topic)?.entry.topicId ?? null,
         },
       });
