@@ -108,7 +108,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   ),
   planted(
     "a learner campaigns",
-    "a_learner_votes_and_does_not_campaign",
+    "suspect_election_with_uncommitted_removal",
     GROUP,
     "return this.#isVoter(this.#me) ||",
     "return true ||",

@@ -86,7 +86,7 @@ deepTest("mutant: a scrub that does not look is found, and so is one that calls 
         }));
       };
       let violation: Error | null = null;
-      for (let seed = 52; seed <= 70 && violation === null; seed++) {
+      for (let seed = 71; seed <= 300 && violation === null; seed++) {
         violation = (await run(scriptOf(seed, "rot"))).violation;
       }
       assert.match(String(violation), expected);

@@ -63,7 +63,7 @@ export class HostileClient {
     const state = [];
     for (const group of this.#groups) {
       await broker.groups.whenLoaded(group);
-      const { error, offsets } = await broker.groups.fetchOffsets(group, null);
+      const { error, offsets } = await broker.groups.fetchOffsets(group, null, { includeNegative: true });
       if (error === "invalid_group_id") continue;
       equal(error, null);
       const stored = new Map(offsets.map(({ partition, committed }) => {
