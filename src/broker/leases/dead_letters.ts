@@ -46,15 +46,19 @@ export class DeadLetters {
     this.#options = options;
   }
 
-  /** Throws `forbidden_topic` unless the caller may move the group's records of `topic` to their dead-letter topic. */
-  authorize(groupId: string, topic: string, caller: DeadLetterCaller | undefined): void {
-    if (caller === undefined) return;
+  /** Why the caller's ACLs or quota keep it from moving the group's dead letters of `topic` now; null if they do not. */
+  authorize(groupId: string, topic: string, caller: DeadLetterCaller | undefined): SentinelError | null {
+    if (caller === undefined) return null;
     const name = deadLetterTopic(topic, groupId);
     const exists = this.#options.topics.get(name) !== undefined;
-    if ((exists ? caller.writable : caller.creatable).includes(name)) return;
+    if ((exists ? caller.writable : caller.creatable).includes(name)) {
+      const owner = caller.quotaOwner;
+      if (owner === null) return null;
+      return quotaRefusal(this.#options.access.allowanceOf(owner.user, owner.clientId), "producer_byte_rate");
+    }
     const detail = `Cannot move dead letters of group ${JSON.stringify(groupId.slice(0, 100))}: the worker needs ` +
       `${exists ? "Write" : "Write and Create"} on topic ${name}. The records stay in ${topic} until then`;
-    throw new SentinelError("forbidden_topic", detail);
+    return new SentinelError("forbidden_topic", detail);
   }
 
   /** Call `authorize` first. */

@@ -91,6 +91,8 @@ export class Leasing implements LeasesApi {
   /** The last call of each group that reads or will. */
   readonly #turns = new Map<string, Promise<void>>();
   readonly #waits = new Map<string, Set<Wait>>();
+  /** When a denied dead-letter move was last logged, by topic and group, oldest first. */
+  readonly #loggedDenials = new Map<string, number>();
   /** The partition that the next call begins with, so that none is always last. */
   #first = 0;
   #isStopping = false;
@@ -285,10 +287,12 @@ export class Leasing implements LeasesApi {
       const offers = machine.get(groupId)?.leases.offers(topic, partition, mode, machine.now) ?? [];
       const dead = offers === "conflict" ? undefined : offers.find((offer) => offer.kind === "dead");
       if (dead?.kind !== "dead" || isBehind(target, dead.offsets.at(-1)! + 1)) return;
+      // A denial concerns only this caller, so the leases are not postponed: another worker may move them at once.
+      const denial = this.#deadLetters.authorize(groupId, topic, caller);
+      if (denial !== null) return this.#logDenial(groupId, topic, denial);
       const { generation, offsets, attempt } = dead;
       const wanted = new Set(offsets);
       try {
-        this.#deadLetters.authorize(groupId, topic, caller);
         const { records, end } = await readRun(log, compression, {
           from: offsets[0]!,
           to: offsets.at(-1)! + 1,
@@ -309,13 +313,26 @@ export class Leasing implements LeasesApi {
         const error = asSentinelError(thrown);
         onError(error);
         const untilMs = machine.now.monotonicMs + LIMITS.deadLetterRetryMs;
-        // A missing ACL or an exceeded quota would fail for every other lease too, and log a line for each.
-        const affectsAll = error.code === "forbidden_topic" || error.code === "overloaded";
+        // An overloaded broker would fail for every other lease too, and log a line for each.
+        const affectsAll = error.code === "overloaded";
         for (const offer of affectsAll && offers !== "conflict" ? offers : [dead]) {
           if (offer.kind === "dead") machine.get(groupId)?.leases.postpone(target, offer.generation, untilMs);
         }
       }
     }
+  }
+
+  /** Logs at most one denial per group and topic every `deadLetterRetryMs`, however often workers poll. */
+  #logDenial(groupId: string, topic: string, denial: SentinelError): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    for (const [key, loggedMs] of this.#loggedDenials) {
+      if (nowMs - loggedMs < LIMITS.deadLetterRetryMs) break;
+      this.#loggedDenials.delete(key);
+    }
+    const key = `${topic}/${groupId}`;
+    if (this.#loggedDenials.has(key)) return;
+    this.#loggedDenials.set(key, nowMs);
+    this.#options.onError(denial);
   }
 
   // -- Inside -------------------------------------------------------------------------------------------------------

@@ -64,6 +64,25 @@ test("dead letters stay in their topic until a worker may create and write the d
   deepEqual(await values(broker, DEAD), ["a", "b"]);
 });
 
+test("a worker without ACLs or quota does not delay dead letters for other workers, and is logged once", async () => {
+  for (const obstacle of ["ACLs", "quota"]) {
+    const errors: string[] = [];
+    await using opened = await openBroker({ onError: ({ message }) => void errors.push(message) });
+    const { broker } = opened;
+    await produce(broker, "orders", "a");
+    const denied = leasesOf(broker, obstacle === "ACLs" ? "read orders" : "all *");
+    await fail(denied);
+    if (obstacle === "quota") {
+      await broker.access.alterQuotas([{ user: "app", limits: { producer_byte_rate: 1 } }]);
+      broker.accounts.allowanceOf("app", "").use("producer_byte_rate", 1_000_000);
+    }
+    for (let count = 0; count < 3; count++) deepEqual(await denied.take("g", TAKE).result, []);
+    equal(errors.length, 1, obstacle);
+    await broker.groups.leases.take("g", TAKE).result;
+    deepEqual(await values(broker, DEAD), ["a"], obstacle);
+  }
+});
+
 test("a dead-letter nack and ordered leases with limited attempts are denied without Write", async () => {
   await using opened = await openBroker();
   await produce(opened.broker, "orders", "a");
