@@ -10,6 +10,11 @@ import { BATCH_HEADER_BYTES, type RecordBatch } from "./record_batch.ts";
 import { makeRecordFront, readRecordFront, skipRecordBody, walkPlainRecord } from "./walk_records.ts";
 
 const TIMESTAMP_NONE: TimestampMs = -1;
+/**
+ * The largest record timestamp, whatever `message.timestamp.after.max.ms` allows. It is the limit of a JavaScript `Date`
+ * (the year 275760), and keeps timestamps and their deltas below 2^53, above which records cannot be decoded.
+ */
+export const TIMESTAMP_MAX: TimestampMs = 8_640_000_000_000_000;
 const DELETE_HORIZON_BIT = 1 << 6;
 /** A record has seven bytes at least: six one-byte fields behind its length. */
 const RECORD_BYTES_MIN = 7;
@@ -129,7 +134,12 @@ export class RecordsCheck {
       return invalid(`${left} records do not fit into ${end - reader.at} bytes`);
     }
     const checkTimestamps = timestampType === "CreateTime";
-    const newest = nowMs + timestampAfterMsMax;
+    if (checkTimestamps && !Number.isSafeInteger(baseTimestamp)) {
+      const detail = `The base timestamp ${baseTimestamp} is out of range. Use milliseconds since 1970, ` +
+        `at most ${TIMESTAMP_MAX}`;
+      return { code: "invalid_timestamp", detail, records: [] };
+    }
+    const newest = Math.min(nowMs + timestampAfterMsMax, TIMESTAMP_MAX);
     const oldest = Math.max(0, nowMs - timestampBeforeMsMax);
     const until = Math.min(recordCount, this.#index + recordsMax);
     const front = makeRecordFront();

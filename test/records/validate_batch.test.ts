@@ -116,6 +116,23 @@ test("a produced batch's check limits timestamps on both sides, at the milliseco
   assert.equal(answerOf(build(-2)), "invalid_timestamp 1");
 });
 
+test("RecordsCheck rejects timestamps that cannot be read back, whatever the topic allows", () => {
+  const unlimited = { timestampAfterMsMax: 2 ** 63 };
+  const build = (timestamp: number) => buildRecordBatch([at(NOW), at(timestamp)], { nowMs: NOW });
+  assert.equal(answerOf(build(8.64e15), unlimited), 8.64e15);
+  assert.equal(answerOf(build(8.64e15 + 1), unlimited), "invalid_timestamp 1");
+  for (const base of [2n ** 53n - 1n, 2n ** 53n, 2n ** 63n - 1n, -(2n ** 53n), -(2n ** 63n)]) {
+    const batch = changed((view) => view.setBigInt64(27, base));
+    assert.match(String(answerOf(batch, unlimited)), /^invalid_timestamp/, String(base));
+  }
+  // The delta brings the record's timestamp back into range, but the base timestamp has lost precision.
+  const compensated = buildRecordBatch([at(Number.MAX_SAFE_INTEGER), at(0)], { nowMs: NOW });
+  new DataView(compensated.bytes.buffer, compensated.bytes.byteOffset).setBigInt64(27, 2n ** 53n + 1n);
+  assert.equal(answerOf(compensated, unlimited), "invalid_timestamp");
+  // The broker replaces the header's maximum timestamp with that of the records.
+  assert.equal(answerOf(changed((view) => view.setBigInt64(35, 2n ** 63n - 1n)), unlimited), NOW + 100);
+});
+
 test("a produced batch's check does not look at timestamps where the log sets them", () => {
   const batch = buildRecordBatch([at(NOW + 2 * HOUR)], { nowMs: NOW });
   assert.equal(answerOf(batch, { timestampType: "LogAppendTime" }), NOW + 2 * HOUR);

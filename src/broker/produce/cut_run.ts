@@ -7,6 +7,7 @@ import { Lease } from "../../bytes/lease.ts";
 import { type BuildBatchOptions, buildRecordBatch, cutIntoBatches } from "../../records/build_batch.ts";
 import type { RecordInput } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
+import { TIMESTAMP_MAX } from "../../records/validate_batch.ts";
 import { sequenceAfter } from "../../storage/producer_states.ts";
 import type { TopicSettings } from "../topics/topic_config.ts";
 
@@ -82,7 +83,7 @@ function assertKeys(run: Run): void {
 }
 
 function assertTimestamps(run: Run, settings: TopicSettings, nowMs: TimestampMs): void {
-  const latest = nowMs + settings.timestampAfterMsMax;
+  const latest = Math.min(nowMs + settings.timestampAfterMsMax, TIMESTAMP_MAX);
   const earliest = Math.max(0, nowMs - settings.timestampBeforeMsMax);
   const errors: FieldFault[] = [];
   for (let at = 0; at < run.records.length; at++) {
@@ -93,7 +94,11 @@ function assertTimestamps(run: Run, settings: TopicSettings, nowMs: TimestampMs)
     const bound = timestamp > latest
       ? `more than ${settings.timestampAfterMsMax} ms ahead of`
       : `more than ${settings.timestampBeforeMsMax} ms behind`;
-    const what = timestamp < 0 ? "negative" : `${bound} the broker's clock`;
+    const what = timestamp < 0
+      ? "negative"
+      : timestamp > TIMESTAMP_MAX
+      ? `above the maximum of ${TIMESTAMP_MAX}. Use milliseconds since 1970`
+      : `${bound} the broker's clock`;
     const detail = `The timestamp ${timestamp} is ${what}`;
     errors.push({ pointer: `/records/${run.indexes[at]}/timestamp`, detail });
   }

@@ -178,6 +178,15 @@ test("max.message.bytes holds at, below and above, and points at the record", as
   assert.equal((await fetchOne(broker, "orders")).highWatermark, 2);
 });
 
+test("produceRecords rejects a timestamp that cannot be read back, whatever the topic allows", async () => {
+  await using opened = await openBroker();
+  const { broker } = opened;
+  await broker.createTopic("orders", { config: { "message.timestamp.after.max.ms": "9223372036854775807" } });
+  await produce(broker, "orders", "x", 0, 8.64e15);
+  const error = await failsWith("invalid_timestamp", produce(broker, "orders", "x", 0, 8.64e15 + 1));
+  assert.match(error.message, /above the maximum of 8640000000000000/);
+});
+
 test("a produce that fails leaves no topic and no directory behind", async () => {
   await using opened = await openBroker();
   const { broker, disk } = opened;
