@@ -3,6 +3,7 @@
  * record as it was, with headers that say where it was and how often it was tried. A crash may leave a letter twice.
  */
 import { SentinelError } from "../../base/errors.ts";
+import { partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { crc32c } from "../../bytes/crc32c.ts";
 import type { Compression } from "../../platform/compression.ts";
@@ -37,6 +38,11 @@ export function deadLetterTopic(topic: string, groupId: string): string {
   const checksum = crc32c(ENCODER.encode(name)).toString(16).padStart(8, "0");
   const plain = name.replace(/[^a-zA-Z0-9._-]/g, "_").slice(0, LIMITS.topicNameCharsMax - checksum.length - 1);
   return `${plain}-${checksum}`;
+}
+
+/** Whether the dead-letter topic rejected a record, which it will keep doing until its configs are changed. */
+export function isRejectedRecord(thrown: unknown): thrown is SentinelError {
+  return thrown instanceof SentinelError && (thrown.code === "too_large" || thrown.code === "invalid_record");
 }
 
 export class DeadLetters {
@@ -78,11 +84,20 @@ export class DeadLetters {
       await topics.getOrCreate(name, { partitions: 1, config });
     }
     const place = { group: groupId, topic, partition, attempts: attempt };
-    await this.#append(
-      name,
-      records.map((record) => letterOf(record, { ...place, offset: record.offset })),
-      quotaOwner,
-    );
+    const letters = records.map((record) => letterOf(record, { ...place, offset: record.offset }));
+    try {
+      await this.#append(name, letters, quotaOwner);
+    } catch (thrown) {
+      if (!isRejectedRecord(thrown)) throw thrown;
+      const index = Number(/^\/records\/(\d+)/.exec(thrown.errors[0]?.pointer ?? "")?.[1]);
+      const offset = records[index]?.offset ?? `${records[0]!.offset} to ${records.at(-1)!.offset}`;
+      const remedy = thrown.code === "too_large" ? "Raise max.message.bytes" : "Set cleanup.policy=delete";
+      const detail =
+        `Cannot move offset ${offset} of ${partitionName(topic, partition)} to dead-letter topic ${name} ` +
+        `of group ${JSON.stringify(groupId.slice(0, 100))}: ${thrown.message}. ${remedy} on ${name}. ` +
+        `Until then the record stays in ${topic} and, in ordered mode, blocks its partition`;
+      throw new SentinelError(thrown.code, detail, { cause: thrown });
+    }
   }
 
   async retry(groupId: string, topic: string, quotaOwner: QuotaOwner | null): Promise<number> {

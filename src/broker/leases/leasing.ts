@@ -18,7 +18,7 @@ import { groupError } from "../groups/group_types.ts";
 import type { TopicPartition } from "../groups/group_types.ts";
 import type { Topics } from "../topics/topics.ts";
 import type { BrokerCounters } from "../types.ts";
-import { DeadLetters } from "./dead_letters.ts";
+import { DeadLetters, isRejectedRecord } from "./dead_letters.ts";
 import type { DeadLettersOptions } from "./dead_letters.ts";
 import type { ChangeOutcome, Granted, ReadOffer } from "./group_leases.ts";
 import type { Offer } from "./leased_partition.ts";
@@ -318,6 +318,8 @@ export class Leasing implements LeasesApi {
         for (const offer of affectsAll && offers !== "conflict" ? offers : [dead]) {
           if (offer.kind === "dead") machine.get(groupId)?.leases.postpone(target, offer.generation, untilMs);
         }
+        // The partition is blocked until an operator acts, so report it to the worker like a damaged partition.
+        if (mode === "ordered" && isRejectedRecord(error)) throw error;
       }
     }
   }
