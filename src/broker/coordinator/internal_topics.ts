@@ -41,3 +41,33 @@ export function isInternalTopic(name: string): boolean {
 export function assertNotInternal(name: string): void {
   if (isInternalTopic(name)) throw new SentinelError("invalid_topic", `${name} is the broker's own topic`);
 }
+
+/**
+ * Fails with `invalid_config` if a config change could lose the coordinator state in an internal topic. Only configs that
+ * change are checked, so that a topic with an unsafe value from an older version can still be altered and repaired.
+ */
+export function assertSafeInternalConfig(topic: string, before: TopicConfig, after: TopicConfig): void {
+  if (!isInternalTopic(topic)) return;
+  const isOffsets = topic === OFFSETS_TOPIC;
+  const builtIn = isOffsets ? OFFSETS_TOPIC_CONFIG : IDEMPOTENCY_TOPIC_CONFIG;
+  const check = (name: string, isSafe: (value: string | undefined) => boolean, allowed: string): void => {
+    const value = after[name];
+    if (value === before[name] || isSafe(value)) return;
+    const detail = `Cannot set ${name} of internal topic ${topic} to ${value ?? "its default"}: that could lose ` +
+      `${isOffsets ? "committed offsets" : "idempotency keys"}. Use ${allowed}`;
+    throw new SentinelError("invalid_config", detail, { errors: [{ pointer: `/config/${name}`, detail }] });
+  };
+  const policy = builtIn["cleanup.policy"]!;
+  check("cleanup.policy", (value) => value?.split(",").sort().join() === policy, policy);
+  check("durability", (value) => value === "fsync" || value === builtIn["durability"], "fsync");
+  // Retention has no effect on a topic that is only compacted.
+  if (after["cleanup.policy"] === "compact") return;
+  check("retention.bytes", (value) => value === undefined || value === "-1", "-1");
+  if (isOffsets) return check("retention.ms", (value) => value === "-1", "-1");
+  const msMin = Number(builtIn["retention.ms"]);
+  check(
+    "retention.ms",
+    (value) => value === undefined || value === "-1" || Number(value) >= msMin,
+    `at least ${msMin}`,
+  );
+}

@@ -5,7 +5,7 @@ import { LIMITS } from "../../base/limits.ts";
 import type { ClusterMember } from "../../cluster/cluster_member.ts";
 import { loadsOf, placeReplicas } from "../../cluster/placement.ts";
 import type { Random } from "../../platform/random.ts";
-import { isInternalTopic } from "../coordinator/internal_topics.ts";
+import { assertSafeInternalConfig, isInternalTopic } from "../coordinator/internal_topics.ts";
 import type { CreateTopicOptions, TopicChange, TopicPlan } from "../types.ts";
 import { changedConfig } from "./config_change.ts";
 import { assertReplicable, replicaCount, REPLICAS_DEFAULT } from "./replica_count.ts";
@@ -87,6 +87,7 @@ export class TopicChanges {
     const before = shownConfig(entry, configDefaults);
     const changed = changedConfig(before, { changes, replacesAll: replacesConfig }, configDefaults);
     const after = storedSettings(normalizeTopicConfig(changed, configDefaults), configDefaults);
+    assertSafeInternalConfig(name, entry.config, after.config);
     const partitions = wanted ?? entry.partitions;
     if (partitions < entry.partitions) {
       throw new SentinelError(
