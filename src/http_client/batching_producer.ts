@@ -28,6 +28,11 @@ export class BatchingProducer implements Producer {
   #heldBytes = 0;
   #sending: Promise<void> | null = null;
   #room = Promise.withResolvers<void>();
+  /**
+   * Resolved `ready` promises that no `send` has used yet. Concurrent senders resume together and the first may fill the
+   * buffer, so each permit admits one record even then.
+   */
+  #permits = 0;
   #failure: { readonly reason: unknown } | null = null;
   #activeFlushes = 0;
   #isClosed = false;
@@ -41,7 +46,7 @@ export class BatchingProducer implements Producer {
   }
 
   get ready(): Promise<void> {
-    return this.#room.promise;
+    return this.#room.promise.then(() => void (this.#permits += 1));
   }
 
   send(record: RecordInput): Promise<RecordMetadata> {
@@ -81,7 +86,8 @@ export class BatchingProducer implements Producer {
   /** Queues the record. Throws synchronously if it cannot be queued. */
   #add(record: RecordInput): Promise<RecordMetadata> {
     this.#options.signal?.throwIfAborted();
-    if (this.#heldBytes >= this.#bufferBytes) {
+    if (this.#permits > 0) this.#permits -= 1;
+    else if (this.#heldBytes >= this.#bufferBytes) {
       const message = `Record not sent: the producer's buffer holds ${this.#heldBytes} bytes and bufferBytes is ` +
         `${this.#bufferBytes}. Await producer.ready before each send`;
       throw new ClientError("buffer_full", message);

@@ -129,7 +129,10 @@ export interface ProducerOptions extends CallOptions {
  * `await using producer = …` closes it.
  */
 export interface Producer extends AsyncDisposable {
-  /** Resolves when the buffer has room: await it before each `send`. */
+  /**
+   * Resolves when the buffer has room: await it before each `send`. That `send` does not fail with `buffer_full`, so the
+   * buffer may exceed `bufferBytes` by one record per concurrent sender.
+   */
   readonly ready: Promise<void>;
   /**
    * Resolves when the record is stored. It need not be awaited: `flush` and `close` also report the first failure,

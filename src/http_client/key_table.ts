@@ -9,10 +9,16 @@ import { decoded, type Requests, topicPath } from "./requests.ts";
 /** Rows that are kept with their ETags, the ones that were asked for last. */
 const ROWS_MAX = 1_000;
 
+/** A cached response. It is decoded for each `get`, so that callers never share a record. */
+interface Row {
+  readonly etag: string;
+  readonly body: Uint8Array;
+}
+
 export class KeyTable implements Table {
   readonly #requests: Requests;
   readonly #topic: string;
-  readonly #rows = new Map<string, { readonly etag: string; readonly record: StoredRecord }>();
+  readonly #rows = new Map<string, Row>();
 
   constructor(requests: Requests, topic: string) {
     this.#requests = requests;
@@ -28,9 +34,13 @@ export class KeyTable implements Table {
       return await this.#requests.retry(signal, async () => {
         const headers = { accept: codec.pageType, ...(known === undefined ? {} : { "if-none-match": known.etag }) };
         const answer = await this.#requests.once({ path, headers, signal });
-        if (answer.status === 304 && known !== undefined) return this.#keep(path, known.etag, known.record);
-        const record = decoded(() => codec.storedRecord(codec.decode(answer.bytes)));
-        return this.#keep(path, answer.headers.get("etag"), record);
+        const { etag, body } = answer.status === 304 && known !== undefined
+          ? known
+          : { etag: answer.headers.get("etag"), body: answer.bytes };
+        // The CBOR codec returns views into its input, so it gets a copy.
+        const record = decoded(() => codec.storedRecord(codec.decode(new Uint8Array(body))));
+        if (etag !== null) this.#keep(path, { etag, body });
+        return record;
       });
     } catch (thrown) {
       if (thrown instanceof ClientError && thrown.code === "key_not_found") return null;
@@ -49,11 +59,10 @@ export class KeyTable implements Table {
     return this.set(key, null, options);
   }
 
-  #keep(path: string, etag: string | null, record: StoredRecord): StoredRecord {
-    if (etag !== null) this.#rows.set(path, { etag, record });
+  #keep(path: string, row: Row): void {
+    this.#rows.set(path, row);
     // A Map keeps the order in which keys came in: the oldest stands first.
     if (this.#rows.size > ROWS_MAX) this.#rows.delete(this.#rows.keys().next().value!);
-    return record;
   }
 }
 

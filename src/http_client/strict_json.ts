@@ -25,6 +25,8 @@ export function typeTag(value: unknown): string {
 
 /** Names `value` if JSON would lose it, else returns null. `original` is the value before its `toJSON` was called. */
 function describeLoss(value: unknown, original: unknown): string | null {
+  // A Node.js Buffer has a `toJSON` method, but its result does not parse back to bytes.
+  if (ArrayBuffer.isView(original)) return `a value of type ${typeTag(original)}`;
   if (typeof value === "string" || typeof value === "boolean" || Array.isArray(value)) return null;
   if (typeof value === "number") return Number.isFinite(value) ? null : String(value);
   if (value === null) return typeTag(original) === "Date" ? "an invalid Date" : null;

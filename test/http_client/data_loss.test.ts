@@ -1,5 +1,6 @@
 /** The client must store what it was given or report an error. It must never drop or alter data silently. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { test } from "node:test";
 import { runInNewContext } from "node:vm";
 import { ClientError } from "../../src/http_client/client_error.ts";
@@ -57,6 +58,29 @@ for (const [name, codec] of Object.entries(CODECS)) {
     );
   });
 
+  test(`${name}: table.get returns a record that the caller may modify`, async () => {
+    await using broker = await startBroker();
+    const { log } = testClient(broker.http, {}, codec);
+    await log.topics.create("users", { config: { "cleanup.policy": "compact" } });
+    const table = log.table("users");
+    await table.set("k", Uint8Array.of(255, 1));
+    for (let count = 0; count < 3; count++) {
+      const bytes = (await table.get("k"))!.bytes();
+      assert.deepEqual([...bytes], [255, 1]);
+      bytes.fill(9);
+    }
+  });
+
+  test(`${name}: producer stores the other records of a batch when some name an unknown partition`, async () => {
+    await using broker = await startBroker();
+    const { log, requests } = testClient(broker.http, {}, codec);
+    const producer = log.producer("orders");
+    const sent = [0, 9, undefined, 8].map((partition) => producer.send({ value: "hi", partition }));
+    const outcomes = await Promise.all(sent.map((each) => each.then(({ offset }) => offset, ({ code }) => code)));
+    assert.deepEqual(outcomes, [0, "unknown_partition", 1, "unknown_partition"]);
+    assert.equal(requests.length, 2);
+  });
+
   test(`${name}: produce stores headers given as a Map or a Headers object`, async () => {
     await using broker = await startBroker();
     const { log } = testClient(broker.http, {}, codec);
@@ -96,6 +120,7 @@ for (const [name, codec] of Object.entries(CODECS)) {
     structuredClone(detached.buffer, { transfer: [detached.buffer] });
     const records: Record<string, unknown> = {
       "nested bytes": { value: { photo: hi() } },
+      "nested Buffer": { value: { photo: Buffer.from("hi") } },
       "nested ArrayBuffer": { value: { photo: hi().buffer } },
       "toJSON that returns null": { value: { toJSON: () => null } },
       "detached bytes": { value: detached },
@@ -185,4 +210,19 @@ test("producer.send after close leaves its rejection unhandled, because no flush
   Promise.prototype.catch = original;
   await assert.rejects(sent, hasCode("closed"));
   assert.equal(handled.has(sent), false);
+});
+
+test("producer.ready prevents buffer_full for concurrent senders", async () => {
+  await using broker = await startBroker();
+  const { log } = testClient(broker.http);
+  const producer = log.producer("orders", { bufferBytes: 1 });
+  await Promise.all(Array.from({ length: 5 }, async () => {
+    for (let count = 0; count < 2; count++) {
+      await producer.ready;
+      producer.send({ value: "hi" });
+    }
+  }));
+  await assert.rejects(producer.send({ value: "without ready" }), hasCode("buffer_full"));
+  await assert.rejects(producer.close(), hasCode("buffer_full"));
+  assert.equal((await log.read("orders")).records.length, 10);
 });

@@ -202,7 +202,7 @@ export class Producing {
       const { record, partition } = records[index]!;
       let chosen: PartitionId;
       if (partition !== undefined) {
-        assertPartition(name, partition, partitionCount);
+        if (!hasPartition(partition, partitionCount)) throw unknownPartitions(name, records, partitionCount);
         chosen = partition;
       } else {
         chosen = this.#partitioner.partitionOf(record.key, partitionCount) ??
@@ -340,14 +340,27 @@ function sequenced(producer: RecordsProducer | undefined, partition: PartitionId
   return { producerId, epoch, firstSequence: sequences.get(partition) ?? 0 };
 }
 
+function hasPartition(partition: PartitionId, partitionCount: number): boolean {
+  return Number.isInteger(partition) && partition >= 0 && partition < partitionCount;
+}
+
+function describeUnknownPartition(name: string, partition: PartitionId, count: number): string {
+  return `Partition ${partition} does not exist (topic ${name} has ${count} partition${count === 1 ? "" : "s"})`;
+}
+
 function assertPartition(name: string, partition: PartitionId, partitionCount: number): void {
-  if (Number.isInteger(partition) && partition >= 0 && partition < partitionCount) return;
-  throw new SentinelError(
-    "unknown_partition",
-    `Partition ${partition} does not exist (topic ${name} has ${partitionCount} partition${
-      partitionCount === 1 ? "" : "s"
-    })`,
+  if (hasPartition(partition, partitionCount)) return;
+  throw new SentinelError("unknown_partition", describeUnknownPartition(name, partition, partitionCount));
+}
+
+/** Points at every record with an unknown partition, so that a client can resend the others in one request. */
+function unknownPartitions(name: string, records: readonly RoutedRecord[], partitionCount: number): SentinelError {
+  const errors = records.flatMap(({ partition }, index) =>
+    partition === undefined || hasPartition(partition, partitionCount)
+      ? []
+      : [{ pointer: `/records/${index}`, detail: describeUnknownPartition(name, partition, partitionCount) }]
   );
+  return new SentinelError("unknown_partition", errors[0]!.detail, { errors });
 }
 
 /**
