@@ -27,6 +27,8 @@ export interface DeadLettersOptions {
 }
 
 const PREFIX = "dead-letter-";
+/** The headers that the broker appends to a dead letter, in this order and without `PREFIX`. */
+const ADDED_HEADERS = ["group", "topic", "partition", "attempts", "offset"] as const;
 /** Room for our headers beside a record that is as large as its topic allows. */
 const HEADERS_BYTES = 4 * 1024;
 const ENCODER = new TextEncoder();
@@ -141,16 +143,19 @@ export class DeadLetters {
 
 function letterOf(
   { key, value, headers }: StoredRecord,
-  facts: Readonly<Record<string, string | number>>,
+  facts: Readonly<Record<(typeof ADDED_HEADERS)[number], string | number>>,
 ): RoutedRecord {
-  const added = Object.entries(facts).map(([name, fact]): RecordHeader => ({
+  const added = ADDED_HEADERS.map((name): RecordHeader => ({
     key: PREFIX + name,
-    value: ENCODER.encode(String(fact)),
+    value: ENCODER.encode(String(facts[name])),
   }));
   return { record: { key, value, headers: [...headers, ...added] }, partition: 0 };
 }
 
 /** The record as it was. Its partition follows from its key, as at first. */
 function recordOf({ key, value, headers }: StoredRecord): RoutedRecord {
-  return { record: { key, value, headers: headers.filter((header) => !header.key.startsWith(PREFIX)) } };
+  // Other `dead-letter-*` headers belong to the application, which may also write to the dead-letter topic itself.
+  const ownCount = headers.length - ADDED_HEADERS.length;
+  const hasAdded = ADDED_HEADERS.every((name, at) => headers[ownCount + at]?.key === PREFIX + name);
+  return { record: { key, value, headers: hasAdded ? headers.slice(0, ownCount) : headers } };
 }
