@@ -265,6 +265,11 @@ export interface Topic {
     readonly end: number;
     readonly highWatermark: number;
     readonly bytes: number;
+    /**
+     * Why the partition's state is unavailable: its log has failed, or no leader responded, which can happen briefly
+     * during an election or a reassignment. The offsets and the size are then unreliable and may be 0.
+     */
+    readonly offline?: string;
   }[];
 }
 
