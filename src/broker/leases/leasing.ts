@@ -318,7 +318,7 @@ export class Leasing implements LeasesApi {
         for (const offer of affectsAll && offers !== "conflict" ? offers : [dead]) {
           if (offer.kind === "dead") machine.get(groupId)?.leases.postpone(target, offer.generation, untilMs);
         }
-        // The partition is blocked until an operator acts, so report it to the worker like a damaged partition.
+        // The partition is blocked until an operator acts, so report it to the worker like a corrupt partition.
         if (mode === "ordered" && isRejectedRecord(error)) throw error;
       }
     }
