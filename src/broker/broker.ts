@@ -383,7 +383,7 @@ export class Broker implements BrokerApi {
     assertNotInternal(name);
     if (exceedsOldLimit(options.config)) await this.#changes.assertUpgraded(RAISE_MESSAGE_LIMIT);
     await this.#counted(this.#changes.change("createTopic", [name, options], false));
-    return await this.#changedTopic(name);
+    return await this.#changedTopic(name, true);
   }
 
   checkNewTopic(name: string, options: CreateTopicOptions = {}): TopicPlan {
@@ -408,7 +408,7 @@ export class Broker implements BrokerApi {
     if (exceedsOldLimit(change.config)) await this.#changes.assertUpgraded(RAISE_MESSAGE_LIMIT);
     await this.#counted(this.#changes.change("alterTopic", [name, change], false));
     this.#keyIndexes.removeUnwanted();
-    return await this.#changedTopic(name);
+    return await this.#changedTopic(name, change.partitions !== undefined);
   }
 
   async getOrCreateTopic(name: string): Promise<TopicDescription> {
@@ -565,10 +565,10 @@ export class Broker implements BrokerApi {
     }
   }
 
-  async #changedTopic(name: string): Promise<WholeTopic> {
+  async #changedTopic(name: string, hasNewPartitions: boolean): Promise<WholeTopic> {
     await this.#topics.whenLed(name);
     // The client may send its next Metadata request to any node. A slow node must not fail a committed change.
-    await this.#calls.callOthers("waitForLeaders", [name]);
+    if (hasNewPartitions) await this.#calls.callOthers("waitForLeaders", [name]);
     return await wholeTopic(this, this.#described(mustGet(this.#topics, name)));
   }
 
