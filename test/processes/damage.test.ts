@@ -107,7 +107,7 @@ deepTest("a torn tail after a kill is cut, and the good prefix served", async ()
   // What a crash leaves of the next batch: its first bytes, then zeros.
   await writeFile(segment, new Uint8Array([...whole, ...whole.subarray(0, 40), ...new Uint8Array(100)]));
   await using broker = await startBroker({ dataPath: directory.path });
-  assert.match(broker.errors, /Cut 140 bytes/);
+  assert.match(broker.errors, /Truncated 140 bytes/);
   const read = await sentinel(["consume", "-topic", "t", "-raw", "-broker", broker.binary]);
   assert.equal(read.out, "kept-0\nkept-1\nkept-2\n");
   const next = await sentinel(["produce", "-topic", "t", "-message", "next", "-broker", broker.binary]);
