@@ -153,12 +153,15 @@ deepTest("one of two replicas is rebuilt, although the other is no majority with
   await using cluster = await TestCluster.start(3, { storageEngine: "log", ...ONE_INTERNAL_PARTITION });
   await cluster.controller.createTopic("orders", { assignment: [[1, 2]] });
   await send(cluster, "first");
+  // Only committed records are below the recovery point.
+  await cluster.until(() => cluster.broker(2).ownPartitions("orders")[0]!.highWatermark === 1);
   for (const node of [1, 2]) await cluster.stopNode(node);
   await corrupt(cluster.diskOf(2), "/data/orders-0", "first");
   for (const node of [1, 2]) await cluster.startNode(node);
   await cluster.until(() => cluster.brokers.every(({ isReady }) => isReady));
   await send(cluster, "second");
   assert.deepEqual(await readAll(cluster), ["first", "second"]);
+  assert.deepEqual(await quarantined(cluster.diskOf(2)), ["orders-0.0-stray"]);
 });
 
 for (const [storageEngine, directory] of [["log", "/data/orders-0"], ["lsm", "/data/tree"]] as const) {
