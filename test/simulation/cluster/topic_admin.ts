@@ -89,6 +89,9 @@ export class TopicAdmin {
     await this.#change(`${name} cannot be deleted`, async (broker) => {
       await unless("unknown_topic", broker.deleteTopic(name, topicId));
       isDeleted = true;
+      // A CreateTopics request that timed out may arrive only now, and create a second topic with this name.
+      const late = broker.describeTopic(name)?.topicId;
+      if (late !== undefined && !this.#ids.has(late)) await unless("unknown_topic", broker.deleteTopic(name, late));
     }, () => isDeleted && world.isKnownToMost(name, null));
     this.#former.push(topic);
     this.#deleted.push(name);
