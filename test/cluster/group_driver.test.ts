@@ -13,6 +13,7 @@ import { decodeRaftFrame } from "../../src/cluster/raft_frames.ts";
 import { RaftOutbox } from "../../src/cluster/raft_outbox.ts";
 import { firstReplica } from "../../src/cluster/vote_store.ts";
 import type { AppendEntries, RaftMessage } from "../../src/raft/messages.ts";
+import { batchOfNothing } from "../../src/records/rebuild_batch.ts";
 import type { RecordBatch } from "../../src/records/record_batch.ts";
 import { corruption } from "../../src/storage/corruption.ts";
 import type { StoredReplica } from "../../src/storage/node_state.ts";
@@ -213,4 +214,16 @@ test("a corrupt replica makes a leader of an older epoch step down, and is rebui
   assert.deepEqual([sent.map((message) => "epoch" in message && message.epoch), leaders], [[3], 0]);
   replica.receive({ node: 2, incarnation: 0 }, 0, { ...append, epoch: 4 });
   assert.equal(leaders, 1);
+});
+
+test("a suspect copies its log from the start when the records that it lacks have been compacted", async () => {
+  const { log, replica, hear } = await replicaAmong([2, 1, 3]);
+  const append = await firstAppend() as AppendEntries;
+  await hear(append);
+  const next = { ...append, prevOffset: 1, prevEpoch: 2, commitOffset: 3 };
+  await hear({ ...next, everywhereOffset: 3, batches: [] });
+  assert.equal(replica.isSuspect, true);
+  // Offsets 1 and 2 may have held a tombstone for the record at offset 0.
+  await hear({ ...next, batches: [batchOfNothing({ baseOffset: 1, endOffset: 3, leaderEpoch: 2 }, 0)] });
+  assert.deepEqual([log.endOffset, replica.isSuspect], [0, true]);
 });

@@ -121,4 +121,19 @@ export const EDGE_MUTANTS: readonly Mutant[] = [
       ...options,
       clock: { nowMs: () => clock.nowMs(), monotonicMs: () => clock.nowMs(), after: clock.after.bind(clock) },`,
   ]),
+  mutant("a suspect counts as repaired before it has copied anything", "test/raft/raft_group.test.ts", [
+    "src/raft/raft_group.ts",
+    "this.#log.durableOffset) >= target)",
+    "this.#log.durableOffset) >= 0)",
+  ]),
+  mutant("a suspect keeps values whose tombstones it has lost", "test/cluster/group_driver.test.ts", [
+    "src/cluster/group_driver.ts",
+    "return this.#emptyInEpoch !== epoch &&",
+    "return false &&",
+  ]),
+  mutant("a sole voter can forget that the voters have grown", "test/cluster/group_driver.test.ts", [
+    "src/raft/raft_group.ts",
+    "if (log.isStoringVoters === true) return true;",
+    "",
+  ], ["src/cluster/group_driver.ts", `if (this.#group.role === "leader") this.#storePendingVoters();`, ""]),
 ].map((each) => ({ ...each, name: `edges: ${each.name}` }));

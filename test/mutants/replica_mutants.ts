@@ -26,26 +26,11 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     "onSuspectedLoss: () => markSuspect(votes, [group]),",
     "onSuspectedLoss: async () => {},",
   ]),
-  mutant("a suspect counts as repaired before it has copied anything", "replicas-corruption", [
-    GROUP,
-    "this.#log.durableOffset) >= target)",
-    "this.#log.durableOffset) >= 0)",
-  ]),
-  mutant("a suspect keeps values whose tombstones it has lost", "replicas-corruption", [
-    DRIVER,
-    "return this.#emptyInEpoch !== epoch &&",
-    "return false &&",
-  ]),
   mutant("recovery accepts any leader epoch above the recovery point", "replicas-corruption", [
     "src/cluster/vote_store.ts",
     "if (!hasPeers || leaderEpoch === 0) return true;",
     "return true;",
   ]),
-  mutant("a sole voter can forget that the voters have grown", "replicas-growth", [
-    GROUP,
-    "if (log.isStoringVoters === true) return true;",
-    "",
-  ], [DRIVER, `if (this.#group.role === "leader") this.#storePendingVoters();`, ""]),
   mutant("records are answered when they are written", "replicas", [
     "src/cluster/replicated_log.ts",
     "return this.#log.durableOffset;",
