@@ -35,6 +35,16 @@ function rolesOf(cluster: TestCluster): [NodeId, NodeId, NodeId] {
   return [leader, leader % 3 + 1, (leader + 1) % 3 + 1];
 }
 
+/** Writes "first" to `orders`, stops a follower, and writes "acknowledged". Returns leader, follower and stopped node. */
+async function leaveOneReplicaBehind(cluster: TestCluster): Promise<[NodeId, NodeId, NodeId]> {
+  await cluster.createTopic("orders");
+  await send(cluster, "first");
+  const roles = rolesOf(cluster);
+  await cluster.stopNode(roles[2]);
+  await send(cluster, "acknowledged");
+  return roles;
+}
+
 const kill = (cluster: TestCluster, node: NodeId) => cluster.crashNode(node, "kill", new SeededRandom(1));
 
 async function problemsAt(broker: Broker): Promise<string[]> {
@@ -50,11 +60,7 @@ const quarantined = async (disk: Disk) => (await disk.list("/data")).filter((nam
 for (const [storageEngine, directory] of [["log", "/data/orders-0"], ["lsm", "/data/tree"]] as const) {
   test(`${storageEngine}: a follower with a corrupt tail does not help a stale replica to become the leader`, async () => {
     await using cluster = await TestCluster.start(3, { storageEngine, ...ONE_INTERNAL_PARTITION });
-    await cluster.createTopic("orders");
-    await send(cluster, "first");
-    const [leader, follower, stale] = rolesOf(cluster);
-    await cluster.stopNode(stale);
-    await send(cluster, "acknowledged");
+    const [leader, follower, stale] = await leaveOneReplicaBehind(cluster);
     await kill(cluster, follower);
     await corrupt(cluster.diskOf(follower), directory, "acknowledged");
     await cluster.stopNode(leader);
@@ -169,11 +175,7 @@ for (const [storageEngine, directory] of [["log", "/data/orders-0"], ["lsm", "/d
     `${storageEngine}: a stale replica does not win when the two with the newest records are missing`,
     async () => {
       await using cluster = await TestCluster.start(3, { storageEngine, ...ONE_INTERNAL_PARTITION });
-      await cluster.createTopic("orders");
-      await send(cluster, "first");
-      const [leader, follower, stale] = rolesOf(cluster);
-      await cluster.stopNode(stale);
-      await send(cluster, "acknowledged");
+      const [leader, follower, stale] = await leaveOneReplicaBehind(cluster);
       for (const node of [leader, follower]) await cluster.stopNode(node);
       for (const node of [leader, follower]) await cluster.diskOf(node).rename(directory, "/data/moved");
       for (const node of [1, 2, 3]) await cluster.startNode(node);
