@@ -604,7 +604,7 @@ class GroupMember implements CommitRule {
 
   /**
    * Stores how far the log is committed outside the log's files. If they are lost, this replica then does not vote for a
-   * log that lacks those records. A sole voter has nobody else to vote for.
+   * log that lacks those records. A sole voter skips this, because there is no other candidate.
    */
   storeCommittedOffset(): void {
     const minEndOffset = Math.min(this.#log.committedOffset, this.#log.durableOffset);

@@ -434,7 +434,7 @@ export class LocalReplica implements Replica, LogOwner {
 
   /**
    * A busy log checkpoints after its syncs. Without this, the last records of an idle log would stay above the recovery
-   * point indefinitely, where corruption cannot be told from a torn write.
+   * point indefinitely, where corruption looks like a torn write.
    */
   #checkpointWhenIdle(): void {
     if (this.#idleTimer !== null || this.#closed !== null) return;

@@ -7,7 +7,7 @@
  *
  * - A node has one tree, in `<data>/tree/` (`cluster/node_tree.ts`), bound to the directory's id: opened at the start
  *   where it is, made when something first asks for it, closed behind all logs. It runs in mode `written`: a caller
- *   that promises a sync asks for one. One that is damaged takes offline what is in it, and nothing else. In a cluster
+ *   that promises a sync asks for one. Corruption takes only the partitions in the store offline. In a cluster
  *   it is then replaced, and the replicas that it lost are rebuilt.
  * - A topic's engine is chosen when it is made and part of what it is, like its id: the metadata keep it beside the
  *   settings, so that another default changes nothing, and a change of it is refused. A partition in the tree has no
@@ -54,7 +54,7 @@ export interface NodeTreeOptions {
 }
 
 export class NodeTree {
-  /** To be called by whoever finds a corrupt table in the open store. A node of a cluster then runs `salvage`. */
+  /** Called when a read, a compaction or the scrubber finds a corrupt table. A cluster node then runs `salvage`. */
   onCorruption: () => void = () => {};
   /** How often the store was replaced. Whatever was read from an earlier one is stale. */
   generation = 0;

@@ -130,7 +130,7 @@ export interface ProducerOptions extends CallOptions {
  */
 export interface Producer extends AsyncDisposable {
   /**
-   * Resolves when the buffer has room: await it before each `send`. That `send` does not fail with `buffer_full`, so the
+   * Resolves when the buffer has capacity: await it before each `send`. That `send` does not fail with `buffer_full`, so the
    * buffer may exceed `bufferBytes` by one record per concurrent sender.
    */
   readonly ready: Promise<void>;

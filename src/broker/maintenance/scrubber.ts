@@ -26,7 +26,7 @@ import type { MaintenanceTask } from "./maintenance.ts";
  * - In which order: partitions and trees by name, files by path. The place lies in `scrub-checkpoint`, a minute old at
  *   most, so that a broker which is restarted each day gets everywhere. It is a hint: losing it costs a pass from the
  *   beginning.
- * - What is found is told once a place in the log, in the topic's description (`damaged`) and in the metrics. The
+ * - Each corrupt range is reported once, in the log, the topic's description (`damaged`) and the metrics. The
  *   partition stays online if this is its only replica; otherwise the replica is rebuilt from the leader. A corrupt
  *   index is rebuilt immediately.
  * - A file is opened while the list of segments is locked, and read through a descriptor of its own; what was
