@@ -2,8 +2,8 @@
  * The groups that this node coordinates: those of the partitions of `__consumer_offsets` that it leads.
  *
  * - Records are Kafka's in Kafka's versions and its tools read them; a group's partition is Kafka's hash of its id. A
- *   partition is read in the background, requests get COORDINATOR_LOAD_IN_PROGRESS meanwhile, and an invalid record affects only its own
- *   group (see `Group.restoreInvalid`).
+ *   partition is read in the background, requests get COORDINATOR_LOAD_IN_PROGRESS meanwhile, and an invalid record
+ *   affects only its own group (see `Group.restoreInvalid`).
  * - The topic is made when a group is first asked for, compacted, with 8 partitions (Kafka: 50): one sync serves all
  *   that waits in one partition, so that on one node fewer are faster.
  */
