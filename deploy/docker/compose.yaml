@@ -7,7 +7,7 @@
 #   docker compose exec node1 sentinel tokens create -admin     # for http://localhost:8080
 #
 # The folder keeps other users away from the secret; the file itself must be open to the image's user.
-# Kafka's clients sign in as in docs/access.md, and are told localhost:9092, :9192 and :9292. For clients in other
+# Kafka's clients sign in as in docs/authentication.md, and are told localhost:9092, :9192 and :9292. For clients in other
 # containers, write each node's name in place of localhost.
 name: sentinel
 

@@ -5,7 +5,7 @@
 #   kubectl exec sentinel-0 -- sentinel cluster status
 #
 # Clients inside the cluster connect to sentinel:9092, or to http://sentinel-http:8080.
-# They need a user or a token, and so does Prometheus: docs/access.md.
+# They need a user or a token, and so does Prometheus: docs/authentication.md.
 #
 # With TLS: mount the secret that cert-manager keeps, set SENTINEL_TLS_CERT and SENTINEL_TLS_KEY to its tls.crt and
 # tls.key, and give the three probes `scheme: HTTPS`. A renewed secret is taken without a restart.

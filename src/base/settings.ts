@@ -190,7 +190,7 @@ export const SETTINGS = z.object({
   }),
   bucket: flag(text().optional().superRefine(refuse(bucketFault)), {
     valueName: "URL",
-    help: "keep the log's past and a backup in s3://NAME/PREFIX; keys and endpoint come from AWS_* (docs/backup.md)",
+    help: "keep the log's past and a backup in s3://NAME/PREFIX; keys and endpoint come from AWS_* (docs/tiered-storage.md)",
   }),
   bucketUploadInterval: flag(integer(1, INT32_MAX).default(600), {
     valueName: "SECONDS",

@@ -1,5 +1,5 @@
 /**
- * A node's work with its bucket (docs/backup.md). Once a second it looks what there is to do: leaders upload and trim
+ * A node's work with its bucket (docs/tiered-storage.md). Once a second it looks what there is to do: leaders upload and trim
  * (`partition_past.ts`), the controller keeps the catalog and removes what nobody names. No producer waits for any of it.
  *
  * A broker without `--bucket` runs nothing of this folder.

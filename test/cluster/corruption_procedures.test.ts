@@ -1,4 +1,4 @@
-/** Verifies the procedures that docs/operating.md gives for corruption that a cluster cannot repair by itself. */
+/** Verifies the procedures that docs/operations.md gives for corruption that a cluster cannot repair by itself. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { deepTest } from "../test_size.ts";

@@ -325,8 +325,8 @@ const CHECKS: Readonly<Record<string, (site: Site) => Promise<void>>> = {
     await admin.disconnect();
   },
 
-  async "docs/backup.md, typed as it stands there"({ directory, store }) {
-    const page = readFileSync(join(ROOT, "docs/backup.md"), "utf8");
+  async "docs/tiered-storage.md, typed as it stands there"({ directory, store }) {
+    const page = readFileSync(join(ROOT, "docs/tiered-storage.md"), "utf8");
     const [port, http] = await freeClusterPorts(network, 2);
     // The first block has the reader's own keys. Ports are free ones.
     const typed = [...page.matchAll(/```sh\n(.*?)```/gs)].slice(1).map(([, block]) => block).join("").replaceAll(

@@ -1,6 +1,6 @@
 /**
  * Moving from Kafka: MirrorMaker 2 copies topics, settings, records and the offsets of groups from Apache Kafka to this
- * broker, with the files of `deploy/mirror-maker` that `docs/moving-from-kafka.md` names. Then a group goes on here.
+ * broker, with the files of `deploy/mirror-maker` that `docs/migrating-from-kafka.md` names. Then a group goes on here.
  *
  *   npm run test:interop -- mirror_maker
  */
