@@ -1,6 +1,6 @@
 import { concatBytes } from "../src/bytes/concat.ts";
 import type { Connection, Network } from "../src/platform/network.ts";
-import { type HttpAnswer, HttpAnswers } from "./http_answers.ts";
+import { type HttpAnswer, HttpAnswers } from "./http_responses.ts";
 import type { LoadClient } from "./load.ts";
 
 /** The bytes of a request that are sent again and again. */

@@ -19,7 +19,7 @@
 import { appendFile, mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import process from "node:process";
 import { type BenchArguments, parseBenchArguments } from "./arguments.ts";
-import type { Figure } from "./figure.ts";
+import type { Figure } from "./measurement.ts";
 import { describeMachine, type Machine } from "./machine.ts";
 import { jsonLine, markdownPage, type Result, resultOf, textTable } from "./report.ts";
 import { currentPlatform, currentRuntime, ROOT } from "./runtime.ts";

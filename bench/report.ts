@@ -1,5 +1,5 @@
 /** How figures are told: a line of JSON each, a table on a terminal, a table in a page. */
-import type { Figure } from "./figure.ts";
+import type { Figure } from "./measurement.ts";
 import type { Machine } from "./machine.ts";
 
 /** A figure with where it comes from: a line of a results file. */

@@ -1,5 +1,5 @@
 import type { Platform } from "../src/platform/platform.ts";
-import { type Figure, judge, type Target } from "./figure.ts";
+import { type Figure, judge, type Target } from "./measurement.ts";
 import type { Comparison } from "./rounds.ts";
 
 /** What a workload is given to run with. */

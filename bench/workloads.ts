@@ -1,4 +1,4 @@
-import { bucket } from "./workloads/bucket.ts";
+import { bucket } from "./workloads/tiered_storage.ts";
 import { checksum } from "./workloads/checksum.ts";
 import { clusterPartitions } from "./workloads/cluster_partitions.ts";
 import { httpConsume } from "./workloads/http_consume.ts";
@@ -30,9 +30,9 @@ import { raftCore } from "./workloads/raft_core.ts";
 import { skiplistGet, skiplistPut, skiplistRandom } from "./workloads/skiplist.ts";
 import { smallHttp, smallProduce } from "./workloads/small_requests.ts";
 import { soak } from "./workloads/soak.ts";
-import { startUp } from "./workloads/start_up.ts";
+import { startUp } from "./workloads/startup.ts";
 import { tls } from "./workloads/tls.ts";
-import { treeLog } from "./workloads/tree_log.ts";
+import { treeLog } from "./workloads/lsm_log.ts";
 import type { Workload } from "./workload.ts";
 
 /** All of them, in the order in which they are listed and run. */

@@ -1,12 +1,12 @@
 import { useState } from "preact/hooks";
-import type { Group, GroupOffset, Lease, Topic } from "./answers.ts";
+import type { Group, GroupOffset, Lease, Topic } from "./api_types.ts";
 import { call, withQuery } from "./api.ts";
 import { Action, Fault, Mark, Search, ViewHead } from "./parts.tsx";
-import { usePolled } from "./polled.ts";
+import { usePolled } from "./use_polling.ts";
 import { linkTo } from "./route.ts";
 import { node, useGroups } from "./state.ts";
 import { Table } from "./table.tsx";
-import { agoText, countText, durationText, exactText, plural, timeText } from "./texts.ts";
+import { agoText, countText, durationText, exactText, plural, timeText } from "./format.ts";
 
 export function Groups() {
   const { value: groups, fault } = useGroups();

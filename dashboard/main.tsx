@@ -5,7 +5,7 @@ import { Groups, GroupView } from "./groups.tsx";
 import { Nodes } from "./nodes.tsx";
 import { Overview } from "./overview.tsx";
 import { Mark, ViewHead } from "./parts.tsx";
-import { usePolled } from "./polled.ts";
+import { usePolled } from "./use_polling.ts";
 import { linkTo, route } from "./route.ts";
 import { loadNode } from "./state.ts";
 import { TopicView } from "./topic.tsx";

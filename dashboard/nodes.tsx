@@ -1,9 +1,9 @@
-import type { Cluster, NodeState } from "./answers.ts";
+import type { Cluster, NodeState } from "./api_types.ts";
 import { type Fact, Facts, Fault, Mark, ViewHead } from "./parts.tsx";
 import { linkTo } from "./route.ts";
 import { node, useCluster, useLeaders } from "./state.ts";
 import { Table } from "./table.tsx";
-import { bytesText, countText, durationText } from "./texts.ts";
+import { bytesText, countText, durationText } from "./format.ts";
 import { TryIt } from "./try_it.tsx";
 
 export function Nodes() {

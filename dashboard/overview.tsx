@@ -1,10 +1,10 @@
-import type { Cluster, GroupRow, NodeState } from "./answers.ts";
+import type { Cluster, GroupRow, NodeState } from "./api_types.ts";
 import { Chart, minutes } from "./chart.tsx";
 import { type Fact, Facts, Mark, ViewHead } from "./parts.tsx";
 import { linkTo } from "./route.ts";
 import { type LiveTopic, node, useCluster, useGroups, useTopics } from "./state.ts";
 import { Table } from "./table.tsx";
-import { agoText, bytesText, countText, durationText, plural, rateText } from "./texts.ts";
+import { agoText, bytesText, countText, durationText, plural, rateText } from "./format.ts";
 import { TryIt } from "./try_it.tsx";
 
 const ROWS = 8;

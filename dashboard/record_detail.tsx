@@ -1,12 +1,12 @@
 import { useEffect, useState } from "preact/hooks";
-import type { LogRecord } from "./answers.ts";
+import type { LogRecord } from "./api_types.ts";
 import { call, withQuery } from "./api.ts";
 import { Action, Fault } from "./parts.tsx";
 import { keyText } from "./records.tsx";
 import { node } from "./state.ts";
-import { bytesText } from "./texts.ts";
+import { bytesText } from "./format.ts";
 import { Copy } from "./try_it.tsx";
-import { bytesOf, formsOf, showAs, type ValueForm } from "./value_forms.ts";
+import { bytesOf, formsOf, showAs, type ValueForm } from "./value_formats.ts";
 
 /** Larger values are loaded when they are asked for. */
 const LOADED_BYTES_MAX = 1_000_000;

@@ -1,9 +1,9 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { LogRecord, SearchAnswer } from "./answers.ts";
+import type { LogRecord, SearchAnswer } from "./api_types.ts";
 import { call, withQuery } from "./api.ts";
 import { Fault } from "./parts.tsx";
 import { RecordDetail } from "./record_detail.tsx";
-import { bytesText, exactText, plural, timeText } from "./texts.ts";
+import { bytesText, exactText, plural, timeText } from "./format.ts";
 
 /** What is searched for; what is undefined or empty does not count. */
 interface Query {

@@ -1,8 +1,8 @@
 /** What several views show: this node, its topics, its groups. */
 import { signal } from "@preact/signals";
-import type { Cluster, GroupRow, History, NodeState, TopicRow } from "./answers.ts";
+import type { Cluster, GroupRow, History, NodeState, TopicRow } from "./api_types.ts";
 import { call, withQuery } from "./api.ts";
-import { type Polled, usePolled } from "./polled.ts";
+import { type Polled, usePolled } from "./use_polling.ts";
 
 const HISTORY_MS = 60 * 60_000;
 

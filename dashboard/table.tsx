@@ -1,6 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { countText } from "./texts.ts";
+import { countText } from "./format.ts";
 
 export interface Column<Row> {
   readonly title: string;

@@ -1,12 +1,12 @@
-import type { Partition, Setting, Topic } from "./answers.ts";
+import type { Partition, Setting, Topic } from "./api_types.ts";
 import { call } from "./api.ts";
 import { Action, Fault, Mark, ViewHead } from "./parts.tsx";
-import { usePolled } from "./polled.ts";
+import { usePolled } from "./use_polling.ts";
 import { Records } from "./records.tsx";
 import { linkTo } from "./route.ts";
 import { node } from "./state.ts";
 import { Table } from "./table.tsx";
-import { bytesText, exactText, plural } from "./texts.ts";
+import { bytesText, exactText, plural } from "./format.ts";
 
 const TABS = [["records", "Records"], ["partitions", "Partitions"], ["settings", "Settings"]] as const;
 

@@ -4,7 +4,7 @@ import { Action, Fault, Mark, Search, ViewHead } from "./parts.tsx";
 import { linkTo } from "./route.ts";
 import { node, useTopics } from "./state.ts";
 import { Table } from "./table.tsx";
-import { bytesText, countText, plural, rateText } from "./texts.ts";
+import { bytesText, countText, plural, rateText } from "./format.ts";
 
 export function Topics() {
   const { value: topics, fault, reload } = useTopics();

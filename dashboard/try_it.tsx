@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
-import type { Cluster } from "./answers.ts";
+import type { Cluster } from "./api_types.ts";
 import { call } from "./api.ts";
-import { usePolled } from "./polled.ts";
+import { usePolled } from "./use_polling.ts";
 
 /** Commands that work as they are, for a broker that has nothing to show yet. */
 export function TryIt() {

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { BUN, ROOT } from "./paths.mjs";
 
-export const DASHBOARD_MODULE = join(ROOT, "src/http/dashboard_document.ts");
+export const DASHBOARD_MODULE = join(ROOT, "src/http/dashboard.generated.ts");
 const COLUMNS = 136;
 
 function bundle(...args) {

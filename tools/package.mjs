@@ -126,7 +126,7 @@ export declare function startBroker(options?: TestBrokerOptions): Promise<TestBr
 
 function clientDeclarations() {
   return `/// <reference lib="esnext.disposable" />
-${readFileSync(join(ROOT, "src/http_client/client_interface.ts"), "utf8")}
+${readFileSync(join(ROOT, "src/client/http/client_interface.ts"), "utf8")}
 export declare const ClientError: abstract new (...options: never) => ClientError;
 /** A client of the broker whose HTTP API is at \`url\`. It connects when it is used, and holds nothing open in between. */
 export declare function createClient(url: string, options?: ClientOptions): Client;

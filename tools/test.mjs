@@ -19,7 +19,7 @@ const RELEASE_TEST_MS_MAX = 2 * 60 * 60_000;
 const BINARY_TESTS = "test/binary";
 /** Tests that start programs or wait for time-outs. They run beside all others, as they leave the processor idle. */
 const WAITING_TESTS = [BINARY_TESTS, "test/adapters", "test/cli", "test/cluster", "test/processes"];
-const KNOWN_FAULTS = "test/known_faults";
+const KNOWN_BUGS = "test/known_bugs";
 const SLOWEST_COUNT = 25;
 
 /** Bun's last lines: ` 3 pass`, ` 1 fail`. */
@@ -117,13 +117,13 @@ export function sizedTests() {
 
 /** The suites that a topic's engine must not show in, once more with topics in the node's tree. */
 const ENGINE_TESTS = [
-  "test/broker/produce/producing.test.ts",
-  "test/broker/produce/idempotent_producing.test.ts",
-  "test/broker/fetch",
-  "test/broker/idempotency/keyed_producing.test.ts",
-  "test/broker/topics/topics.test.ts",
-  "test/broker/maintenance/compaction.test.ts",
-  "test/broker/groups",
+  "test/partitions/produce/produce_service.test.ts",
+  "test/partitions/produce/idempotent_produce.test.ts",
+  "test/partitions/fetch",
+  "test/coordinator/idempotency/idempotency_coordinator.test.ts",
+  "test/partitions/topic_registry.test.ts",
+  "test/partitions/maintenance/compaction.test.ts",
+  "test/coordinator/group",
   "test/protocols/kafka",
   "test/http/with_broker.test.ts",
 ];
@@ -138,7 +138,7 @@ function engineSteps() {
 
 /** The suites that talk to a whole broker, once more through the last of three nodes, which leads nothing. */
 function anyNodeSteps() {
-  const files = testFiles(["test/cli", "test/client", "test/http", "test/http_client"])
+  const files = testFiles(["test/cli", "test/client", "test/http"])
     .filter((path) => /\/(?:any_node|client_fixture)\.ts";$/m.test(readFileSync(join(ROOT, path), "utf8")));
   return testSteps("quick", files).map((step) => ({
     ...step,
@@ -148,7 +148,7 @@ function anyNodeSteps() {
 }
 
 /** Runs the tests that are marked `todo`, and fails when one of them passes. Without a known fault there is no step. */
-export function knownFaultSteps(folder = join(ROOT, KNOWN_FAULTS)) {
+export function knownFaultSteps(folder = join(ROOT, KNOWN_BUGS)) {
   const files = existsSync(folder) ? readdirSync(folder, { recursive: true }) : [];
   if (!files.some((path) => path.endsWith(".test.ts"))) return [];
   return [{ name: "known faults", command: BUN, args: ["test", "--todo", `--timeout=${TEST_MS_MAX}`, folder] }];

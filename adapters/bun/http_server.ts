@@ -9,12 +9,12 @@
  */
 import { concatBytes } from "../../src/bytes/concat.ts";
 import type { HttpListener, HttpServer, HttpServerOptions, RequestContext } from "../../src/platform/http_server.ts";
-import { bodyTooLarge, bodyTooSlow } from "../node/body_bounds.ts";
-import { Deadlines } from "../node/deadlines.ts";
+import { bodyTooLarge, bodyTooSlow } from "../node/body_limits.ts";
+import { Deadlines } from "../node/timeout_queue.ts";
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "../node/errors.ts";
 import { bunClock } from "./clock.ts";
-import { TOGETHER_BYTES_MAX, turnEnd } from "./turn_end.ts";
+import { TOGETHER_BYTES_MAX, turnEnd } from "./end_of_tick.ts";
 
 type Handler = (request: Request, context: RequestContext) => Response | Promise<Response>;
 

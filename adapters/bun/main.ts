@@ -1,5 +1,5 @@
 #!/usr/bin/env bun
-import { brokerParts } from "../../src/cli/broker_parts.ts";
+import { brokerParts } from "../../src/cli/server_commands.ts";
 import { runCli } from "../../src/cli/main.ts";
 import { memoryDisk } from "../memory/disk.ts";
 import { bunPlatform } from "./platform.ts";

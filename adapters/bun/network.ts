@@ -9,8 +9,8 @@ import { PlatformError } from "../../src/base/errors.ts";
 import type { Connection, Listener, Network } from "../../src/platform/network.ts";
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "../node/errors.ts";
-import { gatherSlices } from "../node/gather.ts";
-import { TOGETHER_BYTES_MAX, turnEnd } from "./turn_end.ts";
+import { gatherSlices } from "../node/coalesce.ts";
+import { TOGETHER_BYTES_MAX, turnEnd } from "./end_of_tick.ts";
 
 /** Loaded when it is needed: `node:tls` is a good part of a start. */
 const encrypted = () => import("../node/network.ts");

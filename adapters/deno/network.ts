@@ -4,7 +4,7 @@ import { PlatformError } from "../../src/base/errors.ts";
 import type { Connection, Listener, Network } from "../../src/platform/network.ts";
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "../node/errors.ts";
-import { gatherSlices } from "../node/gather.ts";
+import { gatherSlices } from "../node/coalesce.ts";
 import { connectEncrypted, listenEncrypted } from "../node/network.ts";
 
 /** Reads begin with this, and come back to it after one that was not filled: an idle connection holds no more. */

@@ -3,7 +3,7 @@ import type { Platform } from "../../src/platform/platform.ts";
 import { nodePbkdf2 } from "../node/pbkdf2.ts";
 import { clusterTls } from "../node/cluster_certificate.ts";
 import { nodeTls } from "../node/tls.ts";
-import { webOutbound } from "../node/outbound.ts";
+import { webOutbound } from "../node/outbound_http.ts";
 import { denoClock } from "./clock.ts";
 import { denoCompression } from "./compression.ts";
 import { denoDisk } from "./disk.ts";

@@ -5,7 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import type { ClusterTls } from "../../src/platform/tls.ts";
-import { nodeCrypto } from "./late_modules.ts";
+import { nodeCrypto } from "./lazy_modules.ts";
 import { nodeTls } from "./tls.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };

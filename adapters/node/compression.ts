@@ -1,10 +1,10 @@
-import { nodeZlib } from "./late_modules.ts";
+import { nodeZlib } from "./lazy_modules.ts";
 import { LIMITS } from "../../src/base/limits.ts";
 import type { Codec, Compression, OpenedCodec } from "../../src/platform/compression.ts";
-import { Semaphore } from "../../src/storage/semaphore.ts";
-import { blockTooLarge, damagedBlock, unlessTooLarge } from "./damaged_block.ts";
+import { Semaphore } from "../../src/base/semaphore.ts";
+import { blockTooLarge, damagedBlock, unlessTooLarge } from "./corrupt_block.ts";
 import { compressLz4, decompressLz4, openLz4 } from "./lz4.ts";
-import { runInSlices } from "./sliced_work.ts";
+import { runInSlices } from "./cooperative_work.ts";
 import { compressSnappy, decompressSnappy, openSnappy } from "./snappy.ts";
 import { onlyZstdFrame } from "./zstd_frame.ts";
 

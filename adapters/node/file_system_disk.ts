@@ -20,7 +20,7 @@ import { PlatformError } from "../../src/base/errors.ts";
 import type { Disk, DiskFile, DiskLock, DiskSpace, FileStatus, OpenMode } from "../../src/platform/disk.ts";
 import { errnoName, platformError } from "./errors.ts";
 import { FairSlots } from "./fair_slots.ts";
-import { gatherSlices } from "./gather.ts";
+import { gatherSlices } from "./coalesce.ts";
 
 /** Mode of every file that we make: other users must not read a log. */
 export const FILE_MODE = 0o600;

@@ -4,11 +4,11 @@ import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { Cancel, Clock } from "../../src/platform/clock.ts";
-import type { Deadlines } from "./deadlines.ts";
+import type { Deadlines } from "./timeout_queue.ts";
 import type { HttpServerOptions, RequestContext } from "../../src/platform/http_server.ts";
 import type { TlsPeer } from "../../src/platform/tls.ts";
 import { formatAddress } from "../../src/base/address.ts";
-import { writeAnswer } from "./http_answer.ts";
+import { writeAnswer } from "./http_response.ts";
 import { readBody, readHead, type RequestHead } from "./http_request.ts";
 
 export type Handler = (request: Request, context: RequestContext) => Response | Promise<Response>;

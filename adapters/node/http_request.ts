@@ -3,8 +3,8 @@ import type { IncomingMessage } from "node:http";
 import { SentinelError } from "../../src/base/errors.ts";
 import { concatBytes } from "../../src/bytes/concat.ts";
 import type { Cancel } from "../../src/platform/clock.ts";
-import type { Deadlines } from "./deadlines.ts";
-import { bodyTooLarge, bodyTooSlow } from "./body_bounds.ts";
+import type { Deadlines } from "./timeout_queue.ts";
+import { bodyTooLarge, bodyTooSlow } from "./body_limits.ts";
 
 const HOST = /^(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._~-]+)(?::[0-9]{1,5})?$/;
 const ABSOLUTE_TARGET = /^https?:\/\/[^/?#]+/i;

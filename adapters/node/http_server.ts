@@ -7,7 +7,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import type { Clock } from "../../src/platform/clock.ts";
-import { Deadlines } from "./deadlines.ts";
+import { Deadlines } from "./timeout_queue.ts";
 import type { HttpListener, HttpServer, HttpServerOptions } from "../../src/platform/http_server.ts";
 import type { Address, Listener } from "../../src/platform/network.ts";
 import type { ServerIdentity, TlsPeer } from "../../src/platform/tls.ts";

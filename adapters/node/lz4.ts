@@ -15,9 +15,9 @@
  * refuses blocks that refer to each other. We read those too. The npm package `lz4js` is not used: it writes blocks that
  * refer to each other with a descriptor that says so, and on bad input it loops for ever and reads what is not there.
  */
-import { blockTooLarge, damagedBlock } from "./damaged_block.ts";
+import { blockTooLarge, damagedBlock } from "./corrupt_block.ts";
 import { COPY_MARGIN_BYTES, copyWords, repeatBytes, SHORT_COPY_BYTES_MAX, viewOf } from "./copy_bytes.ts";
-import { runThrough, SLICE_BYTES, type SlicedWork } from "./sliced_work.ts";
+import { runThrough, SLICE_BYTES, type SlicedWork } from "./cooperative_work.ts";
 import { xxhash32 } from "./xxhash32.ts";
 
 const MAGIC = 0x184d2204;

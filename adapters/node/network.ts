@@ -11,7 +11,7 @@ import type { Address, Connection, Listener, Network } from "../../src/platform/
 import type { ClientTls, ServerIdentity, TlsPeer } from "../../src/platform/tls.ts";
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "./errors.ts";
-import { gatherSlices } from "./gather.ts";
+import { gatherSlices } from "./coalesce.ts";
 import { clientContext } from "./tls.ts";
 import { pauseBelow } from "./tls_back_pressure.ts";
 import { listenTls } from "./tls_listener.ts";

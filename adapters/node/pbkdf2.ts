@@ -1,5 +1,5 @@
 import type { Pbkdf2 } from "../../src/platform/pbkdf2.ts";
-import { nodeCrypto } from "./late_modules.ts";
+import { nodeCrypto } from "./lazy_modules.ts";
 
 const HASH_BYTES = { sha256: 32, sha512: 64 } as const;
 

@@ -7,7 +7,7 @@ import { nodeDisk } from "./disk.ts";
 import { makeHttpServer } from "./http_server.ts";
 import { nodeNetwork } from "./network.ts";
 import { processUsage } from "./process_usage.ts";
-import { webOutbound } from "./outbound.ts";
+import { webOutbound } from "./outbound_http.ts";
 import { systemRandom } from "./random.ts";
 import { clusterTls } from "./cluster_certificate.ts";
 import { nodeTls } from "./tls.ts";

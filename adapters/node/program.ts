@@ -1,5 +1,5 @@
 /** The program under Node.js; `main.ts` loads it once it knows that this version can run it. */
-import { brokerParts } from "../../src/cli/broker_parts.ts";
+import { brokerParts } from "../../src/cli/server_commands.ts";
 import { runCli } from "../../src/cli/main.ts";
 import { memoryDisk } from "../memory/disk.ts";
 import { nodePlatform } from "./platform.ts";

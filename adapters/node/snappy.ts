@@ -16,9 +16,9 @@
  * It is written here since the npm package `snappyjs` does not survive bad input: a literal whose 32-bit length is
  * negative moves its reader back, and it loops for ever.
  */
-import { blockTooLarge, damagedBlock } from "./damaged_block.ts";
+import { blockTooLarge, damagedBlock } from "./corrupt_block.ts";
 import { COPY_MARGIN_BYTES, copyWords, repeatBytes, SHORT_COPY_BYTES_MAX, viewOf } from "./copy_bytes.ts";
-import { runThrough, SLICE_BYTES, type SlicedWork } from "./sliced_work.ts";
+import { runThrough, SLICE_BYTES, type SlicedWork } from "./cooperative_work.ts";
 
 const MAGIC = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00);
 const HEADER_BYTES = 16;

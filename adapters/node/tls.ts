@@ -4,7 +4,7 @@ import type * as tls from "node:tls";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { ClientTls, ServerIdentity, ServerTlsFiles, Tls, TlsPeer } from "../../src/platform/tls.ts";
 import { distinguishedName } from "./distinguished_name.ts";
-import { nodeCrypto, nodeTlsModule } from "./late_modules.ts";
+import { nodeCrypto, nodeTlsModule } from "./lazy_modules.ts";
 
 // Only these parts of a file are handed on. Tools write other text around them, which Deno does not skip.
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g;

@@ -15,7 +15,7 @@ import type { Address, Listener } from "../../src/platform/network.ts";
 import type { ServerIdentity, TlsPeer } from "../../src/platform/tls.ts";
 import { formatAddress } from "../../src/base/address.ts";
 import { systemClock } from "./clock.ts";
-import { Deadlines } from "./deadlines.ts";
+import { Deadlines } from "./timeout_queue.ts";
 import { errnoName, platformError } from "./errors.ts";
 import { NodeServerIdentity, peerOf } from "./tls.ts";
 import { pauseBelow } from "./tls_back_pressure.ts";

@@ -11,7 +11,7 @@
  *     then blocks: 3 header: last (bit 0), kind (1-2: stored, one repeated byte, compressed, reserved), size (3-23); data
  *     4  checksum, if flagged
  */
-import { damagedBlock } from "./damaged_block.ts";
+import { damagedBlock } from "./corrupt_block.ts";
 
 const MAGIC = [0x28, 0xb5, 0x2f, 0xfd];
 /** Magic number, descriptor, window or content size, and the header of a block without content. */

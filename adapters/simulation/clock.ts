@@ -1,6 +1,6 @@
 /** The clock of one simulated process, over the world's virtual time. */
 import type { Cancel, Clock } from "../../src/platform/clock.ts";
-import type { ProcessGate } from "./process_gate.ts";
+import type { ProcessGate } from "./process_events.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 /** 2026-01-01: a world begins at the same moment, whenever it is run. */

@@ -1,7 +1,7 @@
 /** The codecs that are ours: the same bytes on every runtime. gzip and zstd give other streams on each (measured). */
 import { SentinelError } from "../../src/base/errors.ts";
 import type { Compression } from "../../src/platform/compression.ts";
-import { unlessTooLarge } from "../node/damaged_block.ts";
+import { unlessTooLarge } from "../node/corrupt_block.ts";
 import { compressLz4, decompressLz4 } from "../node/lz4.ts";
 import { compressSnappy, decompressSnappy } from "../node/snappy.ts";
 

@@ -12,7 +12,7 @@ import type { DiskFault, DiskOperation } from "./disk_faults.ts";
 import { immediatePace } from "./disk_pace.ts";
 import type { DiskPace } from "./disk_pace.ts";
 import { SimulatedFile } from "./disk_file.ts";
-import type { ProcessGate } from "./process_gate.ts";
+import type { ProcessGate } from "./process_events.ts";
 import { DirectoryNode, FileNode, partsOf } from "./volume.ts";
 import type { EntryOfChange, TreeNode, Volume } from "./volume.ts";
 

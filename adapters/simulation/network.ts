@@ -3,7 +3,7 @@ import { PlatformError } from "../../src/base/errors.ts";
 import type { Address, Connection, Listener, Network } from "../../src/platform/network.ts";
 import { connectPair } from "./connection.ts";
 import type { SimulatedConnection } from "./connection.ts";
-import { ProcessGate } from "./process_gate.ts";
+import { ProcessGate } from "./process_events.ts";
 import type { SimulatedRandom } from "./random.ts";
 import type { Scheduler } from "./scheduler.ts";
 

@@ -9,9 +9,9 @@ import { SimulatedDisk } from "./disk.ts";
 import type { DiskEffect } from "./disk.ts";
 import type { SimulatedHost, SimulatedNetworks } from "./network.ts";
 import { simulatedPbkdf2 } from "./pbkdf2.ts";
-import { ProcessGate } from "./process_gate.ts";
+import { ProcessGate } from "./process_events.ts";
 import type { SimulatedRandom } from "./random.ts";
-import type { ScheduledPace } from "./scheduled_pace.ts";
+import type { ScheduledPace } from "./disk_latency.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { Volume } from "./volume.ts";
 

@@ -2,7 +2,7 @@
  * What a power loss leaves of a volume: the durable part and some of the pending changes. The choices are FoundationDB's
  * (AsyncFileNonDurable) and those that an exhaustive run needs; every one of them is what some real disk may do.
  */
-import { Content } from "./disk_content.ts";
+import { Content } from "./file_content.ts";
 import type { SimulatedRandom } from "./random.ts";
 import { applyEntry, applyFileChange, DirectoryNode, FileNode, Volume } from "./volume.ts";
 import type { EntryChange, FileChange, TreeNode } from "./volume.ts";

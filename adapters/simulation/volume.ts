@@ -9,7 +9,7 @@
  * see `power_loss.ts`.
  */
 import { crc32c } from "../../src/bytes/crc32c.ts";
-import { Content } from "./disk_content.ts";
+import { Content } from "./file_content.ts";
 
 /** The unit in which room is taken, as in most file systems. */
 export const BLOCK_BYTES = 4096;

@@ -1,8 +1,8 @@
 /** Records in CBOR, by cbor-x. The broker has a codec of its own, so that each tests the other. */
 import { Encoder } from "cbor-x";
-import type { HeaderValue, RecordInput } from "../../src/http_client/client_interface.ts";
-import { ReadRecord, type RecordCodec } from "../../src/http_client/record_codec.ts";
-import { normalizeRecord } from "../../src/http_client/record_input.ts";
+import type { HeaderValue, RecordInput } from "../../src/client/http/client_interface.ts";
+import { ReadRecord, type RecordCodec } from "../../src/client/http/record_codec.ts";
+import { normalizeRecord } from "../../src/client/http/record_input.ts";
 
 /**
  * Plain maps in place of the library's own records, byte strings without its tag. Integers above 2^32 are numbers and not

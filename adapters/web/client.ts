@@ -1,11 +1,11 @@
 /** The package's main entry: a client for every runtime that has `fetch`. docs/client.md shows it. */
-import type { Client, ClientOptions } from "../../src/http_client/client_interface.ts";
-import { HttpClient } from "../../src/http_client/http_client.ts";
-import { jsonCodec } from "../../src/http_client/json_codec.ts";
-import { webWorld } from "./world.ts";
+import type { Client, ClientOptions } from "../../src/client/http/client_interface.ts";
+import { HttpClient } from "../../src/client/http/http_client.ts";
+import { jsonCodec } from "../../src/client/http/json_codec.ts";
+import { webWorld } from "./platform.ts";
 
-export { ClientError } from "../../src/http_client/client_error.ts";
-export type * from "../../src/http_client/client_interface.ts";
+export { ClientError } from "../../src/client/http/client_error.ts";
+export type * from "../../src/client/http/client_interface.ts";
 
 /**
  * A client of the broker whose HTTP API is at `url`. It connects when it is used, and holds nothing open in between.

@@ -1,7 +1,7 @@
 /** `http-consume`: full CBOR pages out of the log, beside a handler that answers the same bytes ready made. */
 import { writeFile } from "node:fs/promises";
 import { encodeCbor } from "../../src/cbor/encode_cbor.ts";
-import { compareServers } from "../beside_server.ts";
+import { compareServers } from "../compare_servers.ts";
 import { askOnce, HttpLoadClient, httpRequest } from "../http_client.ts";
 import { textValue } from "../payloads.ts";
 import { startServerProcess } from "../server_process.ts";

@@ -4,8 +4,8 @@
  */
 import { writeFile } from "node:fs/promises";
 import { encodeCbor } from "../../src/cbor/encode_cbor.ts";
-import { compareServers } from "../beside_server.ts";
-import type { Figure } from "../figure.ts";
+import { compareServers } from "../compare_servers.ts";
+import type { Figure } from "../measurement.ts";
 import { askOnce, HttpLoadClient, httpRequest } from "../http_client.ts";
 import { textValue } from "../payloads.ts";
 import { type ServerProcess, startServerProcess } from "../server_process.ts";

@@ -11,7 +11,7 @@
  * measured: its figure is then the age of a backlog.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import type { Figure, Target } from "../figure.ts";
+import type { Figure, Target } from "../measurement.ts";
 import { KafkaConnection } from "../kafka_connection.ts";
 import { createTopicRequest, errorOf, holdGood, produceRequest } from "../kafka_frames.ts";
 import { runLoad } from "../load.ts";

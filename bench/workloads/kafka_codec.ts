@@ -3,7 +3,7 @@ import { fetchRequest } from "../../src/protocols/kafka/wire/messages/fetch.ts";
 import { metadataResponse } from "../../src/protocols/kafka/wire/messages/metadata.ts";
 import { produceRequest } from "../../src/protocols/kafka/wire/messages/produce.ts";
 import type { Clock } from "../../src/platform/clock.ts";
-import type { Figure } from "../figure.ts";
+import type { Figure } from "../measurement.ts";
 import { readFetchRequestV13, readMetadataResponseV9, readProduceRequestV9 } from "../kafka/hand_written_readers.ts";
 import { compareInRounds } from "../rounds.ts";
 import { besideFigure, type Workload } from "../workload.ts";

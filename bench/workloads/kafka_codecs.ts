@@ -6,7 +6,7 @@
 import type { Codec } from "../../src/platform/compression.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { compressBatch } from "../../src/records/compressed_batch.ts";
-import type { Figure } from "../figure.ts";
+import type { Figure } from "../measurement.ts";
 import { KafkaConnection, produceWhenLed } from "../kafka_connection.ts";
 import { createTopicRequest, holdGood, produceRequest } from "../kafka_frames.ts";
 import { runLoad } from "../load.ts";

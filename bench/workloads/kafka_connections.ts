@@ -3,7 +3,7 @@
  * beside Apache Kafka 4.3 in turn, under the same client of ours; the smoke size takes our broker alone, without a JVM.
  */
 import type { Clock } from "../../src/platform/clock.ts";
-import type { Figure } from "../figure.ts";
+import type { Figure } from "../measurement.ts";
 import { KafkaConnection } from "../kafka_connection.ts";
 import { apiVersionsRequest, createTopicRequest, holdGood, produceRequest } from "../kafka_frames.ts";
 import { makeBatch } from "../payloads.ts";

@@ -6,7 +6,7 @@
  * taken from the same measurements, in turn. Needs Java, Maven, Python with pip. The smoke size needs none of them: our
  * broker alone, by frames.
  */
-import type { Figure, Target } from "../figure.ts";
+import type { Figure, Target } from "../measurement.ts";
 import { KafkaConnection } from "../kafka_connection.ts";
 import { createTopicRequest, holdGood, produceRequest } from "../kafka_frames.ts";
 import { runLoad } from "../load.ts";

@@ -4,7 +4,7 @@
  */
 import { writeFile } from "node:fs/promises";
 import { certificatePath, certificateText } from "../../test/certificates/certificates.ts";
-import type { Figure } from "../figure.ts";
+import type { Figure } from "../measurement.ts";
 import { freePort, startKafka } from "../peers/kafka.ts";
 import { CACHE, confluent, installConfluent, touchMemory } from "../peers/load_tools.ts";
 import { comparisonOf, measureInTurn } from "../rounds.ts";

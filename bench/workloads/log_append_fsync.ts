@@ -4,7 +4,7 @@ import { makeBatchOfSize } from "../payloads.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
 import { compareInRounds } from "../rounds.ts";
 import { makeLog } from "../bench_log.ts";
-import type { Figure } from "../figure.ts";
+import type { Figure } from "../measurement.ts";
 import { type BenchContext, besideFigure, type Workload } from "../workload.ts";
 
 /** Sizes with how many appends make a round: about the same time each. */

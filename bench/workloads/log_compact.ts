@@ -11,7 +11,7 @@ import type { RecordBatch } from "../../src/records/record_batch.ts";
 import { createLog } from "../../src/storage/segments/recover_segments.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { LOG_SETTINGS, logLocation, openLog } from "../bench_log.ts";
-import type { Figure } from "../figure.ts";
+import type { Figure } from "../measurement.ts";
 import { KafkaConnection, produceWhenLed } from "../kafka_connection.ts";
 import { createTopicRequest, holdGood, produceRequest } from "../kafka_frames.ts";
 import { RECORD_TIMESTAMP_MS } from "../payloads.ts";

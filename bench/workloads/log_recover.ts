@@ -5,7 +5,7 @@
  */
 import { copyFile, mkdir, readdir, rm, writeFile } from "node:fs/promises";
 import { firstSegmentPath, openLog } from "../bench_log.ts";
-import type { Figure } from "../figure.ts";
+import type { Figure } from "../measurement.ts";
 import { compareInRounds } from "../rounds.ts";
 import { startServerProcess } from "../server_process.ts";
 import { RECOVERY_POINT_FILE } from "../../src/storage/recovery_point.ts";

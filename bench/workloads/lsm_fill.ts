@@ -1,6 +1,6 @@
 /** `lsm-fill`: pairs in an order that jumps, through memtables of 4 MiB (LevelDB's size): flush and compaction run along. */
 import { rm } from "node:fs/promises";
-import { fillTree, openTree } from "../bench_tree.ts";
+import { fillTree, openTree } from "../bench_lsm.ts";
 import { fillLevel, openLevel } from "../level_database.ts";
 import { KEY_BYTES, shuffledNumbers, VALUE_BYTES } from "../pairs.ts";
 import { compareInRounds } from "../rounds.ts";

@@ -4,7 +4,7 @@
  */
 import process from "node:process";
 import { randomBytes } from "node:crypto";
-import { openTree, removeTree } from "../bench_tree.ts";
+import { openTree, removeTree } from "../bench_lsm.ts";
 import { countingDisk } from "../counting_disk.ts";
 import { KEY_BYTES, PairFormat, shuffledNumbers } from "../pairs.ts";
 import { type BenchContext, loneFigure, type Workload } from "../workload.ts";

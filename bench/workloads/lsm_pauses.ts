@@ -1,5 +1,5 @@
 /** `lsm-pauses`: how long compaction keeps the event loop from everybody else, beside the same loop with nothing to do. */
-import { fillTree, openTree, removeTree } from "../bench_tree.ts";
+import { fillTree, openTree, removeTree } from "../bench_lsm.ts";
 import { LoopPauses } from "../loop_pauses.ts";
 import { shuffledNumbers } from "../pairs.ts";
 import { compareInRounds, type Comparison } from "../rounds.ts";

@@ -1,6 +1,6 @@
 /** `lsm-put`: the seed's LSM_Put: ascending pairs into a fresh tree with its defaults, with and without close. */
 import { rm } from "node:fs/promises";
-import { fillTree, openTree } from "../bench_tree.ts";
+import { fillTree, openTree } from "../bench_lsm.ts";
 import { fillLevel, openLevel } from "../level_database.ts";
 import { comparisonOf } from "../rounds.ts";
 import { type BenchContext, besideFigure, type Workload } from "../workload.ts";

@@ -1,6 +1,6 @@
 /** `lsm-put-fsync`: puts that wait for the disk, one writer and many: one sync serves all who wait. */
-import { openTree, removeTree } from "../bench_tree.ts";
-import type { Figure } from "../figure.ts";
+import { openTree, removeTree } from "../bench_lsm.ts";
+import type { Figure } from "../measurement.ts";
 import { openLevel, removeLevel } from "../level_database.ts";
 import { PairFormat } from "../pairs.ts";
 import { compareInRounds } from "../rounds.ts";

@@ -1,5 +1,5 @@
 /** `lsm-get`, `lsm-scan`: reads of pairs that are in tables. */
-import { fillTree, openTree, removeTree } from "../bench_tree.ts";
+import { fillTree, openTree, removeTree } from "../bench_lsm.ts";
 import { fillLevel, LEVEL_BATCH, type LevelDatabase, openLevel, removeLevel } from "../level_database.ts";
 import { PairFormat, shuffledNumbers } from "../pairs.ts";
 import { compareInRounds } from "../rounds.ts";

@@ -2,9 +2,9 @@
  * `lsm-read-amplification`: what a lookup costs in a tree of many levels, after 10,000,000 puts in an order that jumps:
  * tables that are asked, blocks that are read, filters that send a reader to nothing.
  */
-import { fillTree, openTree, removeTree } from "../bench_tree.ts";
+import { fillTree, openTree, removeTree } from "../bench_lsm.ts";
 import { PairFormat, shuffledNumbers } from "../pairs.ts";
-import { type Figure } from "../figure.ts";
+import { type Figure } from "../measurement.ts";
 import { type BenchContext, loneFigure, type Workload } from "../workload.ts";
 import type { LsmStore } from "../../src/storage/lsm/lsm_store.ts";
 

@@ -6,7 +6,7 @@ import { rm } from "node:fs/promises";
 import { settingsWith } from "../../src/base/settings.ts";
 import { Broker } from "../../src/broker/broker.ts";
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
-import type { Figure } from "../figure.ts";
+import type { Figure } from "../measurement.ts";
 import { makeBatchOfSize } from "../payloads.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
 import { compareInRounds } from "../rounds.ts";

@@ -1,6 +1,6 @@
 /** `native-fetch`: records through native frames from the log, beside a server that sends the same frames ready made. */
 import { writeFile } from "node:fs/promises";
-import { compareServers } from "../beside_server.ts";
+import { compareServers } from "../compare_servers.ts";
 import { askFrame, FrameLoadClient, requestFrame } from "../frame_client.ts";
 import { runLoad } from "../load.ts";
 import { makeBatch } from "../payloads.ts";

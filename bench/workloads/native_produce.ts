@@ -3,7 +3,7 @@
  * them: one sends each frame back, the other answers as the broker does and writes nothing.
  */
 import { writeFile } from "node:fs/promises";
-import { compareServers } from "../beside_server.ts";
+import { compareServers } from "../compare_servers.ts";
 import { askFrame, FrameLoadClient, requestFrame } from "../frame_client.ts";
 import { makeBatch } from "../payloads.ts";
 import { type ServerProcess, startServerProcess } from "../server_process.ts";

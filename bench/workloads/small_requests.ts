@@ -6,7 +6,7 @@
 import { Buffer } from "node:buffer";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import type { Figure } from "../figure.ts";
+import type { Figure } from "../measurement.ts";
 import { askFrame, requestFrame } from "../frame_client.ts";
 import { askOnce, httpRequest } from "../http_client.ts";
 import { makeBatch, textValue } from "../payloads.ts";

@@ -3,7 +3,7 @@
  * must not grow. Producers wait when the consumer falls behind, and what was consumed is deleted, so that the disk
  * does not fill.
  */
-import { connectNative, type NativeClient } from "../../src/client/native_client.ts";
+import { connectNative, type NativeClient } from "../../src/client/native/native_client.ts";
 import { makeBatch } from "../payloads.ts";
 import { residentBytes, startServerProcess } from "../server_process.ts";
 import { median } from "../statistics.ts";

@@ -1,5 +1,5 @@
 /** `tls`: the same records to the same broker, with encrypted connections beside plain ones. */
-import { compareServers } from "../beside_server.ts";
+import { compareServers } from "../compare_servers.ts";
 import { FrameLoadClient, requestFrame } from "../frame_client.ts";
 import { makeBatch } from "../payloads.ts";
 import { type ServerProcess, startServerProcess } from "../server_process.ts";

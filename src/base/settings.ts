@@ -5,7 +5,7 @@
  */
 import { z } from "zod";
 import { type Address, formatAddress, parseAddress, PEER_PORT_DISTANCE } from "./address.ts";
-import { BUCKET_LIMITS } from "./bucket_limits.ts";
+import { BUCKET_LIMITS } from "./tiered_storage_limits.ts";
 import { LIMITS } from "./limits.ts";
 import { choice, flag, integer, text, trueOrFalse } from "./option.ts";
 import { corsOriginFault, httpNameFault, pushUrlFault } from "./web_origin.ts";
@@ -190,7 +190,8 @@ export const SETTINGS = z.object({
   }),
   bucket: flag(text().optional().superRefine(refuse(bucketFault)), {
     valueName: "URL",
-    help: "keep the log's past and a backup in s3://NAME/PREFIX; keys and endpoint come from AWS_* (docs/tiered-storage.md)",
+    help:
+      "keep the log's past and a backup in s3://NAME/PREFIX; keys and endpoint come from AWS_* (docs/tiered-storage.md)",
   }),
   bucketUploadInterval: flag(integer(1, INT32_MAX).default(600), {
     valueName: "SECONDS",

@@ -10,26 +10,26 @@ import type { Settings } from "../base/settings.ts";
 import { BufferPool } from "../bytes/buffer_pool.ts";
 import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../base/ids.ts";
 import type { ClusterMember } from "../cluster/cluster_member.ts";
-import type { MetadataLog } from "../cluster/metadata_log.ts";
+import type { MetadataLog } from "../metadata/metadata_log.ts";
 import { assertHasLog, assertLeads } from "../cluster/offline_replica.ts";
 import type { Replica } from "../cluster/replica.ts";
 import type { Address } from "../platform/network.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
-import type { Access } from "./access/access.ts";
-import type { AccessApi } from "./access/access_api.ts";
+import type { Access } from "../security/security_store.ts";
+import type { AccessApi } from "../security/types.ts";
 import { openDataDirectory } from "../storage/data_directory.ts";
 import type { DataDirectory } from "../storage/data_directory.ts";
 import type { ProducerState } from "../storage/producer_states.ts";
 import type { StoreStats } from "../storage/key_value_store.ts";
 import type { BrokerApi, KeyedOutcome, ProduceOutcome, RoutedRecord } from "./broker_api.ts";
-import type { ConfigEntry } from "./topics/config_entry.ts";
-import { describeBrokerConfig, describeTopicConfig } from "./topics/describe_config.ts";
-import { describeReplicas, describeTopic } from "./topics/describe_topic.ts";
-import { type BrokerConfigChange, DYNAMIC_BROKER_CONFIGS } from "./topics/dynamic_broker_configs.ts";
-import { Fetching } from "./fetch/fetching.ts";
-import { Groups } from "./groups/groups.ts";
-import type { GroupsApi } from "./groups/groups_api.ts";
+import type { ConfigEntry } from "../metadata/config_entry.ts";
+import { describeBrokerConfig, describeTopicConfig } from "../metadata/describe_config.ts";
+import { describeReplicas, describeTopic } from "../partitions/describe_topic.ts";
+import { type BrokerConfigChange, DYNAMIC_BROKER_CONFIGS } from "../metadata/dynamic_broker_configs.ts";
+import { Fetching } from "../partitions/fetch/fetch_service.ts";
+import { Groups } from "../coordinator/group/group_service.ts";
+import type { GroupsApi } from "../coordinator/group/groups_api.ts";
 import {
   assertNotInternal,
   IDEMPOTENCY_TOPIC,
@@ -37,31 +37,31 @@ import {
   isInternalTopic,
   OFFSETS_TOPIC,
   OFFSETS_TOPIC_CONFIG,
-} from "./coordinator/internal_topics.ts";
-import { committedProducer, type Leaders } from "./coordinator/leaders.ts";
-import { KeyedProducing } from "./idempotency/keyed_producing.ts";
-import { KeyIndexes } from "./key_index/key_indexes.ts";
-import type { KeysApi } from "./key_index/keys_api.ts";
-import { LatencyHistogram, noCounts, StepTimes } from "./counters.ts";
-import { Maintenance } from "./maintenance/maintenance.ts";
-import { checkEpoch, deleteRecordsBefore, lookUpEpochEnd, lookUpOffset } from "./fetch/offset_lookup.ts";
-import { MetadataChanges } from "./routing/metadata_changes.ts";
-import { NodeCalls } from "./routing/node_calls.ts";
-import { NodeService } from "./routing/node_service.ts";
-import { RoutedBroker } from "./routing/routed_broker.ts";
+} from "../metadata/internal_topics.ts";
+import { committedProducer, type Leaders } from "../coordinator/runtime/partition_client.ts";
+import { KeyedProducing } from "../coordinator/idempotency/idempotency_coordinator.ts";
+import { KeyIndexes } from "../partitions/key_index/key_indexes.ts";
+import type { KeysApi } from "../partitions/key_index/types.ts";
+import { LatencyHistogram, noCounts, StepTimes } from "../partitions/counters.ts";
+import { Maintenance } from "../partitions/maintenance/maintenance.ts";
+import { checkEpoch, deleteRecordsBefore, lookUpEpochEnd, lookUpOffset } from "../partitions/fetch/offset_lookup.ts";
+import { MetadataChanges } from "./forwarding/controller_client.ts";
+import { NodeCalls } from "./forwarding/forwarder.ts";
+import { NodeService } from "./node_service.ts";
+import { RoutedBroker } from "./routed_broker.ts";
 import { becomeFirstNode, closeBelowTopics, openStorage } from "./open_storage.ts";
-import type { ClusterNodes } from "./placement/cluster_nodes.ts";
-import { MemberKeeper } from "./placement/member_keeper.ts";
-import { NodeKeeper } from "./placement/node_keeper.ts";
-import { Placement } from "./placement/placement.ts";
-import type { PlacementApi } from "./placement/placement_api.ts";
+import type { ClusterNodes } from "../metadata/node_registry.ts";
+import { MemberKeeper } from "../partitions/reassignment_reconciler.ts";
+import { NodeKeeper } from "../partitions/controller/node_controller.ts";
+import { Placement } from "./placement.ts";
+import type { PlacementApi } from "../metadata/cluster_status.ts";
 import type { OpenStorage } from "./open_storage.ts";
-import type { ProducerIds } from "./produce/producer_ids.ts";
-import { Producing } from "./produce/producing.ts";
-import type { TopicConfig } from "./topics/topic_config.ts";
-import { mustGet, replicaOf } from "./topics/topics.ts";
-import type { OpenReport, Topic, Topics } from "./topics/topics.ts";
-import { wholeTopic } from "./topics/whole_topic.ts";
+import type { ProducerIds } from "../metadata/producer_ids.ts";
+import { Producing } from "../partitions/produce/produce_service.ts";
+import type { TopicConfig } from "../metadata/topic_config.ts";
+import { mustGet, replicaOf } from "../partitions/topic_registry.ts";
+import type { OpenReport, Topic, Topics } from "../partitions/topic_registry.ts";
+import { wholeTopic } from "../partitions/whole_topic.ts";
 import type {
   BrokerCounters,
   BrokerHooks,
@@ -83,7 +83,7 @@ import type {
   TopicDescription,
   TopicPlan,
   WholeTopic,
-} from "./types.ts";
+} from "../partitions/types.ts";
 
 const RAISE_MESSAGE_LIMIT = `set max.message.bytes above ${LIMITS.batchBytesMax}`;
 

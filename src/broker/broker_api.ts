@@ -8,14 +8,14 @@ import type { Epoch, Offset, PartitionId, ProducerId, TimestampMs } from "../bas
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { RecordInput } from "../records/record.ts";
 import type { StoreStats } from "../storage/key_value_store.ts";
-import type { ConfigEntry } from "./topics/config_entry.ts";
-import type { GroupsApi } from "./groups/groups_api.ts";
-import type { KeysApi } from "./key_index/keys_api.ts";
-import type { AccessApi } from "./access/access_api.ts";
-import type { LatencyHistogram, StepTimes } from "./counters.ts";
-import type { PlacementApi } from "./placement/placement_api.ts";
-import type { BrokerConfigChange } from "./topics/dynamic_broker_configs.ts";
-import type { TopicConfig } from "./topics/topic_config.ts";
+import type { ConfigEntry } from "../metadata/config_entry.ts";
+import type { GroupsApi } from "../coordinator/group/groups_api.ts";
+import type { KeysApi } from "../partitions/key_index/types.ts";
+import type { AccessApi } from "../security/types.ts";
+import type { LatencyHistogram, StepTimes } from "../partitions/counters.ts";
+import type { PlacementApi } from "../metadata/cluster_status.ts";
+import type { BrokerConfigChange } from "../metadata/dynamic_broker_configs.ts";
+import type { TopicConfig } from "../metadata/topic_config.ts";
 import type {
   BrokerCounters,
   ClusterDescription,
@@ -35,7 +35,7 @@ import type {
   TopicDescription,
   TopicPlan,
   WholeTopic,
-} from "./types.ts";
+} from "../partitions/types.ts";
 
 /** A record and the partition that its producer chose, if it did. */
 export interface RoutedRecord {

@@ -1,11 +1,11 @@
 import { SentinelError } from "../base/errors.ts";
-import type { MetadataRecord, MetadataState } from "../cluster/metadata_log.ts";
-import type { Access } from "./access/access.ts";
-import { failClosed, type Fallback } from "./access/fail_closed.ts";
-import type { ClusterNodes } from "./placement/cluster_nodes.ts";
-import type { ProducerIds } from "./produce/producer_ids.ts";
-import type { DynamicBrokerConfigs } from "./topics/dynamic_broker_configs.ts";
-import type { TopicTable } from "./topics/topic_table.ts";
+import type { MetadataRecord, MetadataState } from "../metadata/metadata_log.ts";
+import type { Access } from "../security/security_store.ts";
+import { failClosed, type Fallback } from "../security/fail_closed.ts";
+import type { ClusterNodes } from "../metadata/node_registry.ts";
+import type { ProducerIds } from "../metadata/producer_ids.ts";
+import type { DynamicBrokerConfigs } from "../metadata/dynamic_broker_configs.ts";
+import type { TopicTable } from "../metadata/topic_table.ts";
 
 interface Tables {
   readonly table: TopicTable;

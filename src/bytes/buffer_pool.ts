@@ -1,5 +1,5 @@
 import { LIMITS } from "../base/limits.ts";
-import { Lease } from "./lease.ts";
+import { Lease } from "./ref_count.ts";
 
 /**
  * Sizes of buffers. Between them a frame wastes at most half; the largest has room for a batch of Kafka's default

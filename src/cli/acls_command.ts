@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { type Acl, type AclRule, ANY_NAME, principalOf } from "../base/acl_rule.ts";
-import type { NativeClient } from "../client/native_client.ts";
+import type { NativeClient } from "../client/native/native_client.ts";
 import { clientFlags } from "./client_flags.ts";
 import {
   type Command,
@@ -13,7 +13,7 @@ import {
   refuse,
 } from "./command.ts";
 import { flag, text } from "./flags.ts";
-import { ruleFlags, rulesOf, ruleText } from "./rule_flags.ts";
+import { ruleFlags, rulesOf, ruleText } from "./acl_flags.ts";
 
 const aclsFlags = () =>
   z.object({

@@ -1,11 +1,11 @@
 import { LIMITS } from "../base/limits.ts";
-import type { NativeClient } from "../client/native_client.ts";
+import type { NativeClient } from "../client/native/native_client.ts";
 import type { RecordInput } from "../records/record.ts";
 import { z } from "zod";
 import { clientFlags } from "./client_flags.ts";
 import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
 import { choice, flag, integer, text } from "./flags.ts";
-import { PartitionReader } from "../client/partition_reader.ts";
+import { PartitionReader } from "../client/native/partition_reader.ts";
 import { ProgressLine } from "./progress_line.ts";
 
 const benchFlags = () =>

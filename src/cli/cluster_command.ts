@@ -1,8 +1,8 @@
 import { z } from "zod";
 import { formatAddress } from "../base/address.ts";
 import type { NodeId } from "../base/ids.ts";
-import type { NativeClient } from "../client/native_client.ts";
-import type { ClusterStatusReply } from "../protocols/native/wire/placement_messages.ts";
+import type { NativeClient } from "../client/native/native_client.ts";
+import type { ClusterStatusReply } from "../protocols/native/wire/cluster_messages.ts";
 import { clientFlags } from "./client_flags.ts";
 import { recoverCluster } from "./cluster_recovery.ts";
 import { showMoves, showStatus } from "./cluster_status.ts";

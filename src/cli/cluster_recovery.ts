@@ -1,12 +1,12 @@
 /** The dialogue of `sentinel cluster recover`. */
 import type { NodeId } from "../base/ids.ts";
 import { settingsWith } from "../base/settings.ts";
-import { recoverUnsafely, type RecoveryPlan } from "../broker/placement/unsafe_recovery.ts";
+import { recoverUnsafely, type RecoveryPlan } from "../broker/unsafe_recovery.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Cancel } from "../platform/clock.ts";
 import type { Terminal } from "../platform/terminal.ts";
 import { type CommandContext, EXIT_DONE, EXIT_FAILED } from "./command.ts";
-import { LineSplitter } from "./line_splitter.ts";
+import { LineSplitter } from "./input.ts";
 import type { Output } from "./output.ts";
 import { writeTable } from "./table.ts";
 

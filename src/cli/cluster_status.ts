@@ -1,10 +1,10 @@
 /** What `sentinel cluster status` shows. */
 import { formatAddress } from "../base/address.ts";
-import { INTERNAL_TOPICS } from "../broker/coordinator/internal_topics.ts";
-import { REPLICAS_DEFAULT } from "../broker/topics/replica_count.ts";
-import type { NativeClient } from "../client/native_client.ts";
+import { INTERNAL_TOPICS } from "../metadata/internal_topics.ts";
+import { REPLICAS_DEFAULT } from "../metadata/replication_factor.ts";
+import type { NativeClient } from "../client/native/native_client.ts";
 import { METADATA_TOPIC } from "../cluster/partition_store.ts";
-import type { ClusterStatusReply } from "../protocols/native/wire/placement_messages.ts";
+import type { ClusterStatusReply } from "../protocols/native/wire/cluster_messages.ts";
 import type { MetadataReply, TopicMetadata } from "../protocols/native/wire/replies.ts";
 import type { Output } from "./output.ts";
 import { writeTable } from "./table.ts";

@@ -1,7 +1,7 @@
 import { parseAddress } from "../base/address.ts";
 import { isPlatformError, PlatformError, SentinelError } from "../base/errors.ts";
-import type { ConnectionHooks } from "../client/lasting_pipe.ts";
-import { connectNative, type NativeClient } from "../client/native_client.ts";
+import type { ConnectionHooks } from "../client/native/reconnecting_transport.ts";
+import { connectNative, type NativeClient } from "../client/native/native_client.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { Terminal } from "../platform/terminal.ts";
 import type { z } from "zod";
@@ -11,7 +11,7 @@ import { readCredentials } from "./credentials.ts";
 import { describeFlags, readArguments, settleFlags } from "./flags.ts";
 import { EXIT_DONE, EXIT_FAILED, EXIT_WRONG_USAGE } from "./exit_codes.ts";
 import type { Output } from "./output.ts";
-import type { StopSignals } from "./stop_signals.ts";
+import type { StopSignals } from "./shutdown_signals.ts";
 
 /** What every command gets. */
 export interface CommandContext {

@@ -1,9 +1,9 @@
 import type { PartitionId } from "../base/ids.ts";
-import { GroupConsumer } from "../client/group_consumer.ts";
-import { isDataLost } from "../client/lasting_pipe.ts";
-import type { NativeClient } from "../client/native_client.ts";
-import { PartitionReader } from "../client/partition_reader.ts";
-import { parseStart, resolveStart, type Start } from "../client/start_offset.ts";
+import { GroupConsumer } from "../client/native/group_consumer.ts";
+import { isDataLost } from "../client/native/reconnecting_transport.ts";
+import type { NativeClient } from "../client/native/native_client.ts";
+import { PartitionReader } from "../client/native/partition_reader.ts";
+import { parseStart, resolveStart, type Start } from "../client/native/start_offset.ts";
 import { z } from "zod";
 import { clientFlags, partitionNumber, TOPIC_REQUIRED, topicFlag } from "./client_flags.ts";
 import {
@@ -18,7 +18,7 @@ import {
   readFlags,
   refuse,
 } from "./command.ts";
-import { ConsumedRecords } from "./consumed_records.ts";
+import { ConsumedRecords } from "./record_printer.ts";
 import { flag, integer, text, trueOrFalse } from "./flags.ts";
 
 const consumeFlags = () =>

@@ -1,6 +1,6 @@
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
-import type { Credentials } from "../client/native_access.ts";
+import type { Credentials } from "../client/native/security_admin.ts";
 import type { Platform } from "../platform/platform.ts";
 import { ADMIN, adminPasswords } from "../sasl/secret_file.ts";
 import { readSecretFile } from "../server/read_secret_file.ts";

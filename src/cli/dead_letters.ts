@@ -1,8 +1,8 @@
 import { SentinelError } from "../base/errors.ts";
-import { deadLetterTopic } from "../broker/leases/dead_letters.ts";
+import { deadLetterTopic } from "../coordinator/group/lease/dead_letters.ts";
 import { decodeUtf8Leniently } from "../bytes/utf8.ts";
-import type { NativeClient } from "../client/native_client.ts";
-import { PartitionReader } from "../client/partition_reader.ts";
+import type { NativeClient } from "../client/native/native_client.ts";
+import { PartitionReader } from "../client/native/partition_reader.ts";
 import type { StoredRecord } from "../records/record.ts";
 import type { Output } from "./output.ts";
 import { writeTable } from "./table.ts";

@@ -1,7 +1,7 @@
 import { SentinelError } from "../base/errors.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
-import type { NativeClient } from "../client/native_client.ts";
+import type { NativeClient } from "../client/native/native_client.ts";
 import { z } from "zod";
 import { clientFlags } from "./client_flags.ts";
 import {

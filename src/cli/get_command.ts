@@ -2,7 +2,7 @@ import { z } from "zod";
 import { LIMITS } from "../base/limits.ts";
 import { decodeBase64Url } from "../bytes/base64.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
-import type { NativeClient } from "../client/native_client.ts";
+import type { NativeClient } from "../client/native/native_client.ts";
 import { clientFlags, TOPIC_REQUIRED, topicFlag } from "./client_flags.ts";
 import {
   type Command,

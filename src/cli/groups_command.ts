@@ -1,6 +1,6 @@
 import { SentinelError } from "../base/errors.ts";
 import type { Offset, PartitionId } from "../base/ids.ts";
-import type { NativeClient } from "../client/native_client.ts";
+import type { NativeClient } from "../client/native/native_client.ts";
 import type { DescribeGroupReply } from "../protocols/native/wire/group_messages.ts";
 import { z } from "zod";
 import { clientFlags, partitionNumber } from "./client_flags.ts";
@@ -9,7 +9,7 @@ import { listDeadLetters, retryDeadLetters } from "./dead_letters.ts";
 import { flag, text, trueOrFalse } from "./flags.ts";
 import { isoTime } from "./iso_time.ts";
 import { writeTable } from "./table.ts";
-import { parseStart, resolveStart, type Start } from "../client/start_offset.ts";
+import { parseStart, resolveStart, type Start } from "../client/native/start_offset.ts";
 
 const groupsFlags = () =>
   z.object({

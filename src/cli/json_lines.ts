@@ -1,8 +1,8 @@
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
-import { findValueText } from "../records/json_texts.ts";
-import { type FormedRecord, isFieldFault, recordFromJson } from "../records/record_form.ts";
+import { findValueText } from "../records/raw_json.ts";
+import { type FormedRecord, isFieldFault, recordFromJson } from "../records/record_encoding.ts";
 
 const BYTE_ORDER_MARK = "\ufeff";
 /** JSON's own white space. */

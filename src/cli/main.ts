@@ -23,7 +23,7 @@ import { produceCommand } from "./produce_command.ts";
 import { quotasCommand } from "./quotas_command.ts";
 import { secretCommand } from "./secret_command.ts";
 import { restoreCommand, serveCommand, type StartServer } from "./serve_command.ts";
-import { StopSignals } from "./stop_signals.ts";
+import { StopSignals } from "./shutdown_signals.ts";
 import { tokensCommand } from "./tokens_command.ts";
 import { topicsCommand } from "./topics_command.ts";
 import { usage } from "./usage.ts";

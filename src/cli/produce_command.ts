@@ -1,7 +1,7 @@
 import { SentinelError } from "../base/errors.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
-import type { NativeClient } from "../client/native_client.ts";
-import { RecordSender } from "../client/record_sender.ts";
+import type { NativeClient } from "../client/native/native_client.ts";
+import { RecordSender } from "../client/native/record_sender.ts";
 import type { RecordHeader } from "../records/record.ts";
 import { z } from "zod";
 import { clientFlags, partitionNumber, splitPair, TOPIC_REQUIRED, topicFlag } from "./client_flags.ts";
@@ -20,9 +20,9 @@ import { readChunks } from "./file_chunks.ts";
 import { choice, flag, integer, text, textList, trueOrFalse } from "./flags.ts";
 import { InputChunks } from "./input_chunks.ts";
 import { readJsonLine } from "./json_lines.ts";
-import { LineSplitter } from "./line_splitter.ts";
+import { LineSplitter } from "./input.ts";
 import { ProgressLine } from "./progress_line.ts";
-import { exitCodeOf, type StopSignal } from "./stop_signals.ts";
+import { exitCodeOf, type StopSignal } from "./shutdown_signals.ts";
 
 const COUNT_MAX = 1_000_000_000;
 

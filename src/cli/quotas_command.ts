@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { type Quota, QUOTA_KEYS, type QuotaChange, type QuotaEntity } from "../base/quota.ts";
-import type { NativeClient } from "../client/native_client.ts";
+import type { NativeClient } from "../client/native/native_client.ts";
 import { clientFlags } from "./client_flags.ts";
 import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
 import { flag, integer, text } from "./flags.ts";

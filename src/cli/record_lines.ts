@@ -1,6 +1,6 @@
 import type { PartitionId } from "../base/ids.ts";
 import type { StoredRecord } from "../records/record.ts";
-import { recordToJson } from "../records/record_form.ts";
+import { recordToJson } from "../records/record_encoding.ts";
 import type { Output } from "./output.ts";
 
 /** How `consume` prints: the seeds' lines, a line of JSON, or the value alone. */

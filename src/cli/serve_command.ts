@@ -3,14 +3,14 @@ import { SETTINGS, type Settings } from "../base/settings.ts";
 import type { Platform } from "../platform/platform.ts";
 import { type Command, type CommandContext, describeError, EXIT_DONE, EXIT_FAILED, refuseUsage } from "./command.ts";
 import { describeFlags, readArguments, settleFlags } from "./flags.ts";
-import { type Log, openLog } from "./log_lines.ts";
+import { type Log, openLog } from "./logger.ts";
 import {
   assertMayAdvertise,
   assertMayCluster,
   assertMayListen,
   assertTlsIsWhole,
   namesOtherMachines,
-} from "../server/listen_rules.ts";
+} from "../server/listener_validation.ts";
 import { plannedListeners } from "../server/listeners.ts";
 import type { Output } from "./output.ts";
 import { readConfigFile } from "./config_file.ts";

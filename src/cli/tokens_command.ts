@@ -1,6 +1,6 @@
 import { z } from "zod";
 import type { AclRule } from "../base/acl_rule.ts";
-import type { NativeClient } from "../client/native_client.ts";
+import type { NativeClient } from "../client/native/native_client.ts";
 import { clientFlags } from "./client_flags.ts";
 import {
   type Command,
@@ -13,7 +13,7 @@ import {
   refuse,
 } from "./command.ts";
 import { flag, integer, text, trueOrFalse } from "./flags.ts";
-import { onEverything, ruleFlags, rulesOf, ruleText } from "./rule_flags.ts";
+import { onEverything, ruleFlags, rulesOf, ruleText } from "./acl_flags.ts";
 
 const DAY_MS = 86_400_000;
 const DAYS_MAX = 36_500;

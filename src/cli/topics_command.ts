@@ -1,12 +1,12 @@
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
-import type { NativeClient } from "../client/native_client.ts";
+import type { NativeClient } from "../client/native/native_client.ts";
 import type { DescribeTopicReply } from "../protocols/native/wire/replies.ts";
 import { z } from "zod";
 import { clientFlags, splitPair } from "./client_flags.ts";
 import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
 import { flag, integer, text, textList, trueOrFalse } from "./flags.ts";
-import { isLoopbackHost } from "../server/listen_rules.ts";
+import { isLoopbackHost } from "../server/listener_validation.ts";
 
 const topicsFlags = () =>
   z.object({

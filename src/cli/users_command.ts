@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
-import type { NativeClient } from "../client/native_client.ts";
+import type { NativeClient } from "../client/native/native_client.ts";
 import { clientFlags } from "./client_flags.ts";
 import { readLine } from "./credentials.ts";
 import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";

@@ -9,14 +9,14 @@ import { LIMITS } from "../base/limits.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import { isCorruption } from "../storage/corruption.ts";
-import type { LogOwner } from "../storage/log_owner.ts";
+import type { LogOwner } from "../storage/log_listener.ts";
 import type { RetentionSettings } from "../storage/retention_point.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import type { ProducerBatch, ProducerState } from "../storage/producer_states.ts";
-import type { Scrubbing } from "../storage/scrubbing.ts";
+import type { Scrubbing } from "../storage/scrub.ts";
 import type { CompactionBounds } from "../storage/log_compaction.ts";
-import { type CommitRule, DurableHere, type PartitionMembers } from "./commit_rule.ts";
-import type { LogPast } from "./log_past.ts";
+import { type CommitRule, DurableHere, type PartitionMembers } from "./commit_policy.ts";
+import type { LogPast } from "./remote_log.ts";
 import { notLeader, outOfRange } from "./replica.ts";
 import type {
   AppendOptions,

@@ -8,15 +8,15 @@ import type { PartitionId } from "../base/ids.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { KeyValueStore } from "../storage/key_value_store.ts";
 import type { LogSettings, PartitionLog } from "../storage/partition_log.ts";
-import { openTreeLog, type TreeLogBudgets, type TreeLogPlace } from "../storage/tree/tree_storage.ts";
+import { openTreeLog, type TreeLogBudgets, type TreeLogPlace } from "../storage/lsm_log/lsm_log_storage.ts";
 import {
   hasBatches,
   hasPartition,
   makePartition,
   removePartitions,
   storedPartitions,
-} from "../storage/tree/tree_partitions.ts";
-import { type NodeTree, TREE_DIRECTORY } from "./node_tree.ts";
+} from "../storage/lsm_log/partitions.ts";
+import { type NodeTree, TREE_DIRECTORY } from "./shared_lsm_store.ts";
 
 interface LsmPartition {
   readonly topic: string;

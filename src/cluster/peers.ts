@@ -1,7 +1,7 @@
 /** The other nodes of the cluster, as the parts of a broker reach them. */
 import type { Address } from "../base/address.ts";
 import type { NodeId } from "../base/ids.ts";
-import type { Lease } from "../bytes/lease.ts";
+import type { Lease } from "../bytes/ref_count.ts";
 import type { Founder } from "../storage/data_directory.ts";
 
 /** A question to another node. */

@@ -2,13 +2,13 @@
 import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../base/ids.ts";
 import { partitionName } from "../base/ids.ts";
 import { asSentinelError, SentinelError } from "../base/errors.ts";
-import type { Durability, PartitionMembers } from "./commit_rule.ts";
+import type { Durability, PartitionMembers } from "./commit_policy.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { CompactionNeed, CompactionResult, CompactionTools } from "../storage/log_compaction.ts";
 import type { LogSettings } from "../storage/partition_log.ts";
 import type { RetentionSettings } from "../storage/retention_point.ts";
-import type { LogPast } from "./log_past.ts";
-import type { Scrubbing } from "../storage/scrubbing.ts";
+import type { LogPast } from "./remote_log.ts";
+import type { Scrubbing } from "../storage/scrub.ts";
 import type { ProducerBatch, ProducerState } from "../storage/producer_states.ts";
 
 export interface ReplicaSettings {

@@ -1,10 +1,10 @@
 import { parseUuid } from "../base/ids.ts";
 import type { Disk } from "../platform/disk.ts";
 import { readIdentity } from "../storage/data_directory.ts";
-import { lockTree } from "../storage/lsm/tree_directory.ts";
-import { type TreeSummary, verifyTree } from "../storage/lsm/verify_tree.ts";
+import { lockTree } from "../storage/lsm/directory.ts";
+import { type TreeSummary, verifyTree } from "../storage/lsm/verify.ts";
 import type { VerifyOptions } from "../storage/verify_finding.ts";
-import { TREE_DIRECTORY } from "./node_tree.ts";
+import { TREE_DIRECTORY } from "./shared_lsm_store.ts";
 
 /**
  * Checks the tree of a data directory that no broker has open; null: it has none. Fails with `storage_error` when a broker

@@ -2,18 +2,18 @@
 import { Hono } from "hono";
 import { RegExpRouter } from "hono/router/reg-exp-router";
 import { asSentinelError, SentinelError } from "../base/errors.ts";
-import { workWithin } from "../broker/access/quotas.ts";
+import { workWithin } from "../security/quotas.ts";
 import type { RequestContext } from "../platform/http_server.ts";
 import { Admission } from "./admission.ts";
-import { answerMemory } from "./answer_memory.ts";
-import { compressAnswer, mayCompress } from "./compressed_answer.ts";
+import { answerMemory } from "./response_memory.ts";
+import { compressAnswer, mayCompress } from "./content_encoding.ts";
 import { answerJson, asBody, commonHeaders, Exchange } from "./exchange.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
 import { type HttpAppOptions, httpLimits } from "./http_options.ts";
 import { acceptedFormat, documentFormat } from "./media_types.ts";
 import { openApiText } from "./openapi.ts";
-import { OriginRules } from "./origin_rules.ts";
-import { paceAnswer } from "./paced_body.ts";
+import { OriginRules } from "./cors.ts";
+import { paceAnswer } from "./streaming_body.ts";
 import { problemResponse } from "./problem.ts";
 import { type Route, ROUTES } from "./routes.ts";
 

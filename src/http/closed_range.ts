@@ -4,9 +4,9 @@
  * id in the URL the answer may be kept for ever: no other topic can come to stand behind that URL.
  */
 import type { Offset, PartitionId } from "../base/ids.ts";
-import type { DurabilityReached, TopicDescription } from "../broker/types.ts";
+import type { DurabilityReached, TopicDescription } from "../partitions/types.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
-import { taggedAnswer } from "./entity_tag.ts";
+import { taggedAnswer } from "./etag.ts";
 import type { Exchange } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 

@@ -10,7 +10,7 @@
  */
 import { type Offset, OFFSET_MAX, type PartitionId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
-import type { StartOffset } from "../broker/types.ts";
+import type { StartOffset } from "../partitions/types.ts";
 
 export type Cursor =
   | { readonly kind: "partition"; readonly topicId: string; readonly partition: PartitionId; readonly offset: Offset }

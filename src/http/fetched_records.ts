@@ -1,7 +1,7 @@
 /** Cuts records out of one partition's part of a fetch, batch by batch and no further than they are needed. */
 import { SentinelError } from "../base/errors.ts";
 import { type Offset, type PartitionId, partitionName } from "../base/ids.ts";
-import type { FetchedPartition } from "../broker/types.ts";
+import type { FetchedPartition } from "../partitions/types.ts";
 import { openBatch } from "../records/compressed_batch.ts";
 import { isRecordsFault, readRecords } from "../records/read_records.ts";
 import type { StoredRecord } from "../records/record.ts";

@@ -1,7 +1,7 @@
 /** Consumer groups: all of them in lines, and one with its members. */
 import { SentinelError } from "../base/errors.ts";
-import { assertNoGroupError, groupError } from "../broker/groups/group_types.ts";
-import type { GroupLag, GroupsApi } from "../broker/groups/groups_api.ts";
+import { assertNoGroupError, groupError } from "../coordinator/group/types.ts";
+import type { GroupLag, GroupsApi } from "../coordinator/group/groups_api.ts";
 import { decodeBase64Url, encodeBase64Url } from "../bytes/base64.ts";
 import { decodeUtf8, encodeUtf8 } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";

@@ -2,9 +2,9 @@
 import { SentinelError } from "../base/errors.ts";
 import type { FieldFault } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
-import { assertNoGroupError, groupError } from "../broker/groups/group_types.ts";
-import type { GroupDescription } from "../broker/groups/group_types.ts";
-import type { CommitPartition } from "../broker/groups/groups_api.ts";
+import { assertNoGroupError, groupError } from "../coordinator/group/types.ts";
+import type { GroupDescription } from "../coordinator/group/types.ts";
+import type { CommitPartition } from "../coordinator/group/groups_api.ts";
 import { utf8Bytes } from "../bytes/utf8.ts";
 import { answer, type Exchange } from "./exchange.ts";
 import { groupOffsetsQuerySchema, putGroupOffsetsBodySchema } from "./group_schemas.ts";

@@ -2,9 +2,9 @@
 import { assert } from "../base/assert.ts";
 import { LIMITS } from "../base/limits.ts";
 import { decodeBase64 } from "../bytes/base64.ts";
-import { acceptsCodec } from "./compressed_answer.ts";
-import { DOCUMENT, SCRIPT_SHA256, STYLE_SHA256 } from "./dashboard_document.ts";
-import { matches } from "./entity_tag.ts";
+import { acceptsCodec } from "./content_encoding.ts";
+import { DOCUMENT, SCRIPT_SHA256, STYLE_SHA256 } from "./dashboard.generated.ts";
+import { matches } from "./etag.ts";
 import { answer, asBody, commonHeaders, type Exchange } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import { queryReader } from "./query.ts";

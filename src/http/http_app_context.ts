@@ -1,7 +1,7 @@
 /** What every route of the app shares. */
 import { SentinelError } from "../base/errors.ts";
 import type { Admission } from "./admission.ts";
-import type { AnswerMemory } from "./answer_memory.ts";
+import type { AnswerMemory } from "./response_memory.ts";
 import type { Exchange } from "./exchange.ts";
 import type { HttpAppOptions, HttpLimits } from "./http_options.ts";
 import { TOPIC_NAME } from "./schemas.ts";

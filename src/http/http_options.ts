@@ -2,11 +2,11 @@
 import { assert } from "../base/assert.ts";
 import type { TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
-import type { RequestGate } from "../broker/access/gate.ts";
-import type { RequestTimes } from "../broker/request_times.ts";
-import type { DurabilityReached } from "../broker/types.ts";
+import type { RequestGate } from "../broker/authenticator.ts";
+import type { RequestTimes } from "../metrics/request_latencies.ts";
+import type { DurabilityReached } from "../partitions/types.ts";
 import type { EventLoopDelay } from "../metrics/event_loop_delay.ts";
-import type { DiskTimes } from "../metrics/measured_disk.ts";
+import type { DiskTimes } from "../metrics/instrumented_disk.ts";
 import type { NodeHistory } from "../metrics/node_history.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Compression } from "../platform/compression.ts";

@@ -1,18 +1,18 @@
 /** `GET /v1/topics/{topic}/keys/{key}`: the newest committed record of a key in a compacted topic. */
 import { SentinelError } from "../base/errors.ts";
-import type { KeyLookup } from "../broker/key_index/keys_api.ts";
+import type { KeyLookup } from "../partitions/key_index/types.ts";
 import { decodeBase64Url } from "../bytes/base64.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
-import { taggedAnswer } from "./entity_tag.ts";
+import { taggedAnswer } from "./etag.ts";
 import type { Exchange } from "./exchange.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
 import { contentBytes } from "./fetched_records.ts";
 import { documentFormat } from "./media_types.ts";
-import { recordForm } from "./page_form.ts";
+import { recordForm } from "./page_encoding.ts";
 import { problemResponse } from "./problem.ts";
 import { queryReader } from "./query.ts";
 import { lookUpQuerySchema } from "./schemas.ts";
-import { taggedValueAnswer } from "./value_answer.ts";
+import { taggedValueAnswer } from "./raw_value.ts";
 
 const readLookUpQuery = queryReader(lookUpQuerySchema);
 

@@ -1,14 +1,14 @@
 /** Records by lease: a worker takes them, does its work and acknowledges, each with one request to any node. */
 import { SentinelError } from "../base/errors.ts";
-import type { ChangeOutcome } from "../broker/leases/group_leases.ts";
-import { type LeaseChange, parseLeaseToken } from "../broker/leases/lease_types.ts";
-import type { TakenLease, TakeRequest } from "../broker/leases/leases_api.ts";
+import type { ChangeOutcome } from "../coordinator/group/lease/group_leases.ts";
+import { type LeaseChange, parseLeaseToken } from "../coordinator/group/lease/types.ts";
+import type { TakenLease, TakeRequest } from "../coordinator/group/lease/leases_api.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import { answer, type Exchange } from "./exchange.ts";
 import { groupOf } from "./group_routes.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
 import { changeLeasesBodySchema, takeLeasesBodySchema } from "./lease_schemas.ts";
-import { recordForm } from "./page_form.ts";
+import { recordForm } from "./page_encoding.ts";
 import { problemOf } from "./problem.ts";
 import { readChecked } from "./request_body.ts";
 

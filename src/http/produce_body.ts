@@ -1,7 +1,7 @@
 /** The records in the body of a produce request: in JSON, CBOR or NDJSON, each in the record form or as a plain value. */
 import { type FieldFault, SentinelError } from "../base/errors.ts";
-import { findValueText, findValueTexts, type TextPlace } from "../records/json_texts.ts";
-import { type FormedRecord, isFieldFault, recordFromCbor, recordFromJson } from "../records/record_form.ts";
+import { findValueText, findValueTexts, type TextPlace } from "../records/raw_json.ts";
+import { type FormedRecord, isFieldFault, recordFromCbor, recordFromJson } from "../records/record_encoding.ts";
 import type { Exchange } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import { isLines } from "./media_types.ts";

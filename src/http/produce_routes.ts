@@ -3,11 +3,11 @@ import { asSentinelError, type FieldFault, SentinelError } from "../base/errors.
 import type { Offset, PartitionId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { ProduceOutcome, RoutedRecord } from "../broker/broker_api.ts";
-import type { DurabilityReached, ProduceOptions } from "../broker/types.ts";
+import type { DurabilityReached, ProduceOptions } from "../partitions/types.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import type { RecordHeader } from "../records/record.ts";
-import { isFieldFault } from "../records/record_form.ts";
+import { isFieldFault } from "../records/record_encoding.ts";
 import { answer, type Exchange } from "./exchange.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
 import { problemOf } from "./problem.ts";

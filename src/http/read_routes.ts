@@ -1,19 +1,19 @@
 /** `GET …/records` of one partition and of a whole topic: one page, a long poll, or a stream. */
 import { SentinelError } from "../base/errors.ts";
 import { type Offset, OFFSET_MAX, type PartitionId } from "../base/ids.ts";
-import { assertTopicId } from "../broker/assert_topic_id.ts";
-import type { StartOffset, TopicDescription } from "../broker/types.ts";
+import { assertTopicId } from "../partitions/assert_topic_id.ts";
+import type { StartOffset, TopicDescription } from "../partitions/types.ts";
 import { type Cursor, decodeCursor, encodeCursor } from "./cursor.ts";
 import { answer, commonHeaders, type Exchange } from "./exchange.ts";
 import { closedRangeAnswer } from "./closed_range.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
-import { pageRecords } from "./page_form.ts";
+import { pageRecords } from "./page_encoding.ts";
 import { problemOf } from "./problem.ts";
 import { queryReader } from "./query.ts";
 import { streamRecords } from "./record_stream.ts";
 import { partitionPathSchema, readAllQuerySchema, readPartitionQuerySchema } from "./schemas.ts";
 import { assertReadable, type Page, TopicReader } from "./topic_reader.ts";
-import { valueAnswer } from "./value_answer.ts";
+import { valueAnswer } from "./raw_value.ts";
 
 const readPartitionQuery = queryReader(readPartitionQuerySchema);
 const readAllQuery = queryReader(readAllQuerySchema);

@@ -6,8 +6,8 @@ import { asSentinelError } from "../base/errors.ts";
 import { type Exchange, streamHeaders } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import { STREAM_CONTENT_TYPES } from "./media_types.ts";
-import { type BodySource, pacedBody } from "./paced_body.ts";
-import { type EndReason, StreamForm, type StreamFormOptions } from "./stream_form.ts";
+import { type BodySource, pacedBody } from "./streaming_body.ts";
+import { type EndReason, StreamForm, type StreamFormOptions } from "./stream_encoder.ts";
 import type { Page, PageOptions, TopicReader } from "./topic_reader.ts";
 
 export interface StreamOptions extends StreamFormOptions {

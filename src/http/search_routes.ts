@@ -1,13 +1,13 @@
 /** `GET …/search`: the newest records of a topic, all of them or those that hold a text. */
 import { SentinelError } from "../base/errors.ts";
 import type { Offset, PartitionId } from "../base/ids.ts";
-import { assertTopicId } from "../broker/assert_topic_id.ts";
-import type { PartitionState, StartOffset, TopicDescription } from "../broker/types.ts";
+import { assertTopicId } from "../partitions/assert_topic_id.ts";
+import type { PartitionState, StartOffset, TopicDescription } from "../partitions/types.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import { decodeCursor, encodeCursor } from "./cursor.ts";
 import { answer, type Exchange } from "./exchange.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
-import { recordForm } from "./page_form.ts";
+import { recordForm } from "./page_encoding.ts";
 import { type FoundRecord, PartitionScan } from "./partition_scan.ts";
 import { problemOf } from "./problem.ts";
 import { queryReader } from "./query.ts";

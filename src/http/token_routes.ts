@@ -1,5 +1,5 @@
 /** Bearer tokens: make, list, revoke. */
-import type { TokenDescription } from "../broker/access/access_api.ts";
+import type { TokenDescription } from "../security/types.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import { answer, commonHeaders, type Exchange } from "./exchange.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";

@@ -4,7 +4,7 @@
  */
 import { SentinelError } from "../base/errors.ts";
 import type { Offset, PartitionId } from "../base/ids.ts";
-import type { FetchedPartition, PendingFetch, StartOffset } from "../broker/types.ts";
+import type { FetchedPartition, PendingFetch, StartOffset } from "../partitions/types.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import { contentBytes, FetchedRecords, type PageRecord } from "./fetched_records.ts";
 

@@ -1,10 +1,10 @@
 /** Topics: list, make, show, change, remove. */
 import type { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
-import { isInBucket, REMOTE_STORAGE } from "../broker/topics/remote_storage.ts";
-import { normalizeTopicConfig } from "../broker/topics/topic_config.ts";
-import { wholeTopic, wholeTopics } from "../broker/topics/whole_topic.ts";
-import type { CreateTopicOptions, TopicDescription, WholeTopic } from "../broker/types.ts";
+import { isInBucket, REMOTE_STORAGE } from "../metadata/remote_storage.ts";
+import { normalizeTopicConfig } from "../metadata/topic_config.ts";
+import { wholeTopic, wholeTopics } from "../partitions/whole_topic.ts";
+import type { CreateTopicOptions, TopicDescription, WholeTopic } from "../partitions/types.ts";
 import { decodeBase64, encodeBase64Url } from "../bytes/base64.ts";
 import { decodeUtf8, encodeUtf8 } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";

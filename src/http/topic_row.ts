@@ -1,4 +1,4 @@
-import type { WholeTopic } from "../broker/types.ts";
+import type { WholeTopic } from "../partitions/types.ts";
 
 /** A topic in a line. */
 export interface TopicRow {

@@ -1,5 +1,5 @@
 import { LIMITS } from "../base/limits.ts";
-import { LatencyHistogram } from "../broker/counters.ts";
+import { LatencyHistogram } from "../partitions/counters.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
 
 /**

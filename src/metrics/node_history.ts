@@ -2,8 +2,8 @@
 import { LIMITS } from "../base/limits.ts";
 import type { TimestampMs } from "../base/ids.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
-import type { LatencyHistogram } from "../broker/counters.ts";
-import type { BrokerCounters } from "../broker/types.ts";
+import type { LatencyHistogram } from "../partitions/counters.ts";
+import type { BrokerCounters } from "../partitions/types.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
 import type { EventLoopDelay } from "./event_loop_delay.ts";
 

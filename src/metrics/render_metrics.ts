@@ -5,12 +5,12 @@
  * Metrics whose cost grows with the stored data are computed only when they are asked for (`collect`).
  */
 import type { BrokerApi } from "../broker/broker_api.ts";
-import type { LatencyHistogram } from "../broker/counters.ts";
-import type { BrokerCounters } from "../broker/types.ts";
-import { counter, family, gauge, histograms } from "./families.ts";
-import { nodeFamilies, type NodeMetrics, treeFamilies } from "./node_families.ts";
-import { groupFamilies, type GroupLags, keyIndexFamilies, partitionFamilies } from "./partition_families.ts";
-import { clusterFamilies, raftFamilies } from "./raft_families.ts";
+import type { LatencyHistogram } from "../partitions/counters.ts";
+import type { BrokerCounters } from "../partitions/types.ts";
+import { counter, family, gauge, histograms } from "./prometheus_format.ts";
+import { nodeFamilies, type NodeMetrics, treeFamilies } from "./node_metrics.ts";
+import { groupFamilies, type GroupLags, keyIndexFamilies, partitionFamilies } from "./partition_metrics.ts";
+import { clusterFamilies, raftFamilies } from "./raft_metrics.ts";
 
 /** Parts of the metrics. `node`: those whose number is fixed. */
 export const COLLECTORS = ["node", "raft", "partitions", "groups", "keys"] as const;

@@ -3,7 +3,7 @@ import type { Compression } from "./compression.ts";
 import type { Disk } from "./disk.ts";
 import type { HttpServer } from "./http_server.ts";
 import type { Network } from "./network.ts";
-import type { Outbound } from "./outbound.ts";
+import type { Outbound } from "./outbound_http.ts";
 import type { Pbkdf2 } from "./pbkdf2.ts";
 import type { Random } from "./random.ts";
 import type { ClusterTls, Tls } from "./tls.ts";

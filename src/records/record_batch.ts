@@ -21,7 +21,7 @@
  */
 import type { Epoch, Offset, TimestampMs } from "../base/ids.ts";
 import { crc32c } from "../bytes/crc32c.ts";
-import type { Lease } from "../bytes/lease.ts";
+import type { Lease } from "../bytes/ref_count.ts";
 import { bigInt64At, byteAt, int16At, int32At, int64At, putInt16, putInt32, putInt64 } from "../bytes/big_endian.ts";
 import type { Codec } from "../platform/compression.ts";
 

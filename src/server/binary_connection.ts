@@ -1,12 +1,12 @@
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { BufferPool } from "../bytes/buffer_pool.ts";
-import { Lease } from "../bytes/lease.ts";
+import { Lease } from "../bytes/ref_count.ts";
 import type { Connection } from "../platform/network.ts";
 import type { TlsPeer } from "../platform/tls.ts";
 import { frameType } from "../protocols/native/wire/frame.ts";
 import { FrameDecoder, isFrameFault } from "../protocols/native/wire/frame_decoder.ts";
-import { type BudgetShare, ByteBudget } from "./byte_budget.ts";
+import { type BudgetShare, ByteBudget } from "./memory_budget.ts";
 import { beginsHttp2 } from "../protocols/grpc/http2/http2_frame.ts";
 import { GrpcConnection, type GrpcConnectionOptions } from "./grpc_connection.ts";
 import { NATIVE_TYPE_MIN } from "../protocols/native/wire/message_types.ts";

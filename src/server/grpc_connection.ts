@@ -3,7 +3,7 @@ import type { Clock } from "../platform/clock.ts";
 import type { Connection } from "../platform/network.ts";
 import type { TlsPeer } from "../platform/tls.ts";
 import type { GrpcMemory, GrpcSession } from "../protocols/grpc/grpc_session.ts";
-import type { BudgetShare } from "./byte_budget.ts";
+import type { BudgetShare } from "./memory_budget.ts";
 
 /** What a session tells its connection, and asks of it. */
 export interface GrpcSessionHooks {

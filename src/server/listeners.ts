@@ -5,7 +5,7 @@
 import type { Address } from "../base/address.ts";
 import { SentinelError } from "../base/errors.ts";
 import type { Settings } from "../base/settings.ts";
-import { assertMayListen, isLoopbackHost, isWildcardHost } from "./listen_rules.ts";
+import { assertMayListen, isLoopbackHost, isWildcardHost } from "./listener_validation.ts";
 
 export interface ListenerPlan {
   /** Null: that of `--host` and `--port`. */

@@ -14,7 +14,7 @@ import type { BrokerApi } from "../broker/broker_api.ts";
 import { encodeBase64 } from "../bytes/base64.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
-import type { Outbound } from "../platform/outbound.ts";
+import type { Outbound } from "../platform/outbound_http.ts";
 import type { Platform } from "../platform/platform.ts";
 import { metadataKeys } from "../sasl/secret_file.ts";
 import { readSecretFile } from "./read_secret_file.ts";

@@ -11,18 +11,18 @@ import { addressOfPeer } from "../base/ip_address.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
 import type { BufferPool } from "../bytes/buffer_pool.ts";
-import { setAsideText } from "../broker/topics/local_partitions.ts";
-import type { OpenReport } from "../broker/topics/topics.ts";
-import { bearerToken } from "../broker/access/bearer_token.ts";
-import { Gate, type RequestGate } from "../broker/access/gate.ts";
-import { SignIn } from "../broker/access/sign_in.ts";
+import { setAsideText } from "../partitions/replica_reconciler.ts";
+import type { OpenReport } from "../partitions/topic_registry.ts";
+import { bearerToken } from "../broker/bearer_token.ts";
+import { Gate, type RequestGate } from "../broker/authenticator.ts";
+import { SignIn } from "../broker/sasl_session.ts";
 import { Broker } from "../broker/broker.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
-import { RequestTimes } from "../broker/request_times.ts";
-import { BucketTier } from "../bucket/bucket_tier.ts";
+import { RequestTimes } from "../metrics/request_latencies.ts";
+import { BucketTier } from "../tiered_storage/tiered_storage.ts";
 import { createHttpApp } from "../http/app.ts";
 import type { HttpApp } from "../http/app.ts";
-import { DiskTimes, measuredDisk } from "../metrics/measured_disk.ts";
+import { DiskTimes, measuredDisk } from "../metrics/instrumented_disk.ts";
 import { EventLoopDelay } from "../metrics/event_loop_delay.ts";
 import { NodeHistory } from "../metrics/node_history.ts";
 import type { Cancel } from "../platform/clock.ts";
@@ -38,7 +38,7 @@ import { KAFKA_HANDLERS } from "../protocols/kafka/handlers.ts";
 import { KafkaSession } from "../protocols/kafka/kafka_session.ts";
 import { NativeSession } from "../protocols/native/native_session.ts";
 import { adminPasswords as readAdminPasswords } from "../sasl/secret_file.ts";
-import { ByteBudget } from "./byte_budget.ts";
+import { ByteBudget } from "./memory_budget.ts";
 import { BinaryListener } from "./binary_listener.ts";
 import { CertificateFiles } from "./certificate_files.ts";
 import {
@@ -48,13 +48,13 @@ import {
   assertTlsIsWhole,
   isLoopbackHost,
   plainTextWarning,
-} from "./listen_rules.ts";
+} from "./listener_validation.ts";
 import { advertisedAddress, type ListenerPlan, plannedListeners } from "./listeners.ts";
-import { type FormedNode, joinCluster } from "./peers/formation.ts";
+import { type FormedNode, joinCluster } from "./peers/bootstrap.ts";
 import { HTTP_BOUNDS } from "./http_bounds.ts";
 import { PROGRAM_NAME, PROGRAM_VERSION } from "./program.ts";
 import { readSecretFile } from "./read_secret_file.ts";
-import { RefusedWrites } from "./refused_writes.ts";
+import { RefusedWrites } from "./disk_error_logger.ts";
 
 export type LogLevel = "info" | "warn" | "error";
 

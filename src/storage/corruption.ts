@@ -1,5 +1,5 @@
 import { SentinelError } from "../base/errors.ts";
-import type { Damage } from "./scrubbing.ts";
+import type { Damage } from "./scrub.ts";
 
 /**
  * Damage where bytes were known to be safe: below the recovery point, or anywhere after a clean stop. It is never cut

@@ -16,7 +16,7 @@ import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Disk, DiskLock } from "../platform/disk.ts";
 import type { Random } from "../platform/random.ts";
 import { NODE_STATE_FILE } from "./node_state.ts";
-import { readSmallFile, replaceFile } from "./small_file.ts";
+import { readSmallFile, replaceFile } from "./file_io.ts";
 
 const META_FILE = "meta.properties";
 const META_BYTES_MAX = 64 * 1024;

@@ -17,7 +17,7 @@ import { crc32c } from "../bytes/crc32c.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Disk } from "../platform/disk.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
-import { readSmallFile, replaceFile } from "./small_file.ts";
+import { readSmallFile, replaceFile } from "./file_io.ts";
 import { votersOf } from "./voters_batch.ts";
 
 export const LEADER_EPOCH_FILE = "leader-epoch-checkpoint";

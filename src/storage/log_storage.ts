@@ -18,7 +18,7 @@ import type { LeaderEpochs } from "./leader_epochs.ts";
 import type { LogSnapshot } from "./log_snapshot.ts";
 import type { LogSettings } from "./partition_log.ts";
 import type { ProducerStates } from "./producer_states.ts";
-import type { Scrubbing } from "./scrubbing.ts";
+import type { Scrubbing } from "./scrub.ts";
 
 export interface StoredSegment {
   readonly baseOffset: Offset;

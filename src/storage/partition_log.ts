@@ -27,16 +27,16 @@ import type { RecordBatch } from "../records/record_batch.ts";
 import { isCorruption } from "./corruption.ts";
 import { LeaderEpochs } from "./leader_epochs.ts";
 import type { CompactionSettings, LogCompaction } from "./log_compaction.ts";
-import type { LogOwner } from "./log_owner.ts";
+import type { LogOwner } from "./log_listener.ts";
 import type { LogSnapshot } from "./log_snapshot.ts";
 import { LogChanged, type LogStorage, type OpenLog, type RecoveredLog } from "./log_storage.ts";
 import { LogWaiters, type WaitKind } from "./log_waiters.ts";
 import type { ProducerStates } from "./producer_states.ts";
 import { offsetBeforeRaftBatches, RaftBatchRuns } from "./raft_batch_runs.ts";
 import { type MetSegment, retentionPoint, type RetentionSettings } from "./retention_point.ts";
-import type { Scrubbing } from "./scrubbing.ts";
+import type { Scrubbing } from "./scrub.ts";
 import type { TailCache } from "./tail_cache.ts";
-import { notStored, writesEnded } from "./write_failures.ts";
+import { notStored, writesEnded } from "./write_errors.ts";
 
 export interface ReadOptions {
   /** Whole batches up to about this many bytes; the first is returned whatever its size. */

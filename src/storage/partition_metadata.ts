@@ -5,7 +5,7 @@
 import { parseUuid } from "../base/ids.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Disk } from "../platform/disk.ts";
-import { readSmallFile, replaceFile } from "./small_file.ts";
+import { readSmallFile, replaceFile } from "./file_io.ts";
 
 export const PARTITION_METADATA_FILE = "partition.metadata";
 

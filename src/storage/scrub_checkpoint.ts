@@ -8,7 +8,7 @@
 import type { TimestampMs } from "../base/ids.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Disk } from "../platform/disk.ts";
-import { readSmallFile, replaceFile } from "./small_file.ts";
+import { readSmallFile, replaceFile } from "./file_io.ts";
 
 export const SCRUB_CHECKPOINT_FILE = "scrub-checkpoint";
 const FILE_BYTES_MAX = 64 * 1024;

@@ -17,8 +17,8 @@ import { isPlatformError, PlatformError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import { crc32c } from "../bytes/crc32c.ts";
 import type { Disk } from "../platform/disk.ts";
-import { Mutex } from "./mutex.ts";
-import { readSmallFile, replaceFile } from "./small_file.ts";
+import { Mutex } from "../base/async.ts";
+import { readSmallFile, replaceFile } from "./file_io.ts";
 
 const SLOT_BYTES = 256;
 const ROW_AT = 12;

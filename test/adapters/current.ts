@@ -4,7 +4,7 @@ import type { DiskFaults } from "../../adapters/node/file_system_disk.ts";
 import type { Disk } from "../../src/platform/disk.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import type { Terminal } from "../../src/platform/terminal.ts";
-import { spoilingNetwork } from "./spoiling_network.ts";
+import { spoilingNetwork } from "./poisoning_network.ts";
 
 export type Runtime = "bun" | "deno" | "node";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { judge } from "../../bench/figure.ts";
+import { judge } from "../../bench/measurement.ts";
 import { jsonLine, markdownPage, resultOf, textTable } from "../../bench/report.ts";
 import { besideFigure, loneFigure } from "../../bench/workload.ts";
 

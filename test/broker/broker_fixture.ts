@@ -1,8 +1,8 @@
 /** A broker over a faulty disk and a clock that stands still. */
 import { Broker } from "../../src/broker/broker.ts";
 import { type Settings, settingsWith } from "../../src/base/settings.ts";
-import type { OpenReport } from "../../src/broker/topics/topics.ts";
-import type { BrokerHooks, FetchedPartition, FetchPartition } from "../../src/broker/types.ts";
+import type { OpenReport } from "../../src/partitions/topic_registry.ts";
+import type { BrokerHooks, FetchedPartition, FetchPartition } from "../../src/partitions/types.ts";
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import { readRecords } from "../../src/records/read_records.ts";

@@ -5,7 +5,7 @@ import { SentinelError } from "../../src/base/errors.ts";
 import { requestContext } from "../http/request_context.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { bySize } from "../test_size.ts";
-import { openHttp } from "./access/faces.ts";
+import { openHttp } from "../security/sample_requests.ts";
 import { openBroker, produce } from "./broker_fixture.ts";
 
 const PIECES = ["..", ".", "/", "\\", "\0", "%2e%2e", "%2f", "..%2f", "~", "a", "orders-0", "C:", "\n", "é", " "];

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decodeBase64, encodeBase64, encodeBase64Url, encodeWithoutMethod } from "../../src/bytes/base64.ts";
 import { concatBytes } from "../../src/bytes/concat.ts";
-import { decodeHex, encodeHex } from "../../src/bytes/hex.ts";
+import { decodeHex, encodeHex } from "./hex.ts";
 import {
   decodeUtf8,
   decodeUtf8Leniently,

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { decode as decodeWithCborg, encode as encodeWithCborg } from "cborg";
 import { Decoder as CborX } from "cbor-x";
 import { LIMITS } from "../../src/base/limits.ts";
-import { decodeHex, encodeHex } from "../../src/bytes/hex.ts";
+import { decodeHex, encodeHex } from "../bytes/hex.ts";
 import { type CborValue, decodeCbor, isCborFault } from "../../src/cbor/decode_cbor.ts";
 import { type CborInput, encodeCbor } from "../../src/cbor/encode_cbor.ts";
 import { SeededRandom } from "../seeded_random.ts";

@@ -11,7 +11,7 @@ import {
   TOOLS,
   YieldingClock,
 } from "../storage/compaction/compaction_fixture.ts";
-import { ENGINES } from "../storage/log_life.ts";
+import { ENGINES } from "../storage/log_lifecycle.ts";
 import { readAll } from "../storage/log_fixture.ts";
 import { ThreeNodes } from "./three_nodes.ts";
 

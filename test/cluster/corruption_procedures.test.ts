@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { deepTest } from "../test_size.ts";
 import { corrupt } from "./corrupt_file.ts";
-import { OperatedWorld } from "./operated_world.ts";
+import { OperatedWorld } from "./operator_fixture.ts";
 
 const LIST = "a:9092,b:9092,c:9092";
 const SEGMENTS = { storageEngine: "log" } as const;

@@ -1,11 +1,11 @@
 /** Kafka admin operations on a cluster, where the client may reach any node. */
 import { deepEqual, equal, rejects } from "node:assert/strict";
 import { test } from "node:test";
-import { NodeService } from "../../src/broker/routing/node_service.ts";
+import { NodeService } from "../../src/broker/node_service.ts";
 import { metadataApi } from "../../src/protocols/kafka/wire/messages/metadata.ts";
 import { sessionOf } from "../protocols/kafka/handlers/admin_session.ts";
 import { sequencedBatch } from "../storage/log_fixture.ts";
-import { OperatedWorld } from "./operated_world.ts";
+import { OperatedWorld } from "./operator_fixture.ts";
 
 const LONGER_RETENTION = { node: null, config: { "log.retention.ms": "999999999" }, replacesConfig: false };
 

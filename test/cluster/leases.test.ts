@@ -1,7 +1,7 @@
 import { deepEqual } from "node:assert/strict";
 import { test } from "node:test";
 import type { Broker } from "../../src/broker/broker.ts";
-import type { Leaders } from "../../src/broker/coordinator/leaders.ts";
+import type { Leaders } from "../../src/coordinator/runtime/partition_client.ts";
 import { produce } from "../broker/broker_fixture.ts";
 import { TestCluster } from "./cluster_fixture.ts";
 

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { SentinelError } from "../../src/base/errors.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { fetchOne } from "../broker/broker_fixture.ts";
-import { OperatedWorld } from "./operated_world.ts";
+import { OperatedWorld } from "./operator_fixture.ts";
 
 const ALL = { acks: "all" } as const;
 

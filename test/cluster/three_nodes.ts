@@ -7,7 +7,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import type { NodeId } from "../../src/base/ids.ts";
 import { PlatformError, SentinelError } from "../../src/base/errors.ts";
 import type { StoredReplica } from "../../src/storage/node_state.ts";
-import { GroupDriver } from "../../src/cluster/group_driver.ts";
+import { GroupDriver } from "../../src/cluster/raft_driver.ts";
 import { newReplica, type VoteStore } from "../../src/cluster/vote_store.ts";
 import { LocalReplica } from "../../src/cluster/local_replica.ts";
 import { readRecords } from "../../src/records/read_records.ts";

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Broker } from "../../src/broker/broker.ts";
-import type { FetchedPartition, FetchPartition, ProduceOptions } from "../../src/broker/types.ts";
+import type { FetchedPartition, FetchPartition, ProduceOptions } from "../../src/partitions/types.ts";
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
 import { valuesOf } from "../broker/broker_fixture.ts";
-import { type OperatedNode, OperatedWorld } from "./operated_world.ts";
+import { type OperatedNode, OperatedWorld } from "./operator_fixture.ts";
 
 const NODES = "n1:9092,n2:9092,n3:9092";
 const NO_MEMBER = { memberId: "", instanceId: null, generation: -1 };

@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import { test } from "node:test";
 import type { Disk } from "../../src/platform/disk.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
-import { HANG_MS_MAX } from "../hang_limit.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import { pattern, rejectsWith } from "./disk.ts";
 
 export interface DiskFaultsUnderTest {

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { HttpListener, HttpServer, HttpServerOptions, RequestContext } from "../../src/platform/http_server.ts";
 import type { ServerIdentity } from "../../src/platform/tls.ts";
-import { HANG_MS_MAX } from "../hang_limit.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import { GET, postHead, RawClient } from "./raw_client.ts";
 
 export interface ServedTls {

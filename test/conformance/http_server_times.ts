@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { HttpServer } from "../../src/platform/http_server.ts";
-import { HANG_MS_MAX } from "../hang_limit.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import { echo, type Handler, runScenario, type Scenario, type ServedTls } from "./http_server.ts";
 import { GET, postHead, type RawClient } from "./raw_client.ts";
 

@@ -7,7 +7,7 @@ import { LIMITS } from "../../src/base/limits.ts";
 import type { KeyValueStore } from "../../src/storage/key_value_store.ts";
 import { WriteBatch } from "../../src/storage/write_batch.ts";
 import { SeededRandom } from "../seeded_random.ts";
-import { bytesOf, pairsOf, putText, valueOf } from "../storage/tree_fixture.ts";
+import { bytesOf, pairsOf, putText, valueOf } from "../storage/lsm_fixture.ts";
 
 export interface StoreUnderTest extends AsyncDisposable {
   readonly store: KeyValueStore;

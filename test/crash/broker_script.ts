@@ -3,12 +3,12 @@ import { Broker } from "../../src/broker/broker.ts";
 import type { Settings } from "../../src/base/settings.ts";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
-import { BROKER_SETTINGS, brokerSubject } from "./broker_subject.ts";
+import { BROKER_SETTINGS, brokerSubject } from "./broker_sut.ts";
 import { digestOf } from "./ledger.ts";
 import type { PartitionPlace, ProduceAsked, TopicState } from "./ledger.ts";
-import { observedRecords } from "./subject.ts";
-import type { OpensSubject } from "./subject.ts";
-import type { KeyedRequest } from "./keyed_request.ts";
+import { observedRecords } from "./system_under_test.ts";
+import type { OpensSubject } from "./system_under_test.ts";
+import type { KeyedRequest } from "./idempotency_key_request.ts";
 import { Script } from "./script.ts";
 import type { SequencedBatch, SequencedProducer } from "./sequenced_producer.ts";
 

@@ -3,7 +3,7 @@
  * a sampled size of it is part of `npm test`.
  */
 import { checkObserved } from "./checkers/check_observed.ts";
-import { crashEverywhere, type CrashReport, type CrashRunOptions } from "./crash_product.ts";
+import { crashEverywhere, type CrashReport, type CrashRunOptions } from "./crash_matrix.ts";
 import { expectationOf } from "./expectation.ts";
 import { Recoveries } from "./recoveries.ts";
 import type { Scenario } from "./scenario.ts";

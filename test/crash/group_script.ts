@@ -1,6 +1,6 @@
 /** What a scenario does with consumer groups, each call with its row in the ledger. */
-import { writeAssignment, writeSubscription } from "../../src/broker/groups/consumer_protocol.ts";
-import type { MemberClaim } from "../../src/broker/groups/group_types.ts";
+import { writeAssignment, writeSubscription } from "../../src/coordinator/group/consumer_protocol.ts";
+import type { MemberClaim } from "../../src/coordinator/group/types.ts";
 import { BrokerScript } from "./broker_script.ts";
 import type { CommitAsked } from "./ledger.ts";
 

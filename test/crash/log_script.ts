@@ -6,9 +6,9 @@ import type { RecordInput } from "../../src/records/record.ts";
 import type { LogSettings, PartitionLog } from "../../src/storage/partition_log.ts";
 import { digestOf } from "./ledger.ts";
 import type { PartitionPlace, ProduceAsked } from "./ledger.ts";
-import { type HostedLog, LOG_SETTINGS, LOG_TOPIC, type LogHost, logSubjectOf, SEGMENTS_HOST } from "./log_subject.ts";
+import { type HostedLog, LOG_SETTINGS, LOG_TOPIC, type LogHost, logSubjectOf, SEGMENTS_HOST } from "./log_sut.ts";
 import { Script } from "./script.ts";
-import type { OpensSubject } from "./subject.ts";
+import type { OpensSubject } from "./system_under_test.ts";
 
 const PLACE: PartitionPlace = { incarnation: 1, partition: 0 };
 

@@ -5,8 +5,8 @@ import { settled, startCrashProcess } from "./crash_process.ts";
 import { indexFaults } from "./index_files.ts";
 import { textOfObserved } from "./observed.ts";
 import type { Observed } from "./observed.ts";
-import { messageOf } from "./subject.ts";
-import type { OpensSubject, OpenSubject } from "./subject.ts";
+import { messageOf } from "./system_under_test.ts";
+import type { OpensSubject, OpenSubject } from "./system_under_test.ts";
 
 const ROOM_BYTES = 2 ** 40;
 

@@ -1,11 +1,11 @@
 /** Everything that `npm run crash` and the mutants can run, by name: the broker's scenarios, and the LSM tree's. */
-import type { CrashReport, CrashRunOptions } from "./crash_product.ts";
+import type { CrashReport, CrashRunOptions } from "./crash_matrix.ts";
 import { runCrashes } from "./crash_run.ts";
-import { type DamageReport, runDamage } from "./damage_run.ts";
+import { type DamageReport, runDamage } from "./corruption_run.ts";
 import { DAMAGED_SCENARIOS, SCENARIOS } from "./scenarios.ts";
-import { runTreeDamage } from "./tree/tree_damage.ts";
-import { runTreeCrashes } from "./tree/tree_run.ts";
-import { TREE_SCENARIOS } from "./tree/tree_scenarios.ts";
+import { runTreeDamage } from "./lsm/lsm_corruption.ts";
+import { runTreeCrashes } from "./lsm/lsm_run.ts";
+import { TREE_SCENARIOS } from "./lsm/lsm_scenarios.ts";
 
 interface DamageOptions {
   readonly seed: number;

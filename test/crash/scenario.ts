@@ -1,5 +1,5 @@
 import type { Script } from "./script.ts";
-import type { OpensSubject } from "./subject.ts";
+import type { OpensSubject } from "./system_under_test.ts";
 
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
 

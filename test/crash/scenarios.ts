@@ -1,10 +1,10 @@
 import type { Scenario } from "./scenario.ts";
-import { cleanStop } from "./scenarios/clean_stop.ts";
+import { cleanStop } from "./scenarios/clean_shutdown.ts";
 import { compact, treeLogCompact } from "./scenarios/compact.ts";
 import { engines } from "./scenarios/engines.ts";
 import { failedSync } from "./scenarios/failed_sync.ts";
 import { fullDisk } from "./scenarios/full_disk.ts";
-import { idempotentCutBack } from "./scenarios/idempotent_cut_back.ts";
+import { idempotentCutBack } from "./scenarios/idempotent_rollback.ts";
 import { idempotentProduce } from "./scenarios/idempotent_produce.ts";
 import { idempotencyKey } from "./scenarios/idempotency_key.ts";
 import { ifMatch } from "./scenarios/if_match.ts";
@@ -18,11 +18,11 @@ import { roll } from "./scenarios/roll.ts";
 import { topicChange } from "./scenarios/topic_change.ts";
 import { topicCreate } from "./scenarios/topic_create.ts";
 import { topicDelete } from "./scenarios/topic_delete.ts";
-import { treeLogCuts } from "./scenarios/tree_log_cuts.ts";
-import { treeLogRecovery } from "./scenarios/tree_log_recovery.ts";
-import { treeLogTrim } from "./scenarios/tree_log_trim.ts";
+import { treeLogCuts } from "./scenarios/lsm_log_truncation.ts";
+import { treeLogRecovery } from "./scenarios/lsm_log_recovery.ts";
+import { treeLogTrim } from "./scenarios/lsm_log_trim.ts";
 import { trim } from "./scenarios/trim.ts";
-import { trimAfterCleanStop } from "./scenarios/trim_after_clean_stop.ts";
+import { trimAfterCleanStop } from "./scenarios/trim_after_clean_shutdown.ts";
 import { truncate } from "./scenarios/truncate.ts";
 
 export const SCENARIOS: readonly Scenario[] = [

@@ -2,7 +2,7 @@
 import { afterPowerLoss } from "../../adapters/simulation/power_loss.ts";
 import type { PowerLoss } from "../../adapters/simulation/power_loss.ts";
 import { SimulatedRandom } from "../../adapters/simulation/random.ts";
-import { ScheduledPace } from "../../adapters/simulation/scheduled_pace.ts";
+import { ScheduledPace } from "../../adapters/simulation/disk_latency.ts";
 import { Scheduler } from "../../adapters/simulation/scheduler.ts";
 import { Volume } from "../../adapters/simulation/volume.ts";
 import type { RecordInput } from "../../src/records/record.ts";

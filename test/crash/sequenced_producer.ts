@@ -6,11 +6,11 @@ import { LIMITS } from "../../src/base/limits.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import type { RecordInput } from "../../src/records/record.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
-import { BROKER_SETTINGS, observeBroker } from "./broker_subject.ts";
+import { BROKER_SETTINGS, observeBroker } from "./broker_sut.ts";
 import { digestOf } from "./ledger.ts";
 import type { Observed, ObservedRecord } from "./observed.ts";
-import { messageOf } from "./subject.ts";
-import type { OpensSubject } from "./subject.ts";
+import { messageOf } from "./system_under_test.ts";
+import type { OpensSubject } from "./system_under_test.ts";
 
 export interface SequencedBatch {
   readonly producer: SequencedProducer;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { generateKeyPairSync, sign } from "node:crypto";
 import { test } from "node:test";
-import { murmur2Partition } from "../../src/broker/produce/partitioner.ts";
+import { murmur2Partition } from "../../src/partitions/produce/partitioner.ts";
 import { MemoryKv } from "./memory_kv.ts";
 
 // deno-lint-ignore no-explicit-any

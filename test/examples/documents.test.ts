@@ -1,7 +1,7 @@
 /** The examples of the documents, against a broker of their own each. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { startBroker } from "../http_client/client_fixture.ts";
+import { startBroker } from "../client/http/client_fixture.ts";
 import { examplesOf, loadExample, runExample } from "./run_example.ts";
 
 test("the examples of docs/client.md print what they say", async () => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { env } from "node:process";
 import { after, test } from "node:test";
-import { collect, startBroker, testClient } from "../http_client/client_fixture.ts";
+import { collect, startBroker, testClient } from "../client/http/client_fixture.ts";
 
 const broker = await startBroker();
 after(() => broker.stop());

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { SentinelError } from "../../src/base/errors.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
-import { HANG_MS_MAX } from "../hang_limit.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import { addressOf, type BrokerProcess, startBroker } from "../processes/broker_process.ts";
 import { compareTopics, Ledger } from "../processes/ledger.ts";
 import type { Fault, FaultFigures, FaultRun } from "./fault.ts";

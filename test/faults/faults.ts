@@ -4,7 +4,7 @@ import { descriptorLimit } from "./descriptor_limit.ts";
 import type { Fault } from "./fault.ts";
 import { fullExt4, fullTmpfs } from "./full_disk.ts";
 import { fullStart } from "./full_start.ts";
-import { syncErrors, writeErrors } from "./input_output_errors.ts";
+import { syncErrors, writeErrors } from "./io_errors.ts";
 import { idempotentKills } from "./idempotent_kills.ts";
 import { killCycles } from "./kill_cycles.ts";
 

@@ -1,7 +1,7 @@
 /** System calls of a running process that fail as told (`strace --inject`), for one file only, and only for a while. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { HANG_MS_MAX } from "../hang_limit.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import { CannotRun } from "./fault.ts";
 
 const CALLS = {

@@ -1,6 +1,6 @@
 /** One producer that goes on after a refusal, and notes what it was told. */
 import { type ErrorCode, SentinelError } from "../../src/base/errors.ts";
-import type { NativeClient } from "../../src/client/native_client.ts";
+import type { NativeClient } from "../../src/client/native/native_client.ts";
 import type { BrokerProcess } from "../processes/broker_process.ts";
 import type { Ledger } from "../processes/ledger.ts";
 

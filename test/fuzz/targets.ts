@@ -14,7 +14,7 @@ import { metadataLog } from "./targets/metadata_log.ts";
 import { nativeSession, payloads } from "./targets/native_requests.ts";
 import { raftFrames } from "./targets/raft_frames.ts";
 import { directoryFiles, logFiles } from "./targets/storage_files.ts";
-import { treeDirectories, treeForms } from "./targets/tree_files.ts";
+import { treeDirectories, treeForms } from "./targets/lsm_files.ts";
 import { byteTexts, csv, cursors, queries } from "./targets/texts.ts";
 
 export const TARGETS: readonly FuzzTarget[] = [

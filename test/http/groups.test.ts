@@ -1,7 +1,7 @@
 /** Committed offsets over HTTP, beside what Kafka's clients see. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { connectNative } from "../../src/client/native_client.ts";
+import { connectNative } from "../../src/client/native/native_client.ts";
 import { metricOf, startTestBroker } from "../server/any_node.ts";
 import { currentPlatform } from "../adapters/current.ts";
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
 import { LIMITS } from "../../src/base/limits.ts";
-import type { KeyLookup } from "../../src/broker/key_index/keys_api.ts";
+import type { KeyLookup } from "../../src/partitions/key_index/types.ts";
 import { metricOf, startTestBroker } from "../server/any_node.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { cborOf, expectProblem, settle, testApp } from "./test_app.ts";

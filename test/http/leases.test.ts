@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
-import { connectNative } from "../../src/client/native_client.ts";
+import { connectNative } from "../../src/client/native/native_client.ts";
 import { startTestBroker } from "../server/any_node.ts";
 import { currentPlatform } from "../adapters/current.ts";
 

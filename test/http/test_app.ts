@@ -9,7 +9,7 @@ import type {
   ProduceOptions,
   TopicDescription,
   WholeTopic,
-} from "../../src/broker/types.ts";
+} from "../../src/partitions/types.ts";
 import { decodeCbor } from "../../src/cbor/decode_cbor.ts";
 import { createHttpApp, type HttpApp } from "../../src/http/app.ts";
 import type { HttpAppOptions } from "../../src/http/http_options.ts";

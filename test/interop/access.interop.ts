@@ -7,7 +7,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { aclSchema } from "../../src/base/acl_rule.ts";
 import { parseAddress } from "../../src/base/address.ts";
-import { connectNative, type NativeClient } from "../../src/client/native_client.ts";
+import { connectNative, type NativeClient } from "../../src/client/native/native_client.ts";
 import { adminPasswords, makeSecret } from "../../src/sasl/secret_file.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";

@@ -6,7 +6,7 @@ import { ROOT } from "../../tools/paths.mjs";
 import { currentPlatform } from "../adapters/current.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { freeClusterPorts } from "../cluster/free_ports.ts";
-import { HANG_MS_MAX } from "../hang_limit.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import { type ProgramKind, shell, shellWord } from "../processes/sentinel_command.ts";
 import { check, IS_NAMED, runChecks } from "./counted_checks.mjs";
 import { install } from "./suite.mjs";

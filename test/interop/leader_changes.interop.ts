@@ -9,7 +9,7 @@ import { promisify } from "node:util";
 import kafkajs from "kafkajs";
 import { ROOT } from "../../tools/paths.mjs";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
-import { HANG_MS_MAX } from "../hang_limit.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import { ClusterProcesses, retried } from "../processes/cluster_processes.ts";
 import { RETRY } from "../processes/coordinator_kills.ts";
 import { ownKind } from "../processes/sentinel_command.ts";

@@ -13,7 +13,7 @@ import { currentPlatform } from "../adapters/current.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { equal, until } from "../clients/checks.mjs";
 import { freeClusterPorts } from "../cluster/free_ports.ts";
-import { HANG_MS_MAX } from "../hang_limit.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import { ClusterProcesses } from "../processes/cluster_processes.ts";
 import { gather, sentinel } from "../processes/sentinel_command.ts";
 import { check, IS_NAMED, runChecks } from "./counted_checks.mjs";

@@ -5,8 +5,8 @@
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import process from "node:process";
-import type { NativeClient } from "../../src/client/native_client.ts";
-import { PartitionReader } from "../../src/client/partition_reader.ts";
+import type { NativeClient } from "../../src/client/native/native_client.ts";
+import { PartitionReader } from "../../src/client/native/partition_reader.ts";
 import { BUN, ROOT } from "../../tools/paths.mjs";
 import { buildGoProgram } from "./go_program.mjs";
 import { JAVA_FLAGS, kafkaClassPath } from "./kafka_libraries.mjs";

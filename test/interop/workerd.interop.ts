@@ -5,7 +5,7 @@ import { createClient } from "../../adapters/web/client.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { startBroker } from "../clients/broker_process.mjs";
 import { equal } from "../clients/checks.mjs";
-import { startHostileProxy } from "../http_client/hostile_proxy.ts";
+import { startHostileProxy } from "../client/http/hostile_proxy.ts";
 import { check, runChecks } from "./counted_checks.mjs";
 import { startWorkerd } from "./workerd.ts";
 

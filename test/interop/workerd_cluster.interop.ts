@@ -7,7 +7,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { createClient } from "../../adapters/web/client.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { equal, hold, until } from "../clients/checks.mjs";
-import { HANG_MS_MAX } from "../hang_limit.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import { ClusterProcesses, type NodeProcess } from "../processes/cluster_processes.ts";
 import { findChromium, openPage } from "./chromium.mjs";
 import { check, IS_NAMED, runChecks } from "./counted_checks.mjs";

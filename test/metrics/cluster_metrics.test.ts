@@ -2,7 +2,7 @@
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
 import { TestCluster } from "../cluster/cluster_fixture.ts";
-import { httpFace } from "../cluster/http_face.ts";
+import { httpFace } from "../cluster/http_fixture.ts";
 import { deepTest } from "../test_size.ts";
 
 /** The values of the samples that begin so, on all nodes that run. */

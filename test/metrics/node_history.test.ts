@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
-import { LatencyHistogram } from "../../src/broker/counters.ts";
+import { LatencyHistogram } from "../../src/partitions/counters.ts";
 import { EventLoopDelay } from "../../src/metrics/event_loop_delay.ts";
 import { NodeHistory, quantileMs } from "../../src/metrics/node_history.ts";
 import { ManualClock } from "../manual_clock.ts";

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
-import type { GroupsApi } from "../../src/broker/groups/groups_api.ts";
-import { escapeLabelValue } from "../../src/metrics/families.ts";
-import { METRICS_PARTITIONS_MAX, readGroupLags } from "../../src/metrics/partition_families.ts";
+import type { GroupsApi } from "../../src/coordinator/group/groups_api.ts";
+import { escapeLabelValue } from "../../src/metrics/prometheus_format.ts";
+import { METRICS_PARTITIONS_MAX, readGroupLags } from "../../src/metrics/partition_metrics.ts";
 import { renderMetrics } from "../../src/metrics/render_metrics.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
-import { NO_GROUPS } from "../broker/no_groups.ts";
+import { NO_GROUPS } from "../broker/stub_groups.ts";
 import { FakeBroker } from "../protocols/fake_broker.ts";
 
 const EXTRA = { nowMonotonicMs: 12_345, activeConnections: 1 };

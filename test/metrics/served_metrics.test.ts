@@ -1,7 +1,7 @@
 /** `/metrics` of a whole broker: what its parts have noted, and what is left out when it is not asked for. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { connectNative } from "../../src/client/native_client.ts";
+import { connectNative } from "../../src/client/native/native_client.ts";
 import { startServer } from "../../src/server/server.ts";
 import { settingsWith } from "../../src/base/settings.ts";
 import { currentPlatform } from "../adapters/current.ts";

@@ -39,8 +39,8 @@ export const EDGE_MUTANTS: readonly Mutant[] = [
   ),
   never(
     "a producer's checksum is not checked",
-    "test/broker/produce",
-    "src/broker/produce/producing.ts",
+    "test/partitions/produce",
+    "src/partitions/produce/produce_service.ts",
     "!batch.hasValidCrc()",
   ),
   mutant("a compressed batch may expand without end", "test/records/compressed_batch.test.ts", [
@@ -50,8 +50,8 @@ export const EDGE_MUTANTS: readonly Mutant[] = [
   ]),
   never(
     "a commit of an old generation counts",
-    "test/broker/groups",
-    "src/broker/groups/group.ts",
+    "test/coordinator/group",
+    "src/coordinator/group/classic_group.ts",
     "generation !== this.generation",
   ),
   never(
@@ -62,22 +62,22 @@ export const EDGE_MUTANTS: readonly Mutant[] = [
   ),
   never(
     "an old coordinator is not fenced",
-    "test/cluster/group_driver.test.ts",
+    "test/cluster/raft_driver.test.ts",
     "src/cluster/local_replica.ts",
     "expected !== undefined && expected !== epoch",
   ),
-  mutant("a snapshot is applied on top of what it holds", "test/cluster/metadata_log.test.ts", [
-    "src/cluster/metadata_log.ts",
+  mutant("a snapshot is applied on top of what it holds", "test/metadata/metadata_log.test.ts", [
+    "src/metadata/metadata_log.ts",
     "if (this.#needsSnapshot) this.#apply(this.#snapshot);",
     "this.#apply(this.#snapshot);",
   ]),
   mutant("a buffer is used again while it is held", "test/server/memory_reuse.test.ts", [
-    "src/bytes/lease.ts",
+    "src/bytes/ref_count.ts",
     "if (this.#holds === 0) this.#reuse();",
     "if (this.#holds === 1) this.#reuse();",
   ]),
-  mutant("a fetch does not wait for memory", "test/broker/fetch", [
-    "src/server/answer_budget.ts",
+  mutant("a fetch does not wait for memory", "test/partitions/fetch", [
+    "src/server/response_budget.ts",
     "return this.#waiting.join(wantedBytes);",
     "return null;",
   ]),
@@ -99,22 +99,22 @@ export const EDGE_MUTANTS: readonly Mutant[] = [
   ]),
   never(
     "a second batch overtakes the first",
-    "test/cluster/bad_moments.test.ts",
-    "src/broker/produce/first_batches.ts",
+    "test/cluster/races.test.ts",
+    "src/partitions/produce/first_sequence_guard.ts",
     "this.#open.has(key)",
   ),
-  mutant("a replica is removed without its leader's word", "test/cluster/bad_moments.test.ts", [
-    "src/broker/topics/local_partitions.ts",
+  mutant("a replica is removed without its leader's word", "test/cluster/races.test.ts", [
+    "src/partitions/replica_reconciler.ts",
     "if (this.#files.rowOf(entry, partition)?.isRemoved) return true;",
     "return true;",
   ]),
   never(
     "a leader changes voters by old metadata",
-    "test/cluster/group_driver.test.ts",
-    "src/cluster/group_driver.ts",
+    "test/cluster/raft_driver.test.ts",
+    "src/cluster/raft_driver.ts",
     "this.#options.knowsMembers?.() === false",
   ),
-  mutant("Raft's timers follow the wall clock", "test/cluster/bad_moments.test.ts", [
+  mutant("Raft's timers follow the wall clock", "test/cluster/races.test.ts", [
     "src/cluster/cluster_member.ts",
     "new GroupDriver({ ...options,",
     `new GroupDriver({
@@ -126,14 +126,14 @@ export const EDGE_MUTANTS: readonly Mutant[] = [
     "this.#log.durableOffset) >= target)",
     "this.#log.durableOffset) >= 0)",
   ]),
-  mutant("a suspect keeps values whose tombstones it has lost", "test/cluster/group_driver.test.ts", [
-    "src/cluster/group_driver.ts",
+  mutant("a suspect keeps values whose tombstones it has lost", "test/cluster/raft_driver.test.ts", [
+    "src/cluster/raft_driver.ts",
     "return this.#emptyInEpoch !== epoch &&",
     "return false &&",
   ]),
-  mutant("a sole voter can forget that the voters have grown", "test/cluster/group_driver.test.ts", [
+  mutant("a sole voter can forget that the voters have grown", "test/cluster/raft_driver.test.ts", [
     "src/raft/raft_group.ts",
     "if (log.isStoringVoters === true) return true;",
     "",
-  ], ["src/cluster/group_driver.ts", `if (this.#group.role === "leader") this.#storePendingVoters();`, ""]),
+  ], ["src/cluster/raft_driver.ts", `if (this.#group.role === "leader") this.#storePendingVoters();`, ""]),
 ].map((each) => ({ ...each, name: `edges: ${each.name}` }));

@@ -1,8 +1,8 @@
 /** Bugs that an index of keys can have. */
 import { type Mutant, mutant } from "./mutant.ts";
 
-const INDEX = "src/broker/key_index/partition_index.ts";
-const INDEX_STORE = "src/broker/key_index/key_index_store.ts";
+const INDEX = "src/partitions/key_index/partition_index.ts";
+const INDEX_STORE = "src/partitions/key_index/key_index_store.ts";
 const SCENARIOS = "key_lookup key_lookup_lsm";
 
 export const KEY_INDEX_MUTANTS: readonly Mutant[] = [
@@ -14,7 +14,7 @@ export const KEY_INDEX_MUTANTS: readonly Mutant[] = [
 `,
   ]),
   mutant("a lookup does not wait for the high watermark", SCENARIOS, [
-    "src/broker/key_index/key_lookup.ts",
+    "src/partitions/key_index/key_lookup.ts",
     `    this.#target = replica.visibleHighWatermark;`,
     `    this.#target = 0;`,
   ]),

@@ -8,8 +8,8 @@ import { EDGE_MUTANTS } from "./edge_mutants.ts";
 import { KEY_INDEX_MUTANTS } from "./key_index_mutants.ts";
 import { type Mutant, mutant } from "./mutant.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
-import { TREE_LOG_MUTANTS } from "./tree_log_mutants.ts";
-import { TREE_MUTANTS } from "./tree_mutants.ts";
+import { TREE_LOG_MUTANTS } from "./lsm_log_mutants.ts";
+import { TREE_MUTANTS } from "./lsm_mutants.ts";
 
 const RECOVERY = "src/storage/segments/recover_segments.ts";
 const LOG = "src/storage/partition_log.ts";
@@ -17,16 +17,16 @@ const FILES = "src/storage/segments/segment_storage.ts";
 const READER = "src/storage/segments/segment_reader.ts";
 const REPLICA = "src/cluster/local_replica.ts";
 const STORE = "src/cluster/partition_store.ts";
-const CONTROLLER = "src/broker/topics/topic_controller.ts";
-const REPLICA_FILES = "src/broker/topics/replica_files.ts";
-const LOCAL = "src/broker/topics/local_partitions.ts";
+const CONTROLLER = "src/partitions/controller/topic_controller.ts";
+const REPLICA_FILES = "src/partitions/replica_files.ts";
+const LOCAL = "src/partitions/replica_reconciler.ts";
 const PRODUCERS = "src/storage/producer_states.ts";
-const GROUP = "src/broker/groups/group.ts";
-const KEYED = "src/broker/idempotency/key_machine.ts";
+const GROUP = "src/coordinator/group/classic_group.ts";
+const KEYED = "src/coordinator/idempotency/idempotency_state_machine.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   mutant("ack before fsync", "produce", [
-    "src/cluster/commit_rule.ts",
+    "src/cluster/commit_policy.ts",
     `=== "fsync" ? this.#log.durableOffset : this.#log.writtenOffset`,
     `=== "never" ? this.#log.durableOffset : this.#log.writtenOffset`,
   ]),
@@ -98,12 +98,12 @@ export const MUTANTS: readonly Mutant[] = [
     ``,
   ]),
   mutant("epoch checkpoint not synced", "truncate topic_create", [
-    "src/storage/small_file.ts",
+    "src/storage/file_io.ts",
     `    await file.sync();\n`,
     ``,
   ]),
   mutant("renamed file without a directory fsync", "truncate topic_create", [
-    "src/storage/small_file.ts",
+    "src/storage/file_io.ts",
     `  await disk.syncDirectory(directory);\n`,
     ``,
   ]),
@@ -192,7 +192,7 @@ export const MUTANTS: readonly Mutant[] = [
     ``,
   ]),
   mutant("snapshot trims the metadata log before it is durable", "metadata_snapshot", [
-    "src/cluster/metadata_log.ts",
+    "src/metadata/metadata_log.ts",
     `    const parts = partsOf(records);`,
     `    await this.#partition.trimBefore(from);
     const parts = partsOf(records);`,
@@ -276,7 +276,7 @@ export const MUTANTS: readonly Mutant[] = [
 `,
   ]),
   mutant("an assignment is told before it is stored", "offset_commits", [
-    "src/broker/groups/group_machine.ts",
+    "src/coordinator/group/group_state_machine.ts",
     `    const acknowledged = this.#log.append(records);`,
     `    let acknowledged = this.#log.append(records);
     acknowledged.catch(() => {});

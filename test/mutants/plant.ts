@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { BUN, ROOT } from "../../tools/paths.mjs";
-import { HANG_MS_MAX } from "../hang_limit.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import type { Mutant } from "./mutant.ts";
 
 const HARNESS = ["test/crash", "test/storage/log_fixture.ts", "test/manual_clock.ts"];

@@ -2,7 +2,7 @@
 import { RAFT_MUTANTS } from "../raft/mutants.ts";
 import { type Mutant, mutant } from "./mutant.ts";
 
-const DRIVER = "src/cluster/group_driver.ts";
+const DRIVER = "src/cluster/raft_driver.ts";
 const REPLICA = "src/cluster/local_replica.ts";
 const GROUP = "src/raft/raft_group.ts";
 
@@ -57,11 +57,11 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     "for (const batch of batches) this.#append(batch);\nthis.producers.restore([], 0);",
   ]),
   mutant("a replica is removed while its partition moves", "cluster-moves", [
-    "src/broker/topics/local_partitions.ts",
+    "src/partitions/replica_reconciler.ts",
     `if (row.isRemoved) return "remove";`,
     `if (row.isRemoved || !isWanted) return "remove";`,
   ], [
-    "src/broker/topics/local_partitions.ts",
+    "src/partitions/replica_reconciler.ts",
     "if (this.#files.rowOf(entry, partition)?.isRemoved) return true;",
     "return true;",
   ]),
@@ -71,12 +71,12 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     "",
   ]),
   mutant("access: an open connection keeps its first rules", "cluster-access", [
-    "src/broker/access/gate.ts",
+    "src/broker/authenticator.ts",
     "version !== access.rulesVersion",
     "false",
   ]),
   mutant("a call that was passed on is passed on again", "cluster-moves", [
-    "src/broker/routing/node_calls.ts",
+    "src/broker/forwarding/forwarder.ts",
     "return perform(service, method, args as never);",
     `return begin(() => perform(service, method, args as never)).result
       .catch(() => this.call(this.node % 3 + 1, method, args, 100).result);`,

@@ -6,9 +6,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
-import { connectNative, type NativeClient } from "../../src/client/native_client.ts";
+import { connectNative, type NativeClient } from "../../src/client/native/native_client.ts";
 import { currentPlatform } from "../adapters/current.ts";
-import { HANG_MS_MAX } from "../hang_limit.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import {
   ended,
   type Ending,

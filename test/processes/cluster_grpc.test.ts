@@ -2,7 +2,7 @@
 import { deepEqual, equal, rejects } from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { connectNative } from "../../src/client/native_client.ts";
+import { connectNative } from "../../src/client/native/native_client.ts";
 import { adminPasswords, makeSecret } from "../../src/sasl/secret_file.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";

@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { currentPlatform } from "../adapters/current.ts";
 import { freeClusterPorts } from "../cluster/free_ports.ts";
-import { HANG_MS_MAX } from "../hang_limit.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import { type BrokerOptions, BrokerProcess } from "./broker_process.ts";
 import { PeerProxies } from "./peer_proxies.ts";
 import type { ProgramKind } from "./sentinel_command.ts";

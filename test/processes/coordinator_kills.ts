@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
 import kafkajs from "kafkajs";
-import { OFFSETS_TOPIC } from "../../src/broker/coordinator/internal_topics.ts";
-import { partitionOfKey } from "../../src/broker/coordinator/partition_of_key.ts";
+import { OFFSETS_TOPIC } from "../../src/metadata/internal_topics.ts";
+import { partitionOfKey } from "../../src/coordinator/runtime/partition_of_key.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { ClusterProcesses, type NodeProcess } from "./cluster_processes.ts";
 import { ownKind } from "./sentinel_command.ts";

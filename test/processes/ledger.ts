@@ -1,6 +1,6 @@
 /** What producers were told, and whether the log agrees after whatever happened to the broker. */
 import assert from "node:assert/strict";
-import type { NativeClient } from "../../src/client/native_client.ts";
+import type { NativeClient } from "../../src/client/native/native_client.ts";
 import type { StoredRecord } from "../../src/records/record.ts";
 
 const FETCH_RECORDS = 10_000;

@@ -6,7 +6,7 @@ import process from "node:process";
 import { BINARY, BUN, DENO, ROOT } from "../../tools/paths.mjs";
 import { DENO_PERMISSIONS } from "../../tools/start.mjs";
 import { currentRuntime, type Runtime } from "../adapters/current.ts";
-import { HANG_MS_MAX } from "../hang_limit.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 
 export type ProgramKind = Runtime | "binary";
 

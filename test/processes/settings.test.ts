@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { RawClient } from "../conformance/raw_client.ts";
-import { HANG_MS_MAX } from "../hang_limit.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import { deepTest } from "../test_size.ts";
 import { addressOf, startBroker } from "./broker_process.ts";
 import { sentinel } from "./sentinel_command.ts";

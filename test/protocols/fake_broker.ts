@@ -2,16 +2,16 @@
 import { LIMITS } from "../../src/base/limits.ts";
 import type { Epoch, Offset, PartitionId, TimestampMs } from "../../src/base/ids.ts";
 import { SentinelError } from "../../src/base/errors.ts";
-import { NO_ACCESS } from "../broker/no_access.ts";
-import { NO_GROUPS } from "../broker/no_groups.ts";
-import type { GroupsApi } from "../../src/broker/groups/groups_api.ts";
-import type { PlacementApi } from "../../src/broker/placement/placement_api.ts";
+import { NO_ACCESS } from "../broker/stub_security.ts";
+import { NO_GROUPS } from "../broker/stub_groups.ts";
+import type { GroupsApi } from "../../src/coordinator/group/groups_api.ts";
+import type { PlacementApi } from "../../src/metadata/cluster_status.ts";
 import type { BrokerApi, KeyedOutcome, ProduceOutcome, RoutedRecord } from "../../src/broker/broker_api.ts";
-import type { KeyIndexProgress, KeyLookup, KeyLookupRequest, KeysApi } from "../../src/broker/key_index/keys_api.ts";
-import { describeTopicConfig } from "../../src/broker/topics/describe_config.ts";
-import { wholeTopic } from "../../src/broker/topics/whole_topic.ts";
-import { LatencyHistogram, StepTimes } from "../../src/broker/counters.ts";
-import { noCounts } from "../../src/broker/counters.ts";
+import type { KeyIndexProgress, KeyLookup, KeyLookupRequest, KeysApi } from "../../src/partitions/key_index/types.ts";
+import { describeTopicConfig } from "../../src/metadata/describe_config.ts";
+import { wholeTopic } from "../../src/partitions/whole_topic.ts";
+import { LatencyHistogram, StepTimes } from "../../src/partitions/counters.ts";
+import { noCounts } from "../../src/partitions/counters.ts";
 import type {
   BrokerCounters,
   ClusterDescription,
@@ -33,7 +33,7 @@ import type {
   TopicDescription,
   TopicPlan,
   WholeTopic,
-} from "../../src/broker/types.ts";
+} from "../../src/partitions/types.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
 

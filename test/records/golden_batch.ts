@@ -1,5 +1,5 @@
 import { crc32c } from "../../src/bytes/crc32c.ts";
-import { decodeHex } from "../../src/bytes/hex.ts";
+import { decodeHex } from "../bytes/hex.ts";
 
 /** The records of `goldenBatchBytes`, as a producer gives them. */
 export const GOLDEN_RECORDS = [

@@ -1,6 +1,6 @@
 import { deepEqual, equal, match, ok, throws } from "node:assert/strict";
 import { test } from "node:test";
-import { decodeHex } from "../../src/bytes/hex.ts";
+import { decodeHex } from "../bytes/hex.ts";
 import { array, bytes, int16, int32, int64, records, string, struct, uint32, uuid } from "../../src/schema/field.ts";
 import { isSchemaFault, MessageSchema } from "../../src/schema/message_schema.ts";
 import { SchemaReader } from "../../src/schema/schema_reader.ts";

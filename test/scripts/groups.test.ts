@@ -1,13 +1,13 @@
 import { ERRORS } from "../../src/base/errors.ts";
 import type { ErrorCode } from "../../src/base/errors.ts";
-import type { GroupAnswer, TopicPartition } from "../../src/broker/groups/group_types.ts";
+import type { GroupAnswer, TopicPartition } from "../../src/coordinator/group/types.ts";
 import {
   formatAnswer,
   formatAssignment,
   formatRecord,
   GROUP_SETTINGS,
   GroupDriver,
-} from "../broker/groups/group_driver.ts";
+} from "../coordinator/group/group_harness.ts";
 import { runScripts } from "./run_scripts.ts";
 
 interface Named {

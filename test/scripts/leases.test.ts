@@ -1,8 +1,8 @@
 import { ERRORS } from "../../src/base/errors.ts";
 import type { ErrorCode } from "../../src/base/errors.ts";
-import type { LeaseChange, LeaseMode } from "../../src/broker/leases/lease_types.ts";
-import { formatRecord } from "../broker/groups/group_driver.ts";
-import { LeaseDriver, PLACE, type ToldLease } from "../broker/leases/lease_driver.ts";
+import type { LeaseChange, LeaseMode } from "../../src/coordinator/group/lease/types.ts";
+import { formatRecord } from "../coordinator/group/group_harness.ts";
+import { LeaseDriver, PLACE, type ToldLease } from "../coordinator/group/lease/lease_harness.ts";
 import { runScripts } from "./run_scripts.ts";
 
 /**

@@ -7,7 +7,7 @@ import process from "node:process";
 import type { Settings } from "../../src/base/settings.ts";
 import type { Disk } from "../../src/platform/disk.ts";
 import type { Platform } from "../../src/platform/platform.ts";
-import { joinCluster } from "../../src/server/peers/formation.ts";
+import { joinCluster } from "../../src/server/peers/bootstrap.ts";
 import { type Server, type ServerHooks, startServer } from "../../src/server/server.ts";
 import { startTestBroker as startWith } from "../../src/server/test_broker.ts";
 import type { TestBroker, TestBrokerOptions } from "../../src/server/test_broker_interface.ts";

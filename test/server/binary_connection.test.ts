@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
 import { encodeFrame, readFrame } from "../../src/protocols/native/wire/frame.ts";
 import { BinaryConnection, type ConnectionLimits, type ProtocolSession } from "../../src/server/binary_connection.ts";
-import { ByteBudget } from "../../src/server/byte_budget.ts";
+import { ByteBudget } from "../../src/server/memory_budget.ts";
 import { BinaryListener } from "../../src/server/binary_listener.ts";
 import type { Connection, Network } from "../../src/platform/network.ts";
 import { FakeConnection, ManualClock, turns } from "./fake_connection.ts";

@@ -6,7 +6,7 @@ import { settingsWith } from "../../src/base/settings.ts";
 import type { Disk } from "../../src/platform/disk.ts";
 import type { Tls } from "../../src/platform/tls.ts";
 import { CertificateFiles } from "../../src/server/certificate_files.ts";
-import { assertTlsIsWhole, plainTextWarning } from "../../src/server/listen_rules.ts";
+import { assertTlsIsWhole, plainTextWarning } from "../../src/server/listener_validation.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { certificateText } from "../certificates/certificates.ts";
 import { ManualClock } from "../manual_clock.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { currentRuntime } from "../adapters/current.ts";
-import { HANG_MS_MAX } from "../hang_limit.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 
 const TIMERS = [
   "setTimeout",

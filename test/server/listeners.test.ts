@@ -5,7 +5,7 @@ import { memoryDisk } from "../../adapters/memory/disk.ts";
 import type { Address } from "../../src/base/address.ts";
 import { LIMITS } from "../../src/base/limits.ts";
 import { SETTINGS } from "../../src/base/settings.ts";
-import { connectNative } from "../../src/client/native_client.ts";
+import { connectNative } from "../../src/client/native/native_client.ts";
 import { describeClusterApi } from "../../src/protocols/kafka/wire/messages/describe_cluster.ts";
 import { findCoordinatorApi } from "../../src/protocols/kafka/wire/messages/find_coordinator.ts";
 import { metadataApi } from "../../src/protocols/kafka/wire/messages/metadata.ts";
@@ -15,7 +15,7 @@ import { startServer } from "../../src/server/server.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { certificateText, clientTls } from "../certificates/certificates.ts";
 import { freeClusterPorts } from "../cluster/free_ports.ts";
-import { HANG_MS_MAX } from "../hang_limit.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
 import { deepTest } from "../test_size.ts";
 import { KafkaConnection } from "./kafka_connection.ts";
 

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { PlatformError } from "../../src/base/errors.ts";
 import { settingsWith } from "../../src/base/settings.ts";
 import type { BrokerApi } from "../../src/broker/broker_api.ts";
-import type { Outbound, PutAnswer } from "../../src/platform/outbound.ts";
+import type { Outbound, PutAnswer } from "../../src/platform/outbound_http.ts";
 import { MetadataPush } from "../../src/server/metadata_push.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { ManualClock } from "../manual_clock.ts";

@@ -1,7 +1,12 @@
 import { deepEqual, equal, ok, rejects, throws } from "node:assert/strict";
 import { test } from "node:test";
 import { memoryDisk } from "../../adapters/memory/disk.ts";
-import { assertMayAdvertise, assertMayListen, isLoopbackHost, isWildcardHost } from "../../src/server/listen_rules.ts";
+import {
+  assertMayAdvertise,
+  assertMayListen,
+  isLoopbackHost,
+  isWildcardHost,
+} from "../../src/server/listener_validation.ts";
 import { startServer } from "../../src/server/server.ts";
 import type { StartStep } from "../../src/server/server.ts";
 import { settingsWith } from "../../src/base/settings.ts";

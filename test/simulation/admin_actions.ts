@@ -1,7 +1,7 @@
 /** Making, deleting and changing topics. Nothing else uses the name meanwhile, so that what is known of it stays known. */
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
-import type { NativeClient } from "../../src/client/native_client.ts";
-import type { Durability } from "../../src/cluster/commit_rule.ts";
+import type { NativeClient } from "../../src/client/native/native_client.ts";
+import type { Durability } from "../../src/cluster/commit_policy.ts";
 import type { ClientActor } from "./client_actor.ts";
 import { isRefusal } from "./client_actor.ts";
 import { TopicModel } from "./model.ts";

@@ -1,6 +1,6 @@
 /** The broker's process: it starts, dies, loses its power and starts again, over what its disk holds. */
-import { TREE_DIRECTORY } from "../../src/cluster/node_tree.ts";
-import { ScheduledPace } from "../../adapters/simulation/scheduled_pace.ts";
+import { TREE_DIRECTORY } from "../../src/cluster/shared_lsm_store.ts";
+import { ScheduledPace } from "../../adapters/simulation/disk_latency.ts";
 import { afterPowerLoss, pendingSequences } from "../../adapters/simulation/power_loss.ts";
 import type { PowerLoss } from "../../adapters/simulation/power_loss.ts";
 import { startProcess } from "../../adapters/simulation/platform.ts";
@@ -8,8 +8,8 @@ import type { SimulatedProcess } from "../../adapters/simulation/platform.ts";
 import type { SentinelError } from "../../src/base/errors.ts";
 import { settingsWith } from "../../src/base/settings.ts";
 import { Broker } from "../../src/broker/broker.ts";
-import { OFFSETS_TOPIC } from "../../src/broker/coordinator/internal_topics.ts";
-import type { OpenReport } from "../../src/broker/topics/topics.ts";
+import { OFFSETS_TOPIC } from "../../src/metadata/internal_topics.ts";
+import type { OpenReport } from "../../src/partitions/topic_registry.ts";
 import { HandlerRegistry } from "../../src/protocols/kafka/handler_registry.ts";
 import { KAFKA_HANDLERS } from "../../src/protocols/kafka/handlers.ts";
 import { KafkaSession } from "../../src/protocols/kafka/kafka_session.ts";

@@ -1,11 +1,11 @@
 /** A client of the simulated world: it decides online what to do next, and tells the checkers what it sees. */
-import { TREE_DIRECTORY } from "../../src/cluster/node_tree.ts";
+import { TREE_DIRECTORY } from "../../src/cluster/shared_lsm_store.ts";
 import { SimulatedClock } from "../../adapters/simulation/clock.ts";
 import type { SimulatedHost } from "../../adapters/simulation/network.ts";
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { SentinelError } from "../../src/base/errors.ts";
-import { connectNative } from "../../src/client/native_client.ts";
-import type { NativeClient } from "../../src/client/native_client.ts";
+import { connectNative } from "../../src/client/native/native_client.ts";
+import type { NativeClient } from "../../src/client/native/native_client.ts";
 import { administer } from "./admin_actions.ts";
 import { appendIfMatch, trim } from "./broker_actions.ts";
 import { BROKER_ADDRESS } from "./broker_node.ts";

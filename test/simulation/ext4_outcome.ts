@@ -1,5 +1,5 @@
 /** Whether what a real file system kept after a power loss is something that the simulated disk could have kept, too. */
-import { Content } from "../../adapters/simulation/disk_content.ts";
+import { Content } from "../../adapters/simulation/file_content.ts";
 import { applyEntry, applyFileChange } from "../../adapters/simulation/volume.ts";
 import type { DirectoryNode, FileNode, TreeNode, Volume } from "../../adapters/simulation/volume.ts";
 

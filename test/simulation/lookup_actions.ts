@@ -1,8 +1,8 @@
 /** Looking for a key's newest record, over a client's connection. */
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { SentinelError } from "../../src/base/errors.ts";
-import { encodeHex } from "../../src/bytes/hex.ts";
-import type { NativeClient } from "../../src/client/native_client.ts";
+import { encodeHex } from "../bytes/hex.ts";
+import type { NativeClient } from "../../src/client/native/native_client.ts";
 import { newestAcknowledged } from "./checkers/newest_of_key.ts";
 import type { ClientActor } from "./client_actor.ts";
 import { type PartitionModel, TABLE_KEYS } from "./model.ts";

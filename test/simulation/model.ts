@@ -2,8 +2,8 @@
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
 import { concatBytes } from "../../src/bytes/concat.ts";
 import { crc32c } from "../../src/bytes/crc32c.ts";
-import { encodeHex } from "../../src/bytes/hex.ts";
-import type { Durability } from "../../src/cluster/commit_rule.ts";
+import { encodeHex } from "../bytes/hex.ts";
+import type { Durability } from "../../src/cluster/commit_policy.ts";
 import type { RecordInput } from "../../src/records/record.ts";
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 

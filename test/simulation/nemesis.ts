@@ -3,7 +3,7 @@ import type { DiskFault } from "../../adapters/simulation/disk_faults.ts";
 import type { PowerLoss } from "../../adapters/simulation/power_loss.ts";
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { BROKER_ADDRESS } from "./broker_node.ts";
-import { damageIndex, damageLog, rememberSector, restoreSector } from "./damage.ts";
+import { damageIndex, damageLog, rememberSector, restoreSector } from "./corruption.ts";
 import { recoverTwice } from "./double_recovery.ts";
 import { FAULT_NAMES } from "./swarm.ts";
 import type { FaultName } from "./swarm.ts";

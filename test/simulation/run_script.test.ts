@@ -7,7 +7,7 @@ import { Scheduler } from "../../adapters/simulation/scheduler.ts";
 import { Volume } from "../../adapters/simulation/volume.ts";
 import { ProducerStates } from "../../src/storage/producer_states.ts";
 import { LogScrubber } from "../../src/storage/segments/log_scrubber.ts";
-import type { Damage } from "../../src/storage/scrubbing.ts";
+import type { Damage } from "../../src/storage/scrub.ts";
 import { deepTest } from "../test_size.ts";
 import { runScript, StrayFailures } from "./run_script.ts";
 import { parseScript, scriptOf } from "./script.ts";

@@ -4,8 +4,8 @@
  */
 import type { SentinelError } from "../../src/base/errors.ts";
 import type { Broker } from "../../src/broker/broker.ts";
-import { TREE_DIRECTORY } from "../../src/cluster/node_tree.ts";
-import { OFFSETS_TOPIC } from "../../src/broker/coordinator/internal_topics.ts";
+import { TREE_DIRECTORY } from "../../src/cluster/shared_lsm_store.ts";
+import { OFFSETS_TOPIC } from "../../src/metadata/internal_topics.ts";
 import type { World } from "./world.ts";
 
 /** Passes until everything that is cold now has been read: one may be under way. */

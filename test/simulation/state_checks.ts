@@ -1,5 +1,5 @@
 /** I24, I26, I46, I47, after every event: what the broker says of itself, looked at from inside. */
-import { checkBytesHeld } from "./checkers/bytes_held.ts";
+import { checkBytesHeld } from "./checkers/memory_limits.ts";
 import type { World } from "./world.ts";
 
 export function checkState(world: World): void {

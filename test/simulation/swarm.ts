@@ -4,9 +4,9 @@
  */
 import type { NetworkTiming } from "../../adapters/simulation/network.ts";
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
-import type { DiskTiming } from "../../adapters/simulation/scheduled_pace.ts";
+import type { DiskTiming } from "../../adapters/simulation/disk_latency.ts";
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
-import type { Durability } from "../../src/cluster/commit_rule.ts";
+import type { Durability } from "../../src/cluster/commit_policy.ts";
 
 export const FAULT_NAMES = [
   "kill",

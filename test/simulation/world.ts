@@ -2,7 +2,7 @@
 import { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { Volume } from "../../adapters/simulation/volume.ts";
 import { BrokerNode } from "./broker_node.ts";
-import { acknowledgedKept } from "./checkers/acknowledged_kept.ts";
+import { acknowledgedKept } from "./checkers/no_acked_loss.ts";
 import { consecutiveReads } from "./checkers/consecutive_reads.ts";
 import { newestOfKey } from "./checkers/newest_of_key.ts";
 import { newestPerKey } from "./checkers/newest_per_key.ts";
@@ -15,7 +15,7 @@ import { GroupModel } from "./group_model.ts";
 import { LeaseModel } from "./lease_model.ts";
 import { Model } from "./model.ts";
 import type { Checker, Observation } from "./observation.ts";
-import { playBroker } from "./play_broker.ts";
+import { playBroker } from "./run_broker.ts";
 import { PROBES, Probes } from "./probes.ts";
 import { ScrubWatch } from "./scrub_watch.ts";
 import type { Script } from "./script.ts";

@@ -1,5 +1,5 @@
 /** The simulated worlds, and which one plays a scenario. */
-import { BUCKET_PROBES, BucketWorld } from "./bucket/bucket_world.ts";
+import { BUCKET_PROBES, BucketWorld } from "./tiered_storage/tiered_storage_world.ts";
 import { CLUSTER_PROBES } from "./cluster/cluster_probes.ts";
 import { CLUSTER_SCENARIOS } from "./cluster/cluster_swarm.ts";
 import { ClusterWorld } from "./cluster/cluster_world.ts";

@@ -13,7 +13,7 @@ import { ManualClock } from "../manual_clock.ts";
 import { FaultyDisk } from "./faulty_disk.ts";
 import { type LogEngine, SEGMENTS, treeEngine } from "./log_engines.ts";
 import { batchOf, DIRECTORY, newLog, readAll, segmentPath, SETTINGS, store } from "./log_fixture.ts";
-import { TREE_DIRECTORY } from "./tree_fixture.ts";
+import { TREE_DIRECTORY } from "./lsm_fixture.ts";
 
 /** A disk as a kill leaves it, `idleMs` after one acknowledged record, and without the last byte of its log. */
 async function diskWithShortTail(engine: LogEngine, directory: string, idleMs: number): Promise<FaultyDisk> {

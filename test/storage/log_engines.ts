@@ -2,11 +2,11 @@
 import type { Clock } from "../../src/platform/clock.ts";
 import type { Disk } from "../../src/platform/disk.ts";
 import type { LogSettings, PartitionLog } from "../../src/storage/partition_log.ts";
-import type { SyncMode } from "../../src/storage/lsm/tree_settings.ts";
+import type { SyncMode } from "../../src/storage/lsm/options.ts";
 import type { RecoveryGuard } from "../../src/storage/recovery_guard.ts";
 import { newLog, openLog, SETTINGS } from "./log_fixture.ts";
-import { openTreeLog } from "./tree/tree_log_fixture.ts";
-import { openTree } from "./tree_fixture.ts";
+import { openTreeLog } from "./lsm_log/lsm_log_fixture.ts";
+import { openTree } from "./lsm_fixture.ts";
 
 export interface OpenEngine {
   readonly log: PartitionLog;

@@ -9,7 +9,7 @@ import type { FaultyDisk } from "./faulty_disk.ts";
 import type { LogEngine } from "./log_engines.ts";
 import { batchOf } from "./log_fixture.ts";
 import { bySize } from "../test_size.ts";
-import { ENGINES, LogLife } from "./log_life.ts";
+import { ENGINES, LogLife } from "./log_lifecycle.ts";
 
 const SMALL = { segmentBytes: 600, indexIntervalBytes: 100 };
 const STEPS = 25;

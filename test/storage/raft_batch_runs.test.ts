@@ -10,7 +10,7 @@ import { SeededRandom } from "../seeded_random.ts";
 import { boundsOf, COMPACTION, keyedBatch, TOOLS, YieldingClock } from "./compaction/compaction_fixture.ts";
 import { FaultyDisk } from "./faulty_disk.ts";
 import { batchOf, newLog, NOW_MS, openLog, readAll, segmentPath, sequencedBatch, store } from "./log_fixture.ts";
-import { ENGINES } from "./log_life.ts";
+import { ENGINES } from "./log_lifecycle.ts";
 
 const ELECTION_MS = NOW_MS + 1_000_000;
 const RETENTION = { retentionMs: 1_000 };

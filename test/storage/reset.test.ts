@@ -7,7 +7,7 @@ import { SeededRandom } from "../seeded_random.ts";
 import type { FaultyDisk } from "./faulty_disk.ts";
 import { type LogEngine, treeEngine } from "./log_engines.ts";
 import { batchOf, sequencedBatch, textOf } from "./log_fixture.ts";
-import { ENGINES, LogLife } from "./log_life.ts";
+import { ENGINES, LogLife } from "./log_lifecycle.ts";
 
 const SMALL = { segmentBytes: 300, indexIntervalBytes: 100 };
 const PRODUCER = {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
-import { Lease } from "../../src/bytes/lease.ts";
+import { Lease } from "../../src/bytes/ref_count.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
 import { SMALL_BATCH_OVERHEAD_BYTES, TailCache, TailCacheBudget } from "../../src/storage/tail_cache.ts";
 import { batchOf } from "./log_fixture.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PlatformError } from "../../src/base/errors.ts";
 import { batchOf, NOW_MS } from "./log_fixture.ts";
-import { ENGINES, LogLife } from "./log_life.ts";
+import { ENGINES, LogLife } from "./log_lifecycle.ts";
 
 for (const engine of ENGINES) {
   const { name } = engine;

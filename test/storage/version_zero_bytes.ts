@@ -1,5 +1,5 @@
 /** The seed's own bytes: three records of a log, and a table of two entries. */
-import { decodeHex } from "../../src/bytes/hex.ts";
+import { decodeHex } from "../bytes/hex.ts";
 
 export const VERSION_ZERO_LOG: Uint8Array = hex(
   "dd56d42a1a000000010000000000000004000000060000006b65793176616c756531" +

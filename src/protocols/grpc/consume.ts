@@ -1,6 +1,6 @@
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
-import type { StartOffset } from "../../broker/types.ts";
+import type { StartOffset } from "../../partitions/types.ts";
 import { grpcMethod } from "./grpc_method.ts";
 import { unknownPartition } from "./produce.ts";
 import { RecordMessages } from "./record_messages.ts";

@@ -1,8 +1,8 @@
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
-import { workWithin } from "../../broker/access/quotas.ts";
-import type { Cancelable } from "../../broker/groups/until_end.ts";
-import type { ReadMemory } from "../../broker/types.ts";
+import { workWithin } from "../../security/quotas.ts";
+import type { Cancelable } from "../../base/until_end.ts";
+import type { ReadMemory } from "../../partitions/types.ts";
 import type { Cancel } from "../../platform/clock.ts";
 import type { HeaderField } from "./http2/hpack.ts";
 import type { Http2Stream, StreamReceiver } from "./http2/http2_stream.ts";

@@ -1,10 +1,10 @@
 /** How a service's methods are written: what they are given, and what they may ask of their call. */
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
-import type { RequestGate } from "../../broker/access/gate.ts";
-import type { ReadMemory } from "../../broker/types.ts";
-import type { Cancelable } from "../../broker/groups/until_end.ts";
-import type { RequestTimes } from "../../broker/request_times.ts";
+import type { RequestGate } from "../../broker/authenticator.ts";
+import type { ReadMemory } from "../../partitions/types.ts";
+import type { Cancelable } from "../../base/until_end.ts";
+import type { RequestTimes } from "../../metrics/request_latencies.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
 import type { FieldTable, Message, MessageInput, MessageType } from "./protobuf/message_type.ts";

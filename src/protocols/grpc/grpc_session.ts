@@ -1,6 +1,6 @@
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
-import type { ReadMemory } from "../../broker/types.ts";
+import type { ReadMemory } from "../../partitions/types.ts";
 import { type CallHost, GrpcCall } from "./grpc_call.ts";
 import { type GrpcServices, isOpenPath } from "./grpc_method.ts";
 import { OtherRequest } from "./other_request.ts";

@@ -4,8 +4,8 @@ import { type Offset, type PartitionId, partitionName } from "../../base/ids.ts"
 import { LIMITS } from "../../base/limits.ts";
 import { ByteReader } from "../../bytes/byte_reader.ts";
 import { ByteWriter } from "../../bytes/byte_writer.ts";
-import { isWithheld } from "../../broker/fetch/fetching.ts";
-import type { FetchedPartition, FetchRequest, StartOffset } from "../../broker/types.ts";
+import { isWithheld } from "../../partitions/fetch/fetch_service.ts";
+import type { FetchedPartition, FetchRequest, StartOffset } from "../../partitions/types.ts";
 import { openBatch } from "../../records/compressed_batch.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { RecordCursor } from "../../records/record_cursor.ts";

@@ -1,7 +1,7 @@
 /** What a caller may do, for clients that ask, as Kafka's bits. */
 import { CLUSTER, type Operation, type Resource } from "../../base/acl_rule.ts";
 import type { BrokerApi } from "../../broker/broker_api.ts";
-import { operationBits } from "./acl_numbers.ts";
+import { operationBits } from "./acl_codes.ts";
 
 /** The client did not ask. */
 export const OPERATIONS_OMITTED = -2_147_483_648;

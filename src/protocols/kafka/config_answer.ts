@@ -1,5 +1,5 @@
 /** Settings as Kafka's messages tell them: its numbers for where a value comes from and what type it has. */
-import type { ConfigEntry, ConfigSource, ConfigType } from "../../broker/topics/config_entry.ts";
+import type { ConfigEntry, ConfigSource, ConfigType } from "../../metadata/config_entry.ts";
 
 /** Kafka's ConfigResource.Type. */
 export const RESOURCE_TYPES = { topic: 2, broker: 4, brokerLogger: 8, clientMetrics: 16, group: 32 } as const;

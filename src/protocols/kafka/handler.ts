@@ -2,15 +2,15 @@
 import type { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { QuotaKey } from "../../base/quota.ts";
-import type { Lease } from "../../bytes/lease.ts";
-import type { SignIn } from "../../broker/access/sign_in.ts";
+import type { Lease } from "../../bytes/ref_count.ts";
+import type { SignIn } from "../../broker/sasl_session.ts";
 import type { BrokerApi } from "../../broker/broker_api.ts";
-import type { RequestTimes } from "../../broker/request_times.ts";
-import type { ReadMemory } from "../../broker/types.ts";
+import type { RequestTimes } from "../../metrics/request_latencies.ts";
+import type { ReadMemory } from "../../partitions/types.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { AnySchema, MessageInput, MessageValue } from "../../schema/message_schema.ts";
 import type { VersionRange } from "../../schema/versions.ts";
-import type { ErrorAnswer } from "./error_answer.ts";
+import type { ErrorAnswer } from "./errors.ts";
 import type { FetchSessions } from "./fetch_sessions.ts";
 import type { KafkaApi } from "./wire/api.ts";
 

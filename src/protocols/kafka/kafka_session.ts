@@ -1,11 +1,11 @@
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { QuotaKey } from "../../base/quota.ts";
-import { ClientView } from "../../broker/access/client_view.ts";
-import type { Allowance } from "../../broker/access/quotas.ts";
-import type { Lease } from "../../bytes/lease.ts";
+import { ClientView } from "../../broker/client_view.ts";
+import type { Allowance } from "../../security/quotas.ts";
+import type { Lease } from "../../bytes/ref_count.ts";
 import { isSchemaFault } from "../../schema/message_schema.ts";
-import { answerThrown } from "./error_answer.ts";
+import { answerThrown } from "./errors.ts";
 import {
   type Cancelable,
   CloseConnection,
@@ -21,7 +21,7 @@ import { saslAuthenticateApi } from "./wire/messages/sasl_authenticate.ts";
 import { saslHandshakeApi } from "./wire/messages/sasl_handshake.ts";
 import { encodeResponse } from "./wire/encode_response.ts";
 import { KAFKA_ERRORS } from "./wire/error_codes.ts";
-import { readRequest, readRequestKey, type RequestKey } from "./wire/request_head.ts";
+import { readRequest, readRequestKey, type RequestKey } from "./wire/codec.ts";
 
 type Reply = readonly Uint8Array[] | null;
 

@@ -5,7 +5,7 @@
 import type { PartitionId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { RequestContext } from "./handler.ts";
-import { reachableNodes } from "./reachable_nodes.ts";
+import { reachableNodes } from "./endpoints.ts";
 
 interface CurrentLeader {
   readonly leaderId: number;

@@ -1,9 +1,9 @@
 import { SentinelError } from "../../base/errors.ts";
-import type { PartitionDescription } from "../../broker/types.ts";
+import type { PartitionDescription } from "../../partitions/types.ts";
 import type { HandlerContext } from "./handler_context.ts";
 import { PROTOCOL_VERSIONS } from "./wire/message_types.ts";
 import { type Payload, readPayload } from "./wire/payload.ts";
-import { balanceRequest, clusterStatusRequest, removeNodeRequest } from "./wire/placement_messages.ts";
+import { balanceRequest, clusterStatusRequest, removeNodeRequest } from "./wire/cluster_messages.ts";
 import {
   HELLO_LIMITS,
   type HelloReplyForm,

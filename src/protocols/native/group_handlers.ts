@@ -9,10 +9,10 @@ import {
   readSubscription,
   writeAssignment,
   writeSubscription,
-} from "../../broker/groups/consumer_protocol.ts";
-import { joinFailure, syncFailure } from "../../broker/groups/group_types.ts";
-import { assertNoGroupError, groupError } from "../../broker/groups/group_types.ts";
-import { untilEnd } from "../../broker/groups/until_end.ts";
+} from "../../coordinator/group/consumer_protocol.ts";
+import { joinFailure, syncFailure } from "../../coordinator/group/types.ts";
+import { assertNoGroupError, groupError } from "../../coordinator/group/types.ts";
+import { untilEnd } from "../../base/until_end.ts";
 import type { HandlerContext } from "./handler_context.ts";
 import {
   type CommitOffsetsReply,

@@ -1,13 +1,13 @@
 /** What the handlers of native frames work with. */
 import type { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
-import type { SignIn } from "../../broker/access/sign_in.ts";
+import type { SignIn } from "../../broker/sasl_session.ts";
 import type { BrokerApi } from "../../broker/broker_api.ts";
-import type { WaitKeeper } from "../../broker/groups/until_end.ts";
+import type { WaitKeeper } from "../../base/until_end.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
-import type { RequestTimes } from "../../broker/request_times.ts";
-import type { ReadMemory } from "../../broker/types.ts";
+import type { RequestTimes } from "../../metrics/request_latencies.ts";
+import type { ReadMemory } from "../../partitions/types.ts";
 import type { ReplyBudget } from "./reply_budget.ts";
 
 export interface NativeSessionOptions {

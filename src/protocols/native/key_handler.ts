@@ -1,5 +1,5 @@
-import type { Cancelable } from "../../broker/groups/until_end.ts";
-import { recordToCbor } from "../../records/record_form.ts";
+import type { Cancelable } from "../../base/until_end.ts";
+import { recordToCbor } from "../../records/record_encoding.ts";
 import type { HandlerContext } from "./handler_context.ts";
 import { type Payload, readPayload } from "./wire/payload.ts";
 import { getByKeyRequest } from "./wire/requests.ts";

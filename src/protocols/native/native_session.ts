@@ -1,11 +1,11 @@
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import type { ErrorCode } from "../../base/errors.ts";
-import type { Lease } from "../../bytes/lease.ts";
+import type { Lease } from "../../bytes/ref_count.ts";
 import { unreachable } from "../../base/assert.ts";
 import { LIMITS } from "../../base/limits.ts";
-import { ClientView } from "../../broker/access/client_view.ts";
-import { workWithin } from "../../broker/access/quotas.ts";
-import type { Cancelable } from "../../broker/groups/until_end.ts";
+import { ClientView } from "../../broker/client_view.ts";
+import { workWithin } from "../../security/quotas.ts";
+import type { Cancelable } from "../../base/until_end.ts";
 import {
   handleAlterQuotas,
   handleAuthenticate,
@@ -19,7 +19,7 @@ import {
   handleRemoveUser,
   handleRevokeToken,
   handleSetPasswords,
-} from "./access_handlers.ts";
+} from "./security_handlers.ts";
 import type { HandlerContext, NativeSessionOptions } from "./handler_context.ts";
 import { encodeErrorReply } from "./error_reply.ts";
 import { handleFetch } from "./fetch_handler.ts";

@@ -1,10 +1,10 @@
 import { LIMITS } from "../../base/limits.ts";
 import type { BufferPool } from "../../bytes/buffer_pool.ts";
-import { Lease } from "../../bytes/lease.ts";
+import { Lease } from "../../bytes/ref_count.ts";
 import type { Connection } from "../../platform/network.ts";
 import { encodeFrameHead, type Frame, readFrame } from "../../protocols/native/wire/frame.ts";
 import { FrameDecoder, isFrameFault } from "../../protocols/native/wire/frame_decoder.ts";
-import type { RunningTime } from "./running_time.ts";
+import type { RunningTime } from "./pause_aware_clock.ts";
 
 /**
  * Frames in both directions of a connection between nodes. The other side is a stranger until `trust`: it may send little.

@@ -9,7 +9,7 @@ import { clusterSecrets } from "../../sasl/secret_file.ts";
 import type { Frame } from "../../protocols/native/wire/frame.ts";
 import { readSecretFile } from "../read_secret_file.ts";
 import { FrameStream } from "./frame_stream.ts";
-import type { RunningTime } from "./running_time.ts";
+import type { RunningTime } from "./pause_aware_clock.ts";
 
 /** How nodes connect: encrypted by the cluster's secret, or plainly where all of them are on this machine. */
 export interface PeerNetwork {

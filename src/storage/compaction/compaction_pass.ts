@@ -33,7 +33,7 @@ import { groupSegments } from "./compaction_plan.ts";
 import type { CompactionPlan } from "./compaction_plan.ts";
 import { filterBatch, openRecords, unreadable, withoutRecords } from "./filter_batch.ts";
 import type { BatchFilter, OpenedRecords } from "./filter_batch.ts";
-import { KeyMap } from "./key_map.ts";
+import { KeyMap } from "./offset_map.ts";
 
 /** A horizon lies so far away at most: as a number it and every delta from it are exact. */
 const DELETE_HORIZON_MS_MAX = 2 ** 52;

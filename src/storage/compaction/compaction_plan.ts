@@ -6,7 +6,7 @@ import type { Offset } from "../../base/ids.ts";
 import type { CompactionBounds, CompactionNeed, CompactionSettings } from "../log_compaction.ts";
 import type { LogSettings } from "../partition_log.ts";
 import type { CompactableLog, CompactableSegment, SegmentTimes } from "./compactable_log.ts";
-import { RELATIVE_OFFSET_MAX } from "../must_roll.ts";
+import { RELATIVE_OFFSET_MAX } from "../roll_policy.ts";
 
 export interface CompactionPlan<Kind extends CompactableSegment> {
   /** Compacted up to this offset. */

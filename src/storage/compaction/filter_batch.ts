@@ -8,7 +8,7 @@ import { emptyBatch, rebuiltBatch, RecordCopier } from "../../records/rebuild_ba
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { RecordCursor } from "../../records/record_cursor.ts";
 import type { CompactionPace } from "./log_compactor.ts";
-import type { KeyMap } from "./key_map.ts";
+import type { KeyMap } from "./offset_map.ts";
 
 export interface BatchFilter {
   readonly keys: KeyMap;

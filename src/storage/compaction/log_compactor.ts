@@ -10,7 +10,7 @@ import type {
   CompactionTools,
   LogCompaction,
 } from "../log_compaction.ts";
-import { notStored } from "../write_failures.ts";
+import { notStored } from "../write_errors.ts";
 import type { CompactableLog, CompactableSegment } from "./compactable_log.ts";
 import { CompactionPass } from "./compaction_pass.ts";
 import { type CompactionPlan, planCompaction } from "./compaction_plan.ts";

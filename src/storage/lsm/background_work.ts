@@ -20,13 +20,13 @@ import {
   type CompactionPointers,
   pickCompaction,
 } from "./pick_compaction.ts";
-import { Condition } from "./condition.ts";
+import { Condition } from "../../base/condition.ts";
 import { tableFileName } from "./file_names.ts";
 import type { TableMeta } from "./table_meta.ts";
 import type { TableReader } from "./table_reader.ts";
-import type { TreeState } from "./tree_state.ts";
-import { WorkMeter } from "./work_meter.ts";
-import { writeMemtable } from "./write_memtable.ts";
+import type { TreeState } from "./state.ts";
+import { WorkMeter } from "./throughput_estimator.ts";
+import { writeMemtable } from "./flush.ts";
 
 export class BackgroundWork {
   readonly #state: TreeState;

@@ -12,11 +12,11 @@ import type { Cancel } from "../../platform/clock.ts";
 import type { WriteBatch } from "../write_batch.ts";
 import type { BackgroundWork } from "./background_work.ts";
 import { createLog } from "./create_log.ts";
-import { forEachOperation } from "./log_record.ts";
+import { forEachOperation } from "./wal_format.ts";
 import { Memtable } from "./memtable.ts";
-import type { SyncMode } from "./tree_settings.ts";
-import type { TreeState } from "./tree_state.ts";
-import { WritePace } from "./write_pace.ts";
+import type { SyncMode } from "./options.ts";
+import type { TreeState } from "./state.ts";
+import { WritePace } from "./write_throttle.ts";
 
 /** The log's buffer goes to the system when it has so many bytes. */
 const WRITE_AT_BYTES = 64 * 1024;

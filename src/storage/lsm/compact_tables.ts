@@ -7,13 +7,13 @@ import { compareBytes } from "../../bytes/compare_bytes.ts";
 import type { EntryCursor } from "./entry_cursor.ts";
 import type { LiveSnapshots } from "./live_snapshots.ts";
 import type { PlacedTable } from "./manifest_edit.ts";
-import { MergeCursor } from "./merge_cursor.ts";
+import { MergeCursor } from "./cursor.ts";
 import type { Compaction } from "./pick_compaction.ts";
 import { TableCursor } from "./table_cursor.ts";
 import { firstReaching } from "./table_meta.ts";
 import type { TableReader, TableSource } from "./table_reader.ts";
 import { entryBytes, type TablePlace, TableWriter } from "./table_writer.ts";
-import { finishTable } from "./write_memtable.ts";
+import { finishTable } from "./flush.ts";
 
 export interface CompactionParts {
   readonly place: TablePlace;

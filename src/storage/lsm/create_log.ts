@@ -1,7 +1,7 @@
 import type { Disk } from "../../platform/disk.ts";
-import { fileSeed } from "./file_seed.ts";
-import { encodeLogHeader, LOG_HEADER_BYTES } from "./log_record.ts";
-import { LogWriter } from "./log_writer.ts";
+import { fileSeed } from "./checksum_seed.ts";
+import { encodeLogHeader, LOG_HEADER_BYTES } from "./wal_format.ts";
+import { LogWriter } from "./wal_writer.ts";
 
 /**
  * Makes a new log. Durable, its name too, when it resolves; a file that is made only half is taken back, since the next

@@ -49,20 +49,20 @@ import type {
   StoreSnapshot,
   StoreStats,
 } from "../key_value_store.ts";
-import type { Scrubbing } from "../scrubbing.ts";
+import type { Scrubbing } from "../scrub.ts";
 import { checkKey, checkValue, WriteBatch } from "../write_batch.ts";
 import { BackgroundWork } from "./background_work.ts";
 import { CommitQueue } from "./commit_queue.ts";
 import type { EntryCursor } from "./entry_cursor.ts";
-import { recoverTree, type TreeReport } from "./recover_tree.ts";
+import { recoverTree, type TreeReport } from "./recovery.ts";
 import { SkipListCursor } from "./skip_list_cursor.ts";
 import { StoreScan } from "./store_scan.ts";
 import { TableCursor } from "./table_cursor.ts";
 import { firstReaching } from "./table_meta.ts";
 import type { TableReader } from "./table_reader.ts";
-import { checkTreeSettings, DEFAULT_TREE_SETTINGS, type TreeSettings } from "./tree_settings.ts";
-import { type TreeLocation, TreeState } from "./tree_state.ts";
-import { TreeScrubber } from "./tree_scrubber.ts";
+import { checkTreeSettings, DEFAULT_TREE_SETTINGS, type TreeSettings } from "./options.ts";
+import { type TreeLocation, TreeState } from "./state.ts";
+import { TreeScrubber } from "./scrubber.ts";
 import type { Version } from "./version.ts";
 
 export class LsmStore implements KeyValueStore {

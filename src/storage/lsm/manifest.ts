@@ -6,10 +6,10 @@
 import { LIMITS } from "../../base/limits.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { corruption } from "../corruption.ts";
-import { pacedFile, type ScrubPace } from "../scrubbing.ts";
-import { readSmallFile } from "../small_file.ts";
+import { pacedFile, type ScrubPace } from "../scrub.ts";
+import { readSmallFile } from "../file_io.ts";
 import { MANIFEST_FILE, TEMPORARY_SUFFIX } from "./file_names.ts";
-import { fileSeed } from "./file_seed.ts";
+import { fileSeed } from "./checksum_seed.ts";
 import { rewriteRange } from "./rewrite_range.ts";
 import {
   decodeManifestEdit,

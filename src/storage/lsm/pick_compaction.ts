@@ -3,7 +3,7 @@ import { LIMITS } from "../../base/limits.ts";
 import { compareBytes } from "../../bytes/compare_bytes.ts";
 import { isInRange } from "./table_meta.ts";
 import type { TableReader } from "./table_reader.ts";
-import type { TreeSettings } from "./tree_settings.ts";
+import type { TreeSettings } from "./options.ts";
 import type { Version } from "./version.ts";
 
 export interface Compaction {

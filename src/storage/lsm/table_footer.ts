@@ -11,7 +11,7 @@
  */
 import { LIMITS } from "../../base/limits.ts";
 import { crc32Of } from "../../bytes/crc32.ts";
-import { seedAt } from "./file_seed.ts";
+import { seedAt } from "./checksum_seed.ts";
 import { readUint64, writeUint64 } from "./int64_le.ts";
 
 export const TABLE_MAGIC = 0x53535442;

@@ -12,9 +12,9 @@ import { type Block, BLOCK_HEADER_BYTES, decodeBlock, openBlock } from "./block.
 import type { BlockCache, TableBlocks } from "./block_cache.ts";
 import { type BloomFilter, decodeBloomFilter, filterHash } from "./bloom_filter.ts";
 import { tableFileName } from "./file_names.ts";
-import { fileSeed, seedAt } from "./file_seed.ts";
+import { fileSeed, seedAt } from "./checksum_seed.ts";
 import { readUint64 } from "./int64_le.ts";
-import type { TableFiles } from "./table_files.ts";
+import type { TableFiles } from "./table_cache.ts";
 import { decodeTableFooter, FOOTER_END_BYTES, footerBytesOf, type TableFooter } from "./table_footer.ts";
 import type { TableMeta } from "./table_meta.ts";
 

@@ -13,7 +13,7 @@ import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { BLOCK_HEADER_BYTES, BlockBuilder, ENTRY_HEADER_BYTES, sealBlock } from "./block.ts";
 import { encodeBloomFilter, filterHash } from "./bloom_filter.ts";
 import { tableFileName, TEMPORARY_SUFFIX } from "./file_names.ts";
-import { fileSeed, seedAt } from "./file_seed.ts";
+import { fileSeed, seedAt } from "./checksum_seed.ts";
 import { writeUint64 } from "./int64_le.ts";
 import { encodeTableFooter } from "./table_footer.ts";
 import type { TableMeta } from "./table_meta.ts";

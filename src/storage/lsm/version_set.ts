@@ -5,7 +5,7 @@
 import type { Disk } from "../../platform/disk.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { SentinelError } from "../../base/errors.ts";
-import { Mutex } from "../mutex.ts";
+import { Mutex } from "../../base/async.ts";
 import type { Manifest, ManifestState } from "./manifest.ts";
 import type { ManifestEdit, PlacedTable } from "./manifest_edit.ts";
 import { TableReader, type TableSource } from "./table_reader.ts";

@@ -20,8 +20,8 @@ import { crc32c } from "../../bytes/crc32c.ts";
 import { decodeUtf8 } from "../../bytes/utf8.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
-import { readSmallFile, replaceFile } from "../small_file.ts";
-import { isFull } from "../write_failures.ts";
+import { readSmallFile, replaceFile } from "../file_io.ts";
+import { isFull } from "../write_errors.ts";
 
 /** The file and its twin. */
 export const COMPACTION_CHECKPOINT_FILES = ["cleaner-checkpoint", "cleaner-checkpoint.twin"] as const;

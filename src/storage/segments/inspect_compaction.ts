@@ -6,7 +6,7 @@ import {
   decodeCompactionCheckpoint,
 } from "./compaction_checkpoint.ts";
 import type { CompactedSegment } from "./compaction_checkpoint.ts";
-import { readSmallFile } from "../small_file.ts";
+import { readSmallFile } from "../file_io.ts";
 import { parseCompactedFileName, parseSegmentFileName } from "./segment_file_name.ts";
 import { isCompacted } from "./swap_compacted.ts";
 

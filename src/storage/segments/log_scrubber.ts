@@ -6,8 +6,8 @@ import { isPlatformError, PlatformError, SentinelError } from "../../base/errors
 import type { DiskFile } from "../../platform/disk.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { OpenLog } from "../log_storage.ts";
-import { type Damage, pacedFile, type Scrubbing, type ScrubPace, type ScrubUnit } from "../scrubbing.ts";
-import { readSmallFile } from "../small_file.ts";
+import { type Damage, pacedFile, type Scrubbing, type ScrubPace, type ScrubUnit } from "../scrub.ts";
+import { readSmallFile } from "../file_io.ts";
 import { OffsetIndex } from "./offset_index.ts";
 import { type ScrubbedSegment, scrubSegment, type StoredIndexes } from "./scrub_segment.ts";
 import type { Segment } from "./segment.ts";

@@ -9,7 +9,7 @@ import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { ProducerState } from "../producer_states.ts";
-import { readSmallFile, replaceFile } from "../small_file.ts";
+import { readSmallFile, replaceFile } from "../file_io.ts";
 import { corruption } from "../corruption.ts";
 import { decodeProducerSnapshot, encodeProducerSnapshot } from "../producer_snapshot.ts";
 import { parseSnapshotFileName, snapshotFileName } from "./segment_file_name.ts";

@@ -27,7 +27,7 @@ import { ProducerSnapshots } from "./producer_snapshots.ts";
 import type { RecoveryGuard } from "../recovery_guard.ts";
 import { isCleanStopOf, ONE_RUN, RecoveryPointFile } from "../recovery_point.ts";
 import type { RecoveryPoint, Run } from "../recovery_point.ts";
-import { replaceFile } from "../small_file.ts";
+import { replaceFile } from "../file_io.ts";
 import { hasCorruptEpoch } from "../voters_batch.ts";
 import { finishReset } from "./reset_log.ts";
 import { rewriteRange } from "./rewrite_range.ts";

@@ -9,7 +9,7 @@ import { LIMITS } from "../../base/limits.ts";
 import type { Disk } from "../../platform/disk.ts";
 import { corruption } from "../corruption.ts";
 import { decodeLogSnapshot, encodeLogSnapshot, type LogSnapshot } from "../log_snapshot.ts";
-import { readSmallFile, replaceFile } from "../small_file.ts";
+import { readSmallFile, replaceFile } from "../file_io.ts";
 import { COMPACTION_CHECKPOINT_FILES } from "./compaction_checkpoint.ts";
 import { createLog, type LogLocation } from "./recover_segments.ts";
 import { parseCompactedFileName, parseSegmentFileName, parseSnapshotFileName } from "./segment_file_name.ts";

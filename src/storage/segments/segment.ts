@@ -20,7 +20,7 @@ import type { RecordBatch } from "../../records/record_batch.ts";
 import { checkCompacted } from "./check_segment.ts";
 import type { CompactedSegment } from "./compaction_checkpoint.ts";
 import { corruption } from "../corruption.ts";
-import { unlessFull } from "../write_failures.ts";
+import { unlessFull } from "../write_errors.ts";
 import { scanSegment } from "./scan_segment.ts";
 import { segmentFileName } from "./segment_file_name.ts";
 import { SegmentIndexes } from "./segment_indexes.ts";

@@ -8,8 +8,8 @@
  */
 import type { Offset, TimestampMs } from "../../base/ids.ts";
 import type { Disk } from "../../platform/disk.ts";
-import { Mutex } from "../mutex.ts";
-import { readSmallFile, replaceFile } from "../small_file.ts";
+import { Mutex } from "../../base/async.ts";
+import { readSmallFile, replaceFile } from "../file_io.ts";
 import { OFFSET_INDEX_ENTRY_BYTES, OffsetIndex } from "./offset_index.ts";
 import { segmentFileName } from "./segment_file_name.ts";
 import { TIME_INDEX_ENTRY_BYTES, TimeIndex } from "./time_index.ts";

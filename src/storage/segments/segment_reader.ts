@@ -1,7 +1,7 @@
 /** Reading one segment: from an offset to whole batches, through the index, checking all that is returned. */
 import type { Offset, TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
-import { Lease } from "../../bytes/lease.ts";
+import { Lease } from "../../bytes/ref_count.ts";
 import { BATCH_LENGTH_END, isBatchFault, parseRecordBatch } from "../../records/record_batch.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { corruption } from "../corruption.ts";

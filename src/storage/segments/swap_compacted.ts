@@ -22,7 +22,7 @@ import {
   parseSegmentFileName,
   segmentFileName,
 } from "./segment_file_name.ts";
-import { isFull } from "../write_failures.ts";
+import { isFull } from "../write_errors.ts";
 
 /** What a swap tells whoever owns the log. */
 export interface SwapHooks {

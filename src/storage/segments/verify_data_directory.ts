@@ -10,7 +10,7 @@ import type { Offset } from "../../base/ids.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { loadPartitionMetadata, PARTITION_METADATA_FILE } from "../partition_metadata.ts";
-import { readSmallFile } from "../small_file.ts";
+import { readSmallFile } from "../file_io.ts";
 import type { VerifyOptions } from "../verify_finding.ts";
 import { CompactedSummary } from "./compaction_checkpoint.ts";
 import { inspectCompaction } from "./inspect_compaction.ts";

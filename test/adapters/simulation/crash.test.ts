@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SimulatedDisk } from "../../../adapters/simulation/disk.ts";
-import { cutShort, flipBit, misdirectSector, sectorOf } from "../../../adapters/simulation/disk_damage.ts";
+import { cutShort, flipBit, misdirectSector, sectorOf } from "../../../adapters/simulation/disk_corruption.ts";
 import { afterPowerLoss, pendingSequences } from "../../../adapters/simulation/power_loss.ts";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import { Volume } from "../../../adapters/simulation/volume.ts";

@@ -1,7 +1,7 @@
 import { SimulatedDisk } from "../../../adapters/simulation/disk.ts";
 import { immediateMacrotask } from "../../../adapters/simulation/macrotask.ts";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
-import { ScheduledPace } from "../../../adapters/simulation/scheduled_pace.ts";
+import { ScheduledPace } from "../../../adapters/simulation/disk_latency.ts";
 import { runLive, Scheduler } from "../../../adapters/simulation/scheduler.ts";
 import { Volume } from "../../../adapters/simulation/volume.ts";
 import { describeDisk } from "../../conformance/disk.ts";

@@ -4,13 +4,13 @@ import type { Observed } from "../observed.ts";
 import { acknowledgedRecords } from "./acknowledged_records.ts";
 import type { PartitionChecker } from "./checker.ts";
 import { committedOffsets } from "./committed_offsets.ts";
-import { consistentAnswers } from "./consistent_answers.ts";
+import { consistentAnswers } from "./consistent_responses.ts";
 import { denseOffsets } from "./dense_offsets.ts";
 import { logStart } from "./log_start.ts";
 import { noPhantom } from "./no_phantom.ts";
 import { nothingOffline } from "./nothing_offline.ts";
 import { sendOrder } from "./send_order.ts";
-import { stateOf, topicsAsTold } from "./topics_as_told.ts";
+import { stateOf, topicsAsTold } from "./topic_metadata.ts";
 
 const ALWAYS: readonly PartitionChecker[] = [
   acknowledgedRecords,

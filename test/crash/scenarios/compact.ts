@@ -1,7 +1,7 @@
 import { LogScript } from "../log_script.ts";
-import { type LogHost, SEGMENTS_HOST } from "../log_subject.ts";
+import { type LogHost, SEGMENTS_HOST } from "../log_sut.ts";
 import type { Scenario } from "../scenario.ts";
-import { treeLogHost } from "../tree/tree_log_host.ts";
+import { treeLogHost } from "../lsm/lsm_log_host.ts";
 
 const DELETE_RETENTION_MS = 1_000;
 

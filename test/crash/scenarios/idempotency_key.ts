@@ -1,5 +1,5 @@
 import { BrokerScript } from "../broker_script.ts";
-import { KeyedRequest, keyedSubject } from "../keyed_request.ts";
+import { KeyedRequest, keyedSubject } from "../idempotency_key_request.ts";
 import type { Scenario } from "../scenario.ts";
 
 /** Requests with keys over two partitions, in several batches, at once, interrupted by a full disk and a power loss. */

@@ -2,9 +2,9 @@ import { closeBelowTopics, openStorage } from "../../../src/broker/open_storage.
 import { SentinelError } from "../../../src/base/errors.ts";
 import { openDataDirectory } from "../../../src/storage/data_directory.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
-import { changeRecord } from "../../../src/broker/topics/topic_table.ts";
+import { changeRecord } from "../../../src/metadata/topic_table.ts";
 import { BrokerScript } from "../broker_script.ts";
-import { BROKER_SETTINGS } from "../broker_subject.ts";
+import { BROKER_SETTINGS } from "../broker_sut.ts";
 import type { Scenario } from "../scenario.ts";
 
 /** A metadata log that has grown is replaced by a snapshot after the next change; topics change meanwhile. */

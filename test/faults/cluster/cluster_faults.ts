@@ -23,7 +23,7 @@ import {
   STOP,
 } from "./node_faults.ts";
 import type { ProducerCommand } from "./producer_program.ts";
-import { openStage, PARTITIONS, type Stage, type StageOptions } from "./stage.ts";
+import { openStage, PARTITIONS, type Stage, type StageOptions } from "./testbed.ts";
 
 /** Answers from each partition before, during and after a fault. */
 const ANSWERS = 20;

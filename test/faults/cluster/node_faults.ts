@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import type { NativeClient } from "../../../src/client/native_client.ts";
+import type { NativeClient } from "../../../src/client/native/native_client.ts";
 import { KAFKA_ERRORS } from "../../../src/protocols/kafka/wire/error_codes.ts";
 import { electLeadersApi } from "../../../src/protocols/kafka/wire/messages/elect_leaders.ts";
 import { fetchApi } from "../../../src/protocols/kafka/wire/messages/fetch.ts";
@@ -13,7 +13,7 @@ import { ROOT } from "../../../tools/paths.mjs";
 import type { NodeProcess } from "../../processes/cluster_processes.ts";
 import { KafkaConnection } from "../kafka_connection.ts";
 import { STUCK_MS_MAX } from "./recorded_topic.ts";
-import { command, type Stage, TOPIC } from "./stage.ts";
+import { command, type Stage, TOPIC } from "./testbed.ts";
 
 const LOOK_MS = 100;
 

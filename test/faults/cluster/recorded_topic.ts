@@ -5,7 +5,7 @@ import type { ClusterProcesses } from "../../processes/cluster_processes.ts";
 import type { SeededRandom } from "../../seeded_random.ts";
 import { IdempotentProducer } from "../idempotent_producer.ts";
 import { describeAnomaly, findAnomalies, type HistoryEvent, type Poll, type Send } from "./history.ts";
-import { KeyedProducer } from "./keyed_producer.ts";
+import { KeyedProducer } from "./idempotency_key_producer.ts";
 import { LeaderWatch } from "./leader_watch.ts";
 import { PartitionConsumer } from "./partition_consumer.ts";
 import { type ProducerCommand, ProducerProgram } from "./producer_program.ts";

@@ -9,7 +9,7 @@ import { createHttpApp } from "../../../src/http/app.ts";
 import { decodeUtf8Leniently } from "../../../src/bytes/utf8.ts";
 import { currentPlatform } from "../../adapters/current.ts";
 import { BROKER_SETTINGS } from "../../broker/broker_fixture.ts";
-import { HANG_MS_MAX } from "../../hang_limit.ts";
+import { HANG_MS_MAX } from "../../test_timeout.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import type { SeededRandom } from "../../seeded_random.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";

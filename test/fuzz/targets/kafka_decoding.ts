@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { SentinelError } from "../../../src/base/errors.ts";
-import { UNLIMITED } from "../../../src/broker/access/quotas.ts";
+import { UNLIMITED } from "../../../src/security/quotas.ts";
 import { compareBytes } from "../../../src/bytes/compare_bytes.ts";
 import { concatBytes } from "../../../src/bytes/concat.ts";
 import type { KafkaHandler, KafkaServices } from "../../../src/protocols/kafka/handler.ts";

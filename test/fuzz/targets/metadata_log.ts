@@ -1,11 +1,11 @@
 /** The metadata log's records: whatever they hold, the table is built from them or the log is called damaged. */
 import assert from "node:assert/strict";
 import { LIMITS } from "../../../src/base/limits.ts";
-import { ProducerIds } from "../../../src/broker/produce/producer_ids.ts";
-import { topicNameFault } from "../../../src/broker/topics/topic_name.ts";
-import { TopicTable } from "../../../src/broker/topics/topic_table.ts";
-import { topicSettings } from "../../../src/broker/topics/topic_config.ts";
-import { MetadataLog } from "../../../src/cluster/metadata_log.ts";
+import { ProducerIds } from "../../../src/metadata/producer_ids.ts";
+import { topicNameFault } from "../../../src/metadata/topic_name.ts";
+import { TopicTable } from "../../../src/metadata/topic_table.ts";
+import { topicSettings } from "../../../src/metadata/topic_config.ts";
+import { MetadataLog } from "../../../src/metadata/metadata_log.ts";
 import { decodeUtf8Leniently } from "../../../src/bytes/utf8.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
 import type { Replica } from "../../../src/cluster/replica.ts";

@@ -2,7 +2,7 @@
 import { equal, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { KAFKA_HANDLERS } from "../../../src/protocols/kafka/handlers.ts";
-import { readRequest } from "../../../src/protocols/kafka/wire/request_head.ts";
+import { readRequest } from "../../../src/protocols/kafka/wire/codec.ts";
 import { isSchemaFault } from "../../../src/schema/message_schema.ts";
 import { randomStruct } from "../../schema/random_value.ts";
 import { SeededRandom } from "../../seeded_random.ts";

@@ -1,7 +1,7 @@
 /** Bytes that Kafka 4.3.1's own classes wrote (`*Data.write`): ours writes the same, and reads them back. */
 import { deepEqual, equal } from "node:assert/strict";
 import { test } from "node:test";
-import { decodeHex, encodeHex } from "../../../src/bytes/hex.ts";
+import { decodeHex, encodeHex } from "../../bytes/hex.ts";
 import { describeTopicPartitionsRequest } from "../../../src/protocols/kafka/wire/messages/describe_topic_partitions.ts";
 import { fetchRequest, fetchResponse } from "../../../src/protocols/kafka/wire/messages/fetch.ts";
 import { metadataResponse } from "../../../src/protocols/kafka/wire/messages/metadata.ts";

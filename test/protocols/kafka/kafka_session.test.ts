@@ -1,7 +1,7 @@
 import { deepEqual, equal, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { concatBytes } from "../../../src/bytes/concat.ts";
-import { decodeHex } from "../../../src/bytes/hex.ts";
+import { decodeHex } from "../../bytes/hex.ts";
 import {
   CloseConnection,
   defineHandler,

@@ -6,16 +6,16 @@ import { type SimulatedHost, SimulatedNetworks } from "../../../adapters/simulat
 import { noHttpServer, noTls } from "../../../adapters/simulation/platform.ts";
 import { simulatedCompression } from "../../../adapters/simulation/compression.ts";
 import { simulatedPbkdf2 } from "../../../adapters/simulation/pbkdf2.ts";
-import { ProcessGate } from "../../../adapters/simulation/process_gate.ts";
+import { ProcessGate } from "../../../adapters/simulation/process_events.ts";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import { Scheduler } from "../../../adapters/simulation/scheduler.ts";
 import { type Address, parseAddress } from "../../../src/base/address.ts";
 import { settingsWith } from "../../../src/base/settings.ts";
 import type { Platform } from "../../../src/platform/platform.ts";
-import { type FormedNode, joinCluster } from "../../../src/server/peers/formation.ts";
+import { type FormedNode, joinCluster } from "../../../src/server/peers/bootstrap.ts";
 import { type CrashMode, FaultyDisk } from "../../storage/faulty_disk.ts";
 import { SeededRandom } from "../../seeded_random.ts";
-import { Heard } from "./heard.ts";
+import { Heard } from "./recording_peer.ts";
 
 export const addressesOf = (list: string): Address[] => list.split(",").map((each) => parseAddress(each)!);
 

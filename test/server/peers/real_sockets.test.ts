@@ -6,10 +6,10 @@ import type { Address } from "../../../src/base/address.ts";
 import { settingsWith } from "../../../src/base/settings.ts";
 import type { Platform } from "../../../src/platform/platform.ts";
 import { makeSecret } from "../../../src/sasl/secret_file.ts";
-import { type FormedNode, joinCluster } from "../../../src/server/peers/formation.ts";
+import { type FormedNode, joinCluster } from "../../../src/server/peers/bootstrap.ts";
 import { currentPlatform } from "../../adapters/current.ts";
 import { freeClusterPorts } from "../../cluster/free_ports.ts";
-import { bytesOf, Heard, textOf } from "./heard.ts";
+import { bytesOf, Heard, textOf } from "./recording_peer.ts";
 
 /** Over a disk in memory that has the secret file, if there is one. */
 async function platformWith(secret: string | null): Promise<Platform> {

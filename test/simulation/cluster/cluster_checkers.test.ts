@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Violation } from "../observation.ts";
-import { EqualTables } from "./checkers/equal_tables.ts";
-import { GroupPosition } from "./checkers/group_position.ts";
+import { EqualTables } from "./checkers/metadata_convergence.ts";
+import { GroupPosition } from "./checkers/committed_offsets.ts";
 import { Membership } from "./checkers/membership.ts";
 import { nothingMissing } from "./checkers/nothing_missing.ts";
 import { oneRecordPerOffset } from "./checkers/one_record_per_offset.ts";
-import { ReplicaLives } from "./checkers/replica_lives.ts";
+import { ReplicaLives } from "./checkers/replica_lifecycle.ts";
 import type { ReadPart } from "./cluster_observation.ts";
 import { PartitionHistory } from "./history.ts";
 

@@ -6,14 +6,14 @@ import type { Script } from "../script.ts";
 import { HostsRun } from "../hosts/hosts_run.ts";
 import { CLUSTER_PROBES } from "./cluster_probes.ts";
 import { type ClusterConfiguration, drawCluster } from "./cluster_swarm.ts";
-import { EqualTables } from "./checkers/equal_tables.ts";
+import { EqualTables } from "./checkers/metadata_convergence.ts";
 import { Membership } from "./checkers/membership.ts";
-import { ReplicaLives } from "./checkers/replica_lives.ts";
+import { ReplicaLives } from "./checkers/replica_lifecycle.ts";
 import { NodeHost } from "./node_host.ts";
 import type { ClusterObservation } from "./cluster_observation.ts";
 import { oneRecordPerOffset } from "./checkers/one_record_per_offset.ts";
 import { nothingMissing } from "./checkers/nothing_missing.ts";
-import { playCluster } from "./play_cluster.ts";
+import { playCluster } from "./run_cluster.ts";
 import type { TopicHistory } from "./history.ts";
 
 const CHECKERS = [oneRecordPerOffset, nothingMissing] as const;

@@ -1,7 +1,7 @@
 /** Members of one group join, get partitions, commit and leave while things go wrong. `GroupModel` checks I29 and I30. */
 import type { ErrorCode } from "../../../src/base/errors.ts";
-import type { GroupsApi } from "../../../src/broker/groups/groups_api.ts";
-import { type MemberCalls, type MembersWorld, MovingMembers } from "../../broker/groups/moving_members.ts";
+import type { GroupsApi } from "../../../src/coordinator/group/groups_api.ts";
+import { type MemberCalls, type MembersWorld, MovingMembers } from "../../coordinator/group/failover_members.ts";
 import { ClusterClient, LeaderSearch } from "./cluster_client.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
 import { failureOf } from "./sequenced_producer.ts";

@@ -3,7 +3,7 @@ import type { SimulatedProcess } from "../../../adapters/simulation/platform.ts"
 import type { SentinelError } from "../../../src/base/errors.ts";
 import { settingsWith } from "../../../src/base/settings.ts";
 import type { Broker } from "../../../src/broker/broker.ts";
-import { joinCluster } from "../../../src/server/peers/formation.ts";
+import { joinCluster } from "../../../src/server/peers/bootstrap.ts";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
 import { CORRUPTION } from "../hosts/corruption.ts";
 import { DATA_PATH, Host } from "../hosts/host.ts";

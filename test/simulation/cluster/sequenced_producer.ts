@@ -4,7 +4,7 @@
  */
 import { SentinelError } from "../../../src/base/errors.ts";
 import type { BrokerApi } from "../../../src/broker/broker_api.ts";
-import type { ProduceAck } from "../../../src/broker/types.ts";
+import type { ProduceAck } from "../../../src/partitions/types.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
 import type { RecordBatch } from "../../../src/records/record_batch.ts";
 import { type ClusterClient, LeaderSearch, NoAnswer } from "./cluster_client.ts";

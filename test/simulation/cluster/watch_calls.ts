@@ -1,6 +1,6 @@
 /** A call that was passed on is never passed on again. The runtime tracks which answer a new call is made for. */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { decodeCall } from "../../../src/broker/routing/call_codec.ts";
+import { decodeCall } from "../../../src/broker/forwarding/rpc_codec.ts";
 import { ClusterMember } from "../../../src/cluster/cluster_member.ts";
 import { watchedNodes } from "./watch_replicas.ts";
 

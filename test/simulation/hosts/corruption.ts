@@ -1,8 +1,8 @@
 /** Corruption of what a host's disk has already synced. */
-import { cutShort, flipBit, overwrite } from "../../../adapters/simulation/disk_damage.ts";
+import { cutShort, flipBit, overwrite } from "../../../adapters/simulation/disk_corruption.ts";
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { FileNode, Volume } from "../../../adapters/simulation/volume.ts";
-import { LOG_HEADER_BYTES, RECORD_HEADER_BYTES } from "../../../src/storage/lsm/log_record.ts";
+import { LOG_HEADER_BYTES, RECORD_HEADER_BYTES } from "../../../src/storage/lsm/wal_format.ts";
 import { powerLoss } from "../nemesis.ts";
 import type { Strike } from "./host_faults.ts";
 

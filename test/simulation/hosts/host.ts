@@ -1,7 +1,7 @@
 /** One machine of several: its disk outlives its processes, which start, stop, die and lose their power. */
 import { type SimulatedProcess, startProcess } from "../../../adapters/simulation/platform.ts";
 import { afterPowerLoss, pendingSequences, type PowerLoss } from "../../../adapters/simulation/power_loss.ts";
-import { ScheduledPace } from "../../../adapters/simulation/scheduled_pace.ts";
+import { ScheduledPace } from "../../../adapters/simulation/disk_latency.ts";
 import { Volume } from "../../../adapters/simulation/volume.ts";
 import type { HostsRun } from "./hosts_run.ts";
 

@@ -1,7 +1,7 @@
 /** A run with several hosts: what the world of whole clusters and that of one partition's replicas have in common. */
 import type { NetworkTiming } from "../../../adapters/simulation/network.ts";
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
-import type { DiskTiming } from "../../../adapters/simulation/scheduled_pace.ts";
+import type { DiskTiming } from "../../../adapters/simulation/disk_latency.ts";
 import { Violation } from "../observation.ts";
 import { SimulatedRun } from "../simulated_run.ts";
 import type { Host } from "./host.ts";

@@ -1,7 +1,7 @@
 /** The worst network that Raft must bear: frames are lost, overtake each other, and come again seconds later. */
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import { crc32c } from "../../../src/bytes/crc32c.ts";
-import type { GroupDriver } from "../../../src/cluster/group_driver.ts";
+import type { GroupDriver } from "../../../src/cluster/raft_driver.ts";
 import type { ReplicaHost } from "./replica_host.ts";
 import type { ReplicasWorld } from "./replicas_world.ts";
 

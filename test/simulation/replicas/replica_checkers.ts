@@ -1,5 +1,5 @@
 import { acknowledgedCommitted } from "./checkers/acknowledged_committed.ts";
-import { committedStays } from "./checkers/committed_stays.ts";
+import { committedStays } from "./checkers/commit_durability.ts";
 import { confirmedIsNewest } from "./checkers/confirmed_is_newest.ts";
 import { durableSurvives } from "./checkers/durable_survives.ts";
 import { epochStored } from "./checkers/epoch_stored.ts";
@@ -18,10 +18,10 @@ import { readyLeaders } from "./checkers/ready_leaders.ts";
 import { sameCommits } from "./checkers/same_commits.ts";
 import { sameContent } from "./checkers/same_content.ts";
 import { visibleEnd } from "./checkers/visible_end.ts";
-import { startByTrims } from "./checkers/start_by_trims.ts";
+import { startByTrims } from "./checkers/log_start_offset.ts";
 import { storedOnce } from "./checkers/stored_once.ts";
-import { trueAnswers } from "./checkers/true_answers.ts";
-import { trueSnapshots } from "./checkers/true_snapshots.ts";
+import { trueAnswers } from "./checkers/valid_append_replies.ts";
+import { trueSnapshots } from "./checkers/valid_snapshots.ts";
 import type { Ledger } from "./ledger.ts";
 import type { ReplicaChecker } from "./replica_checker.ts";
 

@@ -1,6 +1,6 @@
 /** A host with one replica of the partition: the broker's own log, votes, driver and partition, and nothing above them. */
 import { SimulatedDisk } from "../../../adapters/simulation/disk.ts";
-import { overwrite } from "../../../adapters/simulation/disk_damage.ts";
+import { overwrite } from "../../../adapters/simulation/disk_corruption.ts";
 import type { SimulatedProcess } from "../../../adapters/simulation/platform.ts";
 import { afterPowerLoss } from "../../../adapters/simulation/power_loss.ts";
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
@@ -8,7 +8,7 @@ import { BLOCK_BYTES, Volume } from "../../../adapters/simulation/volume.ts";
 import { SentinelError } from "../../../src/base/errors.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
-import { GroupDriver } from "../../../src/cluster/group_driver.ts";
+import { GroupDriver } from "../../../src/cluster/raft_driver.ts";
 import { firstReplica, newReplica, recoveryGuardOf, type VoteStore } from "../../../src/cluster/vote_store.ts";
 import { LocalReplica } from "../../../src/cluster/local_replica.ts";
 import { decodeRaftFrame } from "../../../src/cluster/raft_frames.ts";

@@ -5,7 +5,7 @@ import { LIMITS } from "../../../src/base/limits.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
 import { RecordBatch } from "../../../src/records/record_batch.ts";
 import { NOW_MS } from "../../storage/log_fixture.ts";
-import { bytesOf } from "../../storage/tree_fixture.ts";
+import { bytesOf } from "../../storage/lsm_fixture.ts";
 import type { RunningReplica } from "./replica_host.ts";
 import type { ReplicasWorld } from "./replicas_world.ts";
 

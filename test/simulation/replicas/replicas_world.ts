@@ -13,7 +13,7 @@ import { Probes } from "../probes.ts";
 import type { Script } from "../script.ts";
 import { FrameNetwork } from "./frame_network.ts";
 import { entriesUpTo, Ledger, nameOf } from "./ledger.ts";
-import { playReplicas } from "./play_replicas.ts";
+import { playReplicas } from "./run_replicas.ts";
 import type { ReplicaChecker } from "./replica_checker.ts";
 import { REPLICA_CHECKERS } from "./replica_checkers.ts";
 import { REPLICA_FAULTS } from "./replica_faults.ts";

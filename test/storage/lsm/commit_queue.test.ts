@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { bytesOf, openTree, putText } from "../tree_fixture.ts";
+import { bytesOf, openTree, putText } from "../lsm_fixture.ts";
 
 test("deleteRange() gets its turn beside writers that never rest", async () => {
   const disk = new FaultyDisk();

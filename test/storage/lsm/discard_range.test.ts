@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { LsmStore } from "../../../src/storage/lsm/lsm_store.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { bytesOf, openTree, pairsOf, putText } from "../tree_fixture.ts";
+import { bytesOf, openTree, pairsOf, putText } from "../lsm_fixture.ts";
 import { bySize } from "../../test_size.ts";
 
 const RANGE = { from: bytesOf("b"), to: bytesOf("c") };

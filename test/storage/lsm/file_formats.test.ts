@@ -1,24 +1,20 @@
 /** The bytes of the tree's files, as every later build must read them, and the seed's own. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { encodeHex } from "../../../src/bytes/hex.ts";
+import { encodeHex } from "../../bytes/hex.ts";
 import { SentinelError } from "../../../src/base/errors.ts";
 import { BlockBuilder, decodeBlock, openBlock } from "../../../src/storage/lsm/block.ts";
 import { decodeBloomFilter, encodeBloomFilter, filterHash } from "../../../src/storage/lsm/bloom_filter.ts";
 import { logFileName, parseNumberedFile, tableFileName } from "../../../src/storage/lsm/file_names.ts";
-import { fileSeed, seedAt } from "../../../src/storage/lsm/file_seed.ts";
-import { decodeLogHeader, encodeLogHeader, encodeRecordHeader } from "../../../src/storage/lsm/log_record.ts";
+import { fileSeed, seedAt } from "../../../src/storage/lsm/checksum_seed.ts";
+import { decodeLogHeader, encodeLogHeader, encodeRecordHeader } from "../../../src/storage/lsm/wal_format.ts";
 import { decodeManifestEdit, encodeManifestEdit } from "../../../src/storage/lsm/manifest_edit.ts";
-import { MemoryStore } from "../../../src/storage/lsm/memory_store.ts";
+import { MemoryStore } from "./memory_store.ts";
 import { decodeTableFooter, encodeTableFooter, footerBytesOf } from "../../../src/storage/lsm/table_footer.ts";
-import {
-  decodeVersionZeroLog,
-  decodeVersionZeroTable,
-  importVersionZero,
-} from "../../../src/storage/lsm/version_zero.ts";
+import { decodeVersionZeroLog, decodeVersionZeroTable, importVersionZero } from "./version_zero.ts";
 import { WriteBatch } from "../../../src/storage/write_batch.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { bytesOf, pairsOf, textOfBytes } from "../tree_fixture.ts";
+import { bytesOf, pairsOf, textOfBytes } from "../lsm_fixture.ts";
 import { VERSION_ZERO_LOG, VERSION_ZERO_TABLE } from "../version_zero_bytes.ts";
 
 /** What this build writes: fixed for good by the first release. */

@@ -1,10 +1,10 @@
 import { memoryDisk } from "../../../adapters/memory/disk.ts";
 import { LsmStore } from "../../../src/storage/lsm/lsm_store.ts";
-import type { SyncMode } from "../../../src/storage/lsm/tree_settings.ts";
+import type { SyncMode } from "../../../src/storage/lsm/options.ts";
 import { describeKeyValueStore } from "../../conformance/key_value_store.ts";
 import { currentPlatform } from "../../adapters/current.ts";
 import { makeTemporaryDirectory } from "../../adapters/temporary_directory.ts";
-import { openTree, SMALL_TREE, TREE_IDENTITY } from "../tree_fixture.ts";
+import { openTree, SMALL_TREE, TREE_IDENTITY } from "../lsm_fixture.ts";
 
 for (const syncMode of ["none", "batch", "written", "always"] as const satisfies readonly SyncMode[]) {
   describeKeyValueStore(`LsmStore in memory, ${syncMode}`, async () => {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { MemoryStore } from "../../../src/storage/lsm/memory_store.ts";
+import { MemoryStore } from "./memory_store.ts";
 import { describeKeyValueStore } from "../../conformance/key_value_store.ts";
-import { bytesOf } from "../tree_fixture.ts";
+import { bytesOf } from "../lsm_fixture.ts";
 
 describeKeyValueStore("MemoryStore", async () => {
   const store = new MemoryStore(() => 1_000);

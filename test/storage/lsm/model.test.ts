@@ -7,12 +7,12 @@ import { test } from "node:test";
 import { crc32 } from "../../../src/bytes/crc32.ts";
 import type { StoreSnapshot } from "../../../src/storage/key_value_store.ts";
 import type { LsmStore } from "../../../src/storage/lsm/lsm_store.ts";
-import type { SyncMode } from "../../../src/storage/lsm/tree_settings.ts";
+import type { SyncMode } from "../../../src/storage/lsm/options.ts";
 import { WriteBatch } from "../../../src/storage/write_batch.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { bySize } from "../../test_size.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { bytesOf, openTree, pairsOf, textOfBytes } from "../tree_fixture.ts";
+import { bytesOf, openTree, pairsOf, textOfBytes } from "../lsm_fixture.ts";
 
 const SEEDS = bySize(4, 60, 1_000);
 const SEEDS_OF_ONE_TEST = 4;

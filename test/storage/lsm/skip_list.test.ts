@@ -6,7 +6,7 @@ import { SkipListCursor } from "../../../src/storage/lsm/skip_list_cursor.ts";
 import { XorShift } from "../../../src/storage/lsm/xor_shift.ts";
 import { compareBytes } from "../../../src/bytes/compare_bytes.ts";
 import { SeededRandom } from "../../seeded_random.ts";
-import { bytesOf, textOfBytes } from "../tree_fixture.ts";
+import { bytesOf, textOfBytes } from "../lsm_fixture.ts";
 
 test("XorShift has the seed's states, levels and distribution", () => {
   const steps = new XorShift();

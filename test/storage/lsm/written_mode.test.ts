@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { openTree, pairsOf, putText } from "../tree_fixture.ts";
+import { openTree, pairsOf, putText } from "../lsm_fixture.ts";
 
 test("mode written: a write that is answered outlives a kill, and a power loss once sync() has answered", async () => {
   const disk = new FaultyDisk();

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { PlatformError, SentinelError } from "../../../src/base/errors.ts";
 import type { Disk, DiskFile, OpenMode } from "../../../src/platform/disk.ts";
 import type { LogSettings, PartitionLog } from "../../../src/storage/partition_log.ts";
-import type { Damage, ScrubPace } from "../../../src/storage/scrubbing.ts";
+import type { Damage, ScrubPace } from "../../../src/storage/scrub.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
 import { batchOf, newLog, readAll, segmentPath, SETTINGS, store, textOf } from "../log_fixture.ts";
 import { bySize } from "../../test_size.ts";

@@ -5,8 +5,8 @@
 import { type Acl, type AclFilter, aclSchema, CLUSTER } from "../../../base/acl_rule.ts";
 import { SentinelError } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
-import { numberOf, OPERATION_WORDS, PATTERN_WORDS, PERMISSION_WORDS, RESOURCE_WORDS, wordOf } from "../acl_numbers.ts";
-import type { Fault } from "../admin_fault.ts";
+import { numberOf, OPERATION_WORDS, PATTERN_WORDS, PERMISSION_WORDS, RESOURCE_WORDS, wordOf } from "../acl_codes.ts";
+import type { Fault } from "../admin_error.ts";
 import { CloseConnection, defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { createAclsApi, type CreateAclsRequest } from "../wire/messages/create_acls.ts";

@@ -1,5 +1,5 @@
 /** AlterConfigs (API 33): it replaces all settings. */
-import { alterResources, resourceAnswer } from "../alter_resources.ts";
+import { alterResources, resourceAnswer } from "../configs.ts";
 import { defineHandler } from "../handler.ts";
 import { alterConfigsApi } from "../wire/messages/alter_configs.ts";
 

@@ -4,7 +4,7 @@
  * (ReplicationControlManager).
  */
 import type { BrokerApi } from "../../../broker/broker_api.ts";
-import { adminFault, type Fault, NO_FAULT } from "../admin_fault.ts";
+import { adminFault, type Fault, NO_FAULT } from "../admin_error.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { nodesOf, replicasFault } from "../replica_assignment.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";

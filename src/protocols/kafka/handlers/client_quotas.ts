@@ -9,7 +9,7 @@ import {
   type QuotaEntity,
   type QuotaKey,
 } from "../../../base/quota.ts";
-import type { Fault } from "../admin_fault.ts";
+import type { Fault } from "../admin_error.ts";
 import { defineHandler } from "../handler.ts";
 import { repeated } from "../repeated.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";

@@ -1,7 +1,7 @@
 /** CreatePartitions (API 37): a topic's partitions can only become more. Faults in Kafka's words. */
 import type { BrokerApi } from "../../../broker/broker_api.ts";
-import { adminFault, NO_FAULT } from "../admin_fault.ts";
-import type { Fault } from "../admin_fault.ts";
+import { adminFault, NO_FAULT } from "../admin_error.ts";
+import type { Fault } from "../admin_error.ts";
 import { defineHandler } from "../handler.ts";
 import type { RequestContext } from "../handler.ts";
 import { repeated } from "../repeated.ts";
@@ -9,7 +9,7 @@ import { nodesOf, replicasFault } from "../replica_assignment.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { createPartitionsApi } from "../wire/messages/create_partitions.ts";
 import type { CreatePartitionsRequest } from "../wire/messages/create_partitions.ts";
-import { withinTimeout } from "../within_timeout.ts";
+import { withinTimeout } from "../../../base/within_timeout.ts";
 
 const FORBIDDEN: Fault = { errorCode: KAFKA_ERRORS.TOPIC_AUTHORIZATION_FAILED, errorMessage: null };
 

@@ -1,10 +1,10 @@
 /** CreateTopics (API 19): each topic for itself; faults in Kafka's order and words (ReplicationControlManager). */
 import type { NodeId } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
-import type { CreateTopicOptions, TopicDescription, TopicPlan } from "../../../broker/types.ts";
+import type { CreateTopicOptions, TopicDescription, TopicPlan } from "../../../partitions/types.ts";
 import { configValue } from "../config_answer.ts";
-import { adminFault } from "../admin_fault.ts";
-import type { Fault } from "../admin_fault.ts";
+import { adminFault } from "../admin_error.ts";
+import type { Fault } from "../admin_error.ts";
 import { defineHandler } from "../handler.ts";
 import type { RequestContext } from "../handler.ts";
 import { repeated } from "../repeated.ts";
@@ -12,7 +12,7 @@ import { assignmentsFault, nodesOf } from "../replica_assignment.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { createTopicsApi } from "../wire/messages/create_topics.ts";
 import type { CreateTopicsRequest, CreateTopicsResponse } from "../wire/messages/create_topics.ts";
-import { withinTimeout } from "../within_timeout.ts";
+import { withinTimeout } from "../../../base/within_timeout.ts";
 
 type AskedTopic = CreateTopicsRequest["topics"][number];
 type TopicAnswer = CreateTopicsResponse["topics"][number];

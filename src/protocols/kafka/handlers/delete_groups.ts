@@ -1,4 +1,4 @@
-import { errorCodeOf } from "../error_answer.ts";
+import { errorCodeOf } from "../errors.ts";
 import { defineHandler } from "../handler.ts";
 import { deleteGroupsApi } from "../wire/messages/delete_groups.ts";
 

@@ -1,6 +1,6 @@
 /** DeleteRecords (API 21): everything before an offset goes; −1 is the high watermark. */
-import { isInternalTopic } from "../../../broker/coordinator/internal_topics.ts";
-import { answerThrown } from "../error_answer.ts";
+import { isInternalTopic } from "../../../metadata/internal_topics.ts";
+import { answerThrown } from "../errors.ts";
 import { defineHandler } from "../handler.ts";
 import type { RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";

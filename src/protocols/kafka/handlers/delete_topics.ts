@@ -1,13 +1,13 @@
 /** DeleteTopics (API 20): by name, or from version 6 by topic id. Faults in Kafka's words (ControllerApis). */
-import { adminFault, NO_FAULT } from "../admin_fault.ts";
-import type { Fault } from "../admin_fault.ts";
+import { adminFault, NO_FAULT } from "../admin_error.ts";
+import type { Fault } from "../admin_error.ts";
 import { defineHandler } from "../handler.ts";
 import type { RequestContext } from "../handler.ts";
 import { repeated } from "../repeated.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { deleteTopicsApi } from "../wire/messages/delete_topics.ts";
 import type { DeleteTopicsRequest, DeleteTopicsResponse } from "../wire/messages/delete_topics.ts";
-import { withinTimeout } from "../within_timeout.ts";
+import { withinTimeout } from "../../../base/within_timeout.ts";
 
 type TopicAnswer = DeleteTopicsResponse["responses"][number];
 

@@ -1,6 +1,6 @@
 import { OPERATIONS_OMITTED, operationsOnCluster } from "../authorized_operations.ts";
 import { defineHandler } from "../handler.ts";
-import { reachableNodes } from "../reachable_nodes.ts";
+import { reachableNodes } from "../endpoints.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { controllerFor } from "./metadata.ts";
 import { describeClusterApi, type DescribeClusterResponse } from "../wire/messages/describe_cluster.ts";

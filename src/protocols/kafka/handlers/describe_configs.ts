@@ -3,11 +3,11 @@
  * settings of their own: asked for by a right name, they have none. Faults in Kafka's words (ConfigHelper).
  */
 import { LIMITS } from "../../../base/limits.ts";
-import type { ConfigEntry } from "../../../broker/topics/config_entry.ts";
-import { clusterWideConfigs } from "../../../broker/topics/describe_config.ts";
-import { topicNameFault } from "../../../broker/topics/topic_name.ts";
-import { adminFault, NO_FAULT } from "../admin_fault.ts";
-import type { Fault } from "../admin_fault.ts";
+import type { ConfigEntry } from "../../../metadata/config_entry.ts";
+import { clusterWideConfigs } from "../../../metadata/describe_config.ts";
+import { topicNameFault } from "../../../metadata/topic_name.ts";
+import { adminFault, NO_FAULT } from "../admin_error.ts";
+import type { Fault } from "../admin_error.ts";
 import { CONFIG_SOURCES, CONFIG_TYPES, configValue, nodeIdOf, RESOURCE_TYPES } from "../config_answer.ts";
 import { defineHandler } from "../handler.ts";
 import type { RequestContext } from "../handler.ts";

@@ -1,6 +1,6 @@
 import type { BrokerApi } from "../../../broker/broker_api.ts";
 import { operationsOn } from "../authorized_operations.ts";
-import { errorCodeOf } from "../error_answer.ts";
+import { errorCodeOf } from "../errors.ts";
 import { defineHandler } from "../handler.ts";
 import { describeGroupsApi, type DescribeGroupsResponse } from "../wire/messages/describe_groups.ts";
 

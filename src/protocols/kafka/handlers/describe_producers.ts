@@ -1,7 +1,7 @@
 import { SentinelError } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import type { BrokerApi } from "../../../broker/broker_api.ts";
-import { answerThrown } from "../error_answer.ts";
+import { answerThrown } from "../errors.ts";
 import { defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { describeProducersApi, type DescribeProducersResponse } from "../wire/messages/describe_producers.ts";

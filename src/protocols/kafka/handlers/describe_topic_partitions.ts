@@ -1,10 +1,10 @@
 import { SentinelError } from "../../../base/errors.ts";
 import type { BrokerApi } from "../../../broker/broker_api.ts";
-import { isInternalTopic } from "../../../broker/coordinator/internal_topics.ts";
-import { assertTopicName } from "../../../broker/topics/topic_name.ts";
+import { isInternalTopic } from "../../../metadata/internal_topics.ts";
+import { assertTopicName } from "../../../metadata/topic_name.ts";
 import { UUID_NONE } from "../../../schema/schema_reader.ts";
 import { operationsOn } from "../authorized_operations.ts";
-import { answerThrown } from "../error_answer.ts";
+import { answerThrown } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import {

@@ -1,7 +1,7 @@
 import { LIMITS } from "../../../base/limits.ts";
-import type { FetchedPartition, FetchPartition } from "../../../broker/types.ts";
+import type { FetchedPartition, FetchPartition } from "../../../partitions/types.ts";
 import type { RecordBatch } from "../../../records/record_batch.ts";
-import { answerThrown, type ErrorAnswer } from "../error_answer.ts";
+import { answerThrown, type ErrorAnswer } from "../errors.ts";
 import {
   type AskedPartition,
   type FetchPlan,

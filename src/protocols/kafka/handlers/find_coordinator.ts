@@ -1,8 +1,8 @@
 import type { ErrorCode } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
-import { errorCodeOf } from "../error_answer.ts";
+import { errorCodeOf } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
-import { reachableNodes } from "../reachable_nodes.ts";
+import { reachableNodes } from "../endpoints.ts";
 import { findCoordinatorApi } from "../wire/messages/find_coordinator.ts";
 
 const GROUP_KEY = 0;

@@ -1,8 +1,8 @@
 /** IncrementalAlterConfigs (API 44): other settings stay unchanged. */
-import { isListSetting } from "../../../broker/topics/topic_config.ts";
-import type { ConfigChange } from "../../../broker/topics/config_change.ts";
-import type { Fault } from "../admin_fault.ts";
-import { alterResources, resourceAnswer } from "../alter_resources.ts";
+import { isListSetting } from "../../../metadata/topic_config.ts";
+import type { ConfigChange } from "../../../metadata/config_change.ts";
+import type { Fault } from "../admin_error.ts";
+import { alterResources, resourceAnswer } from "../configs.ts";
 import { defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { incrementalAlterConfigsApi } from "../wire/messages/incremental_alter_configs.ts";

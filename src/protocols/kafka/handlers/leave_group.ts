@@ -1,5 +1,5 @@
 import type { ErrorCode } from "../../../base/errors.ts";
-import { errorCodeOf } from "../error_answer.ts";
+import { errorCodeOf } from "../errors.ts";
 import { defineHandler } from "../handler.ts";
 import { leaveGroupApi } from "../wire/messages/leave_group.ts";
 

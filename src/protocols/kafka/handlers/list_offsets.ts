@@ -1,5 +1,5 @@
-import type { OffsetSpec } from "../../../broker/types.ts";
-import { answerThrown } from "../error_answer.ts";
+import type { OffsetSpec } from "../../../partitions/types.ts";
+import { answerThrown } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { listOffsetsApi, type ListOffsetsRequest, type ListOffsetsResponse } from "../wire/messages/list_offsets.ts";

@@ -1,5 +1,5 @@
 /** ListPartitionReassignments (API 46): the partitions that are on their way to other nodes. */
-import type { PartitionOnItsWay } from "../../../broker/placement/placement_api.ts";
+import type { PartitionOnItsWay } from "../../../metadata/cluster_status.ts";
 import { defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { listPartitionReassignmentsApi } from "../wire/messages/list_partition_reassignments.ts";

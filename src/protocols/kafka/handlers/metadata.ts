@@ -1,14 +1,14 @@
 import { SentinelError } from "../../../base/errors.ts";
 import type { NodeId } from "../../../base/ids.ts";
 import type { BrokerApi } from "../../../broker/broker_api.ts";
-import { isInternalTopic } from "../../../broker/coordinator/internal_topics.ts";
-import { assertTopicName } from "../../../broker/topics/topic_name.ts";
-import type { PartitionDescription, TopicDescription } from "../../../broker/types.ts";
+import { isInternalTopic } from "../../../metadata/internal_topics.ts";
+import { assertTopicName } from "../../../metadata/topic_name.ts";
+import type { PartitionDescription, TopicDescription } from "../../../partitions/types.ts";
 import { UUID_NONE } from "../../../schema/schema_reader.ts";
 import { OPERATIONS_OMITTED, operationsOn, operationsOnCluster } from "../authorized_operations.ts";
-import { answerThrown } from "../error_answer.ts";
+import { answerThrown } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
-import { reachableNodes } from "../reachable_nodes.ts";
+import { reachableNodes } from "../endpoints.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { metadataApi, type MetadataRequest, type MetadataResponse } from "../wire/messages/metadata.ts";
 

@@ -1,6 +1,6 @@
 import type { ErrorCode } from "../../../base/errors.ts";
-import type { CommitPartition } from "../../../broker/groups/groups_api.ts";
-import { errorCodeOf } from "../error_answer.ts";
+import type { CommitPartition } from "../../../coordinator/group/groups_api.ts";
+import { errorCodeOf } from "../errors.ts";
 import { defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { offsetCommitApi, type OffsetCommitRequest } from "../wire/messages/offset_commit.ts";

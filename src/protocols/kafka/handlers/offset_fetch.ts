@@ -1,8 +1,8 @@
 import type { BrokerApi } from "../../../broker/broker_api.ts";
-import type { FetchedOffset, FetchedOffsets } from "../../../broker/groups/groups_api.ts";
-import type { TopicPartition } from "../../../broker/groups/group_types.ts";
+import type { FetchedOffset, FetchedOffsets } from "../../../coordinator/group/groups_api.ts";
+import type { TopicPartition } from "../../../coordinator/group/types.ts";
 import { formatUuid } from "../../../base/ids.ts";
-import { errorCodeOf } from "../error_answer.ts";
+import { errorCodeOf } from "../errors.ts";
 import { defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { offsetFetchApi, type OffsetFetchRequest, type OffsetFetchResponse } from "../wire/messages/offset_fetch.ts";

@@ -1,4 +1,4 @@
-import { answerThrown } from "../error_answer.ts";
+import { answerThrown } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import {

@@ -1,6 +1,6 @@
 import { SentinelError } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
-import type { Acks, ProduceAck } from "../../../broker/types.ts";
+import type { Acks, ProduceAck } from "../../../partitions/types.ts";
 import type { Clock } from "../../../platform/clock.ts";
 import {
   BATCH_LENGTH_END,
@@ -9,10 +9,10 @@ import {
   parseRecordBatch,
   type RecordBatch,
 } from "../../../records/record_batch.ts";
-import { answerThrown, type ErrorAnswer } from "../error_answer.ts";
+import { answerThrown, type ErrorAnswer } from "../errors.ts";
 import { CloseConnection, defineHandler, type HandlerAnswer, type RequestContext } from "../handler.ts";
 import { currentLeaders } from "../leader_hints.ts";
-import { reachableNodes } from "../reachable_nodes.ts";
+import { reachableNodes } from "../endpoints.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { produceApi, type ProduceRequest, type ProduceResponse } from "../wire/messages/produce.ts";
 

@@ -1,6 +1,6 @@
 /** DescribeUserScramCredentials and AlterUserScramCredentials (APIs 50 and 51). Faults in Kafka's words (ScramControlManager). */
 import { SCRAM_MECHANISMS, type ScramMechanism } from "../../../sasl/scram.ts";
-import { adminFault, type Fault, NO_FAULT } from "../admin_fault.ts";
+import { adminFault, type Fault, NO_FAULT } from "../admin_error.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { repeated } from "../repeated.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";

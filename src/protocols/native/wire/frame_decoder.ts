@@ -1,7 +1,7 @@
 import { assert } from "../../../base/assert.ts";
 import { int32At } from "../../../bytes/big_endian.ts";
 import type { BufferPool } from "../../../bytes/buffer_pool.ts";
-import type { Lease } from "../../../bytes/lease.ts";
+import type { Lease } from "../../../bytes/ref_count.ts";
 import { BODY_HEADER_BYTES, FRAME_LENGTH_BYTES } from "./frame.ts";
 
 /** Why no more frames can be found in a stream: where the next one begins is unknown, so the connection must end. */

@@ -1,6 +1,6 @@
 import { deepEqual, equal, match, ok } from "node:assert/strict";
 import { test } from "node:test";
-import { decodeHex } from "../../../../src/bytes/hex.ts";
+import { decodeHex } from "../../../bytes/hex.ts";
 import { encodeHeaders, type HeaderField, HpackReader } from "../../../../src/protocols/grpc/http2/hpack.ts";
 import { isHttp2Fault } from "../../../../src/protocols/grpc/http2/http2_frame.ts";
 

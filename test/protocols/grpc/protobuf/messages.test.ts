@@ -1,7 +1,7 @@
 import { deepEqual, equal, match, ok } from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { decodeHex, encodeHex } from "../../../../src/bytes/hex.ts";
+import { decodeHex, encodeHex } from "../../../bytes/hex.ts";
 import {
   type Field,
   isEnum,

@@ -2,7 +2,7 @@
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../../src/base/limits.ts";
-import { Gate } from "../../../../src/broker/access/gate.ts";
+import { Gate } from "../../../../src/broker/authenticator.ts";
 import { HandlerRegistry } from "../../../../src/protocols/kafka/handler_registry.ts";
 import { KAFKA_HANDLERS } from "../../../../src/protocols/kafka/handlers.ts";
 import { KafkaSession } from "../../../../src/protocols/kafka/kafka_session.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Broker } from "../../../../src/broker/broker.ts";
-import { writeAssignment, writeSubscription } from "../../../../src/broker/groups/consumer_protocol.ts";
+import { writeAssignment, writeSubscription } from "../../../../src/coordinator/group/consumer_protocol.ts";
 import { concatBytes } from "../../../../src/bytes/concat.ts";
 import { HandlerRegistry } from "../../../../src/protocols/kafka/handler_registry.ts";
 import { KAFKA_HANDLERS } from "../../../../src/protocols/kafka/handlers.ts";

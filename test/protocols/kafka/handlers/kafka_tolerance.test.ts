@@ -2,15 +2,15 @@
 import { deepEqual, equal, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../../src/base/limits.ts";
-import { OFFSETS_TOPIC } from "../../../../src/broker/coordinator/internal_topics.ts";
+import { OFFSETS_TOPIC } from "../../../../src/metadata/internal_topics.ts";
 import {
   readAssignment,
   readSubscription,
   writeAssignment,
   writeSubscription,
-} from "../../../../src/broker/groups/consumer_protocol.ts";
-import { encodeGroupRecord } from "../../../../src/broker/groups/group_records.ts";
-import { topicSettings } from "../../../../src/broker/topics/topic_config.ts";
+} from "../../../../src/coordinator/group/consumer_protocol.ts";
+import { encodeGroupRecord } from "../../../../src/coordinator/group/group_records.ts";
+import { topicSettings } from "../../../../src/metadata/topic_config.ts";
 import { alterConfigsApi } from "../../../../src/protocols/kafka/wire/messages/alter_configs.ts";
 import { describeConfigsApi } from "../../../../src/protocols/kafka/wire/messages/describe_configs.ts";
 import { incrementalAlterConfigsApi } from "../../../../src/protocols/kafka/wire/messages/incremental_alter_configs.ts";

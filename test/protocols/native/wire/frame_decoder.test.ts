@@ -2,7 +2,7 @@ import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { encodeFrame, readFrame } from "../../../../src/protocols/native/wire/frame.ts";
 import { BufferPool, SPOILED } from "../../../../src/bytes/buffer_pool.ts";
-import { Lease } from "../../../../src/bytes/lease.ts";
+import { Lease } from "../../../../src/bytes/ref_count.ts";
 import { FrameDecoder, isFrameFault } from "../../../../src/protocols/native/wire/frame_decoder.ts";
 
 function joined(...slices: Uint8Array[]): Uint8Array {

@@ -1,0 +1,180 @@
+/**
+ * The last resort when a majority is gone for good: a stopped node makes itself the only voter. Records that the others
+ * had acknowledged without it are lost, and their offsets are given again. It can be done again after a crash.
+ */
+import { SentinelError } from "../base/errors.ts";
+import type { NodeId, Offset, PartitionId } from "../base/ids.ts";
+import { LIMITS } from "../base/limits.ts";
+import type { Settings } from "../base/settings.ts";
+import type { ClusterNode } from "../cluster/cluster_node.ts";
+import { RemoteReplica } from "../cluster/offline_replica.ts";
+import { METADATA_GROUP } from "../cluster/partition_store.ts";
+import { CallFailed, type Peers } from "../cluster/peers.ts";
+import type { Replica } from "../cluster/replica.ts";
+import type { Platform } from "../platform/platform.ts";
+import { openNodeDirectory, readIdentity } from "../storage/data_directory.ts";
+import { closeStorage, type OpenStorage, openStorage } from "./open_storage.ts";
+import { topicRecord } from "../metadata/topic_table.ts";
+
+export interface RecoveryPlan {
+  readonly clusterId: string;
+  readonly node: NodeId;
+  readonly lost: readonly NodeId[];
+  /** All other nodes are lost, and are removed. Else the cluster goes on, and only some partitions have no majority. */
+  readonly isLast: boolean;
+  /** False: the node has newer metadata than it knows to be committed, as after a crash. Their topics are not listed. */
+  readonly isListWhole: boolean;
+  /** Those that may lose records. `kept`: the offset behind what this node has, or why it has nothing. */
+  readonly partitions: readonly {
+    readonly topic: string;
+    readonly partition: PartitionId;
+    readonly kept: Offset | "no_replica" | "damaged";
+  }[];
+}
+
+export interface RecoveryOptions {
+  /** The nodes that are gone for good; none: all others. */
+  readonly lost: readonly NodeId[];
+  /** Nothing is changed before it has said yes. */
+  readonly confirm: (plan: RecoveryPlan) => Promise<boolean>;
+}
+
+const NO_PEERS: Peers = {
+  hasRoom: () => false,
+  send: () => {},
+  call: () => ({ result: Promise.reject(new CallFailed("A recovery asks no other node", false)), cancel: () => {} }),
+  isUp: () => false,
+};
+
+/**
+ * Recovers the directory `settings.data`, and says what was done; null: it was not confirmed. Fails with `storage_error`
+ * when the directory is in use or no node's, and with `invalid_parameter` when `lost` does not fit.
+ */
+export async function recoverUnsafely(
+  platform: Platform,
+  given: Settings,
+  { lost, confirm }: RecoveryOptions,
+): Promise<RecoveryPlan | null> {
+  const { disk, random } = platform;
+  if ((await readIdentity(disk, given.data))?.founders === undefined) {
+    throw new SentinelError("storage_error", `${given.data} is not the data directory of a cluster's node`);
+  }
+  const { identity, lock, path } = await openNodeDirectory(disk, random, given.data);
+  const directory = { ...identity!, lock, path, isNew: false };
+  const settings = { ...given, nodeId: directory.nodeId };
+  const node: ClusterNode = {
+    directory,
+    founders: directory.founders,
+    peers: NO_PEERS,
+    isRecovering: true,
+    begin: () => {},
+    setNodes: () => {},
+    close: async () => {},
+  };
+  try {
+    const plan = await withStorage(platform, settings, node, async (storage) => planOf(storage, node, lost));
+    if (!await confirm(plan)) return null;
+    const goesOnAlone = (voters: readonly NodeId[]): boolean => isLeftAlone(plan, voters);
+    await withStorage(platform, settings, { ...node, goesOnAlone }, (storage) => carryOut(platform, storage, plan));
+    return plan;
+  } finally {
+    await lock.release();
+  }
+}
+
+/** Like a start of the node during which no other node answers. */
+async function withStorage<Result>(
+  platform: Platform,
+  settings: Settings,
+  node: ClusterNode,
+  use: (storage: OpenStorage) => Promise<Result>,
+): Promise<Result> {
+  const storage = await openStorage(platform, settings, node.directory, { cluster: node });
+  try {
+    return await use(storage);
+  } finally {
+    await closeStorage(storage);
+  }
+}
+
+function planOf(
+  { nodes, metadata, topics, state }: OpenStorage,
+  { directory }: ClusterNode,
+  named: readonly NodeId[],
+): RecoveryPlan {
+  const { clusterId, nodeId: node } = directory;
+  const voters = votersOf(metadata);
+  const { minEndOffset = 0, integrity } = state.get(METADATA_GROUP) ?? {};
+  if (integrity !== undefined && metadata.replica.endOffset < minEndOffset) {
+    const detail = `This node's metadata log is incomplete: it ends at offset ${metadata.replica.endOffset}, and ` +
+      `${minEndOffset} records were committed. Recover on another node, or restore the directory of the metadata log`;
+    throw new SentinelError("storage_error", detail);
+  }
+  const others = [...new Set([...nodes!.ids, ...voters])].filter((id) => id !== node);
+  const unknown = named.find((id) => !others.includes(id));
+  if (unknown !== undefined) {
+    throw new SentinelError(
+      "invalid_parameter",
+      `This is node ${node}, and the others are ${others.join(", ")}: not ${unknown}`,
+    );
+  }
+  const lost = others.filter((id) => named.length === 0 || named.includes(id));
+  const loss = { node, lost, isLast: lost.length === others.length };
+  if (!loss.isLast && 2 * voters.filter((id) => lost.includes(id)).length >= voters.length) {
+    const detail =
+      `Without nodes ${lost.join(", ")} the cluster has no majority, and only one node can begin it again. ` +
+      "Name no nodes, on the one that has most; the others join it with empty directories";
+    throw new SentinelError("invalid_parameter", detail);
+  }
+  const partitions = [...topics.values()].flatMap(({ replicas }) => replicas)
+    .filter((replica) => !replica.isLeader && isLeftAlone(loss, votersOf(replica)))
+    .map((replica) => ({ topic: replica.topic, partition: replica.partition, kept: keptOf(replica) }));
+  return { clusterId, ...loss, isListWhole: metadata.unsureRecords === 0, partitions };
+}
+
+function keptOf(replica: Replica): Offset | "no_replica" | "damaged" {
+  return replica instanceof RemoteReplica ? "no_replica" : replica.failure === null ? replica.endOffset : "damaged";
+}
+
+function votersOf({ members }: Pick<Replica, "members">): NodeId[] {
+  return members?.voters.map(({ node }) => node) ?? [];
+}
+
+/** Where two are left, each would go its own way. */
+function isLeftAlone(
+  { node, lost, isLast }: Pick<RecoveryPlan, "node" | "lost" | "isLast">,
+  voters: readonly NodeId[],
+): boolean {
+  return isLast || (voters.length > 1 && String(voters.filter((id) => !lost.includes(id))) === String(node));
+}
+
+async function carryOut(platform: Platform, storage: OpenStorage, { node, isLast }: RecoveryPlan): Promise<void> {
+  const { metadata, topics, nodes, producerIds } = storage;
+  if (isLast) {
+    await until(platform, () => metadata.members!.isCommitted);
+    await metadata.whenCurrent();
+    await producerIds.skipLost();
+    for (const { entry } of [...topics.values()]) {
+      const growsTo = Math.max(entry.growsTo ?? 1, ...entry.assignment!.map(({ length }) => length));
+      const assignment = entry.assignment!.map(() => [node]);
+      const moves = new Map(assignment.map((_, partition) => [partition, null]));
+      await metadata.append([topicRecord({ ...entry, assignment, moves, growsTo })]);
+    }
+    await nodes!.keepOnly(node);
+  }
+  const isDone = (replica: Replica): boolean => replica.isLeader || String(votersOf(replica)) !== String(node);
+  await until(platform, () => topics.isSettled && [...topics.values()].every(({ replicas }) => replicas.every(isDone)));
+}
+
+/** An only voter elects itself as soon as its disk has taken its vote. */
+async function until({ clock }: Platform, isSo: () => boolean): Promise<void> {
+  for (let waitedMs = 0; !isSo(); waitedMs += LIMITS.raftTickMs) {
+    if (waitedMs >= LIMITS.recoveryMsMax) {
+      throw new SentinelError(
+        "storage_error",
+        `The disk has not taken it within ${LIMITS.recoveryMsMax} ms. If it is full, make room and recover again`,
+      );
+    }
+    await new Promise<void>((resolve) => void clock.after(LIMITS.raftTickMs, resolve));
+  }
+}

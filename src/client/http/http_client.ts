@@ -1,0 +1,86 @@
+/**
+ * The client of the HTTP API, for programs that have `fetch` and nothing else. `adapters/web/` gives it the global `fetch`
+ * and timers, and is the package's entry.
+ */
+import { appendRecords } from "./append_records.ts";
+import { BatchingProducer } from "./batching_producer.ts";
+import { ClientError } from "./client_error.ts";
+import type {
+  Client,
+  ClientOptions,
+  ConsumeOptions,
+  Lease,
+  LeaseOptions,
+  Page,
+  ProduceOptions,
+  Producer,
+  ProducerOptions,
+  ReadOptions,
+  RecordInput,
+  RecordMetadata,
+  StoredRecord,
+  Table,
+} from "./client_interface.ts";
+import { KeyTable } from "./key_table.ts";
+import { consumeLeases } from "./lease_consumer.ts";
+import { consumePages, readPage } from "./page_reader.ts";
+import type { RecordCodec } from "./record_codec.ts";
+import { type ClientWorld, Requests } from "./transport.ts";
+import { TopicCalls } from "./topic_admin.ts";
+
+export class HttpClient implements Client {
+  readonly topics: TopicCalls;
+  readonly #requests: Requests;
+
+  constructor(url: string, options: ClientOptions, codec: RecordCodec, world: ClientWorld) {
+    this.#requests = new Requests(url, options, codec, world);
+    this.topics = new TopicCalls(this.#requests);
+  }
+
+  async produce(
+    topic: string,
+    records: RecordInput | readonly RecordInput[],
+    options: ProduceOptions = {},
+  ): Promise<RecordMetadata[]> {
+    const list = Array.isArray(records) ? records as readonly RecordInput[] : [records as RecordInput];
+    const encoded = list.map((record) => this.#requests.codec.encodeRecord(record));
+    const outcomes = await appendRecords(this.#requests, topic, encoded, options);
+    return outcomes.map((outcome) => {
+      if (outcome instanceof ClientError) throw outcome;
+      return outcome;
+    });
+  }
+
+  producer(topic: string, options: ProducerOptions = {}): Producer {
+    return new BatchingProducer(this.#requests, topic, options);
+  }
+
+  read(topic: string, options: ReadOptions = {}): Promise<Page> {
+    return this.#requests.retry(options.signal, () => readPage(this.#requests, topic, options));
+  }
+
+  async *consume(topic: string, options: ConsumeOptions = {}): AsyncGenerator<StoredRecord, undefined, undefined> {
+    for await (const { records } of this.consumePages(topic, options)) {
+      for (const record of records) {
+        yield record;
+        options.signal?.throwIfAborted();
+      }
+    }
+  }
+
+  consumePages(topic: string, options: ConsumeOptions = {}): AsyncGenerator<Page, undefined, undefined> {
+    return consumePages(this.#requests, topic, options);
+  }
+
+  consumeLeases(
+    group: string,
+    topics: string | readonly string[],
+    options: LeaseOptions = {},
+  ): AsyncGenerator<Lease, undefined, undefined> {
+    return consumeLeases(this.#requests, group, topics, options);
+  }
+
+  table(topic: string): Table {
+    return new KeyTable(this.#requests, topic);
+  }
+}

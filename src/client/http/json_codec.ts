@@ -1,0 +1,78 @@
+/** Records in JSON: text as text, other bytes in base64 (docs/http-api.md). */
+import { decodeBase64, encodeBase64 } from "../../bytes/base64.ts";
+import { concatBytes } from "../../bytes/concat.ts";
+import type { HeaderValue, RecordInput } from "./client_interface.ts";
+import { ReadRecord, type RecordCodec } from "./record_codec.ts";
+import { normalizeRecord } from "./record_input.ts";
+
+const LINE_FEED = 0x0a;
+const [OPEN, COMMA, CLOSE] = ["[", ",", "]"].map((text) => new TextEncoder().encode(text)) as [
+  Uint8Array,
+  Uint8Array,
+  Uint8Array,
+];
+
+interface JsonStored {
+  readonly partition: number;
+  readonly offset: number;
+  readonly timestamp: number;
+  readonly key?: string;
+  readonly keyB64?: string;
+  readonly value?: string | null;
+  readonly valueB64?: string;
+  readonly headers: readonly (readonly [string, string | null | { readonly b64: string }])[];
+}
+
+export const jsonCodec: RecordCodec = {
+  bodyType: "application/json",
+  pageType: "application/json",
+  streamType: "application/x-ndjson",
+
+  encodeRecord(record: RecordInput): Uint8Array {
+    const { key, value, headers, timestamp, partition } = normalizeRecord(record);
+    const form = {
+      ...(key instanceof Uint8Array ? { keyB64: encodeBase64(key) } : { key: key ?? undefined }),
+      ...(value instanceof Uint8Array ? { valueB64: encodeBase64(value) } : { value }),
+      headers: headers.map(([name, content]) => [name, headerToJson(content)]),
+      timestamp,
+      partition,
+    };
+    return new TextEncoder().encode(JSON.stringify(form));
+  },
+
+  joinRecords(encoded) {
+    const pieces = encoded.flatMap((record, at) => [at === 0 ? OPEN : COMMA, record]);
+    return concatBytes([...pieces, CLOSE]) as Uint8Array<ArrayBuffer>;
+  },
+
+  decode: parse,
+
+  decodeItems(bytes) {
+    const end = bytes.lastIndexOf(LINE_FEED) + 1;
+    const lines = new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes.subarray(0, end)).split("\n");
+    return { items: lines.filter((line) => line !== "").map((line) => JSON.parse(line)), rest: bytes.subarray(end) };
+  },
+
+  storedRecord(form) {
+    const { partition, offset, timestamp, key, keyB64, value, valueB64, headers } = form as JsonStored;
+    return new ReadRecord({
+      partition,
+      offset,
+      timestamp,
+      key: keyB64 === undefined ? key ?? null : decodeBase64(keyB64),
+      value: valueB64 === undefined ? value ?? null : decodeBase64(valueB64),
+      headers: headers.map(([name, content]) => [
+        name,
+        typeof content === "object" && content !== null ? decodeBase64(content.b64) : content,
+      ]),
+    });
+  },
+};
+
+function parse(bytes: Uint8Array): unknown {
+  return JSON.parse(new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes));
+}
+
+function headerToJson(content: HeaderValue): string | null | { readonly b64: string } {
+  return content instanceof Uint8Array ? { b64: encodeBase64(content) } : content;
+}

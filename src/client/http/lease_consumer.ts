@@ -1,0 +1,115 @@
+/** Records by lease (docs/leases.md): a group's workers share a topic, and the broker keeps what each of them has. */
+import type { ClientError } from "./client_error.ts";
+import { errorOfProblem } from "./client_error.ts";
+import type { CallOptions, Lease, LeaseOptions, NackOptions, StoredRecord } from "./client_interface.ts";
+import { decoded, parseJson, type Requests, WAIT_SECONDS } from "./transport.ts";
+
+interface LeaseForm {
+  readonly lease: string;
+  readonly topic: string;
+  readonly partition: number;
+  readonly attempt: number;
+  readonly expiresAt: number;
+  readonly records: readonly unknown[];
+}
+
+interface Result {
+  readonly ok?: boolean;
+  readonly expiresAt?: number;
+  readonly problem?: Readonly<Record<string, unknown>>;
+}
+
+/** Leases one by one, for as long as the caller wants them. */
+export async function* consumeLeases(
+  requests: Requests,
+  group: string,
+  topics: string | readonly string[],
+  options: LeaseOptions,
+): AsyncGenerator<Lease, undefined, undefined> {
+  const { follow = true, limit, mode, leaseMs, attempts, signal } = options;
+  const { codec } = requests;
+  for (let isFirst = true;; isFirst = false) {
+    // As for pages: a broker that has answered once will come back.
+    const wait = follow && !isFirst ? WAIT_SECONDS : 0;
+    const request = { topics: [topics].flat(), max: limit, mode, leaseMs, attempts, wait };
+    const take = async (): Promise<Lease[]> => {
+      const { bytes } = await requests.once({
+        ...post(group, "leases", request),
+        headers: { "content-type": "application/json", accept: codec.pageType },
+        waitMs: wait * 1_000,
+        signal,
+      });
+      const { leases } = decoded(() => codec.decode(bytes)) as { leases: LeaseForm[] };
+      return decoded(() => leases.map((form) => new HeldLease(requests, group, form)));
+    };
+    const leases = await requests.retry(signal, take, follow && !isFirst ? Infinity : requests.retryForMs);
+    if (leases.length === 0 && !follow) return;
+    yield* leases;
+  }
+}
+
+class HeldLease implements Lease {
+  readonly topic: string;
+  readonly partition: number;
+  readonly attempt: number;
+  readonly records: readonly StoredRecord[];
+  #expiresAt: number;
+  readonly #requests: Requests;
+  readonly #group: string;
+  readonly #lease: string;
+
+  constructor(requests: Requests, group: string, { lease, topic, partition, attempt, expiresAt, records }: LeaseForm) {
+    this.#requests = requests;
+    this.#group = group;
+    this.#lease = lease;
+    this.topic = topic;
+    this.partition = partition;
+    this.attempt = attempt;
+    this.#expiresAt = expiresAt;
+    this.records = records.map((form) => requests.codec.storedRecord(form));
+  }
+
+  get expiresAt(): number {
+    return this.#expiresAt;
+  }
+
+  ack(records?: readonly StoredRecord[], options?: CallOptions): Promise<boolean> {
+    return this.#change("acks", { offsets: offsetsOf(records) }, options);
+  }
+
+  nack({ records, delayMs, deadLetter, signal }: NackOptions = {}): Promise<boolean> {
+    return this.#change("nacks", { offsets: offsetsOf(records), delayMs, deadLetter }, { signal });
+  }
+
+  extend(ms: number, options?: CallOptions): Promise<boolean> {
+    return this.#change("extends", { ms }, options);
+  }
+
+  async #change(kind: string, change: object, { signal }: CallOptions = {}): Promise<boolean> {
+    const request = post(this.#group, "ack", { [kind]: [{ lease: this.#lease, ...change }] });
+    return await this.#requests.retry(signal, async () => {
+      const { results } = parseJson(await this.#requests.once({ ...request, signal })) as { results: Result[] };
+      const [result] = results;
+      if (result?.problem === undefined) {
+        this.#expiresAt = result?.expiresAt ?? this.#expiresAt;
+        return true;
+      }
+      const error: ClientError = errorOfProblem(result.problem);
+      if (error.code === "lease_fenced") return false;
+      throw error;
+    });
+  }
+}
+
+function offsetsOf(records: readonly StoredRecord[] | undefined): number[] | undefined {
+  return records?.map(({ offset }) => offset);
+}
+
+function post(group: string, what: "leases" | "ack", body: object) {
+  return {
+    method: "POST",
+    path: `/v1/groups/${encodeURIComponent(group)}/${what}`,
+    headers: { "content-type": "application/json" },
+    body: new TextEncoder().encode(JSON.stringify(body)),
+  };
+}

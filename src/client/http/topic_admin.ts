@@ -1,0 +1,69 @@
+import { ClientError } from "./client_error.ts";
+import type { CallOptions, Topic, TopicChange, Topics, TopicSettings, TopicSummary } from "./client_interface.ts";
+import { pathWith, type Requests, topicPath } from "./transport.ts";
+import { stringifyStrictly } from "./strict_json.ts";
+
+const JSON_BODY = { "content-type": "application/json" };
+
+export class TopicCalls implements Topics {
+  readonly #requests: Requests;
+
+  constructor(requests: Requests) {
+    this.#requests = requests;
+  }
+
+  async list({ signal }: CallOptions = {}): Promise<TopicSummary[]> {
+    const all: TopicSummary[] = [];
+    let pageToken: string | undefined;
+    do {
+      const path = pathWith("/v1/topics", { pageToken });
+      const page = await this.#requests.json<{ topics: TopicSummary[]; nextPageToken?: string }>({ path, signal });
+      all.push(...page.topics);
+      pageToken = page.nextPageToken;
+    } while (pageToken !== undefined);
+    return all;
+  }
+
+  async get(name: string, { signal }: CallOptions = {}): Promise<Topic | null> {
+    try {
+      return await this.#requests.json<Topic>({ path: topicPath(name), signal });
+    } catch (thrown) {
+      if (thrown instanceof ClientError && thrown.code === "unknown_topic") return null;
+      throw thrown;
+    }
+  }
+
+  async create(name: string, settings: TopicSettings = {}, options?: CallOptions): Promise<Topic> {
+    return await this.#send("PUT", name, settings, options);
+  }
+
+  async alter(name: string, settings: TopicChange, options?: CallOptions): Promise<Topic> {
+    return await this.#send("PATCH", name, settings, options);
+  }
+
+  async delete(name: string, { signal }: CallOptions = {}): Promise<void> {
+    await this.#requests.retry(signal, async (number) => {
+      try {
+        await this.#requests.once({ method: "DELETE", path: topicPath(name), signal });
+      } catch (thrown) {
+        // An earlier attempt, whose answer was lost, has removed it.
+        if (number > 0 && thrown instanceof ClientError && thrown.code === "unknown_topic") return;
+        throw thrown;
+      }
+    });
+  }
+
+  #send(method: string, name: string, settings: object, { signal }: CallOptions = {}): Promise<Topic> {
+    const body = new TextEncoder().encode(settingsJson(settings));
+    return this.#requests.json({ method, path: topicPath(name), headers: JSON_BODY, body, signal });
+  }
+}
+
+/** Plain `JSON.stringify` would send NaN and Infinity as null, which resets a config to its default. */
+function settingsJson(settings: object): string {
+  try {
+    return stringifyStrictly(settings);
+  } catch (cause) {
+    throw new ClientError("invalid_request", `Invalid topic settings: ${(cause as Error).message}`, { cause });
+  }
+}

@@ -1,0 +1,345 @@
+/** Groups as protocols see them (`GroupsApi`): the coordinator, joined with the topics that positions are of. */
+import { asSentinelError } from "../../base/errors.ts";
+import type { ErrorCode, SentinelError } from "../../base/errors.ts";
+import type { NodeId } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
+import type { Settings } from "../../base/settings.ts";
+import { utf8Bytes } from "../../bytes/utf8.ts";
+import type { Cancel, Clock } from "../../platform/clock.ts";
+import type { Compression } from "../../platform/compression.ts";
+import type { Random } from "../../platform/random.ts";
+import { Leasing } from "./lease/lease_service.ts";
+import type { LeasingOptions } from "./lease/lease_service.ts";
+import type { LeasesApi } from "./lease/leases_api.ts";
+import type { Topics } from "../../partitions/topic_registry.ts";
+import { CONSUMER_PROTOCOL_TYPE } from "./consumer_protocol.ts";
+import { GroupCoordinator } from "./group_coordinator.ts";
+import type { GroupMachine } from "./group_state_machine.ts";
+import type { GroupOffsets } from "./group_offsets.ts";
+import type {
+  CommittedOffset,
+  GroupDescription,
+  JoinAnswer,
+  LeaveOutcome,
+  LeavingMember,
+  MemberClaim,
+  OffsetToCommit,
+  SyncAnswer,
+  SyncRequest,
+  TopicPartition,
+} from "./types.ts";
+import type {
+  CommitOptions,
+  CommitPartition,
+  FetchedOffsets,
+  FetchOffsetsOptions,
+  GroupLag,
+  GroupList,
+  GroupsApi,
+  JoinGroupRequest,
+  PartitionOutcome,
+} from "./groups_api.ts";
+import { joinFailure, syncFailure } from "./types.ts";
+import { LagTimes } from "./lag.ts";
+
+export interface GroupsOptions extends Pick<LeasingOptions, "leaders" | "counters" | "access"> {
+  readonly topics: Topics;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly compression: Compression;
+  readonly settings: Settings;
+  readonly onError: (error: SentinelError) => void;
+}
+
+export class Groups implements GroupsApi {
+  readonly #options: GroupsOptions;
+  readonly #coordinator: GroupCoordinator;
+  readonly #lagTimes: LagTimes;
+  readonly #leasing: Leasing;
+  #making: Promise<ErrorCode | null> | null = null;
+  #cancelExpiry: Cancel | null = null;
+
+  constructor(options: GroupsOptions) {
+    this.#options = options;
+    const { topics, clock, settings } = options;
+    this.#lagTimes = new LagTimes(topics, clock);
+    this.#coordinator = new GroupCoordinator({
+      ...options,
+      partitions: settings.offsetsTopicPartitions,
+      isGone: ({ topic, topicId }) =>
+        topicId === null ? topics.isAlone && topics.get(topic) === undefined : topics.nameOf(topicId) === null,
+      confirmGone: (topicIds) => topics.confirmGone(topicIds),
+    });
+    const coordinator = this.#coordinator;
+    this.#leasing = new Leasing({ ...options, coordinator, whenLoaded: (groupId) => this.whenLoaded(groupId) });
+  }
+
+  get leases(): LeasesApi {
+    return this.#leasing;
+  }
+
+  /** At the start, when the topics are open: groups are read in the background, if there ever were any. */
+  open(): void {
+    const { topics } = this.#options;
+    this.#coordinator.open();
+    // Offsets of a deleted topic must not apply to a new topic with the same name.
+    topics.onChange.add((name) => {
+      if (topics.get(name) === undefined) this.#coordinator.forget(name);
+    });
+    this.#scheduleExpiry();
+  }
+
+  async prepare(groupId: string): Promise<ErrorCode | null> {
+    if (!this.#coordinator.isOpen) {
+      const fault = await this.#makeTopic();
+      if (fault !== null) return fault;
+    }
+    const machine = this.#coordinator.of(groupId);
+    return typeof machine === "string" ? machine : null;
+  }
+
+  coordinatorOf(groupId: string): NodeId | null {
+    return this.#coordinator.coordinatorOf(groupId);
+  }
+
+  async whenLoaded(groupId: string): Promise<void> {
+    if (await this.prepare(groupId) === "coordinator_loading") await this.#coordinator.whenLoaded();
+  }
+
+  async join(groupId: string, request: JoinGroupRequest): Promise<JoinAnswer> {
+    const preparing = this.#prepareOnce(groupId);
+    if (preparing !== null) await preparing;
+    const machine = this.#coordinator.of(groupId);
+    return typeof machine === "string" ? joinFailure(machine, request.memberId) : await machine.join(groupId, request);
+  }
+
+  async sync(groupId: string, request: SyncRequest): Promise<SyncAnswer> {
+    const preparing = this.#prepareOnce(groupId);
+    if (preparing !== null) await preparing;
+    const machine = this.#coordinator.of(groupId);
+    return typeof machine === "string" ? syncFailure(machine) : await machine.sync(groupId, request);
+  }
+
+  async heartbeat(groupId: string, claim: MemberClaim): Promise<ErrorCode | null> {
+    const machine = this.#coordinator.of(groupId);
+    return typeof machine === "string" ? machine : machine.heartbeat(groupId, claim);
+  }
+
+  async leave(groupId: string, members: readonly LeavingMember[]): Promise<LeaveOutcome[]> {
+    const machine = this.#coordinator.of(groupId);
+    if (typeof machine !== "string") return machine.leave(groupId, members);
+    return members.map((member) => ({ ...member, error: machine }));
+  }
+
+  async commitOffsets(
+    groupId: string,
+    claim: MemberClaim,
+    partitions: readonly CommitPartition[],
+    options: CommitOptions = {},
+  ): Promise<PartitionOutcome[]> {
+    const preparing = this.#prepareOnce(groupId);
+    if (preparing !== null) await preparing;
+    const machine = this.#coordinator.of(groupId);
+    const group = this.#coordinator.get(groupId);
+    const isFull = this.#coordinator.totals.positions >= LIMITS.committedOffsetsMax;
+    const nowMs = this.#options.clock.nowMs();
+    const { retentionMs = -1 } = options;
+    const outcomes: { topic: string; partition: number; error: ErrorCode | null }[] = [];
+    const valid: OffsetToCommit[] = [];
+    for (const wanted of partitions) {
+      const { topic, partition, offset, leaderEpoch, metadata } = wanted;
+      const isNew = isFull && group?.offsets.get(topic, partition) == null;
+      const error = typeof machine === "string" ? machine : this.#commitFault(wanted, isNew);
+      outcomes.push({ topic, partition, error });
+      if (error !== null) continue;
+      valid.push({
+        topic,
+        partition,
+        committed: {
+          offset,
+          leaderEpoch,
+          metadata,
+          commitTimestampMs: nowMs,
+          // The record of a negative offset has no field for its own expiry.
+          expireTimestampMs: retentionMs < 0 || offset < 0
+            ? -1
+            : Math.min(nowMs + retentionMs, Number.MAX_SAFE_INTEGER),
+          topicId: this.#options.topics.get(topic)?.entry.topicId ?? null,
+        },
+      });
+    }
+    if (typeof machine === "string") return outcomes;
+    // Only someone who is no member may bring a group into being: a member's group would be there.
+    const done = await machine.change(
+      groupId,
+      claim.generation < 0,
+      (each, ticket, now) => each.commit({ ...claim, offsets: valid }, ticket, now),
+    );
+    return outcomes.map((outcome) => outcome.error === null ? { ...outcome, error: done.error } : outcome);
+  }
+
+  async fetchOffsets(
+    groupId: string,
+    partitions: readonly TopicPartition[] | null,
+    { includeNegative = false }: FetchOffsetsOptions = {},
+  ): Promise<FetchedOffsets> {
+    await this.#coordinator.confirm(groupId);
+    const machine = this.#knownMachine(groupId);
+    if (typeof machine === "string") return { error: machine, offsets: [] };
+    const group = machine?.get(groupId);
+    if (group?.invalidRecords.isEmpty === false) return { error: "coordinator_unavailable", offsets: [] };
+    const isVisible = ({ offset }: CommittedOffset): boolean => includeNegative || offset >= 0;
+    if (partitions !== null) {
+      const offsets = partitions.map(({ topic, partition }) => {
+        const committed = group?.offsets.get(topic, partition) ?? null;
+        return { topic, partition, committed: committed !== null && isVisible(committed) ? committed : null };
+      });
+      return { error: null, offsets };
+    }
+    const all = [...group?.offsets.committed() ?? []];
+    return { error: null, offsets: all.filter(({ committed }) => isVisible(committed)).sort(byPartition) };
+  }
+
+  async deleteOffsets(
+    groupId: string,
+    partitions: readonly TopicPartition[],
+  ): Promise<ErrorCode | PartitionOutcome[]> {
+    const machine = this.#knownMachine(groupId);
+    if (typeof machine === "string") return machine;
+    const group = machine?.get(groupId);
+    if (machine === null || group === undefined || group.state === "Dead") return "unknown_group";
+    if (group.state !== "Empty" && group.protocolType !== CONSUMER_PROTOCOL_TYPE) return "group_not_empty";
+    const outcomes = partitions.map(({ topic, partition }): PartitionOutcome => {
+      if (!this.#hasPartition(topic, partition)) return { topic, partition, error: "unknown_partition" };
+      return {
+        topic,
+        partition,
+        error: group.isSubscribedTo(topic, machine.now) ? "group_subscribed" : null,
+      };
+    });
+    const deletable = outcomes.filter(({ error }) => error === null);
+    const done = await machine.change(groupId, false, (each, ticket) => each.deleteOffsets(deletable, ticket));
+    return outcomes.map((outcome) => outcome.error === null ? { ...outcome, error: done.error } : outcome);
+  }
+
+  async list(): Promise<GroupList> {
+    if (this.#coordinator.isLoading) return { error: "coordinator_loading", groups: [] };
+    const groups = [...this.#coordinator.machines()].flatMap((machine) =>
+      [...machine.groups()].map((group) => group.listing(machine.now))
+    );
+    return { error: null, groups: groups.sort((left, right) => compareTexts(left.groupId, right.groupId)) };
+  }
+
+  async describe(groupId: string): Promise<ErrorCode | GroupDescription | null> {
+    const machine = this.#knownMachine(groupId);
+    if (machine === null || typeof machine === "string") return machine;
+    const group = machine.get(groupId);
+    return group === undefined || group.state === "Dead" ? null : group.describe(machine.now);
+  }
+
+  async delete(groupId: string): Promise<ErrorCode | null> {
+    const machine = this.#knownMachine(groupId);
+    if (typeof machine === "string") return machine;
+    if (machine === null) return "unknown_group";
+    return (await machine.change(groupId, false, (group, ticket, now) => group.delete(ticket, now))).error;
+  }
+
+  async lags(groupId: string): Promise<readonly GroupLag[]> {
+    const group = this.#coordinator.get(groupId);
+    if (group === undefined) return [];
+    const { offsets } = group;
+    return [...this.#lagsOf(groupId, offsets, [...offsets.committed()].sort(byPartition))];
+  }
+
+  *ownLags(): IterableIterator<GroupLag> {
+    for (const { groupId, offsets } of this.#coordinator.groups()) {
+      yield* this.#lagsOf(groupId, offsets, offsets.committed());
+    }
+  }
+
+  get ownPositions(): number {
+    return this.#coordinator.totals.positions;
+  }
+
+  lagsMs(lags: readonly GroupLag[]): Promise<(number | null)[]> {
+    return this.#lagTimes.read(lags);
+  }
+
+  /** Ends every wait, at the beginning of a stop. */
+  stop(): void {
+    this.#cancelExpiry?.();
+    this.#leasing.stop();
+    this.#coordinator.stop();
+  }
+
+  // -- Inside -------------------------------------------------------------------------------------------------------
+
+  *#lagsOf(groupId: string, offsets: GroupOffsets, positions: Iterable<OffsetToCommit>): IterableIterator<GroupLag> {
+    for (const { topic, partition, committed } of positions) {
+      const replica = this.#options.topics.get(topic)?.replicas[partition];
+      if (replica === undefined || committed.offset < 0) continue;
+      const end = replica.visibleHighWatermark;
+      const { offset } = committed;
+      const advancedMs = offsets.advancedMs(topic, partition);
+      yield { groupId, topic, partition, offset, end, lag: Math.max(0, end - offset), advancedMs };
+    }
+  }
+
+  /** Null once there is a topic: then requests reach their groups in the order in which they came. */
+  #prepareOnce(groupId: string): Promise<ErrorCode | null> | null {
+    return this.#coordinator.isOpen ? null : this.prepare(groupId);
+  }
+
+  #makeTopic(): Promise<ErrorCode | null> {
+    this.#making ??= this.#makeOffsetsTopic();
+    return this.#making;
+  }
+
+  async #makeOffsetsTopic(): Promise<ErrorCode | null> {
+    try {
+      await this.#coordinator.prepare();
+      return null;
+    } catch (thrown) {
+      this.#options.onError(asSentinelError(thrown));
+      this.#making = null;
+      return "coordinator_unavailable";
+    }
+  }
+
+  /** What has the group, if there is one, or why it cannot be asked here. Null: there were never any groups. */
+  #knownMachine(groupId: string): GroupMachine | ErrorCode | null {
+    if (this.#coordinator.isOpen) return this.#coordinator.of(groupId);
+    if (groupId === "") return "invalid_group_id";
+    // After a crash, a node of a cluster may not know the groups' topic yet.
+    return this.#options.topics.isAlone ? null : "not_coordinator";
+  }
+
+  #scheduleExpiry(): void {
+    this.#cancelExpiry = this.#options.clock.after(this.#options.settings.offsetsExpiryCheckMs, () => {
+      for (const machine of this.#coordinator.machines()) machine.expire();
+      this.#scheduleExpiry();
+    });
+  }
+
+  /** `hasNoRoom`: the position would be a new one, and there are too many. */
+  #commitFault({ topic, partition, offset, metadata }: CommitPartition, hasNoRoom: boolean): ErrorCode | null {
+    if (!this.#hasPartition(topic, partition)) return "unknown_partition";
+    // UTF-8 cannot encode a lone surrogate, so the metadata would change at the next load.
+    if (!metadata.isWellFormed()) return "invalid_parameter";
+    if (hasNoRoom) return "coordinator_unavailable";
+    if (utf8Bytes(metadata) > LIMITS.offsetMetadataBytesMax) return "offset_metadata_too_large";
+    return Number.isSafeInteger(offset) ? null : "invalid_parameter";
+  }
+
+  #hasPartition(topic: string, partition: number): boolean {
+    return this.#options.topics.get(topic)?.replicas[partition] !== undefined;
+  }
+}
+
+function byPartition(left: TopicPartition, right: TopicPartition): number {
+  return compareTexts(left.topic, right.topic) || left.partition - right.partition;
+}
+
+function compareTexts(left: string, right: string): number {
+  return left < right ? -1 : left > right ? 1 : 0;
+}

@@ -1,0 +1,100 @@
+/**
+ * Leases as records of `__consumer_offsets`, beside Kafka's. The key is an int16 that Kafka gives to no record type (its
+ * tools pass over such records), and a JSON list: group, topic, partition, and the generation of a single lease. The
+ * value is a JSON object; the offsets in it are runs of first and count.
+ */
+import type { Offset } from "../../../base/ids.ts";
+import { LIMITS } from "../../../base/limits.ts";
+import { decodeUtf8 } from "../../../bytes/utf8.ts";
+import type { LeaseRecord, StoredLease, StoredLeasedPartition } from "./types.ts";
+
+/** The type of our keys: "S" and 0. Kafka counts its own from 0 on. */
+export const LEASE_KEY = 0x5300;
+
+const ENCODER = new TextEncoder();
+
+/** Key without its type, and value. */
+export function encodeLeaseRecord(
+  record: LeaseRecord,
+): { readonly key: Uint8Array; readonly value: Uint8Array | null } {
+  const { group, topic, partition, value } = record;
+  const place = record.type === "lease" ? [group, topic, partition, record.generation] : [group, topic, partition];
+  const key = ENCODER.encode(JSON.stringify(place));
+  if (value === null) return { key, value: null };
+  const stored = record.type === "lease" ? { ...value, offsets: runsOf(record.value!.offsets) } : value;
+  return { key, value: ENCODER.encode(JSON.stringify(stored)) };
+}
+
+export function decodeLeaseRecord(key: Uint8Array, value: Uint8Array | null): LeaseRecord | { readonly fault: string } {
+  const place = parse(key);
+  if (!Array.isArray(place)) return { fault: "The key of a lease is no list" };
+  const [group, topic, partition, generation] = place as unknown[];
+  if (typeof group !== "string" || typeof topic !== "string" || !isCount(partition)) {
+    return { fault: "The key of a lease names no partition of a group" };
+  }
+  const content = value === null ? null : parse(value);
+  if (value !== null && (typeof content !== "object" || content === null)) return { fault: "A lease is no object" };
+  const fields = content as Record<string, unknown> | null;
+  if (place.length === 3) {
+    const stored = fields === null ? null : leasedPartitionOf(fields);
+    if (stored === undefined) return { fault: "The state of a leased partition has a wrong field" };
+    return { type: "leased partition", group, topic, partition, value: stored };
+  }
+  if (!isCount(generation)) return { fault: "The key of a lease has no generation" };
+  const stored = fields === null ? null : leaseOf(fields);
+  if (stored === undefined) return { fault: `Lease ${generation} has a wrong field` };
+  return { type: "lease", group, topic, partition, generation, value: stored };
+}
+
+function leasedPartitionOf(fields: Record<string, unknown>): StoredLeasedPartition | undefined {
+  const { mode, generation, next, finished = [] } = fields;
+  if (!Array.isArray(finished) || finished.some((name) => typeof name !== "string")) return undefined;
+  if ((mode !== "ordered" && mode !== "share") || !isCount(generation) || !isCount(next)) return undefined;
+  return { mode, generation, next, finished };
+}
+
+function leaseOf(fields: Record<string, unknown>): StoredLease | undefined {
+  const { attempt, attemptsMax, secret, isLive, untilMs, lengthMs } = fields;
+  const offsets = offsetsOf(fields["offsets"]);
+  if (offsets === null || !isCount(attempt) || !isCount(untilMs) || !isCount(lengthMs)) return undefined;
+  if (attemptsMax !== null && !isCount(attemptsMax)) return undefined;
+  if (typeof secret !== "string" || typeof isLive !== "boolean") return undefined;
+  return { offsets, attempt, attemptsMax, secret, isLive, untilMs, lengthMs };
+}
+
+/** `[7, 8, 9, 12]` as `[[7, 3], [12, 1]]`. */
+function runsOf(offsets: readonly Offset[]): [Offset, number][] {
+  const runs: [Offset, number][] = [];
+  for (const offset of offsets) {
+    const last = runs.at(-1);
+    if (last !== undefined && last[0] + last[1] === offset) last[1] += 1;
+    else runs.push([offset, 1]);
+  }
+  return runs;
+}
+
+/** Null unless they are ascending runs of at most as many records as one lease may have. */
+function offsetsOf(runs: unknown): Offset[] | null {
+  if (!Array.isArray(runs)) return null;
+  const offsets: Offset[] = [];
+  for (const run of runs as unknown[]) {
+    if (!Array.isArray(run)) return null;
+    const [first, count] = run as unknown[];
+    if (!isCount(first) || !isCount(count) || first <= (offsets.at(-1) ?? -1)) return null;
+    if (offsets.length + count > LIMITS.leaseRecordsMax) return null;
+    for (let at = 0; at < count; at++) offsets.push(first + at);
+  }
+  return offsets.length === 0 ? null : offsets;
+}
+
+function parse(bytes: Uint8Array): unknown {
+  try {
+    return JSON.parse(decodeUtf8(bytes) ?? "");
+  } catch {
+    return undefined;
+  }
+}
+
+function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0;
+}

@@ -1,0 +1,79 @@
+/** Reads records of one partition in one go, for workers that get them by lease. */
+import { SentinelError } from "../../../base/errors.ts";
+import { type Offset, partitionName } from "../../../base/ids.ts";
+import { LIMITS } from "../../../base/limits.ts";
+import type { Compression } from "../../../platform/compression.ts";
+import { openBatch } from "../../../records/compressed_batch.ts";
+import { isRecordsFault, readRecords } from "../../../records/read_records.ts";
+import type { StoredRecord } from "../../../records/record.ts";
+import type { RecordBatch } from "../../../records/record_batch.ts";
+import type { ReadableLog } from "../../runtime/leader_logs.ts";
+
+export interface Run {
+  readonly records: readonly StoredRecord[];
+  /** Below it there are no other records. */
+  readonly end: Offset;
+}
+
+export interface RunBounds {
+  readonly from: Offset;
+  /** Exclusive. */
+  readonly to: Offset;
+  /** Absent: all records. */
+  readonly isWanted?: (offset: Offset) => boolean;
+  readonly recordsMax: number;
+  readonly bytesMax: number;
+  /** The first record comes whatever its size. */
+  readonly takesFirst: boolean;
+}
+
+export async function readRun(log: ReadableLog, compression: Compression, bounds: RunBounds): Promise<Run> {
+  const { to, isWanted = () => true, recordsMax, bytesMax, takesFirst } = bounds;
+  const records: StoredRecord[] = [];
+  let bytes = 0;
+  let position = Math.max(bounds.from, log.startOffset);
+  while (position < to) {
+    const batches = await log.read(position, Math.max(1, bytesMax - bytes));
+    // Compaction has taken what was there.
+    if (batches.length === 0) return { records, end: to };
+    for (const batch of batches) {
+      for (const record of await recordsOf(log, compression, batch, position, to)) {
+        if (!isWanted(record.offset)) continue;
+        const size = contentBytes(record);
+        const isFull = records.length >= recordsMax || bytes + size > bytesMax;
+        if (isFull && !(records.length === 0 && takesFirst)) return { records, end: record.offset };
+        records.push(record);
+        bytes += size;
+      }
+      position = Math.max(position, batch.endOffset);
+      if (position >= to) break;
+    }
+  }
+  return { records, end: Math.max(to, bounds.from) };
+}
+
+async function recordsOf(
+  log: ReadableLog,
+  compression: Compression,
+  batch: RecordBatch,
+  from: Offset,
+  to: Offset,
+): Promise<StoredRecord[]> {
+  if (batch.isControl || batch.baseOffset >= to) return [];
+  const options = { from, recordsMax: to - from };
+  const records = readRecords(
+    batch,
+    batch.codec === "none"
+      ? options
+      : { ...options, plain: await openBatch(batch, compression, LIMITS.decompressedBytesMax) },
+  );
+  if (!isRecordsFault(records)) return records.filter(({ offset }) => offset < to);
+  const where = partitionName(log.topic, log.partition);
+  throw new SentinelError("corrupt_batch", `${where}, batch at offset ${batch.baseOffset}: ${records.fault}`);
+}
+
+function contentBytes({ key, value, headers }: StoredRecord): number {
+  let bytes = (key?.length ?? 0) + (value?.length ?? 0);
+  for (const header of headers) bytes += header.key.length + (header.value?.length ?? 0);
+  return bytes;
+}

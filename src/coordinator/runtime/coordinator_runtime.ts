@@ -1,0 +1,103 @@
+/**
+ * All partitions of an internal topic whose records are the state of something: groups, idempotency keys. Each is
+ * coordinated where its leader is; a key belongs to one partition, by Kafka's hash.
+ */
+import type { ErrorCode } from "../../base/errors.ts";
+import type { NodeId } from "../../base/ids.ts";
+import type { TopicConfig } from "../../metadata/topic_config.ts";
+import type { Topics } from "../../partitions/topic_registry.ts";
+import { CoordinatorPartition, type CoordinatorPartitionOptions, type Machine } from "./coordinator_shard.ts";
+import { partitionOfKey } from "./partition_of_key.ts";
+
+export interface CoordinatorsOptions<R, M> extends Omit<CoordinatorPartitionOptions<R, M>, "replica"> {
+  readonly topics: Topics;
+  /** The internal topic: made when something is first asked for. */
+  readonly topic: string;
+  readonly partitions: number;
+  readonly config: TopicConfig;
+}
+
+export class Coordinators<R, M extends Machine<R>> {
+  readonly #coordinated: CoordinatorsOptions<R, M>;
+  #partitions: readonly CoordinatorPartition<R, M>[] = [];
+
+  constructor(options: CoordinatorsOptions<R, M>) {
+    this.#coordinated = options;
+  }
+
+  /** At the start, when the topics are open: the existing partitions are loaded in the background. */
+  open(): void {
+    const { topics, topic } = this.#coordinated;
+    topics.onChange.add((name) => {
+      if (name === topic) this.#follow();
+    });
+    this.#follow();
+  }
+
+  /** Whether the internal topic is known; without it nothing was ever coordinated. */
+  get isOpen(): boolean {
+    return this.#partitions.length > 0;
+  }
+
+  get isLoading(): boolean {
+    return this.#partitions.some(({ machine }) => machine === "coordinator_loading");
+  }
+
+  /** Resolves when no partition is being read. */
+  async whenLoaded(): Promise<void> {
+    await Promise.all(this.#partitions.map(({ loaded }) => loaded));
+  }
+
+  /** Makes the internal topic when there is none. Fails as making a topic does. */
+  async prepare(): Promise<void> {
+    if (this.isOpen) return;
+    const { topics, topic, partitions, config } = this.#coordinated;
+    await topics.getOrCreate(topic, { partitions, config });
+    await this.whenLoaded();
+  }
+
+  /** What coordinates a key, or why it cannot be asked here. */
+  of(key: string): M | ErrorCode {
+    return this.#partitionOf(key)?.machine ?? "coordinator_unavailable";
+  }
+
+  /**
+   * Resolves when `of(key)` knows all that any coordinator has acknowledged before this call, or refuses: a node that was
+   * replaced has found that out by then.
+   */
+  async confirm(key: string): Promise<void> {
+    await this.#partitionOf(key)?.replica.confirmLeadership?.()?.catch(() => {});
+  }
+
+  /** The node that coordinates a key; null: none is known now. */
+  coordinatorOf(key: string): NodeId | null {
+    return this.#partitionOf(key)?.replica.leader ?? null;
+  }
+
+  *machines(): IterableIterator<M> {
+    for (const { machine } of this.#partitions) if (typeof machine !== "string") yield machine;
+  }
+
+  /** At the beginning of a stop: loading ends. */
+  endLoads(): void {
+    for (const partition of this.#partitions) if (typeof partition.machine === "string") partition.close();
+  }
+
+  // -- Inside -------------------------------------------------------------------------------------------------------
+
+  #partitionOf(key: string): CoordinatorPartition<R, M> | undefined {
+    return this.#partitions[partitionOfKey(key, this.#partitions.length)];
+  }
+
+  /** The replicas may be others by now: a node makes its own after it has heard of the topic. */
+  #follow(): void {
+    const { topics, topic } = this.#coordinated;
+    const before = this.#partitions;
+    this.#partitions = (topics.get(topic)?.replicas ?? []).map((replica, at) => {
+      const known = before[at];
+      if (known?.replica === replica) return known;
+      known?.close();
+      return new CoordinatorPartition({ ...this.#coordinated, replica });
+    });
+  }
+}

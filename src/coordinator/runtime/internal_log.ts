@@ -1,0 +1,155 @@
+/**
+ * One partition of an internal topic, as the broker uses it to keep state of its own: all committed records are read
+ * once, then records are appended. It is for one epoch: in the next one every append is refused, so that an earlier
+ * coordinator can change nothing.
+ */
+import { asSentinelError, SentinelError } from "../../base/errors.ts";
+import { type Epoch, partitionName, type TimestampMs } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
+import type { Clock } from "../../platform/clock.ts";
+import type { Compression } from "../../platform/compression.ts";
+import { openBatch } from "../../records/compressed_batch.ts";
+import { isRecordsFault, readRecords } from "../../records/read_records.ts";
+import type { RecordBatch } from "../../records/record_batch.ts";
+import { buildInternalBatch, type InternalFormat, isInvalidRecord } from "../../cluster/internal_batch.ts";
+import type { Replica } from "../../cluster/replica.ts";
+
+/** Receives the committed records of an internal log, in order. */
+export interface ReplayTarget<R> {
+  restore(record: R): void;
+  /**
+   * Handles a record whose value cannot be decoded. `tombstone` is the record that would delete its key. Returns the
+   * consequence, as a sentence for the broker's log.
+   */
+  restoreInvalid(tombstone: R, timestamp: TimestampMs): string;
+}
+
+export interface InternalLogOptions<R> {
+  readonly replica: Replica;
+  readonly epoch: Epoch;
+  readonly format: InternalFormat<R>;
+  readonly clock: Clock;
+  readonly compression: Compression;
+  /** Reports invalid stored records and rejected writes to the operator. */
+  readonly onError: (error: SentinelError) => void;
+}
+
+interface QueuedAppend {
+  readonly batch: RecordBatch;
+  readonly settle: (acknowledged: Promise<void>) => void;
+}
+
+export class InternalLog<R> {
+  readonly #options: InternalLogOptions<R>;
+  readonly #queue: QueuedAppend[] = [];
+  #isDraining = false;
+
+  constructor(options: InternalLogOptions<R>) {
+    this.#options = options;
+  }
+
+  /**
+   * Passes every committed record to `target`, in order. An invalid record is logged and affects only its own key. A
+   * corrupt batch fails the replay with `storage_error`, because the keys that it changed are unknown.
+   */
+  async replay(target: ReplayTarget<R>): Promise<void> {
+    const { replica } = this.#options;
+    if (replica.failure !== null) throw replica.failure;
+    const end = replica.highWatermark;
+    let next = replica.startOffset;
+    while (next < end) {
+      const batches = await replica.read(next, LIMITS.segmentReadBytes);
+      // Compaction has removed the last records.
+      if (batches.length === 0) return;
+      for (const batch of batches) {
+        // A control batch is Raft's or a transaction's.
+        if (!batch.isControl) await this.#apply(batch, next, target);
+        next = batch.endOffset;
+      }
+    }
+  }
+
+  /**
+   * Appends the records as one batch, in the order of the calls. Resolves when it is as durable as the topic requires.
+   * Never throws synchronously, so callers roll back a batch that `buildInternalBatch` rejects like any failed write.
+   */
+  append(records: readonly R[]): Promise<void> {
+    const { replica, clock, format, onError } = this.#options;
+    let batch: RecordBatch;
+    try {
+      batch = buildInternalBatch(this.#name, records, format, clock.nowMs());
+    } catch (thrown) {
+      // Kafka's group responses carry only an error code, so the reason is logged.
+      const error = asSentinelError(thrown);
+      onError(error);
+      return Promise.reject(error);
+    }
+    const room = this.#isDraining ? null : replica.waitForRoom();
+    if (!this.#isDraining && room === null) return this.#appendNow(batch);
+    if (this.#queue.length >= LIMITS.internalAppendsQueuedMax) {
+      const detail = `${this.#queue.length} appends of the broker wait for ${this.#name}, which is the limit`;
+      return Promise.reject(new SentinelError("overloaded", detail));
+    }
+    return new Promise((resolve, reject) => {
+      this.#queue.push({ batch, settle: (acknowledged) => void acknowledged.then(resolve, reject) });
+      if (room !== null) void this.#drain(room);
+    });
+  }
+
+  // -- Inside -------------------------------------------------------------------------------------------------------
+
+  get #name(): string {
+    const { topic, partition } = this.#options.replica;
+    return partitionName(topic, partition);
+  }
+
+  async #appendNow(batch: RecordBatch): Promise<void> {
+    const { replica, epoch } = this.#options;
+    await replica.append([batch], { epoch }).acknowledged;
+  }
+
+  /** Appends what had no room, one after another: records must not overtake each other. */
+  async #drain(firstRoom: Promise<void>): Promise<void> {
+    const { replica } = this.#options;
+    this.#isDraining = true;
+    let room: Promise<void> | null = firstRoom;
+    for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
+      try {
+        for (; room !== null; room = replica.waitForRoom()) await room;
+        next.settle(this.#appendNow(next.batch));
+      } catch (thrown) {
+        next.settle(Promise.reject(asSentinelError(thrown)));
+      }
+      this.#queue.shift();
+      if (this.#queue.length > 0) room = replica.waitForRoom();
+    }
+    this.#isDraining = false;
+  }
+
+  async #apply(batch: RecordBatch, from: number, target: ReplayTarget<R>): Promise<void> {
+    const { compression, format, onError } = this.#options;
+    const records = readRecords(batch, {
+      from,
+      ...(batch.codec === "none" ? {} : { plain: await openBatch(batch, compression, LIMITS.decompressedBytesMax) }),
+    });
+    if (isRecordsFault(records)) throw this.#damaged(from, records.fault);
+    for (const stored of records) {
+      const record = format.decode(stored);
+      if (record === null) continue;
+      if (!isInvalidRecord(record)) {
+        target.restore(record);
+        continue;
+      }
+      const tombstone = format.decode({ ...stored, value: null });
+      const consequence = tombstone === null || isInvalidRecord(tombstone)
+        ? "The record is skipped because its key is invalid"
+        : target.restoreInvalid(tombstone, stored.timestamp);
+      const detail = `Invalid record in ${this.#name} at offset ${stored.offset}: ${record.fault}. ${consequence}`;
+      onError(new SentinelError("storage_error", detail));
+    }
+  }
+
+  #damaged(offset: number, fault: string): SentinelError {
+    return new SentinelError("storage_error", `${this.#name} is damaged at offset ${offset}: ${fault}`);
+  }
+}

@@ -1,0 +1,41 @@
+/**
+ * One record's value as its bytes (`Accept: application/octet-stream`), for programs that want no JSON around it. All
+ * else is in headers. 204: there is no record yet, or it is a tombstone, which has a `Log-Offset`.
+ */
+import { crc32c } from "../bytes/crc32c.ts";
+import { matches } from "./etag.ts";
+import { asBody, commonHeaders, type Exchange } from "./exchange.ts";
+import type { PageRecord } from "./fetched_records.ts";
+
+export function valueAnswer(
+  exchange: Exchange,
+  found: PageRecord | undefined,
+  extraHeaders: Readonly<Record<string, string>>,
+): Response {
+  const headers: Record<string, string> = { ...commonHeaders(exchange), vary: "accept", ...extraHeaders };
+  if (found !== undefined) {
+    headers["log-partition"] = String(found.partition);
+    headers["log-offset"] = String(found.record.offset);
+    headers["log-timestamp"] = String(found.record.timestamp);
+  }
+  const value = found?.record.value ?? null;
+  if (value === null) return new Response(null, { status: 204, headers });
+  // Never the type that the record's producer named: HTML of a stranger would run as a page of this broker.
+  headers["content-type"] = "application/octet-stream";
+  exchange.body = value;
+  return new Response(asBody(value), { status: 200, headers });
+}
+
+/** The same, or 304 when the caller has it. `name` is the record's. */
+export function taggedValueAnswer(
+  exchange: Exchange,
+  found: PageRecord,
+  name: string,
+  headers: Readonly<Record<string, string>>,
+): Response {
+  const checksum = crc32c(found.record.value ?? new Uint8Array(0)).toString(16).padStart(8, "0");
+  const etag = `"${name}-v${checksum}"`;
+  const tagged = { ...headers, etag };
+  if (!matches(exchange.request.headers.get("if-none-match"), etag)) return valueAnswer(exchange, found, tagged);
+  return new Response(null, { status: 304, headers: { ...commonHeaders(exchange), vary: "accept", ...tagged } });
+}

@@ -1,0 +1,73 @@
+/** Topics that the broker keeps for itself. Clients may read them, as with Kafka, and neither write nor remove them. */
+import { SentinelError } from "../base/errors.ts";
+import { LIMITS } from "../base/limits.ts";
+import type { TopicConfig } from "./topic_config.ts";
+
+/** Group memberships and committed positions. */
+export const OFFSETS_TOPIC = "__consumer_offsets";
+
+/** Idempotency keys; see `idempotency_records.ts`. */
+export const IDEMPOTENCY_TOPIC = "__idempotency_keys";
+
+export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([OFFSETS_TOPIC, IDEMPOTENCY_TOPIC]);
+
+/** A small segment is read fast at a start (Kafka's offsets.topic.segment.bytes); a group's record may be a large one. */
+export const OFFSETS_TOPIC_CONFIG: TopicConfig = {
+  "cleanup.policy": "compact",
+  "max.message.bytes": "67108864",
+  "segment.bytes": "104857600",
+  "storage.engine": "log",
+};
+
+/**
+ * An answer takes the place of its intent, and a record counts for a day: a segment without younger ones can go. Always
+ * synced: an intent that a power loss
+ * takes away would let its request be stored twice.
+ */
+export const IDEMPOTENCY_TOPIC_CONFIG: TopicConfig = {
+  "cleanup.policy": "compact,delete",
+  "durability": "fsync",
+  "retention.ms": String(LIMITS.idempotencyKeepMs + 3_600_000),
+  "segment.bytes": "67108864",
+  "segment.ms": "3600000",
+  "storage.engine": "log",
+};
+
+export function isInternalTopic(name: string): boolean {
+  return INTERNAL_TOPICS.has(name);
+}
+
+/** Fails with `invalid_topic`, as Kafka does, when a client wants to change what only the broker may. */
+export function assertNotInternal(name: string): void {
+  if (isInternalTopic(name)) throw new SentinelError("invalid_topic", `${name} is the broker's own topic`);
+}
+
+/**
+ * Fails with `invalid_config` if a config change could lose the coordinator state in an internal topic. Only configs that
+ * change are checked, so that a topic with an unsafe value from an older version can still be altered and repaired.
+ */
+export function assertSafeInternalConfig(topic: string, before: TopicConfig, after: TopicConfig): void {
+  if (!isInternalTopic(topic)) return;
+  const isOffsets = topic === OFFSETS_TOPIC;
+  const builtIn = isOffsets ? OFFSETS_TOPIC_CONFIG : IDEMPOTENCY_TOPIC_CONFIG;
+  const check = (name: string, isSafe: (value: string | undefined) => boolean, allowed: string): void => {
+    const value = after[name];
+    if (value === before[name] || isSafe(value)) return;
+    const detail = `Cannot set ${name} of internal topic ${topic} to ${value ?? "its default"}: that could lose ` +
+      `${isOffsets ? "committed offsets" : "idempotency keys"}. Use ${allowed}`;
+    throw new SentinelError("invalid_config", detail, { errors: [{ pointer: `/config/${name}`, detail }] });
+  };
+  const policy = builtIn["cleanup.policy"]!;
+  check("cleanup.policy", (value) => value?.split(",").sort().join() === policy, policy);
+  check("durability", (value) => value === "fsync" || value === builtIn["durability"], "fsync");
+  // Retention has no effect on a topic that is only compacted.
+  if (after["cleanup.policy"] === "compact") return;
+  check("retention.bytes", (value) => value === undefined || value === "-1", "-1");
+  if (isOffsets) return check("retention.ms", (value) => value === "-1", "-1");
+  const msMin = Number(builtIn["retention.ms"]);
+  check(
+    "retention.ms",
+    (value) => value === undefined || value === "-1" || Number(value) >= msMin,
+    `at least ${msMin}`,
+  );
+}

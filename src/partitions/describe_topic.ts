@@ -1,0 +1,88 @@
+import type { NodeId } from "../base/ids.ts";
+import type { ClusterView } from "../cluster/cluster_view.ts";
+import type { Replica } from "../cluster/replica.ts";
+import type { ReplicaTrouble } from "../metadata/cluster_status.ts";
+import type { Topic } from "./topic_registry.ts";
+import type { PartitionDescription, PartitionState, TopicDescription } from "./types.ts";
+
+/**
+ * A topic as clients see it. A node that stands alone (`view` null) leads all its partitions, also while they are offline.
+ * In a cluster a leader that is down is none, and the replicas that are up count as in sync.
+ */
+export function describeTopic(topic: Topic, nodeId: NodeId, view: ClusterView | null): TopicDescription {
+  const { config, entry: { name, topicId, assignment, moves } } = topic;
+  const partitions = topic.replicas.map((replica): PartitionDescription => {
+    const { partition } = replica;
+    // While a partition moves, those that had it before are sure to have all of it.
+    const whole = moves.get(partition) ?? null;
+    const replicas = [...new Set([...assignment?.[partition] ?? [nodeId], ...whole ?? []])];
+    const own = { node: replica.leader ?? nodeId, epoch: replica.epoch };
+    const isKnown = view === null || (replica.leader !== null && view.isUp(replica.leader));
+    const leader = isKnown ? own : view.leaderOf(topicId, partition);
+    return {
+      partition,
+      leader: leader?.node ?? null,
+      epoch: leader?.epoch ?? replica.epoch,
+      replicas,
+      isr: replicas.filter((node) =>
+        (view?.isUp(node) ?? true) && (whole === null || whole.includes(node) || node === leader?.node)
+      ),
+      ...offlineOf(replica),
+    };
+  });
+  return { name, topicId, config, partitions };
+}
+
+/** What this node's replicas of a topic know. */
+export function describeReplicas(topic: Topic): PartitionState[] {
+  return topic.replicas.map((replica) => ({
+    partition: replica.partition,
+    start: replica.startOffset,
+    end: replica.visibleEndOffset,
+    highWatermark: replica.visibleHighWatermark,
+    bytes: replica.sizeBytes,
+    ...offlineOf(replica),
+    ...damageOf(replica),
+    ...followersOf(replica),
+  }));
+}
+
+/** What is wrong with the replicas of a topic that belong on `node`, which is this one. `down`: nodes it cannot reach. */
+export function describeTroubles({ entry, replicas }: Topic, node: NodeId, down: readonly NodeId[]): ReplicaTrouble[] {
+  return replicas.flatMap((replica) => {
+    const assigned = entry.assignment?.[replica.partition] ?? [node];
+    return assigned.includes(node) ? describeTrouble(replica, node, assigned.filter((id) => down.includes(id))) : [];
+  });
+}
+
+/** The same for one replica. `missing`: nodes that should have a replica of its partition and are down. */
+export function describeTrouble(replica: Replica, node: NodeId, missing: readonly NodeId[]): ReplicaTrouble[] {
+  const { topic, partition, failure, isSuspect = false, leader } = replica;
+  const problem = failure?.message ?? damageOf(replica).damaged ?? handicapOf(replica);
+  if (problem === null) return [];
+  const isWaiting = (isSuspect || failure !== null) && leader === null && missing.length > 0;
+  const nodes = `${missing.length === 1 ? "node" : "nodes"} ${missing.join(", ")}`;
+  const detail = isWaiting ? `${problem}; no leader can be elected without ${nodes}` : problem;
+  return [{ topic, partition, node, detail }];
+}
+
+function handicapOf({ handicap, isSuspect, sizeBytes }: Replica): string | null {
+  if (handicap === "disk_full") return "its disk is full";
+  if (handicap === "no_voter") return `it is being copied, ${sizeBytes} bytes so far`;
+  return isSuspect === true ? "suspect: it may have lost acknowledged records, and its vote does not count" : null;
+}
+
+function offlineOf({ failure }: Replica): Pick<PartitionState, "offline"> {
+  return failure === null ? {} : { offline: failure.message };
+}
+
+function followersOf({ followers = [] }: Replica): Pick<PartitionState, "followers"> {
+  return followers.length === 0 ? {} : { followers };
+}
+
+function damageOf({ scrubbing }: Replica): Pick<PartitionState, "damaged"> {
+  const [first, ...others] = scrubbing?.damage ?? [];
+  if (first === undefined) return {};
+  const more = others.length === 0 ? "" : `, and ${others.length} places more`;
+  return { damaged: `${first.path} at position ${first.position}: ${first.detail}${more}` };
+}

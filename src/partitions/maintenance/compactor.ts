@@ -1,0 +1,147 @@
+/**
+ * The background compactor: now and then it looks which compacted partitions are due, compacts them, those with the
+ * largest part that was not compacted first (Kafka's LogCleaner calls them the filthiest), and looks again until none is
+ * due. One partition at a time: a pass reads and writes whole segments, and its key map is the largest thing that the
+ * broker holds.
+ */
+import { SentinelError } from "../../base/errors.ts";
+import { LIMITS } from "../../base/limits.ts";
+import { partitionName } from "../../base/ids.ts";
+import type { Replica } from "../../cluster/replica.ts";
+import type { Cancel, Clock } from "../../platform/clock.ts";
+import type { Platform } from "../../platform/platform.ts";
+import type { CompactionTools } from "../../storage/log_compaction.ts";
+import type { MaintenanceTask } from "./maintenance.ts";
+import type { Topics } from "../topic_registry.ts";
+import type { BrokerCounters } from "../types.ts";
+
+export interface CompactorOptions {
+  readonly topics: Topics;
+  readonly counters: BrokerCounters;
+  readonly everyMs: number;
+  /** A partition could not be compacted; it is left alone for a while. */
+  readonly onFailure: (error: SentinelError) => void;
+}
+
+export class Compactor implements MaintenanceTask {
+  readonly #options: CompactorOptions;
+  readonly #clock: Clock;
+  readonly #tools: CompactionTools;
+  /** Those that failed, and when they are tried again (monotonic). */
+  readonly #failed = new Map<Replica, number>();
+  #cancel: Cancel | null = null;
+  #round: Promise<void> = Promise.resolve();
+  #isStopping = false;
+
+  constructor(
+    { clock, compression, random }: Pick<Platform, "clock" | "compression" | "random">,
+    options: CompactorOptions,
+  ) {
+    this.#options = options;
+    this.#clock = clock;
+    const seed = new DataView(new ArrayBuffer(8));
+    random.fill(new Uint8Array(seed.buffer));
+    this.#tools = { compression, seed: [seed.getUint32(0), seed.getUint32(4)] };
+  }
+
+  start(): void {
+    if (this.#isStopping) return;
+    this.#cancel = this.#clock.after(this.#options.everyMs, () => {
+      this.#round = this.#run().then(() => this.start());
+    });
+  }
+
+  /**
+   * Begins nothing more. A pass that is under way ends when its log is closed, which comes next: wait for `ended` behind it.
+   */
+  stop(): void {
+    this.#isStopping = true;
+    this.#cancel?.();
+  }
+
+  /** Resolves when the round that was under way is over. */
+  get ended(): Promise<void> {
+    return this.#round;
+  }
+
+  /** Compacts until nothing is due, each partition at most as often as it gets further. */
+  async #run(): Promise<void> {
+    const done = new Set<Replica>();
+    this.#forgetClosed();
+    for (let due = await this.#due(done); due.length > 0; due = await this.#due(done)) {
+      for (const replica of due) {
+        if (!this.#isStopping && !await this.#compact(replica)) done.add(replica);
+      }
+    }
+    this.#options.counters.compactionFailedPartitions = this.#failed.size;
+  }
+
+  /** The dirtiest first; none at the end. */
+  async #due(done: ReadonlySet<Replica>): Promise<Replica[]> {
+    const nowMs = this.#clock.nowMs();
+    const found: { readonly replica: Replica; readonly dirtyRatio: number }[] = [];
+    for (const replica of this.#compacted()) {
+      if (this.#isStopping) return [];
+      if (done.has(replica) || this.#isLeftAlone(replica)) continue;
+      try {
+        const need = await replica.compaction?.need(nowMs) ?? null;
+        if (need?.isDue && need.dirtyRatio > 0) found.push({ replica, dirtyRatio: need.dirtyRatio });
+      } catch (thrown) {
+        this.#noteFailure(replica, thrown);
+      }
+    }
+    return found.sort((left, right) => right.dirtyRatio - left.dirtyRatio).map(({ replica }) => replica);
+  }
+
+  *#compacted(): Generator<Replica> {
+    for (const topic of [...this.#options.topics.values()]) {
+      if (topic.settings.isCompacted) yield* topic.replicas;
+    }
+  }
+
+  /** False: nothing more is to be got from this partition in this round. */
+  async #compact(replica: Replica): Promise<boolean> {
+    const { counters } = this.#options;
+    const clock = this.#clock;
+    const startedMs = clock.monotonicMs();
+    try {
+      const result = await replica.compaction!.compact(clock.nowMs(), this.#tools);
+      counters.compactionReadBytes += result.readBytes;
+      counters.compactionWrittenBytes += result.writtenBytes;
+      counters.compactionRemovedRecords += result.removedRecords;
+      if (result.outcome !== "compacted") return false;
+      counters.compactionPasses += 1;
+      this.#failed.delete(replica);
+      return true;
+    } catch (thrown) {
+      this.#noteFailure(replica, thrown);
+      return false;
+    } finally {
+      counters.compactionMs += clock.monotonicMs() - startedMs;
+    }
+  }
+
+  #isLeftAlone(replica: Replica): boolean {
+    const untilMs = this.#failed.get(replica);
+    return untilMs !== undefined && this.#clock.monotonicMs() < untilMs;
+  }
+
+  #noteFailure(replica: Replica, thrown: unknown): void {
+    if (!(thrown instanceof SentinelError)) throw thrown;
+    const isNew = !this.#failed.has(replica);
+    this.#failed.set(replica, this.#clock.monotonicMs() + LIMITS.compactionRetryMs);
+    this.#options.counters.compactionFailures += 1;
+    // Once for a partition: the next try will mostly find the same.
+    if (isNew) {
+      const name = partitionName(replica.topic, replica.partition);
+      this.#options.onFailure(
+        new SentinelError(thrown.code, `${name} cannot be compacted: ${thrown.message}`, { cause: thrown }),
+      );
+    }
+  }
+
+  #forgetClosed(): void {
+    const open = new Set(this.#compacted());
+    for (const replica of [...this.#failed.keys()]) if (!open.has(replica)) this.#failed.delete(replica);
+  }
+}

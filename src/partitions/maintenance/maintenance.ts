@@ -1,0 +1,85 @@
+import type { SentinelError } from "../../base/errors.ts";
+import { partitionName } from "../../base/ids.ts";
+import type { Settings } from "../../base/settings.ts";
+import { type NodeTree, TREE_DIRECTORY } from "../../cluster/shared_lsm_store.ts";
+import type { Platform } from "../../platform/platform.ts";
+import type { Topics } from "../topic_registry.ts";
+import type { BrokerCounters } from "../types.ts";
+import { Compactor } from "./compactor.ts";
+import { Retention } from "./retention.ts";
+import { Scrubber, type ScrubSource } from "./scrubber.ts";
+
+/**
+ * The broker's periodic background work on all partitions. Everything begins when the broker is ready
+ * and begins nothing more when it stops; what is under way then ends with the logs that it works on, and is waited for
+ * behind them.
+ */
+
+export interface MaintenanceOptions {
+  readonly topics: Topics;
+  readonly tree: NodeTree;
+  readonly counters: BrokerCounters;
+  readonly settings: Settings;
+  /** Told what no request can be answered with. */
+  readonly onError: (error: SentinelError) => void;
+}
+
+export class Maintenance {
+  readonly #tasks: readonly MaintenanceTask[];
+
+  constructor(platform: Platform, { topics, tree, counters, settings, onError }: MaintenanceOptions) {
+    const { clock } = platform;
+    const tasks: MaintenanceTask[] = [
+      new Retention({ topics, clock, everyMs: settings.retentionCheckMs, onError: () => counters.errors += 1 }),
+      new Compactor(platform, { topics, counters, everyMs: settings.compactionCheckMs, onFailure: onError }),
+    ];
+    if (settings.scrubBytesPerSecond > 0 && !settings.memory) {
+      tasks.push(
+        new Scrubber(platform, {
+          sources: () => scrubSources(topics, tree),
+          counters,
+          dataPath: settings.data,
+          bytesPerSecond: settings.scrubBytesPerSecond,
+          periodMs: settings.scrubPeriodMs,
+          checkMs: settings.scrubCheckMs,
+          onDamage: onError,
+        }),
+      );
+    }
+    this.#tasks = tasks;
+  }
+
+  start(): void {
+    for (const task of this.#tasks) task.start();
+  }
+
+  stop(): void {
+    for (const task of this.#tasks) task.stop();
+  }
+
+  get ended(): Promise<void> {
+    return Promise.all(this.#tasks.map((task) => task.ended)).then(() => {});
+  }
+}
+
+function scrubSources(topics: Topics, tree: NodeTree): ScrubSource[] {
+  const sources: ScrubSource[] = [];
+  if (tree.scrubbing !== null) {
+    sources.push({ name: TREE_DIRECTORY, scrubbing: tree.scrubbing, onCorruption: () => tree.onCorruption() });
+  }
+  for (const replica of [topics.metadataReplica, ...[...topics.values()].flatMap(({ replicas }) => replicas)]) {
+    const { topic, partition, scrubbing } = replica;
+    const onCorruption = (error: SentinelError): void => replica.onCorruption?.(error);
+    if (scrubbing) sources.push({ name: partitionName(topic, partition), scrubbing, onCorruption });
+  }
+  return sources;
+}
+
+/** What runs beside a broker's callers, again and again. */
+export interface MaintenanceTask {
+  start(): void;
+  /** Begins nothing more. Idempotent. */
+  stop(): void;
+  /** Resolves when what was under way is over; asked when every log is closed. */
+  readonly ended: Promise<void>;
+}

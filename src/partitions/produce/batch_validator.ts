@@ -1,0 +1,72 @@
+import { SentinelError } from "../../base/errors.ts";
+import type { TimestampMs } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
+import type { Clock } from "../../platform/clock.ts";
+import type { RecordBatch } from "../../records/record_batch.ts";
+import {
+  type BatchRefusal,
+  isBatchRefusal,
+  type ProducedBatch,
+  RecordsCheck,
+  refuseHeader,
+  type ValidateBatchOptions,
+} from "../../records/validate_batch.ts";
+import type { TopicSettings } from "../../metadata/topic_config.ts";
+
+/** Checks a batch that came from a producer against its topic's settings, and writes the times that count into it. */
+export class ProducedCheck {
+  readonly #batch: RecordBatch;
+  readonly #rules: ValidateBatchOptions;
+
+  /** `partitionName`: where it goes. */
+  constructor(batch: RecordBatch, settings: TopicSettings, nowMs: TimestampMs, partitionName: string) {
+    this.#batch = batch;
+    const { timestampType, batchBytesMax, timestampAfterMsMax, timestampBeforeMsMax, isCompacted } = settings;
+    this.#rules = {
+      nowMs,
+      timestampType,
+      batchBytesMax,
+      timestampAfterMsMax,
+      timestampBeforeMsMax,
+      requireKeys: isCompacted,
+      partitionName,
+    };
+  }
+
+  /** Fails for what can be seen without opening the batch. */
+  checkHeader(): void {
+    const refusal = refuseHeader(this.#batch, this.#rules);
+    if (refusal !== null) throw refused(refusal);
+  }
+
+  /** Fails unless all records may be appended. `plain`: those of a compressed batch, opened; null for another. */
+  checkRecords(plain: Uint8Array | null): void {
+    this.#accept(new RecordsCheck(this.#batch, plain, this.#rules).next(Infinity)!);
+  }
+
+  /** As `checkRecords`, for records that may be millions: others get the event loop in between. */
+  async checkManyRecords(plain: Uint8Array, clock: Clock): Promise<void> {
+    const check = new RecordsCheck(this.#batch, plain, this.#rules);
+    let answer = check.next(LIMITS.checkedAtOnceRecordsMax);
+    while (answer === null) {
+      await new Promise<void>((resolve) => void clock.after(0, resolve));
+      answer = check.next(LIMITS.checkedAtOnceRecordsMax);
+    }
+    this.#accept(answer);
+  }
+
+  /** The header's newest time is what retention and searches by time go by: it is the records', whatever the client wrote. */
+  #accept(answer: ProducedBatch | BatchRefusal): void {
+    if (isBatchRefusal(answer)) throw refused(answer);
+    const { timestampType, nowMs } = this.#rules;
+    const batch = this.#batch;
+    if (timestampType === "LogAppendTime") batch.stampMaxTimestamp(nowMs, true);
+    else if (batch.maxTimestamp !== answer.maxTimestamp) batch.stampMaxTimestamp(answer.maxTimestamp, false);
+  }
+}
+
+function refused({ code, detail, records }: BatchRefusal): SentinelError {
+  return new SentinelError(code, detail, {
+    errors: records.map((record) => ({ pointer: `/records/${record.index}`, detail: record.detail })),
+  });
+}

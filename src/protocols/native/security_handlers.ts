@@ -1,0 +1,103 @@
+/** Signing in over native frames, and what the administrator does with users, ACLs, quotas and tokens. */
+import { SentinelError } from "../../base/errors.ts";
+import type { TokenDescription } from "../../security/types.ts";
+import type { HandlerContext } from "./handler_context.ts";
+import {
+  alterQuotasRequest,
+  type AuthenticateReply,
+  authenticateRequest,
+  createAclsRequest,
+  type CreateTokenReply,
+  createTokenRequest,
+  type DeleteAclsReply,
+  deleteAclsRequest,
+  type ListAclsReply,
+  listAclsRequest,
+  type ListQuotasReply,
+  listQuotasRequest,
+  type ListTokensReply,
+  listTokensRequest,
+  type ListUsersReply,
+  listUsersRequest,
+  removeUserRequest,
+  revokeTokenRequest,
+  setPasswordsRequest,
+} from "./wire/security_messages.ts";
+import { type Payload, readPayload } from "./wire/payload.ts";
+
+/** One message of a SASL exchange. */
+export async function handleAuthenticate(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  const { mechanism, message } = readPayload(payload, authenticateRequest);
+  const { signIn } = context;
+  if (signIn == null) throw new SentinelError("security_disabled", "This broker asks nobody for credentials");
+  if (!signIn.mayBegin) throw new SentinelError("invalid_request", "This connection has signed in already");
+  if (mechanism !== undefined && !signIn.begin(mechanism)) {
+    const taken = signIn.mechanisms.join(", ");
+    throw new SentinelError("invalid_request", `The mechanism is none of those that this connection takes: ${taken}`);
+  }
+  return { message: await signIn.take(message) } satisfies AuthenticateReply;
+}
+
+export async function handleCreateToken({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  const { token, description } = await broker.access.createToken(readPayload(payload, createTokenRequest));
+  return { token, description: tokenForm(description) } satisfies CreateTokenReply;
+}
+
+export function handleListTokens({ broker }: HandlerContext, payload: Uint8Array): Payload {
+  readPayload(payload, listTokensRequest);
+  return { tokens: broker.access.tokens().map(tokenForm) } satisfies ListTokensReply;
+}
+
+export async function handleRevokeToken({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  await broker.access.revokeToken(readPayload(payload, revokeTokenRequest).id);
+  return {};
+}
+
+export async function handleSetPasswords({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  const { user, passwords } = readPayload(payload, setPasswordsRequest);
+  await broker.access.setPasswords(user, passwords);
+  return {};
+}
+
+export function handleListUsers({ broker }: HandlerContext, payload: Uint8Array): Payload {
+  readPayload(payload, listUsersRequest);
+  const users = broker.access.users().map(({ name, credentials }) => ({
+    name,
+    credentials: credentials.map(({ mechanism, iterations }) => ({ mechanism, iterations })),
+  }));
+  return { users } satisfies ListUsersReply;
+}
+
+export async function handleRemoveUser({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  await broker.access.removePasswords(readPayload(payload, removeUserRequest).user);
+  return {};
+}
+
+export async function handleCreateAcls({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  await broker.access.createAcls(readPayload(payload, createAclsRequest).acls);
+  return {};
+}
+
+export function handleListAcls({ broker }: HandlerContext, payload: Uint8Array): Payload {
+  const { acls, usersNeedAcls } = broker.access.acls(readPayload(payload, listAclsRequest).filter);
+  return { acls: acls.map((acl) => ({ ...acl })), usersNeedAcls } satisfies ListAclsReply;
+}
+
+export async function handleDeleteAcls({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  const removed = await broker.access.deleteAcls(readPayload(payload, deleteAclsRequest).filters);
+  return { acls: [...new Set(removed.flat())].map((acl) => ({ ...acl })) } satisfies DeleteAclsReply;
+}
+
+export async function handleAlterQuotas({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  await broker.access.alterQuotas(readPayload(payload, alterQuotasRequest).changes);
+  return {};
+}
+
+export function handleListQuotas({ broker }: HandlerContext, payload: Uint8Array): Payload {
+  readPayload(payload, listQuotasRequest);
+  return { quotas: broker.access.quotas().map((quota) => ({ ...quota })) } satisfies ListQuotasReply;
+}
+
+function tokenForm({ id, name, rules, createdMs, expiresMs }: TokenDescription) {
+  return { id, name, rules: rules.map((rule) => ({ ...rule })), createdMs, expiresMs };
+}

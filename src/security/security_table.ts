@@ -1,0 +1,221 @@
+/** The users, their ACLs, and the tokens that the metadata log tells of: a pure machine, fed with one record after another. */
+import { z } from "zod";
+import { type Acl, aclRulesSchema, aclSchema } from "../base/acl_rule.ts";
+import { SentinelError } from "../base/errors.ts";
+import { decodeBase64, encodeBase64 } from "../bytes/base64.ts";
+import type { MetadataRecord } from "../metadata/metadata_log.ts";
+import { SCRAM_MECHANISMS, type ScramCredential, type ScramMechanism } from "../sasl/scram.ts";
+import type { TokenDescription } from "./types.ts";
+
+export interface TokenEntry extends TokenDescription {
+  /** SHA-256 of the token, in base64. */
+  readonly hash: string;
+}
+
+export interface UserEntry {
+  readonly name: string;
+  readonly credentials: ReadonlyMap<ScramMechanism, ScramCredential>;
+}
+
+const tokenRecordSchema = z.lazy(() =>
+  z.object({
+    id: z.string(),
+    name: z.string(),
+    hash: z.string(),
+    rules: aclRulesSchema,
+    createdMs: z.number(),
+    expiresMs: z.number().nullable(),
+  })
+);
+
+const base64 = z.string().transform((text, context): Uint8Array => {
+  const bytes = decodeBase64(text);
+  if (bytes !== null) return bytes;
+  context.addIssue({ code: "custom", message: "is not base64" });
+  return z.NEVER;
+});
+
+const userRecordSchema = z.lazy(() =>
+  z.object({
+    name: z.string(),
+    credentials: z.array(z.object({
+      mechanism: z.enum(SCRAM_MECHANISMS as [ScramMechanism]),
+      iterations: z.number(),
+      salt: base64,
+      storedKey: base64,
+      serverKey: base64,
+    })),
+  })
+);
+
+export function tokenRecord({ id, name, hash, rules, createdMs, expiresMs }: TokenEntry): MetadataRecord {
+  return { type: "token", id, name, hash, rules, createdMs, expiresMs };
+}
+
+/** Without credentials: the user is gone. */
+export function userRecord({ name, credentials }: UserEntry): MetadataRecord {
+  if (credentials.size === 0) return { type: "user", name, removed: true };
+  return {
+    type: "user",
+    name,
+    credentials: [...credentials].map(([mechanism, { salt, iterations, keys: [key] }]) => ({
+      mechanism,
+      iterations,
+      salt: encodeBase64(salt),
+      storedKey: encodeBase64(key!.storedKey),
+      serverKey: encodeBase64(key!.serverKey),
+    })),
+  };
+}
+
+/** In a snapshot without ACLs: there have been some. */
+const NO_ACL_IS_LEFT: MetadataRecord = { type: "acl", removed: true };
+
+/** An ACL has no id: it is what it says, and there is one of each. */
+export function aclRecord(acl: Acl): MetadataRecord {
+  return { type: "acl", ...acl };
+}
+
+function keyOf(acl: Readonly<Record<keyof Acl, unknown>>): string {
+  const { principal, host, permission, operation, resource, pattern, name } = acl;
+  return JSON.stringify([principal, host, permission, operation, resource, pattern, name]);
+}
+
+const NO_ACLS: ReadonlyMap<string, Acl> = new Map();
+
+export class AccessTable {
+  readonly #tokens = new Map<string, TokenEntry>();
+  readonly #tokensByHash = new Map<string, TokenEntry>();
+  readonly #users = new Map<string, UserEntry>();
+  /** By principal, and there by what they say. */
+  readonly #acls = new Map<string, Map<string, Acl>>();
+  #aclCount = 0;
+  #aclVersion = 0;
+  #usersNeedAcls = false;
+
+  get tokens(): ReadonlyMap<string, TokenEntry> {
+    return this.#tokens;
+  }
+
+  get users(): ReadonlyMap<string, UserEntry> {
+    return this.#users;
+  }
+
+  get aclCount(): number {
+    return this.#aclCount;
+  }
+
+  /** Another number after each change of an ACL. */
+  get aclVersion(): number {
+    return this.#aclVersion;
+  }
+
+  /** Whether there has ever been an ACL: to take the last one back must not give everybody more. */
+  get usersNeedAcls(): boolean {
+    return this.#usersNeedAcls;
+  }
+
+  /** Users come in the order of their first ACL. */
+  *acls(): IterableIterator<Acl> {
+    for (const acls of this.#acls.values()) yield* acls.values();
+  }
+
+  aclsOf(principal: string): Iterable<Acl> {
+    return (this.#acls.get(principal) ?? NO_ACLS).values();
+  }
+
+  aclCountOf(principal: string): number {
+    return (this.#acls.get(principal) ?? NO_ACLS).size;
+  }
+
+  hasAcl(acl: Acl): boolean {
+    return this.#acls.get(acl.principal)?.has(keyOf(acl)) === true;
+  }
+
+  tokenByHash(hash: string): TokenEntry | undefined {
+    return this.#tokensByHash.get(hash);
+  }
+
+  /** Takes over a record of the metadata log; false: it is for others, too or only. */
+  apply(record: MetadataRecord): boolean {
+    switch (record.type) {
+      case "snapshot":
+        this.#tokens.clear();
+        this.#tokensByHash.clear();
+        this.#users.clear();
+        this.#acls.clear();
+        this.#aclCount = 0;
+        this.#aclVersion += 1;
+        this.#usersNeedAcls = false;
+        return false;
+      case "token":
+        this.#applyToken(record);
+        return true;
+      case "user":
+        this.#applyUser(record);
+        return true;
+      case "acl":
+        this.#applyAcl(record);
+        return true;
+      default:
+        return false;
+    }
+  }
+
+  /** Everything that is, as records. */
+  snapshot(): MetadataRecord[] {
+    const acls = [...this.acls()].map(aclRecord);
+    if (acls.length === 0 && this.#usersNeedAcls) acls.push(NO_ACL_IS_LEFT);
+    return [...[...this.#users.values()].map(userRecord), ...acls, ...[...this.#tokens.values()].map(tokenRecord)];
+  }
+
+  #applyToken(record: MetadataRecord): void {
+    const before = this.#tokens.get(String(record["id"]));
+    if (before !== undefined) this.#tokensByHash.delete(before.hash);
+    if (record["removed"] === true) {
+      this.#tokens.delete(String(record["id"]));
+      return;
+    }
+    const entry = readMetadata(tokenRecordSchema, "token", record);
+    this.#tokens.set(entry.id, entry);
+    this.#tokensByHash.set(entry.hash, entry);
+  }
+
+  #applyAcl({ removed, principal: named, host, permission, operation, resource, pattern, name }: MetadataRecord): void {
+    this.#usersNeedAcls = true;
+    this.#aclVersion += 1;
+    const principal = String(named);
+    const said = { principal, host, permission, operation, resource, pattern, name };
+    const acls = this.#acls.get(principal) ?? new Map<string, Acl>();
+    const before = acls.size;
+    if (removed === true) {
+      acls.delete(keyOf(said));
+    } else {
+      const acl = readMetadata(aclSchema, "acl", said);
+      acls.set(keyOf(acl), acl);
+    }
+    this.#aclCount += acls.size - before;
+    if (acls.size === 0) this.#acls.delete(principal);
+    else this.#acls.set(principal, acls);
+  }
+
+  #applyUser(record: MetadataRecord): void {
+    if (record["removed"] === true) {
+      this.#users.delete(String(record["name"]));
+      return;
+    }
+    const { name, credentials } = readMetadata(userRecordSchema, "user", record);
+    const byMechanism = credentials.map(({ mechanism, iterations, salt, storedKey, serverKey }) =>
+      [mechanism, { iterations, salt, keys: [{ storedKey, serverKey }] }] as const
+    );
+    this.#users.set(name, { name, credentials: new Map(byMechanism) });
+  }
+}
+
+/** A record that cannot be read stops the start: without it, rights would be others than those that were given. */
+export function readMetadata<Schema extends z.ZodType>(schema: Schema, type: string, said: object): z.output<Schema> {
+  const parsed = schema.safeParse(said);
+  if (parsed.success) return parsed.data;
+  const where = parsed.error.issues[0]!.path.join(".");
+  throw new SentinelError("storage_error", `A record of type ${type} in the metadata log has no valid ${where}`);
+}

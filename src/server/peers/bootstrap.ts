@@ -1,0 +1,267 @@
+/**
+ * How a node finds its cluster at the start. One that was in a cluster knows all it needs from its data directory. A new
+ * one asks all addresses of `--cluster` who is there, until they found a cluster together. A broker that has stood alone
+ * is a cluster of one, which the others join.
+ */
+import { type Address, formatAddress, peerAddressOf } from "../../base/address.ts";
+import { PlatformError, SentinelError } from "../../base/errors.ts";
+import { makeUuid } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
+import type { Settings } from "../../base/settings.ts";
+import { BufferPool } from "../../bytes/buffer_pool.ts";
+import type { ClusterNode } from "../../cluster/cluster_node.ts";
+import type { Platform } from "../../platform/platform.ts";
+import { readPayload } from "../../protocols/native/wire/payload.ts";
+import {
+  type DirectoryIdentity,
+  type NodeDirectory,
+  openNodeDirectory,
+  storeMembership,
+} from "../../storage/data_directory.ts";
+import { isLoopbackHost, namesOtherMachines } from "../listener_validation.ts";
+import { type FoundingAnswer, type FoundingStep, nextStep, strangerFault } from "./founding_step.ts";
+import {
+  type Founding,
+  identityMessage,
+  joinedMessage,
+  type NodeIdentity,
+  PEER_FRAMES,
+  refusalMessage,
+  writeMessage,
+} from "./peer_frames.ts";
+import { PeerLinks } from "./peer_pool.ts";
+import { dialPeer, openPeerNetwork, type PeerDialing } from "./peer_network.ts";
+import { PeerPort } from "./peer_listener.ts";
+import { RunningTime } from "./pause_aware_clock.ts";
+
+export interface FormationHooks {
+  readonly log: (level: "info" | "warn" | "error", message: string) => void;
+  /** The process should end: a node that waits for others gives up with `shutting_down`. */
+  readonly stopAsked?: Promise<void>;
+  /** This node is not in the cluster any more, and the process should end with these words. May be called again. */
+  readonly onRemoved?: (reason: string) => void;
+}
+
+export interface FormedNode extends ClusterNode {
+  /** Where the peer port listens. */
+  readonly peerPort: Address;
+}
+
+/**
+ * Opens the data directory and the peer port, and finds or founds the cluster. Fails with `storage_error` when the
+ * directory does not fit, and with `invalid_parameter` when the other nodes do not.
+ */
+export async function joinCluster(platform: Platform, settings: Settings, hooks: FormationHooks): Promise<FormedNode> {
+  const { disk, random, clock } = platform;
+  const network = await openPeerNetwork(platform, settings.secretFile);
+  const directory = await openNodeDirectory(disk, random, settings.data);
+  const buffers = new BufferPool({ spoils: platform.network.spoilsMemory ?? false });
+  const dialing = { network, clock, time: new RunningTime(clock), buffers };
+  try {
+    return await new Formation(platform, dialing, directory, settings.cluster ?? [], hooks).run(peerListener(settings));
+  } catch (thrown) {
+    await directory.lock.release();
+    throw thrown;
+  }
+}
+
+/** Where the peer port listens: other machines must reach it, whatever the clients' ports are open to. */
+function peerListener({ host, port, cluster = [] }: Settings): Address {
+  return peerAddressOf({ host: isLoopbackHost(host) && namesOtherMachines(cluster) ? "0.0.0.0" : host, port });
+}
+
+/** A node that came later knows who was there then. They must not take themselves for founders because of it. */
+function foundingOf({ clusterId, founders = [], hasJoined }: DirectoryIdentity): Founding {
+  return { clusterId, founders: hasJoined === true ? [] : founders };
+}
+
+const FOUNDING_RULE =
+  "A cluster begins when all addresses of --cluster have answered once. To begin without a node, take it out of the list " +
+  "on all others";
+
+class Formation {
+  readonly #platform: Platform;
+  readonly #dialing: PeerDialing;
+  readonly #directory: NodeDirectory;
+  /** The peer ports of `--cluster`. */
+  readonly #addresses: readonly Address[];
+  readonly #hooks: FormationHooks;
+  /** What others are told who ask for a cluster. */
+  #me: NodeIdentity;
+  #links: PeerLinks | null = null;
+  #told = "";
+  #toldMs = -Infinity;
+
+  constructor(
+    platform: Platform,
+    dialing: PeerDialing,
+    directory: NodeDirectory,
+    cluster: readonly Address[],
+    hooks: FormationHooks,
+  ) {
+    this.#platform = platform;
+    this.#dialing = dialing;
+    this.#directory = directory;
+    this.#addresses = cluster.map(peerAddressOf);
+    this.#hooks = hooks;
+    const runId = makeUuid((into) => platform.random.fill(into));
+    const { directoryId, identity, alone } = directory;
+    const known = identity ?? alone;
+    const founding = known === undefined ? null : foundingOf(known);
+    this.#me = { directoryId, runId, list: cluster.map(formatAddress).join(","), founding };
+  }
+
+  async run(address: Address): Promise<FormedNode> {
+    const { log } = this.#hooks;
+    const port = await PeerPort.open({
+      ...this.#dialing,
+      address,
+      log,
+      whoAmI: () => this.#me,
+      onJoin: (newcomer) =>
+        this.#links?.admit(newcomer) ??
+          Promise.reject(new SentinelError("not_leader", "the node has no cluster yet")),
+      onHello: (hello, stream) =>
+        this.#links === null ? { reason: "the node has no cluster yet" } : this.#links.accept(hello, stream),
+    });
+    try {
+      const { lock, path, isNew, identity: known, alone } = this.#directory;
+      if (known !== null) await this.#assertNoStranger();
+      const identity = known ?? await this.#meet();
+      const { founders, clusterId, nodeId, directoryId } = identity;
+      const names = founders.map((founder) => formatAddress(founder.address)).join(", ");
+      const others = identity.hasJoined === true ? `in which it found ${names}` : `which began with ${names}`;
+      log("info", `This is node ${nodeId} of cluster ${clusterId}, ${others}`);
+      const own = founders.find(({ id }) => id === nodeId);
+      const links = new PeerLinks({
+        ...this.#dialing,
+        log,
+        onRemoved: (reason) => this.#hooks.onRemoved?.(`${reason}. Empty the directory ${path} to join again`),
+        me: { clusterId, nodeId, directoryId, runId: this.#me.runId, ...own && { address: { ...own.address } } },
+      });
+      this.#links = links;
+      links.setNodes(founders);
+      return {
+        directory: { ...identity, lock, path, isNew, ...(alone === undefined ? {} : { wasAlone: true }) },
+        founders,
+        peers: links,
+        peerPort: port.address,
+        begin: (events) => links.begin(events),
+        setNodes: (nodes, gone) => links.setNodes(nodes, gone),
+        async close() {
+          await port.close();
+          links.close();
+        },
+      };
+    } catch (thrown) {
+      await port.close();
+      throw thrown;
+    }
+  }
+
+  async #assertNoStranger(): Promise<void> {
+    const late = this.#pause(LIMITS.strangerAskMsMax).then(() => ({ fault: "no answer" }));
+    const answers = await Promise.all(this.#addresses.map((address) => Promise.race([this.#ask(address), late])));
+    const fault = strangerFault(this.#me, this.#addresses, answers);
+    if (fault !== null) {
+      throw new SentinelError("invalid_parameter", `The data directory ${this.#directory.path} ${fault}`);
+    }
+  }
+
+  /** Asks all addresses until there is a cluster, and writes down which one. */
+  async #meet(): Promise<NonNullable<NodeDirectory["identity"]>> {
+    const { disk, random } = this.#platform;
+    const { path, directoryId } = this.#directory;
+    const stopped = this.#hooks.stopAsked?.then(() => null) ?? new Promise<null>(() => {});
+    while (true) {
+      const answers = await Promise.race([stopped, Promise.all(this.#addresses.map((address) => this.#ask(address)))]);
+      if (answers === null) throw new SentinelError("shutting_down", "The node was stopped while it waited for others");
+      const step = nextStep(this.#me, this.#addresses, answers);
+      if (step.kind === "refuse") throw new SentinelError("invalid_parameter", step.reason);
+      if (step.kind === "wait") {
+        this.#tell(step.reasons, FOUNDING_RULE);
+        await this.#pause();
+        continue;
+      }
+      if (step.kind === "grow") {
+        // The broker writes it down, when its partitions have become replicas. No peer is accepted before that.
+        const alone = this.#directory.alone!;
+        return { ...alone, founders: [{ id: alone.nodeId, address: step.address, directoryId }] };
+      }
+      if (step.kind === "join") {
+        const joined = await this.#join(step);
+        if (joined !== null) return joined;
+        continue;
+      }
+      const founding: Founding = step.kind === "founded"
+        ? step.founding
+        : { clusterId: makeUuid((into) => random.fill(into)), founders: step.founders };
+      const nodeId = founding.founders.find((founder) => founder.directoryId === directoryId)!.id;
+      const identity = { ...founding, nodeId, directoryId };
+      await storeMembership(disk, path, identity);
+      // Others hear of the cluster when a crash can no longer undo it.
+      this.#me = { ...this.#me, founding };
+      return identity;
+    }
+  }
+
+  /** Asks the nodes of a cluster to let this one in; null: none could yet. */
+  async #join(
+    { address, members }: Extract<FoundingStep, { kind: "join" }>,
+  ): Promise<NonNullable<NodeDirectory["identity"]> | null> {
+    const { path, directoryId } = this.#directory;
+    const reasons: string[] = [];
+    for (const member of members) {
+      try {
+        const message = writeMessage({ directoryId, address: { ...address } });
+        const { stream, answer } = await dialPeer(this.#dialing, member, { type: PEER_FRAMES.join, message });
+        stream.close("it has answered");
+        if (answer.type !== PEER_FRAMES.joined) {
+          reasons.push(`${formatAddress(member)}: ${readPayload(answer.payload, refusalMessage).reason}`);
+          continue;
+        }
+        const { clusterId, nodeId, nodes } = readPayload(answer.payload, joinedMessage);
+        const identity = { clusterId, nodeId, directoryId, founders: nodes, hasJoined: true as const };
+        await storeMembership(this.#platform.disk, path, identity);
+        this.#me = { ...this.#me, founding: foundingOf(identity) };
+        const hint = "If it was in the cluster before, its disk may not be mounted";
+        this.#hooks.log("info", `This node is new in the cluster, and has nothing yet. ${hint}`);
+        return identity;
+      } catch (thrown) {
+        if (!(thrown instanceof PlatformError || thrown instanceof SentinelError)) throw thrown;
+        reasons.push(`${formatAddress(member)} does not answer (${thrown.message})`);
+      }
+    }
+    this.#tell(reasons, "It asks again until the cluster can let it in");
+    await this.#pause();
+    return null;
+  }
+
+  #pause(durationMs: number = LIMITS.foundingAskMs): Promise<void> {
+    return new Promise((resolve) => void this.#platform.clock.after(durationMs, resolve));
+  }
+
+  async #ask(address: Address): Promise<FoundingAnswer> {
+    try {
+      const who = { type: PEER_FRAMES.who, message: writeMessage({}) };
+      const { stream, answer } = await dialPeer(this.#dialing, address, who);
+      stream.close("it has answered");
+      if (answer.type !== PEER_FRAMES.identity) return { fault: "it is no node of this kind" };
+      return readPayload(answer.payload, identityMessage);
+    } catch (thrown) {
+      if (thrown instanceof SentinelError) return { fault: thrown.message };
+      if (!(thrown instanceof PlatformError)) throw thrown;
+      const isOther = thrown.code === "tls_failed";
+      return { fault: isOther ? "it has another --secret-file, or none" : thrown.code.replaceAll("_", " ") };
+    }
+  }
+
+  #tell(reasons: readonly string[], rule: string): void {
+    const nowMs = this.#platform.clock.monotonicMs();
+    const text = reasons.join("; ");
+    if (text === "" || (text === this.#told && nowMs - this.#toldMs < LIMITS.foundingTellMs)) return;
+    this.#told = text;
+    this.#toldMs = nowMs;
+    this.#hooks.log("info", `Waiting for a cluster: ${text}. ${rule}`);
+  }
+}

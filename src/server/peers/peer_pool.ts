@@ -1,0 +1,135 @@
+import { type Address, formatAddress } from "../../base/address.ts";
+import { SentinelError } from "../../base/errors.ts";
+import type { NodeId } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
+import type { PeerAddress } from "../../cluster/cluster_node.ts";
+import type { Newcomer, PeerEvents, Peers, PendingCall } from "../../cluster/peers.ts";
+import type { Cancel } from "../../platform/clock.ts";
+import type { FrameStream } from "./frame_stream.ts";
+import { failedCall } from "./rpc.ts";
+import { type Greeting, type Hello, type Refusal, writeJoined } from "./peer_frames.ts";
+import type { PeerDialing } from "./peer_network.ts";
+import { PeerNode, type PeerNodeOptions } from "./peer_node.ts";
+
+export interface PeerLinksOptions extends PeerDialing {
+  readonly me: Greeting;
+  readonly onRemoved: PeerNodeOptions["onRemoved"];
+  readonly log: PeerNodeOptions["log"];
+}
+
+/** The connections between this node and all others of the cluster. */
+export class PeerLinks implements Peers {
+  readonly #options: PeerLinksOptions;
+  readonly #nodes = new Map<NodeId, PeerNode>();
+  /** Nodes that are dialled at the address in their hello, until the metadata lists them. */
+  readonly #unlisted = new Set<NodeId>();
+  #gone: readonly NodeId[] = [];
+  #events: PeerEvents | null = null;
+  #cancelCheck: Cancel = () => {};
+
+  constructor(options: PeerLinksOptions) {
+    this.#options = options;
+    this.#scheduleCheck();
+  }
+
+  begin(events: PeerEvents): void {
+    this.#events = events;
+    for (const node of [...this.#nodes.values()]) node.begin(events);
+  }
+
+  /** Dials these nodes, and no longer those that it dialled before. Those that are `gone` are refused from now on. */
+  setNodes(nodes: readonly PeerAddress[], gone: readonly NodeId[] = []): void {
+    this.#gone = gone;
+    const others = nodes.filter(({ id }) => id !== this.#options.me.nodeId);
+    for (const [id, node] of [...this.#nodes]) {
+      const address = others.find((other) => other.id === id)?.address;
+      // One that has dialled us may be on its way into the cluster.
+      const isUnlisted = node.address === null || (this.#unlisted.has(id) && address === undefined);
+      const stays = isUnlisted ? !gone.includes(id) : address !== undefined && isSame(node.address!, address);
+      if (address !== undefined || !stays) this.#unlisted.delete(id);
+      if (stays) continue;
+      this.#nodes.delete(id);
+      node.close("the node is not there any more");
+    }
+    for (const { id, address } of others) {
+      const node = this.#nodeOf(id);
+      if (node.address === null) node.dial(address);
+    }
+  }
+
+  /** Makes a newcomer a node of the cluster, and gives what it must know. Fails with a `SentinelError`. */
+  async admit(newcomer: Newcomer): Promise<Uint8Array> {
+    if (this.#events === null) throw new SentinelError("not_leader", "the node is still starting");
+    const { clusterId } = this.#options.me;
+    return writeJoined({ clusterId, ...await this.#events.onJoin(newcomer) });
+  }
+
+  /** Takes over a connection that another node has dialled. Or says why it does not. */
+  accept(hello: Hello, stream: FrameStream): Refusal | null {
+    const { clusterId, nodeId, line } = hello;
+    if (clusterId === this.#options.me.clusterId && this.#gone.includes(nodeId)) {
+      return { reason: `Node ${nodeId} was removed from cluster ${clusterId}`, isRemoved: true };
+    }
+    const reason = this.#refusalOf(hello) ?? this.#nodeOf(nodeId).accept(stream, hello, line);
+    if (reason !== null) return { reason };
+    // Our metadata may be behind or being rebuilt. If this node is the controller, only it can bring us up to date.
+    const node = this.#nodeOf(nodeId);
+    if (node.address === null && hello.address !== undefined) {
+      this.#unlisted.add(nodeId);
+      node.dial(hello.address);
+    }
+    return null;
+  }
+
+  hasRoom(to: NodeId): boolean {
+    return this.#nodes.get(to)?.hasRoom ?? false;
+  }
+
+  send(to: NodeId, frame: readonly Uint8Array[], onSent?: () => void): void {
+    this.#nodes.get(to)?.send(frame, onSent);
+  }
+
+  call(to: NodeId, request: Uint8Array, timeoutMs: number): PendingCall {
+    return this.#nodes.get(to)?.call(request, timeoutMs) ?? failedCall(`Node ${to} is not known`);
+  }
+
+  isUp(node: NodeId): boolean {
+    return node === this.#options.me.nodeId || (this.#nodes.get(node)?.isUp ?? false);
+  }
+
+  close(): void {
+    this.#cancelCheck();
+    for (const node of this.#nodes.values()) node.close("this node stops");
+    this.#nodes.clear();
+  }
+
+  #nodeOf(id: NodeId): PeerNode {
+    const known = this.#nodes.get(id);
+    if (known !== undefined) return known;
+    const node = new PeerNode({ ...this.#options, id, refusalOf: (other) => this.#refusalOf(other) });
+    this.#nodes.set(id, node);
+    if (this.#events !== null) node.begin(this.#events);
+    return node;
+  }
+
+  /** The text is read in the logs of both nodes. */
+  #refusalOf(other: Greeting): string | null {
+    const { me } = this.#options;
+    if (other.clusterId !== me.clusterId) {
+      return `node ${me.nodeId} is in cluster ${me.clusterId}, node ${other.nodeId} in cluster ${other.clusterId}: ` +
+        "one of them needs another data directory";
+    }
+    if (other.runId === me.runId) return "this address leads to the node itself";
+    if (other.nodeId !== me.nodeId && other.directoryId !== me.directoryId) return null;
+    return `two processes run as node ${me.nodeId}: the data directory was copied`;
+  }
+
+  #scheduleCheck(): void {
+    this.#cancelCheck = this.#options.clock.after(LIMITS.peerPingMs, () => {
+      for (const node of [...this.#nodes.values()]) node.check();
+      this.#scheduleCheck();
+    });
+  }
+}
+
+const isSame = (one: Address, other: Address): boolean => formatAddress(one) === formatAddress(other);

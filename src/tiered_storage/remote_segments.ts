@@ -1,0 +1,86 @@
+/** Reading segments in the bucket, by the reader of those on the disk. The indexes that were used last stay in memory. */
+import { BUCKET_LIMITS } from "../base/tiered_storage_limits.ts";
+import { Semaphore } from "../base/semaphore.ts";
+import { crc32c } from "../bytes/crc32c.ts";
+import type { Bucket } from "../platform/object_store.ts";
+import { corruption, isCorruption } from "../storage/corruption.ts";
+import { OffsetIndex } from "../storage/segments/offset_index.ts";
+import { SegmentReader } from "../storage/segments/segment_reader.ts";
+import { TimeIndex } from "../storage/segments/time_index.ts";
+import type { CachedObject, RangeCache } from "./range_cache.ts";
+import type { UploadedSegment } from "./manifests.ts";
+
+/** What a reader takes beside its indexes, counted in entries of these. */
+const READER_ENTRIES = 500;
+
+interface OpenSegment {
+  readonly reader: Promise<SegmentReader>;
+  entries: number;
+}
+
+export class UploadedSegments {
+  readonly #bucket: Bucket;
+  readonly #cache: RangeCache;
+  /** By their names, in the order of their last use. */
+  readonly #open = new Map<string, OpenSegment>();
+  readonly #loads = new Semaphore(BUCKET_LIMITS.downloadsMax);
+
+  constructor(bucket: Bucket, cache: RangeCache) {
+    this.#bucket = bucket;
+    this.#cache = cache;
+  }
+
+  /** Lets `read` look into segment number `at` of a manifest. */
+  async withReader<Found>(
+    folder: string,
+    segments: readonly UploadedSegment[],
+    at: number,
+    read: (reader: SegmentReader) => Promise<Found>,
+  ): Promise<Found> {
+    const segment = segments[at]!;
+    const open = this.#open.get(segment.name) ??
+      { reader: this.#loads.run(() => this.#load(folder, segment, segments[at + 1])), entries: 0 };
+    this.#open.delete(segment.name);
+    this.#open.set(segment.name, open);
+    try {
+      return await read(await open.reader);
+    } catch (thrown) {
+      this.#open.delete(segment.name);
+      if (isCorruption(thrown)) this.#cache.forget(objectOf(folder, segment));
+      throw thrown;
+    }
+  }
+
+  async #load(folder: string, segment: UploadedSegment, next: UploadedSegment | undefined): Promise<SegmentReader> {
+    const { name, baseOffset, endOffset, sizeBytes, indexCrcs } = segment;
+    const [offsetBytes, timeBytes] = await Promise.all(["index", "timeindex"].map(async (kind, at) => {
+      const found = await this.#bucket.get(`${folder}${name}.${kind}`);
+      // Without an index that is missing or damaged, the segment is read from its start.
+      return found !== null && crc32c(found.bytes) === indexCrcs[at] ? found.bytes : new Uint8Array();
+    }));
+    const offsets = OffsetIndex.decode(baseOffset, offsetBytes!, sizeBytes) ?? new OffsetIndex(baseOffset);
+    const times = TimeIndex.decode(baseOffset, timeBytes!, endOffset) ?? new TimeIndex(baseOffset);
+    this.#makeRoom(name, READER_ENTRIES + offsets.count + times.count);
+    const [object, behind] = [objectOf(folder, segment), next === undefined ? null : objectOf(folder, next)];
+    const logPath = `${this.#bucket.name}/${object.key}`;
+    return new SegmentReader({
+      ...{ baseOffset, endOffset, sizeBytes, logPath, indexes: { offsets, times } },
+      compacted: segment.hasGaps ? {} : null,
+      file: { readAt: (position, into) => this.#cache.readAt(object, position, into, behind) },
+      rebuildIndexes: () => Promise.reject(corruption(logPath, 0, "a batch is not the one that the index names")),
+    });
+  }
+
+  #makeRoom(name: string, entries: number): void {
+    let total = 0;
+    for (const [each, open] of [...this.#open].reverse()) {
+      if (each === name) open.entries = entries;
+      total += open.entries;
+      if (total > BUCKET_LIMITS.indexEntriesMax && each !== name) this.#open.delete(each);
+    }
+  }
+}
+
+function objectOf(folder: string, { name, sizeBytes }: UploadedSegment): CachedObject {
+  return { key: `${folder}${name}.log`, sizeBytes };
+}

@@ -1,0 +1,136 @@
+/** What becomes of a call when nodes lose their part, stop, or do not answer. */
+import { deepEqual, equal, ok, rejects } from "node:assert/strict";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { test } from "node:test";
+import { SentinelError } from "../../../src/base/errors.ts";
+import { LIMITS } from "../../../src/base/limits.ts";
+import { decodeOutcome, encodeCall, encodeOutcome } from "../../../src/broker/forwarding/rpc_codec.ts";
+import { NodeCalls } from "../../../src/broker/forwarding/forwarder.ts";
+import { NodeService, type NodeServiceOptions } from "../../../src/broker/node_service.ts";
+import { CallFailed } from "../../../src/cluster/peers.ts";
+import { ManualClock } from "../../manual_clock.ts";
+
+const REPEATABLE = { isRepeatable: true };
+const ONCE = { isRepeatable: false };
+const LOST = new CallFailed("The connection has ended", true);
+const UNSENT = new CallFailed("Node 2 cannot be reached", false);
+const ELSEWHERE = new SentinelError("not_leader", "Node 3 leads orders-0");
+const MAYBE_DONE = new SentinelError("not_leader", "orders-0 has another leader", { facts: { outcome: "unknown" } });
+
+/** Node 1, and what other nodes answer it: one answer a call, in this order. */
+function open(answers: (Error | { readonly value: unknown })[] = []) {
+  const clock = new ManualClock();
+  const asked: number[] = [];
+  const metadata = {
+    appliedOffset: 10,
+    waiting: [] as (() => void)[],
+    whenApplied: () => new Promise<void>((resolve) => void metadata.waiting.push(resolve)),
+  };
+  const peers = {
+    call: (node: number) => {
+      asked.push(node);
+      const answer = answers.shift()!;
+      const result = answer instanceof CallFailed ? Promise.reject(answer) : Promise.resolve(encodeOutcome(
+        answer instanceof SentinelError
+          ? { error: answer }
+          : { value: (answer as { value: unknown }).value, metadataOffset: 12 },
+      ));
+      return { result, cancel: () => {} };
+    },
+  };
+  const service = new NodeService({ metadata: { whenCurrent: async () => {} } } as unknown as NodeServiceOptions);
+  const calls = new NodeCalls({ node: 1, peers, metadata, clock, service });
+  /** Lets time pass until the promise is settled. */
+  const settled = async <Result>(result: Promise<Result>): Promise<Result> => {
+    let isOver = false;
+    const end = (): void => void (isOver = true);
+    result.then(end, end);
+    while (!isOver) {
+      await nextTurn();
+      clock.advance(LIMITS.ownerRetryMs);
+    }
+    return await result;
+  };
+  return { calls, clock, asked, metadata, settled };
+}
+
+const ownedBy = (...nodes: (number | null)[]) => ({
+  of: "orders-0",
+  node: () => nodes.length > 1 ? nodes.shift()! : nodes[0]!,
+});
+
+test("each next leader is asked until the call is done", async () => {
+  const { calls, asked, settled } = open([ELSEWHERE, UNSENT, { value: 5 }]);
+  const args = ["orders", 0, 5] as const;
+  equal(await settled(calls.ask(ownedBy(2, null, 2, 3), "deleteRecordsBefore", [...args], ONCE)), 5);
+  deepEqual(asked, [2, 2, 3]);
+});
+
+test("without a leader it is refused in the end", async () => {
+  const { calls, clock, settled } = open();
+  await rejects(settled(calls.ask(ownedBy(null), "allocateProducerId", [], REPEATABLE)), { code: "not_leader" });
+  ok(clock.monotonicMs() <= LIMITS.passedOnMsMax + LIMITS.ownerRetryMs);
+});
+
+test("a broker that has closed does not wait for a leader", async () => {
+  const { calls, clock, settled } = open();
+  const asking = calls.ask(ownedBy(null), "allocateProducerId", [], REPEATABLE);
+  calls.isClosed = true;
+  await rejects(settled(asking), { code: "not_leader" });
+  ok(clock.monotonicMs() <= 3 * LIMITS.ownerRetryMs);
+});
+
+for (const [what, lost] of Object.entries({ "the answer": LOST, "the lead": MAYBE_DONE })) {
+  test(`when ${what} is lost, only what does no harm is asked again`, async () => {
+    const again = open([lost, { value: 7n }]);
+    equal(await again.settled(again.calls.ask(ownedBy(2), "allocateProducerId", [], REPEATABLE)), 7n);
+    const once = open([lost, { value: 7n }]);
+    await rejects(once.settled(once.calls.ask(ownedBy(2), "allocateProducerId", [], ONCE)), (thrown: SentinelError) => {
+      deepEqual([thrown.code, thrown.facts], ["timed_out", { outcome: "unknown" }]);
+      return true;
+    });
+    deepEqual(once.asked, [2]);
+  });
+}
+
+test("a refusal is passed on as it is", async () => {
+  const { calls, settled } = open([new SentinelError("topic_exists", "It is there")]);
+  await rejects(settled(calls.ask(ownedBy(2), "createTopic", ["orders", {}], ONCE)), { code: "topic_exists" });
+});
+
+test("a change is known here before its caller hears of it", async () => {
+  const { calls, metadata } = open([{ value: undefined }]);
+  let isOver = false;
+  const changed = calls.ask(ownedBy(2), "createTopic", ["orders", {}], ONCE).then(() => void (isOver = true));
+  while (metadata.waiting.length === 0) await nextTurn();
+  await nextTurn();
+  equal(isOver, false);
+  metadata.waiting[0]!();
+  await changed;
+});
+
+test("a node that knows less than the caller waits, and then sends the caller elsewhere", async () => {
+  const { calls, metadata, settled } = open();
+  const ask = async () =>
+    decodeOutcome(
+      await settled(calls.answer(encodeCall({ method: "learnMetadata", args: [], metadataOffset: 11 })).result),
+    );
+  const late = await ask();
+  ok("error" in late && late.error.code === "not_leader");
+  metadata.whenApplied = () => Promise.resolve();
+  deepEqual(await ask(), { value: undefined, metadataOffset: 10 });
+});
+
+test("unknown and unreadable calls are refused", async () => {
+  const { calls, settled } = open();
+  const ask = async (request: Uint8Array) => {
+    const outcome = decodeOutcome(await settled(calls.answer(request).result));
+    return "error" in outcome ? outcome.error.code : null;
+  };
+  for (const method of ["constructor", "toString", "nothing"]) {
+    equal(await ask(encodeCall({ method, args: [], metadataOffset: 0 })), "unsupported_version");
+  }
+  equal(await ask(new Uint8Array([0xff])), "invalid_request");
+  calls.stop();
+  equal(await ask(encodeCall({ method: "learnMetadata", args: [], metadataOffset: 0 })), "not_leader");
+});

@@ -1,0 +1,30 @@
+/** A broker's groups where a test has none of its own. */
+import { joinFailure, syncFailure } from "../../src/coordinator/group/types.ts";
+import type { GroupsApi } from "../../src/coordinator/group/groups_api.ts";
+
+export const NO_GROUPS: GroupsApi = {
+  leases: {
+    take: () => ({ result: Promise.resolve([]), cancel: () => {} }),
+    change: (_groupId, changes) => Promise.resolve(changes.map(() => ({ error: "lease_fenced" }))),
+    retryDeadLetters: () => Promise.resolve(0),
+  },
+  coordinatorOf: () => null,
+  prepare: () => Promise.resolve("coordinator_unavailable"),
+  whenLoaded: () => Promise.resolve(),
+  join: (_groupId, { memberId }) => Promise.resolve(joinFailure("coordinator_unavailable", memberId)),
+  sync: () => Promise.resolve(syncFailure("coordinator_unavailable")),
+  heartbeat: () => Promise.resolve("coordinator_unavailable"),
+  leave: (_groupId, members) =>
+    Promise.resolve(members.map((member) => ({ ...member, error: "coordinator_unavailable" }))),
+  commitOffsets: (_groupId, _claim, partitions) =>
+    Promise.resolve(partitions.map(({ topic, partition }) => ({ topic, partition, error: "coordinator_unavailable" }))),
+  fetchOffsets: () => Promise.resolve({ error: "coordinator_unavailable", offsets: [] }),
+  deleteOffsets: () => Promise.resolve("coordinator_unavailable"),
+  list: () => Promise.resolve({ error: null, groups: [] }),
+  describe: () => Promise.resolve(null),
+  delete: () => Promise.resolve("unknown_group"),
+  lags: () => Promise.resolve([]),
+  ownLags: () => [].values(),
+  ownPositions: 0,
+  lagsMs: () => Promise.resolve([]),
+};

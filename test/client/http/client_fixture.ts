@@ -1,0 +1,70 @@
+/** A client over the real network whose timers are counted, and a broker in this process. */
+import assert from "node:assert/strict";
+import { cborCodec } from "../../../adapters/web/cbor_codec.ts";
+import { webWorld } from "../../../adapters/web/platform.ts";
+import type { ClientOptions } from "../../../src/client/http/client_interface.ts";
+import { HttpClient } from "../../../src/client/http/http_client.ts";
+import { jsonCodec } from "../../../src/client/http/json_codec.ts";
+import type { ClientWorld } from "../../../src/client/http/transport.ts";
+import { startTestBroker } from "../../server/any_node.ts";
+import type { TestBroker, TestBrokerOptions } from "../../../src/server/test_broker_interface.ts";
+import { currentPlatform } from "../../adapters/current.ts";
+
+export const CODECS = { json: jsonCodec, cbor: cborCodec } as const;
+
+export function startBroker(options: TestBrokerOptions = {}): Promise<TestBroker> {
+  return startTestBroker(currentPlatform({ memory: true }), options);
+}
+
+export interface TestClient {
+  readonly log: HttpClient;
+  /** `METHOD path` of each request. */
+  readonly requests: string[];
+  /** Fails when a timer was left behind. */
+  assertQuiet(): void;
+}
+
+export function testClient(url: string, options: ClientOptions = {}, codec = jsonCodec): TestClient {
+  let timers = 0;
+  const requests: string[] = [];
+  const world: ClientWorld = {
+    ...webWorld,
+    fetch(target, init) {
+      requests.push(`${init.method} ${new URL(target).pathname}`);
+      return webWorld.fetch(target, init);
+    },
+    clock: {
+      ...webWorld.clock,
+      after(delayMs, run) {
+        let isPending = true;
+        const end = (): void => {
+          if (isPending) timers -= 1;
+          isPending = false;
+        };
+        timers += 1;
+        const cancel = webWorld.clock.after(delayMs, () => {
+          end();
+          run();
+        });
+        return () => {
+          end();
+          cancel();
+        };
+      },
+    },
+  };
+  return {
+    log: new HttpClient(url, options, codec, world),
+    requests,
+    assertQuiet: () => assert.equal(timers, 0, `${timers} timers are left`),
+  };
+}
+
+export async function collect<Item>(items: AsyncIterable<Item>, count = Infinity): Promise<Item[]> {
+  const found: Item[] = [];
+  for await (const item of items) {
+    found.push(item);
+    if (found.length === count) break;
+  }
+  return found;
+}

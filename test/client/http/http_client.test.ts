@@ -1,0 +1,268 @@
+/** The client over the real broker, with records in JSON and in CBOR. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { ClientError } from "../../../src/client/http/client_error.ts";
+import type { KnownErrorCode } from "../../../src/client/http/client_interface.ts";
+import { type ErrorCode, ERRORS } from "../../../src/base/errors.ts";
+import { LIMITS } from "../../../src/base/limits.ts";
+import { BATCH_BYTES_MAX, BATCH_RECORDS_MAX } from "../../../src/client/http/batching_producer.ts";
+import { metricOf } from "../../server/any_node.ts";
+import { CODECS, collect, startBroker, testClient } from "./client_fixture.ts";
+
+const hasCode = (code: string) => (thrown: unknown): boolean => thrown instanceof ClientError && thrown.code === code;
+
+for (const [name, codec] of Object.entries(CODECS)) {
+  test(`${name}: every kind of record goes there and back`, async () => {
+    await using broker = await startBroker({ partitions: 3 });
+    const { log, assertQuiet } = testClient(broker.http, {}, codec);
+    const bytes = new Uint8Array([0, 255, 128]);
+    const timestamp = 1_760_000_000_123;
+    const places = await log.produce("orders", [
+      { key: "u1", value: { total: 9, at: new Date(0) }, headers: { trace: "abc", raw: bytes }, timestamp },
+      { key: bytes, value: bytes, headers: [["a", null], ["a", "2"]], partition: 2 },
+      { key: "u1", value: null },
+      { value: "Grüße", partition: 0 },
+      { value: 7, partition: 0 },
+      { value: new Date(0), partition: 0 },
+    ]);
+    assert.equal(places.length, 6);
+    assert.equal(places[1]!.partition, 2);
+    const records = await collect(log.consume("orders", { follow: false }));
+    const at = (index: number) =>
+      records.find(({ partition, offset }) =>
+        partition === places[index]!.partition && offset === places[index]!.offset
+      )!;
+    assert.deepEqual(at(0).json(), { total: 9, at: "1970-01-01T00:00:00.000Z" });
+    assert.deepEqual([at(0).key, at(0).timestamp, at(0).headers], ["u1", timestamp, [["trace", "abc"], [
+      "raw",
+      bytes,
+    ]]]);
+    assert.deepEqual([at(1).key, at(1).bytes(), at(1).headers], [bytes, bytes, [["a", null], ["a", "2"]]]);
+    assert.deepEqual([at(2).value, at(2).text(), at(2).bytes().length], [null, "", 0]);
+    assert.deepEqual([at(3).key, at(3).text(), at(4).json(), at(5).text()], [
+      null,
+      "Grüße",
+      7,
+      "1970-01-01T00:00:00.000Z",
+    ]);
+    assert.equal(typeof at(3).value, name === "json" ? "string" : "object");
+    assertQuiet();
+  });
+
+  test(`${name}: a stream and long polls give each record once, in order, as they come`, async () => {
+    await using broker = await startBroker();
+    const { log, assertQuiet } = testClient(broker.http, {}, codec);
+    for (const stream of [false, true]) {
+      const topic = `numbers-${stream}`;
+      await log.topics.create(topic);
+      const reading = collect(log.consume(topic, { stream, limit: 7 }), 60);
+      for (let count = 0; count < 60; count += 20) {
+        await log.produce(topic, Array.from({ length: 20 }, (_, at) => ({ value: count + at })));
+      }
+      assert.deepEqual((await reading).map((record) => record.json()), Array.from({ length: 60 }, (_, at) => at));
+    }
+    assertQuiet();
+  });
+}
+
+for (const [name, codec] of Object.entries(CODECS)) {
+  test(`${name}: workers share records by lease, and none is lost or done twice`, async () => {
+    await using broker = await startBroker({ partitions: 3 });
+    const { log, assertQuiet } = testClient(broker.http, {}, codec);
+    await log.produce("jobs", Array.from({ length: 30 }, (_, at) => ({ value: at, partition: at % 3 })));
+    const done: number[] = [];
+    const work = async (): Promise<void> => {
+      for await (const lease of log.consumeLeases("workers", "jobs", { limit: 4, follow: false })) {
+        const [first, ...rest] = lease.records;
+        assert.equal(await lease.ack([first!]), true);
+        // The others are tried again.
+        if (lease.attempt === 1 && rest.length > 0) assert.equal(await lease.nack({ records: rest }), true);
+        else assert.equal(rest.length === 0 || await lease.ack(), true);
+        done.push(...(lease.attempt === 1 ? [first!] : lease.records).map((record) => record.json<number>()));
+        // An acknowledgement may be repeated; records that were given back can no longer be acknowledged.
+        assert.equal(await lease.ack(), lease.attempt > 1 || rest.length === 0);
+      }
+    };
+    // A worker ends when all that is left is another one's.
+    while (done.length < 30) await Promise.all([work(), work()]);
+    assert.deepEqual(done.toSorted((left, right) => left - right), Array.from({ length: 30 }, (_, at) => at));
+    assertQuiet();
+  });
+}
+
+test("a worker's lease can be kept for longer, and work that comes is given out at once", async () => {
+  await using broker = await startBroker();
+  const { log } = testClient(broker.http);
+  await log.topics.create("jobs");
+  const leases = log.consumeLeases("workers", ["jobs"], { leaseMs: 60_000 });
+  const next = leases.next();
+  await log.produce("jobs", { value: "a" });
+  const lease = (await next).value!;
+  assert.deepEqual([lease.topic, lease.attempt, lease.records[0]!.text()], ["jobs", 1, "a"]);
+  const before = lease.expiresAt;
+  assert.equal(await lease.extend(600_000), true);
+  assert.ok(lease.expiresAt > before + 500_000);
+  await leases.return(undefined);
+});
+
+test("a consumer from latest misses nothing that comes after its first answer", async () => {
+  await using broker = await startBroker();
+  const { log, requests } = testClient(broker.http);
+  await log.produce("orders", { value: "before" });
+  const reading = collect(log.consume("orders", { from: "latest" }), 1);
+  // The second request is the long poll: the first one has said where the end is.
+  while (requests.filter((request) => request.startsWith("GET")).length < 2) {
+    await new Promise((resolve) => setTimeout(resolve, 1));
+  }
+  await log.produce("orders", { value: "after" });
+  assert.deepEqual((await reading).map((record) => record.text()), ["after"]);
+});
+
+test("a page's cursor is the place to go on from, by another client too", async () => {
+  await using broker = await startBroker({ partitions: 2 });
+  const { log } = testClient(broker.http);
+  await log.produce("orders", Array.from({ length: 10 }, (_, at) => ({ value: at, partition: at % 2 })));
+  const first = await log.read("orders", { limit: 4 });
+  assert.equal(first.records.length, 4);
+  const rest = await collect(testClient(broker.http).log.consume("orders", { cursor: first.cursor, follow: false }));
+  const all = [...first.records, ...rest].map((record) => record.json<number>());
+  assert.deepEqual(all.toSorted((left, right) => left - right), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
+  const one = await log.read("orders", { partition: 1, from: 2, limit: 1 });
+  assert.deepEqual(one.records.map((record) => [record.partition, record.offset, record.json()]), [[1, 2, 5]]);
+  assert.deepEqual((await log.read("orders", { from: new Date(Date.now() + 60_000) })).records, []);
+});
+
+test("a producer makes few requests of many records, and keeps their order", async () => {
+  await using broker = await startBroker();
+  const { log, requests, assertQuiet } = testClient(broker.http);
+  const producer = log.producer("orders", { bufferBytes: 10_000 });
+  for (let at = 0; at < 500; at++) {
+    await producer.ready;
+    producer.send({ value: at });
+  }
+  await producer.close();
+  assert.ok(requests.length < 30, `${requests.length} requests`);
+  const records = await collect(log.consume("orders", { follow: false }));
+  assert.deepEqual(records.map((record) => record.json()), Array.from({ length: 500 }, (_, at) => at));
+  await assert.rejects(producer.send({ value: 1 }), hasCode("closed"));
+  assertQuiet();
+});
+
+test("a bad record fails alone, and flush tells it to whoever has not waited", async () => {
+  await using broker = await startBroker();
+  const { log } = testClient(broker.http);
+  const producer = log.producer("orders", { lingerMs: 1 });
+  const sent = [
+    producer.send({ value: "a" }),
+    producer.send({ value: "x".repeat(1_100_000) }),
+    producer.send({ value: "b", timestamp: -5 }),
+    producer.send({ value: "c" }),
+    producer.send({ value: undefined }),
+  ];
+  const results = await Promise.allSettled(sent);
+  assert.deepEqual(results.map(({ status }) => status), ["fulfilled", "rejected", "rejected", "fulfilled", "rejected"]);
+  await assert.rejects(producer.flush(), ClientError);
+  await producer.flush();
+  const records = await collect(log.consume("orders", { follow: false }));
+  assert.deepEqual(records.map((record) => record.text()), ["a", "c"]);
+});
+
+test("a producer's buffer is bounded, and ready says when it has room", async () => {
+  await using broker = await startBroker();
+  const { log } = testClient(broker.http);
+  const producer = log.producer("orders", { bufferBytes: 1_000 });
+  const first = producer.send({ value: "x".repeat(1_000) });
+  let hasRoom = false;
+  const ready = producer.ready.then(() => hasRoom = true);
+  await assert.rejects(producer.send({ value: "y" }), hasCode("buffer_full"));
+  assert.equal(hasRoom, false);
+  await first;
+  await ready;
+  await producer.send({ value: "y" });
+  // The producer cannot know that the caller handled the rejected record, so the next flush reports it too.
+  await assert.rejects(producer.flush(), hasCode("buffer_full"));
+  await producer.close();
+});
+
+test("a key that a caller names stores its records once", async () => {
+  await using broker = await startBroker();
+  const { log } = testClient(broker.http);
+  const idempotencyKey = "evt_1";
+  const first = await log.produce("orders", { value: "paid" }, { idempotencyKey });
+  assert.deepEqual(await log.produce("orders", { value: "paid" }, { idempotencyKey }), first);
+  await assert.rejects(log.produce("orders", { value: "x" }, { idempotencyKey }), hasCode("idempotency_mismatch"));
+});
+
+test("keys of the client's own make room as soon as their requests are answered", async () => {
+  await using broker = await startBroker();
+  const { log } = testClient(broker.http);
+  await log.produce("orders", { value: "paid" }, { idempotencyKey: "evt_1" });
+  for (let count = 0; count < 5; count++) await log.produce("orders", { value: count });
+  assert.equal(await metricOf(broker.http, "sentinel_idempotency_keys"), 2);
+});
+
+test("a compacted topic is a table that sends an unchanged row once", async () => {
+  await using broker = await startBroker({ partitions: 2 });
+  const { log } = testClient(broker.http);
+  await log.topics.create("users", { config: { "cleanup.policy": "compact" } });
+  const users = log.table("users");
+  assert.equal(await users.get("u1"), null);
+  const keys = ["u1", "a/b?c=ü", ".", "..", "", new Uint8Array([255, 0])];
+  for (const [at, key] of keys.entries()) await users.set(key, { at });
+  for (const [at, key] of keys.entries()) assert.deepEqual((await users.get(key))?.json(), { at });
+  assert.deepEqual((await users.get("u1"))?.json(), { at: 0 });
+  await users.set("u1", "new");
+  assert.equal((await users.get("u1"))?.text(), "new");
+  await users.delete("u1");
+  assert.equal(await users.get("u1"), null);
+  await assert.rejects(log.table("nothing").get("u1"), hasCode("unknown_topic"));
+});
+
+test("topics are made, found equal, changed, listed and removed", async () => {
+  await using broker = await startBroker();
+  const { log } = testClient(broker.http);
+  const { partitions, config } = await log.topics.create("a", { partitions: 2, config: { "retention.ms": "1000" } });
+  assert.deepEqual([partitions.length, config], [2, { "retention.ms": "1000" }]);
+  await log.topics.create("a", { partitions: 2, config: { "retention.ms": "1000" } });
+  await assert.rejects(log.topics.create("a", { partitions: 3 }), hasCode("topic_exists"));
+  assert.equal((await log.topics.alter("a", { partitions: 3, config: { "retention.ms": null } })).partitions.length, 3);
+  assert.deepEqual((await log.topics.list()).map((topic) => [topic.name, topic.partitions]), [["a", 3]]);
+  await log.topics.delete("a");
+  assert.equal(await log.topics.get("a"), null);
+  await assert.rejects(log.topics.delete("a"), hasCode("unknown_topic"));
+  await assert.rejects(log.produce("a/../b", { value: 1 }), hasCode("invalid_topic"));
+});
+
+test("every call ends with its signal's reason, and leaves no timer", async () => {
+  await using broker = await startBroker();
+  const { log, requests, assertQuiet } = testClient(broker.http);
+  await log.topics.create("orders");
+  for (const stream of [false, true]) {
+    const stop = new AbortController();
+    const before = requests.length;
+    const reading = collect(log.consume("orders", { signal: stop.signal, stream }));
+    while (requests.length < before + (stream ? 1 : 2)) await new Promise((resolve) => setTimeout(resolve, 1));
+    stop.abort("enough");
+    await assert.rejects(reading, (reason) => reason === "enough");
+  }
+  const signal = AbortSignal.abort("before");
+  const calls = [
+    log.produce("orders", { value: 1 }, { signal }),
+    log.producer("orders", { signal }).send({ value: 1 }),
+    log.read("orders", { signal }),
+    log.table("orders").get("a", { signal }),
+    log.topics.list({ signal }),
+    log.topics.delete("orders", { signal }),
+  ];
+  for (const call of calls) await assert.rejects(call, (reason) => reason === "before");
+  assertQuiet();
+});
+
+test("the client's bounds are within the broker's, and its codes are the broker's", () => {
+  assert.ok(BATCH_RECORDS_MAX <= LIMITS.httpRecordsMax);
+  assert.ok(BATCH_BYTES_MAX < LIMITS.httpBodyBytesMax);
+  type Own = "unreachable" | "unexpected_answer" | "buffer_full" | "closed";
+  // The type checker holds this: a code that the broker does not have is no ErrorCode.
+  const known = (code: Exclude<KnownErrorCode, Own>): ErrorCode => code;
+  assert.equal(ERRORS[known("too_large")].httpStatus, 413);
+});

@@ -1,0 +1,28 @@
+import { deepEqual } from "node:assert/strict";
+import { test } from "node:test";
+import { SentinelError } from "../../../src/base/errors.ts";
+import type { NativeClient } from "../../../src/client/native/native_client.ts";
+import { RecordSender } from "../../../src/client/native/record_sender.ts";
+import { currentPlatform } from "../../adapters/current.ts";
+
+test("RecordSender tells the lowest offset, also when a later request is answered first", async () => {
+  const answers: (() => void)[] = [];
+  const client: Pick<NativeClient, "describeTopic" | "produceBatch" | "isLasting"> = {
+    isLasting: false,
+    describeTopic: () => Promise.reject(new SentinelError("unknown_topic", "there is no topic t")),
+    produceBatch: (_, { recordCount: count }) =>
+      new Promise((resolve) => {
+        const first = answers.length * 10;
+        answers.push(() => resolve({ acks: [{ partition: 0, first, count }] }));
+      }),
+  };
+  const options = { topic: "t", isStream: false };
+  const sender = await RecordSender.open(client as NativeClient, currentPlatform().clock, options);
+  const record = { key: null, value: new Uint8Array(500_000), headers: [] };
+  for (let count = 0; count < 3; count++) sender.add({ record });
+  const finished = sender.finish();
+  deepEqual(answers.length, 3);
+  for (const answer of answers.reverse()) answer();
+  await finished;
+  deepEqual([sender.acknowledged, sender.lowestOffset], [3, 0]);
+});

@@ -1,0 +1,124 @@
+/** ACLs and quotas are one thing for the whole cluster, whichever node is asked and whoever is the controller. */
+import { deepEqual, equal, ok, throws } from "node:assert/strict";
+import { test } from "node:test";
+import type { Acl } from "../../src/base/acl_rule.ts";
+import { SentinelError } from "../../src/base/errors.ts";
+import type { Quota, QuotaChange } from "../../src/base/quota.ts";
+import type { AccessApi } from "../../src/security/types.ts";
+import { Gate } from "../../src/broker/authenticator.ts";
+import type { Broker } from "../../src/broker/broker.ts";
+import { currentPlatform } from "../adapters/current.ts";
+import { ELSEWHERE, HERE, keyOf, randomAcl, randomFilter, rightsFault, USERS } from "../security/acl_model.ts";
+import { SeededRandom } from "../seeded_random.ts";
+import { bySize } from "../test_size.ts";
+import { TestCluster } from "./cluster_fixture.ts";
+
+const STEPS = bySize(12, 40);
+
+function gateOf(broker: Broker): Promise<Gate> {
+  const platform = currentPlatform({ memory: true });
+  return Gate.open({ broker: broker.routed, access: broker.accounts, platform, adminPasswords: ["secret"] });
+}
+
+/**
+ * Asks any node. Who hears that nobody knows whether it was done, or that nobody can do it now, asks again, another one
+ * perhaps: twice is as good as once.
+ */
+async function change(cluster: TestCluster, random: SeededRandom, ask: (access: AccessApi) => Promise<unknown>) {
+  while (true) {
+    try {
+      await ask(random.pick(cluster.brokers).routed.access);
+      return;
+    } catch (thrown) {
+      ok(thrown instanceof SentinelError && thrown.row.retryable, String(thrown));
+      await new Promise((resolve) => setTimeout(resolve, 5));
+    }
+  }
+}
+
+function randomQuota(random: SeededRandom): QuotaChange {
+  const entity = random.pick([{ user: "app" }, { user: null }, { user: "app", clientId: "a" }, { clientId: null }]);
+  const key = random.pick(["producer_byte_rate", "consumer_byte_rate", "request_percentage"] as const);
+  return { ...entity, limits: { [key]: random.pick([null, 1 + random.below(9)]) } };
+}
+
+const entityOf = ({ user, clientId }: Quota | QuotaChange): string => JSON.stringify({ user, clientId });
+
+const quotaTexts = (quotas: readonly Quota[]): readonly string[] =>
+  quotas.map((quota) => `${entityOf(quota)} ${JSON.stringify(Object.entries(quota.limits).toSorted())}`).toSorted();
+
+test("rules survive any order of making, removing, restarts and failovers, and hold on every node", async () => {
+  for (let seed = 1; seed <= bySize(1, 8, 80); seed += 1) {
+    const random = new SeededRandom(seed);
+    await using cluster = await TestCluster.start(3, { secretFile: "secret" });
+    const acls = new Map<string, Acl>();
+    const quotas = new Map<string, Quota>();
+    for (let step = 0; step < STEPS; step += 1) {
+      const what = step === 0 ? 0 : random.below(10);
+      // The controller may lose its power while it works on a change.
+      const failing = what > 0 && random.below(4) === 0 ? cluster.controller.describeCluster().controller : null;
+      const failure = failing === null ? null : cluster.crashNode(failing, "lost", random);
+      if (what < 4) {
+        const made = Array.from({ length: 1 + random.below(3) }, () => randomAcl(random));
+        await change(cluster, random, (access) => access.createAcls(made));
+        for (const each of made) acls.set(keyOf(each), each);
+      } else if (what < 7) {
+        const filter = randomFilter(random);
+        await change(cluster, random, (access) => access.deleteAcls([filter]));
+        const members = Object.entries(filter) as [keyof Acl, string][];
+        for (const [key, each] of acls) if (members.every(([name, value]) => each[name] === value)) acls.delete(key);
+      } else {
+        const quota = randomQuota(random);
+        await change(cluster, random, (access) => access.alterQuotas([quota]));
+        const { limits, ...entity } = quota;
+        const all = Object.entries({ ...quotas.get(entityOf(quota))?.limits, ...limits });
+        const left = Object.fromEntries(all.filter(([, rate]) => rate !== null));
+        if (Object.keys(left).length === 0) quotas.delete(entityOf(quota));
+        else quotas.set(entityOf(quota), { ...entity, limits: left });
+      }
+      if (failing !== null) {
+        await failure;
+        await cluster.startNode(failing);
+      }
+      await check(cluster, [...acls.values()], [...quotas.values()], `seed ${seed}, step ${step}`);
+    }
+  }
+});
+
+test("a node that starts admits no certificate on the word of a controller that has lost its majority", async () => {
+  await using cluster = await TestCluster.start(5, { secretFile: "secret" });
+  const { controller } = cluster.controller.describeCluster();
+  const [node, ...majority] = [1, 2, 3, 4, 5].filter((each) => each !== controller) as [number, ...number[]];
+  await cluster.crashNode(node, "lost", new SeededRandom(1));
+  for (const one of [controller, node]) {
+    for (const other of majority) {
+      cluster.peers.cut(one, other);
+      cluster.peers.cut(other, one);
+    }
+  }
+  const broker = await cluster.startNode(node);
+  const view = (await gateOf(broker)).byCertificate("app", HERE);
+  await cluster.until(() => ![controller, -1].includes(cluster.broker(majority[0]!).describeCluster().controller));
+  throws(() => view.describeTopic("orders"), { code: "not_leader" });
+  cluster.peers.heal();
+  await cluster.until(() => broker.accounts.doubt === null);
+  equal(view.describeTopic("orders"), null);
+});
+
+async function check(cluster: TestCluster, acls: readonly Acl[], quotas: readonly Quota[], when: string) {
+  const newest = Math.max(...cluster.brokers.map(({ metadataOffset }) => metadataOffset));
+  await cluster.until(() =>
+    cluster.brokers.every(({ metadataOffset, accounts }) => metadataOffset >= newest && accounts.doubt === null)
+  );
+  for (const broker of cluster.brokers) {
+    const { access } = broker.routed;
+    deepEqual(access.acls({}).acls.map(keyOf).toSorted(), acls.map(keyOf).toSorted(), when);
+    deepEqual(quotaTexts(access.quotas()), quotaTexts(quotas), when);
+    const gate = await gateOf(broker);
+    for (const user of USERS) {
+      for (const from of [HERE, ELSEWHERE]) {
+        equal(rightsFault(acls, [user, from], gate.byCertificate(user, from).access), null, when);
+      }
+    }
+  }
+}

@@ -1,0 +1,131 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Broker } from "../../src/broker/broker.ts";
+import { LIMITS } from "../../src/base/limits.ts";
+import { SentinelError } from "../../src/base/errors.ts";
+import { produce, values } from "../broker/broker_fixture.ts";
+import { SeededRandom } from "../seeded_random.ts";
+import { HANG_MS_MAX } from "../test_timeout.ts";
+import { deepTest } from "../test_size.ts";
+import { TestCluster } from "./cluster_fixture.ts";
+
+/** Sends to whoever leads, as Kafka's clients do. */
+async function produceAnywhere(cluster: TestCluster, topic: string, value: string): Promise<Broker> {
+  while (true) {
+    for (const broker of cluster.brokers) {
+      try {
+        await produce(broker, topic, value, 0);
+        return broker;
+      } catch (thrown) {
+        if (!(thrown instanceof SentinelError) || !thrown.row.retryable) throw thrown;
+      }
+    }
+    await new Promise((resolve) => setTimeout(resolve, 5));
+  }
+}
+
+test("a topic that the controller makes is on all nodes, and one of them takes its records", async () => {
+  await using cluster = await TestCluster.start();
+  const made = await cluster.controller.createTopic("orders", { partitions: 3 });
+  assert.equal(made.partitions.length, 3);
+  await cluster.until(() => cluster.brokers.every((broker) => broker.partitionCount("orders") === 3));
+  const leader = await produceAnywhere(cluster, "orders", "one");
+  assert.deepEqual(await values(leader, "orders"), ["one"]);
+  const others = cluster.brokers.filter((broker) => broker !== leader);
+  for (const other of others) {
+    await assert.rejects(produce(other, "orders", "two", 0), { code: "not_leader" });
+    await assert.rejects(values(other, "orders"), { code: "not_leader" });
+  }
+});
+
+test("acknowledged records are there after the leader has lost its power", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.controller.createTopic("orders");
+  const sent: string[] = [];
+  for (let round = 0; round < 3; round += 1) {
+    for (let at = 0; at < 5; at += 1) {
+      sent.push(`${round}.${at}`);
+      await produceAnywhere(cluster, "orders", sent.at(-1)!);
+    }
+    const leader = await produceAnywhere(cluster, "orders", `last of ${round}`);
+    sent.push(`last of ${round}`);
+    const node = cluster.brokers.findIndex((broker) => broker === leader) + 1;
+    await cluster.crashNode(node, "lost", new SeededRandom(round));
+    const next = await produceAnywhere(cluster, "orders", `after ${round}`);
+    sent.push(`after ${round}`);
+    assert.deepEqual(await values(next, "orders"), sent);
+    await cluster.startNode(node);
+  }
+});
+
+test("a topic that was deleted while a node was away is gone from it, and a new one of its name is another", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.controller.createTopic("orders");
+  await produceAnywhere(cluster, "orders", "old");
+  const away = cluster.brokers.indexOf(cluster.controller) === 2 ? 1 : 3;
+  await cluster.until(() => cluster.broker(away).partitionCount("orders") === 1);
+  await cluster.stopNode(away);
+  await cluster.controller.deleteTopic("orders");
+  await cluster.controller.createTopic("orders", { partitions: 2 });
+  await produceAnywhere(cluster, "orders", "new");
+  const back = await cluster.startNode(away);
+  await cluster.until(() => back.partitionCount("orders") === 2);
+  const leader = await produceAnywhere(cluster, "orders", "newer");
+  assert.deepEqual(await values(leader, "orders"), ["new", "newer"]);
+});
+
+test("a killed node that reads old metadata keeps the replica of a topic that was made again", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.controller.createTopic("orders");
+  const killed = cluster.brokers.indexOf(cluster.controller) === 2 ? 1 : 3;
+  await cluster.until(() => cluster.broker(killed).partitionCount("orders") === 1);
+  // Its next start trusts what a clean stop has noted: there is the first topic.
+  await cluster.stopNode(killed);
+  const node = await cluster.startNode(killed);
+  const { controller } = cluster;
+  await controller.deleteTopic("orders");
+  await controller.createTopic("orders");
+  await produceAnywhere(cluster, "orders", "new");
+  const stateOf = (broker: Broker) => broker.ownPartitions("orders")[0]!;
+  await cluster.until(() => node.metadataOffset === controller.metadataOffset && stateOf(node).end > 0);
+  await cluster.crashNode(killed, "kill", new SeededRandom(1));
+  const back = await cluster.startNode(killed);
+  await cluster.until(() => back.metadataOffset === controller.metadataOffset);
+  await cluster.until(() => stateOf(back).end > 0 || stateOf(back).offline !== undefined);
+  assert.equal(stateOf(back).offline, undefined);
+});
+
+deepTest("a node that was away while the metadata log was trimmed begins with the snapshot", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.controller.createTopic("gone", { partitions: 2 });
+  await cluster.controller.createTopic("stays");
+  const away = cluster.brokers.indexOf(cluster.controller) === 2 ? 1 : 3;
+  await cluster.until(() => cluster.broker(away).partitionCount("stays") === 1);
+  await cluster.stopNode(away);
+  const { controller } = cluster;
+  await controller.deleteTopic("gone");
+  // Their records fill more than a segment, so that the node does not find where it was.
+  const config = { "follower.replication.throttled.replicas": Array(750).fill("0:1").join() };
+  const changes = LIMITS.metadataRecordsBeforeSnapshot + 100;
+  for (let changed = 0; changed < changes; changed += 1) await controller.alterTopic("stays", { config });
+  await controller.createTopic("gone", { partitions: 3 });
+  const back = await cluster.startNode(away);
+  await cluster.until(() => back.partitionCount("gone") === 3 && back.metadataOffset === controller.metadataOffset);
+  assert.deepEqual(back.topicNames(), controller.topicNames());
+});
+
+test("a node that is about to stop hands over all that it leads, if somebody else is there", async () => {
+  await using cluster = await TestCluster.start();
+  const { controller } = cluster;
+  await controller.createTopic("orders");
+  const leader = await produceAnywhere(cluster, "orders", "one");
+  await leader.handOver(HANG_MS_MAX);
+  await assert.rejects(produce(leader, "orders", "two", 0), { code: "not_leader" });
+  assert.notEqual(await produceAnywhere(cluster, "orders", "two"), leader);
+  await controller.handOver(HANG_MS_MAX);
+  assert.notEqual(cluster.controller, controller);
+
+  const last = cluster.controller;
+  for (const [at, broker] of cluster.brokers.entries()) if (broker !== last) await cluster.stopNode(at + 1);
+  await last.handOver(HANG_MS_MAX);
+});

@@ -1,0 +1,103 @@
+/** Whole brokers that an operator starts, stops and replaces, in virtual time. */
+import { type Settings, settingsWith } from "../../src/base/settings.ts";
+import { Broker } from "../../src/broker/broker.ts";
+import { recoverUnsafely, type RecoveryPlan } from "../../src/broker/unsafe_recovery.ts";
+import { joinCluster } from "../../src/server/peers/bootstrap.ts";
+import { produce, values } from "../broker/broker_fixture.ts";
+import { addressesOf, PeerWorld, type TestProcess } from "../server/peers/peer_world.ts";
+import { FaultyDisk } from "../storage/faulty_disk.ts";
+
+export interface OperatedNode extends TestProcess {
+  /** Set when it has started. */
+  broker: Broker;
+  readonly lines: string[];
+  /** Why the process would end. */
+  failure: string | null;
+}
+
+const SETTINGS = settingsWith({ data: "/data", scrubBytesPerSecond: 0, offsetsTopicPartitions: 1 });
+
+export class OperatedWorld extends PeerWorld {
+  /** Starts a broker; without a list it stands alone. */
+  launch(name: string, list: string | null, disk = new FaultyDisk(), more: Partial<Settings> = {}): OperatedNode {
+    const node: OperatedNode = { ...this.process(name, disk), broker: undefined!, lines: [], failure: null };
+    const settings = { ...SETTINGS, ...more, host: name };
+    const hooks = {
+      log: (_: string, line: string) => void node.lines.push(line),
+      onRemoved: (reason: string) => node.failure = reason,
+    };
+    const open = async (): Promise<void> => {
+      const cluster = list === null
+        ? null
+        : await joinCluster(node.platform, { ...settings, cluster: addressesOf(list) }, hooks);
+      node.broker = (await Broker.open(node.platform, settings, cluster === null ? {} : { cluster })).broker;
+      node.broker.setEndpoints({
+        id: cluster?.directory.nodeId ?? settings.nodeId,
+        host: name,
+        port: 9092,
+        http: null,
+      });
+    };
+    open().catch((thrown: Error) => node.failure = thrown.message);
+    return node;
+  }
+
+  /** The same, and waits until it is ready. */
+  serve(...args: Parameters<OperatedWorld["launch"]>): Promise<OperatedNode> {
+    return this.ready(this.launch(...args));
+  }
+
+  /** A new cluster, its nodes by their ids. */
+  async found(list: string, more: Partial<Settings> = {}): Promise<Record<1 | 2 | 3 | 4 | 5, OperatedNode>> {
+    const nodes = addressesOf(list).map(({ host }) => this.launch(host, list, undefined, more));
+    for (const node of nodes) await this.ready(node);
+    return [null, ...nodes] as never;
+  }
+
+  async ready(node: OperatedNode): Promise<OperatedNode> {
+    await this.until(() => node.broker?.isReady || node.failure !== null, `a ready ${node.name}`);
+    if (node.failure !== null) throw new Error(node.failure);
+    return node;
+  }
+
+  async stop(node: OperatedNode): Promise<FaultyDisk> {
+    await this.done(node.broker.close());
+    return this.crash(node);
+  }
+
+  /** Lets time pass until the work has ended. */
+  async done<Result>(work: Promise<Result>): Promise<Result> {
+    let isDone = false;
+    work.then(() => isDone = true, () => isDone = true);
+    await this.until(() => isDone, "an answer");
+    return await work;
+  }
+
+  async send({ broker }: OperatedNode, topic: string, value: string): Promise<void> {
+    await this.done(produce(broker.routed as Broker, topic, value, 0));
+  }
+
+  read({ broker }: OperatedNode, topic: string): Promise<string[]> {
+    return this.done(values(broker.routed as Broker, topic));
+  }
+
+  /** Waits until nothing moves, and the topic's first partition is on these nodes. */
+  async placed(node: OperatedNode, topic: string, nodes: string): Promise<void> {
+    const isSo = (): boolean => node.broker.placement.moves().length === 0 && replicasOf(node, topic) === nodes;
+    await this.until(isSo, `${topic} on ${nodes}`);
+  }
+
+  async remove({ broker }: OperatedNode, id: number): Promise<void> {
+    await this.done(broker.placement.removeNode(id));
+    await this.until(() => !broker.describeCluster().leaving!.includes(id), `the end of node ${id}`);
+  }
+
+  recover({ platform }: TestProcess, lost: readonly number[] = [], isConfirmed = true): Promise<RecoveryPlan | null> {
+    return recoverUnsafely(platform, SETTINGS, { lost, confirm: async () => isConfirmed });
+  }
+}
+
+/** Of the topic's first partition, as in `1,2,3`. */
+export function replicasOf({ broker }: OperatedNode, topic: string): string | undefined {
+  return broker.describeTopic(topic)?.partitions[0]?.replicas.toSorted().join();
+}

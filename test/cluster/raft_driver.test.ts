@@ -1,0 +1,229 @@
+/** One replica under its driver, with the other nodes' messages written by hand. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { SimulatedClock } from "../../adapters/simulation/clock.ts";
+import { immediateMacrotask } from "../../adapters/simulation/macrotask.ts";
+import { SimulatedRandom } from "../../adapters/simulation/random.ts";
+import { Scheduler } from "../../adapters/simulation/scheduler.ts";
+import { PlatformError, SentinelError } from "../../src/base/errors.ts";
+import { CorruptReplica } from "../../src/cluster/corrupt_replica.ts";
+import { GroupDriver } from "../../src/cluster/raft_driver.ts";
+import { LocalReplica } from "../../src/cluster/local_replica.ts";
+import { decodeRaftFrame } from "../../src/cluster/raft_frames.ts";
+import { RaftOutbox } from "../../src/cluster/raft_outbox.ts";
+import { firstReplica } from "../../src/cluster/vote_store.ts";
+import type { AppendEntries, RaftMessage } from "../../src/raft/messages.ts";
+import { batchOfNothing } from "../../src/records/rebuild_batch.ts";
+import type { RecordBatch } from "../../src/records/record_batch.ts";
+import { corruption } from "../../src/storage/corruption.ts";
+import type { StoredReplica } from "../../src/storage/node_state.ts";
+import { FaultyDisk } from "../storage/faulty_disk.ts";
+import { SEGMENTS } from "../storage/log_engines.ts";
+import { batchOf, SETTINGS } from "../storage/log_fixture.ts";
+import { joined } from "./memory_peers.ts";
+
+const STOPS = new SentinelError("shutting_down", "The node stops");
+
+/** Node 1 in a group that began with these voters. `hear` gives it a message of node 2. */
+async function replicaAmong(voters: readonly number[], knowsMembers = () => true) {
+  const [scheduler, disk, stored] = [new Scheduler(), new FaultyDisk(), [] as StoredReplica[]];
+  const clock = new SimulatedClock(scheduler);
+  const { log } = await SEGMENTS.open(disk, {}, { clock, isNew: true, commits: false });
+  const [sent, errors] = [[] as RaftMessage[], [] as SentinelError[]];
+  const send = (_: number, slices: readonly Uint8Array[]): void =>
+    void sent.push(...decodeRaftFrame(joined(slices)).map(({ message }) => message));
+  const driver = new GroupDriver({
+    ...{ node: 1, clock, random: new SimulatedRandom(1), peers: { hasRoom: () => true, send } },
+    knowsMembers,
+    onError: (error) => errors.push(error),
+    votes: { get: () => null, put: async (_, replica) => void stored.push(replica) },
+  });
+  const replica = new LocalReplica(log, {
+    ...{ node: 1, topic: "orders", partition: 0, clock, flushIntervalMs: 1 },
+    settings: { durability: "fsync", log: SETTINGS },
+    rule: driver.join({ id: "orders-0", name: "orders-0" }, log, voters),
+  });
+  const outbox = new RaftOutbox({ send: (_, slices) => driver.receive(2, joined(slices)) });
+  const hear = async (message: RaftMessage): Promise<void> => {
+    outbox.send(1, { group: "orders-0", fromIncarnation: 0, toIncarnation: 0, message });
+    await immediateMacrotask();
+  };
+  const elect = async (): Promise<void> => {
+    for (const isPreVote of [true, false]) await hear({ kind: "VoteReply", epoch: 1, isPreVote, isGranted: true });
+  };
+  const pass = (untilMs: number) => scheduler.run(immediateMacrotask, () => clock.monotonicMs() >= untilMs);
+  return { scheduler, disk, stored, sent, errors, log, replica, hear, elect, pass };
+}
+
+/** Node 2 leads epoch 2, and has committed one record. */
+async function firstAppend(): Promise<RaftMessage> {
+  const batch: RecordBatch = batchOf(2, { records: 1 });
+  (await replicaAmong([2])).log.appendAsLeader(batch, 2);
+  const offsets = { prevOffset: 0, commitOffset: 1, startOffset: 0, everywhereOffset: 0 };
+  return { kind: "AppendEntries", epoch: 2, prevEpoch: 0, round: 1, batches: [batch], ...offsets };
+}
+
+test("a producer is not acknowledged when the next leader commits another record at its offset", async () => {
+  const { replica, hear, elect } = await replicaAmong([1, 2, 3]);
+  await elect();
+  const refused = assert.rejects(replica.append([batchOf(1, { records: 1 })]).acknowledged, { code: "not_leader" });
+  await hear(await firstAppend());
+  assert.equal(replica.highWatermark, 1);
+  await refused;
+});
+
+test("a learner takes another id before it forgets its log", async () => {
+  const { replica, stored, log, hear } = await replicaAmong([2, 3]);
+  await hear(await firstAppend());
+  const snapshot = { startOffset: 0, epoch: 0, voters: replica.members!.voters, producers: [] };
+  await hear({ kind: "InstallSnapshot", epoch: 2, round: 2, snapshot, onlyAtEnd: 1 });
+  assert.deepEqual([log.endOffset, stored.map(({ incarnation }) => incarnation === 0)], [0, [true, false]]);
+});
+
+test("a callback for a new role may ask the replica at once", async () => {
+  const { replica, elect } = await replicaAmong([1, 2, 3]);
+  assert.throws(() => replica.append([batchOf(1)]), { code: "not_leader" });
+  const told: number[][] = [];
+  replica.onRole.add(() => replica.isLeader && told.push([replica.epoch, replica.append([batchOf(1)]).first]));
+  await elect();
+  assert.deepEqual(told, [[1, 0]]);
+});
+
+test("a replica closes also with a full disk: nobody waits for it then, and no timer is left", async () => {
+  const { scheduler, disk, log, replica, elect } = await replicaAmong([1, 2, 3]);
+  await elect();
+  disk.before = ({ operation, path }) => {
+    if (operation === "write" && path.endsWith(".log")) throw new PlatformError("no_space", "write", path);
+  };
+  const waits = [replica.append([batchOf(1)]).acknowledged, replica.confirmLeadership()!];
+  const refused = Promise.all(waits.map((wait) => assert.rejects(wait)));
+  while (!log.isFull) await immediateMacrotask();
+  await replica.close(STOPS);
+  await refused;
+  assert.throws(() => replica.append([batchOf(1)]), STOPS);
+  assert.equal(await scheduler.run(immediateMacrotask, () => scheduler.nowUs > 60_000_000), false);
+});
+
+test("a replica that has never answered does not become a voter, also when there is nothing to catch up with", async () => {
+  const { replica, pass } = await replicaAmong([1]);
+  replica.setMembers([1, 2]);
+  await pass(900);
+  assert.equal(replica.members!.voters.length, 1);
+});
+
+test("a new leader removes no voter while the rest would need one that it has never heard", async () => {
+  const { replica, hear, elect, pass } = await replicaAmong([1, 2, 3]);
+  await elect();
+  const { acknowledged } = replica.append([batchOf(1, { records: 1 })]);
+  const offsets = { matchOffset: 1, endOffset: 1, startOffset: 0 };
+  await hear({ kind: "AppendReply", epoch: 1, round: 1, isFull: false, diverging: null, ...offsets });
+  await acknowledged;
+  replica.setMembers([1, 3]);
+  await pass(900);
+  assert.equal(replica.members!.voters.length, 3);
+});
+
+test("a leader changes no voters while its node's metadata may be old", async () => {
+  let isCurrent = false;
+  const { replica, hear, elect, pass } = await replicaAmong([1, 2], () => isCurrent);
+  await elect();
+  const { acknowledged } = replica.append([batchOf(1, { records: 1 })]);
+  const offsets = { matchOffset: 1, endOffset: 1, startOffset: 0 };
+  await hear({ kind: "AppendReply", epoch: 1, round: 1, isFull: false, diverging: null, ...offsets });
+  await acknowledged;
+  replica.setMembers([1]);
+  await pass(600);
+  assert.equal(replica.members!.voters.length, 2);
+  isCurrent = true;
+  await pass(900);
+  assert.equal(replica.members!.voters.length, 1);
+});
+
+test("an append that names another epoch is refused, also by a leader", async () => {
+  const { replica, elect } = await replicaAmong([1, 2, 3]);
+  await elect();
+  assert.throws(() => replica.append([batchOf(1)], { epoch: 0 }), /is in epoch 1; the append is of epoch 0/);
+});
+
+test("a violated invariant takes the replica offline: it stops responding, keeps its files, and the process survives", async () => {
+  const { replica, hear, sent, errors, stored, pass } = await replicaAmong([2, 1, 3]);
+  const append = await firstAppend() as AppendEntries;
+  await hear(append);
+  await pass(100);
+  sent.length = 0;
+  await hear({ ...append, epoch: 3, prevOffset: 1, prevEpoch: 3, batches: [] });
+  await hear({ kind: "RequestVote", epoch: 9, lastEpoch: 8, endOffset: 9, isPreVote: false, isTransfer: true });
+  await pass(5_000);
+  assert.deepEqual(sent, []);
+  assert.deepEqual(errors.map(({ code }) => code), ["internal"]);
+  assert.match(replica.failure!.message, /orders-0 is offline because a replication invariant failed: .* epoch 2 here/);
+  assert.deepEqual([replica.leader, stored.at(-1)!.integrity], [null, "suspect"]);
+});
+
+test("a follower stores a new epoch before it appends a record of it", async () => {
+  const { log, hear, stored } = await replicaAmong([2, 1, 3]);
+  let endOffsetAtStore = -1;
+  stored.push = () => endOffsetAtStore = log.endOffset;
+  await hear(await firstAppend());
+  assert.deepEqual([endOffsetAtStore, log.endOffset], [0, 1]);
+});
+
+test("a leader that finds corruption steps down and stores the mark; a sole voter keeps serving", async () => {
+  const found = corruption("/data/orders-0/0.log", 0, "wrong checksum");
+  const { replica, elect, stored } = await replicaAmong([1, 2, 3]);
+  await elect();
+  replica.onCorruption(found);
+  assert.deepEqual([replica.isLeader, stored.at(-1)!.integrity], [false, "corrupt"]);
+  const sole = await replicaAmong([1]);
+  await sole.pass(100);
+  sole.replica.onCorruption(found);
+  assert.deepEqual([sole.replica.isLeader, sole.replica.failure], [true, null]);
+});
+
+test("a sole voter records outside its log that the voters grow, before it sends the new set", async () => {
+  const { replica, hear, sent, stored, log, pass } = await replicaAmong([1]);
+  await pass(100);
+  await replica.append([batchOf(1)]).acknowledged;
+  replica.setMembers([1, 2]);
+  const hasSentVoters = () =>
+    sent.some((message) =>
+      message.kind === "AppendEntries" && message.batches.some(({ endOffset }) => endOffset === 2)
+    );
+  const sentAtStore: boolean[] = [];
+  stored.push = ({ minEndOffset }) => minEndOffset === 2 ? sentAtStore.push(hasSentVoters()) : 0;
+  const offsets = { matchOffset: 1, endOffset: 1, startOffset: 0 };
+  for (let nowMs = 200; !hasSentVoters(); nowMs += 100) {
+    assert.ok(nowMs < 5_000);
+    await hear({ kind: "AppendReply", epoch: 1, round: nowMs, isFull: false, diverging: null, ...offsets });
+    await pass(nowMs);
+  }
+  assert.deepEqual([log.endOffset, sentAtStore], [2, [false]]);
+});
+
+test("a corrupt replica makes a leader of an older epoch step down, and is rebuilt only for a current one", async () => {
+  const sent: RaftMessage[] = [];
+  let leaders = 0;
+  const replica = new CorruptReplica({
+    ...{ group: "orders-0", committedOffset: 0, onLeader: () => leaders += 1 },
+    votes: { get: () => ({ ...firstReplica([1, 2, 3]), epoch: 3 }), put: async () => {} },
+    send: (_to, _incarnation, message) => sent.push(message),
+  });
+  const append = await firstAppend() as AppendEntries;
+  replica.receive({ node: 2, incarnation: 0 }, 0, append);
+  await immediateMacrotask();
+  assert.deepEqual([sent.map((message) => "epoch" in message && message.epoch), leaders], [[3], 0]);
+  replica.receive({ node: 2, incarnation: 0 }, 0, { ...append, epoch: 4 });
+  assert.equal(leaders, 1);
+});
+
+test("a suspect copies its log from the start when the records that it lacks have been compacted", async () => {
+  const { log, replica, hear } = await replicaAmong([2, 1, 3]);
+  const append = await firstAppend() as AppendEntries;
+  await hear(append);
+  const next = { ...append, prevOffset: 1, prevEpoch: 2, commitOffset: 3 };
+  await hear({ ...next, everywhereOffset: 3, batches: [] });
+  assert.equal(replica.isSuspect, true);
+  // Offsets 1 and 2 may have held a tombstone for the record at offset 0.
+  await hear({ ...next, batches: [batchOfNothing({ baseOffset: 1, endOffset: 3, leaderEpoch: 2 }, 0)] });
+  assert.deepEqual([log.endOffset, replica.isSuspect], [0, true]);
+});

@@ -1,0 +1,39 @@
+import assert from "node:assert/strict";
+import { sourceOf } from "../../src/tiered_storage/upload_segment.ts";
+import type { Bucket, ObjectPage } from "../../src/platform/object_store.ts";
+import { inParallel } from "../../src/base/in_parallel.ts";
+
+/** What `platform/bucket.ts` promises, of an empty bucket. So many `objects` are listed. */
+export async function checkBucket(bucket: Bucket, objects: number): Promise<void> {
+  const [one, two] = [Uint8Array.of(1, 2, 3), Uint8Array.of(4)];
+  assert.equal(await bucket.get("a"), null);
+  const etag = await bucket.swap("a", one, null);
+  assert.deepEqual(await bucket.get("a"), { bytes: one, etag });
+  assert.equal(await bucket.swap("a", two, null), null);
+  assert.equal(await bucket.swap("missing", two, etag), null);
+  const next = await bucket.swap("a", two, etag);
+  assert.equal(await bucket.swap("a", one, etag), null);
+  // This is why documents have a nonce.
+  assert.equal(await bucket.swap("a", one, next), etag);
+
+  const into = new Uint8Array(2);
+  await bucket.getRange("a", 1, into);
+  assert.deepEqual(into, one.subarray(1));
+  await assert.rejects(bucket.getRange("a", 2, into), { code: "io" });
+  await assert.rejects(bucket.getRange("missing", 0, into), { code: "not_found" });
+
+  const keys = Array.from({ length: objects }, (_, at) => `b/${at % 3}/${at}`).sort();
+  await inParallel(objects, (at) => bucket.put(keys[at]!, sourceOf(new Uint8Array()), 0));
+  const pages: ObjectPage[] = [];
+  do pages.push(await bucket.list("b/", pages.at(-1)?.next ?? null)); while (pages.at(-1)!.next !== null);
+  const listed = pages.flatMap((page) => page.objects);
+  assert.deepEqual(listed.map(({ key }) => key).sort(), keys);
+  assert.ok(listed.every(({ ageMs }) => ageMs >= 0 && ageMs < 3_600_000));
+
+  await bucket.removeUnfinished("b/", 0);
+  await bucket.remove("a");
+  await bucket.remove("a");
+  assert.equal(await bucket.get("a"), null);
+  bucket.close();
+  await assert.rejects(bucket.get("a"), { code: "closed" });
+}

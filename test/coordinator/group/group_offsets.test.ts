@@ -1,0 +1,33 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { noGroups } from "../../../src/coordinator/group/classic_group.ts";
+import { GroupOffsets } from "../../../src/coordinator/group/group_offsets.ts";
+import type { CommittedOffset } from "../../../src/coordinator/group/types.ts";
+
+const COMMITTED: CommittedOffset = {
+  offset: 1,
+  leaderEpoch: -1,
+  metadata: "",
+  commitTimestampMs: 0,
+  expireTimestampMs: -1,
+  topicId: null,
+};
+
+test("a topic's groups are those with a position of it or with a commit under way", () => {
+  const totals = noGroups();
+  const groupsOf = (topic: string): string[] => [...totals.groupsOf.get(topic) ?? []];
+  const [one, other] = [new GroupOffsets("one", totals), new GroupOffsets("other", totals)];
+  one.apply("orders", 0, COMMITTED);
+  one.apply("orders", 1, COMMITTED);
+  one.apply("clicks", 0, COMMITTED);
+  const commit = [{ topic: "orders", partition: 0, committed: COMMITTED }];
+  other.begin(commit);
+  assert.deepEqual(groupsOf("orders"), ["one", "other"]);
+  assert.deepEqual(groupsOf("clicks"), ["one"]);
+  other.settle(commit, false);
+  one.apply("orders", 0, null);
+  assert.deepEqual(groupsOf("orders"), ["one"]);
+  one.apply("orders", 1, null);
+  one.apply("clicks", 0, null);
+  assert.deepEqual(totals, noGroups());
+});

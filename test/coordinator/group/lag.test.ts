@@ -1,0 +1,51 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { LIMITS } from "../../../src/base/limits.ts";
+import type { GroupLag } from "../../../src/coordinator/group/groups_api.ts";
+import { LagTimes } from "../../../src/coordinator/group/lag.ts";
+import type { Topics } from "../../../src/partitions/topic_registry.ts";
+import { buildRecordBatch } from "../../../src/records/build_batch.ts";
+import { ManualClock } from "../../manual_clock.ts";
+
+const lagAt = (offset: number, lag = 1): GroupLag => ({
+  groupId: "g",
+  topic: "t",
+  partition: 0,
+  offset,
+  end: offset + lag,
+  lag,
+  advancedMs: 0,
+});
+
+/** A partition whose record at an offset came that many seconds after 1970. */
+function open() {
+  const reads: number[] = [];
+  const read = (offset: number) => {
+    reads.push(offset);
+    const batch = buildRecordBatch([{ key: null, value: null, headers: [] }], { nowMs: offset * 1_000 });
+    return [batch];
+  };
+  const topic = { replicas: [{ startOffset: 5, visibleHighWatermark: Infinity, read }] };
+  const topics = { get: () => topic } as unknown as Topics;
+  return { times: new LagTimes(topics, new ManualClock(100_000)), reads };
+}
+
+test("a lag is as old as its first record; where there is none it is 0, and a trimmed record is not waited for", async () => {
+  const { times, reads } = open();
+  assert.deepEqual(await times.read([lagAt(40), lagAt(90), lagAt(90, 0), lagAt(2)]), [60_000, 10_000, 0, 95_000]);
+  assert.deepEqual(reads, [40, 90, 5]);
+});
+
+test("a group that stands still is not looked up again", async () => {
+  const { times, reads } = open();
+  for (let round = 0; round < 3; round++) await times.read([lagAt(40)]);
+  assert.deepEqual(reads, [40]);
+});
+
+test("groupLagReadsMax: so many are looked up for one question, and the others are not known", async () => {
+  const { times, reads } = open();
+  const found = await times.read(Array.from({ length: LIMITS.groupLagReadsMax + 1 }, (_, at) => lagAt(10 + at)));
+  assert.equal(reads.length, LIMITS.groupLagReadsMax);
+  assert.notEqual(found.at(-2), null);
+  assert.equal(found.at(-1), null);
+});

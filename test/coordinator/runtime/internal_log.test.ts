@@ -1,0 +1,162 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { SentinelError } from "../../../src/base/errors.ts";
+import type { InternalFormat } from "../../../src/cluster/internal_batch.ts";
+import { InternalLog, type ReplayTarget } from "../../../src/coordinator/runtime/internal_log.ts";
+import { LIMITS } from "../../../src/base/limits.ts";
+import type { AppendOptions, Replica, ReplicaAppend } from "../../../src/cluster/replica.ts";
+import { buildRecordBatch } from "../../../src/records/build_batch.ts";
+import { readRecords } from "../../../src/records/read_records.ts";
+import { BATCH_HEADER_BYTES, type RecordBatch } from "../../../src/records/record_batch.ts";
+import { currentPlatform } from "../../adapters/current.ts";
+import { ManualClock } from "../../manual_clock.ts";
+import { deepTest } from "../../test_size.ts";
+
+const TEXT: InternalFormat<string> = {
+  encode: (text) => ({ key: null, value: new TextEncoder().encode(text), headers: [] }),
+  decode: ({ value }) => {
+    if (value === null) return "tombstone";
+    const text = new TextDecoder().decode(value);
+    if (text === "damaged") return { fault: "it says so" };
+    return text === "unknown" ? null : text;
+  },
+};
+
+/** A partition that has batches, and room when the test gives it. */
+class FakeReplica {
+  readonly topic = "__texts";
+  readonly partition = 0;
+  readonly startOffset = 0;
+  readonly failure = null;
+  epoch = 3;
+  readonly batches: RecordBatch[] = [];
+  #room: (() => void) | null = null;
+
+  get highWatermark(): number {
+    return this.batches.length;
+  }
+
+  fill(): void {
+    this.#room = () => {};
+  }
+
+  makeRoom(): void {
+    const resolve = this.#room;
+    this.#room = null;
+    resolve?.();
+  }
+
+  waitForRoom(): Promise<void> | null {
+    return this.#room === null ? null : new Promise((resolve) => this.#room = resolve);
+  }
+
+  append(batches: readonly RecordBatch[], { epoch }: AppendOptions = {}): ReplicaAppend {
+    if (epoch !== this.epoch) throw new SentinelError("not_leader", "another epoch");
+    const first = this.batches.length;
+    this.batches.push(...batches);
+    return { first, acknowledged: Promise.resolve() };
+  }
+
+  read(from: number): RecordBatch[] {
+    return this.batches.slice(from, from + 2);
+  }
+}
+
+function open(replica: FakeReplica, errors: string[] = []): InternalLog<string> {
+  const { compression } = currentPlatform({ memory: true });
+  const options = {
+    replica: replica as unknown as Replica,
+    epoch: replica.epoch,
+    onError: ({ message }: SentinelError) => void errors.push(message),
+    format: TEXT,
+    clock: new ManualClock(),
+    compression,
+  };
+  return new InternalLog(options);
+}
+
+function collect(read: string[]): ReplayTarget<string> {
+  return {
+    restore: (text) => void read.push(text),
+    restoreInvalid: (tombstone) => {
+      read.push(`invalid ${tombstone}`);
+      return "The key is ignored";
+    },
+  };
+}
+
+function put(replica: FakeReplica, text: string, isControl = false): void {
+  const baseOffset = replica.batches.length;
+  replica.batches.push(buildRecordBatch([TEXT.encode(text)], { nowMs: 0, baseOffset, isControl }));
+}
+
+test("all records are read in order; control batches and what is not for us are passed over", async () => {
+  const replica = new FakeReplica();
+  for (const text of ["a", "unknown", "b", "c"]) put(replica, text);
+  put(replica, "damaged", true);
+  put(replica, "d");
+  const read: string[] = [];
+  await open(replica).replay(collect(read));
+  assert.deepEqual(read, ["a", "b", "c", "d"]);
+});
+
+test("InternalLog.replay logs an invalid record and continues, but fails at a corrupt batch", async () => {
+  const replica = new FakeReplica();
+  for (const text of ["a", "damaged", "b"]) put(replica, text);
+  const read: string[] = [];
+  const errors: string[] = [];
+  await open(replica, errors).replay(collect(read));
+  assert.deepEqual(read, ["a", "invalid tombstone", "b"]);
+  assert.deepEqual(errors, ["Invalid record in __texts-0 at offset 1: it says so. The key is ignored"]);
+  replica.batches[2]!.bytes.fill(0xff, BATCH_HEADER_BYTES);
+  await assert.rejects(open(replica).replay(collect([])), { code: "storage_error", message: /at offset 2/ });
+});
+
+test("InternalLog.append rejects and logs a batch that could not be loaded, and writes none of it", async () => {
+  const replica = new FakeReplica();
+  const errors: string[] = [];
+  const log = open(replica, errors);
+  await assert.rejects(log.append(["a", "damaged"]), { code: "invalid_parameter", message: /it says so/ });
+  await assert.rejects(log.append(["unknown"]), { code: "invalid_parameter" });
+  await assert.rejects(log.append(new Array<string>(LIMITS.batchRecordsMax + 1).fill("")), { code: "too_large" });
+  assert.equal(replica.batches.length, 0);
+  assert.equal(errors.length, 3);
+  await log.append(["a"]);
+  assert.equal(replica.batches.length, 1);
+});
+
+deepTest(
+  "InternalLog.append accepts a batch of exactly the reader's size limit, and rejects one byte more",
+  async () => {
+    const replica = new FakeReplica();
+    const log = open(replica);
+    const probe = "x".repeat(LIMITS.batchBytesMax - 1_000);
+    await log.append(["a", probe]);
+    const largest = probe + "x".repeat(LIMITS.batchBytesMax - replica.batches.pop()!.sizeBytes);
+    await assert.rejects(log.append(["ab", largest]), { code: "too_large" });
+    await log.append(["a", largest]);
+    assert.deepEqual(replica.batches.map(({ sizeBytes }) => sizeBytes), [LIMITS.batchBytesMax]);
+  },
+);
+
+test("appends that wait for room keep their order, and are refused when the epoch is over", async () => {
+  const replica = new FakeReplica();
+  const log = open(replica);
+  replica.fill();
+  const waiting = ["a", "b"].map((text) => log.append([text]));
+  replica.makeRoom();
+  const next = log.append(["c"]);
+  await Promise.all([...waiting, next]);
+  const stored = replica.batches.map((batch) => readRecords(batch)).flatMap((records) => {
+    assert.ok(Array.isArray(records));
+    return records.map(({ value }) => new TextDecoder().decode(value!));
+  });
+  assert.deepEqual(stored, ["a", "b", "c"]);
+
+  replica.fill();
+  const late = ["d", "e"].map((text) => log.append([text]));
+  replica.epoch += 1;
+  replica.makeRoom();
+  for (const each of late) await assert.rejects(each, { code: "not_leader" });
+  assert.equal(replica.batches.length, 3);
+});

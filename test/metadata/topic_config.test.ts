@@ -1,0 +1,174 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { SentinelError } from "../../src/base/errors.ts";
+import { LIMITS } from "../../src/base/limits.ts";
+import { changedConfig } from "../../src/metadata/config_change.ts";
+import type { ConfigChange } from "../../src/metadata/config_change.ts";
+import { describedSettings, normalizeTopicConfig, topicSettingFault } from "../../src/metadata/topic_config.ts";
+import { TOPIC_SETTINGS } from "../../src/metadata/topic_config_definitions.ts";
+import type { SettingRow } from "../../src/metadata/topic_config_definitions.ts";
+
+const DEFAULTS = { durability: "fsync", engine: "log", segmentBytesMin: LIMITS.segmentBytesMin } as const;
+const fault = (name: string, value: string) => topicSettingFault(name, value, DEFAULTS);
+const LONG_MAX = "9223372036854775807";
+
+test("each integer setting is taken at its bounds and refused beside them, in Kafka's words", () => {
+  const bounds: readonly (readonly [string, string, string, string, string])[] = [
+    ["index.interval.bytes", "0", "2147483647", "Value must be at least 0", "Not a number of type INT"],
+    ["max.message.bytes", "0", "2147483647", "Value must be at least 0", "Not a number of type INT"],
+    ["message.timestamp.after.max.ms", "0", LONG_MAX, "Value must be at least 0", "Not a number of type LONG"],
+    ["message.timestamp.before.max.ms", "0", LONG_MAX, "Value must be at least 0", "Not a number of type LONG"],
+    ["min.insync.replicas", "1", "2147483647", "Value must be at least 1", "Not a number of type INT"],
+    ["retention.bytes", "-9223372036854775808", LONG_MAX, "Not a number of type LONG", "Not a number of type LONG"],
+    ["retention.ms", "-1", LONG_MAX, "Value must be at least -1", "Not a number of type LONG"],
+    ["segment.bytes", "1048576", "2147483647", "Value must be at least 1048576", "Not a number of type INT"],
+    ["segment.ms", "1", LONG_MAX, "Value must be at least 1", "Not a number of type LONG"],
+  ];
+  for (const [name, min, max, below, above] of bounds) {
+    assert.equal(fault(name, min), null, name);
+    assert.equal(fault(name, max), null, name);
+    const [tooSmall, tooLarge] = [String(BigInt(min) - 1n), String(BigInt(max) + 1n)];
+    assert.equal(fault(name, tooSmall), `Invalid value ${tooSmall} for configuration ${name}: ${below}`);
+    assert.equal(fault(name, tooLarge), `Invalid value ${tooLarge} for configuration ${name}: ${above}`);
+  }
+});
+
+test("numbers are read as Java reads them, and written in one way", () => {
+  for (const value of ["5", " 5 ", "+5", "005", "\t5\n"]) {
+    assert.deepEqual(normalizeTopicConfig({ "retention.ms": value }, DEFAULTS), { "retention.ms": "5" }, value);
+  }
+  assert.deepEqual(normalizeTopicConfig({ "retention.ms": "-0" }, DEFAULTS), { "retention.ms": "0" });
+  for (const value of ["", " ", "five", "1.5", "1e3", "0x5", "5 5", "--5", "+-5", "9".repeat(41), "\u0665"]) {
+    const words = `Invalid value ${value} for configuration retention.ms: Not a number of type LONG`;
+    assert.equal(fault("retention.ms", value), words);
+  }
+});
+
+test("an unknown setting, a wrong word and an invalid list are refused", () => {
+  for (const name of ["no.such", "", "__proto__", "constructor", "message.format.version"]) {
+    assert.equal(fault(name, "1"), `Unknown topic config name: ${name}`);
+  }
+  assert.equal(
+    fault("message.timestamp.type", "x"),
+    "Invalid value x for configuration message.timestamp.type: String must be one of: CreateTime, LogAppendTime",
+  );
+  assert.equal(fault("message.timestamp.type", "LogAppendTime"), null);
+});
+
+test("settings that MirrorMaker, Terraform and Kafka Streams copy are accepted, kept and described", () => {
+  const copied = {
+    "compression.lz4.level": "12",
+    "file.delete.delay.ms": "1000",
+    "flush.messages": "1",
+    "flush.ms": "1000",
+    "follower.replication.throttled.replicas": "0:1,1:1",
+    "leader.replication.throttled.replicas": "*",
+    "min.insync.replicas": "2",
+    "preallocate": "true",
+    "remote.log.copy.disable": "true",
+    "segment.index.bytes": "1024",
+    "segment.jitter.ms": "1000",
+    "unclean.leader.election.enable": "true",
+  };
+  assert.deepEqual(normalizeTopicConfig(copied, DEFAULTS), copied);
+  const kept = Object.entries<SettingRow>(TOPIC_SETTINGS).filter(([, row]) => row.isKept);
+  assert.deepEqual(Object.keys(copied), kept.map(([name]) => name));
+  const documented = readFileSync(new URL("../../docs/kafka.md", import.meta.url), "utf8");
+  for (const name of Object.keys(copied)) {
+    assert.ok(documented.includes(`\`${name}\``), `docs/kafka.md says why ${name}`);
+  }
+});
+
+test("another tier is refused, in Kafka's words", () => {
+  assert.equal(fault("remote.storage.enable", "false"), null);
+  assert.equal(
+    fault("remote.storage.enable", "true"),
+    "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.",
+  );
+});
+
+test("flush.messages and flush.ms are refused where nothing is synced before an acknowledgement", () => {
+  const refused = (config: Readonly<Record<string, string>>, durability: "fsync" | "interval" | "os"): string[] => {
+    try {
+      normalizeTopicConfig(config, { ...DEFAULTS, durability });
+      return [];
+    } catch (thrown) {
+      assert.ok(thrown instanceof SentinelError && thrown.code === "invalid_config");
+      return thrown.errors.map(({ pointer }) => pointer!);
+    }
+  };
+  const both = { "flush.messages": "1", "flush.ms": "5" };
+  assert.deepEqual(refused(both, "fsync"), []);
+  assert.deepEqual(refused(both, "os"), ["/config/flush.messages", "/config/flush.ms"]);
+  assert.deepEqual(refused({ ...both, durability: "fsync" }, "interval"), []);
+  assert.deepEqual(refused({ "flush.ms": "5", "durability": "interval" }, "fsync"), ["/config/flush.ms"]);
+  assert.deepEqual(refused({ "flush.messages": LONG_MAX }, "os"), [], "the default asks for nothing");
+});
+
+test("booleans and throttled replicas are read as Kafka reads them", () => {
+  for (const value of ["true", "false", " TRUE ", "False"]) assert.equal(fault("preallocate", value), null, value);
+  for (const value of ["", "1", "yes", "true,false"]) {
+    const words = `Invalid value ${value} for configuration preallocate: Expected value to be either true or false`;
+    assert.equal(fault("preallocate", value), words);
+  }
+  const throttled = "leader.replication.throttled.replicas";
+  for (const value of ["", "*", "0:1", "0:1, 1:2"]) assert.equal(fault(throttled, value), null, value);
+  for (const value of ["1", "0:1,", "0:1;1:1", "*,0:1", "a:b"]) {
+    assert.match(
+      fault(throttled, value)!,
+      /^Invalid value \[.*\] for .* must be the literal '\*' or a list of replicas/,
+      value,
+    );
+  }
+});
+
+test("describedSettings() lists every setting once, sorted, documented, with a default that is allowed", () => {
+  const rows = describedSettings(DEFAULTS);
+  const names = rows.map(({ name }) => name);
+  assert.deepEqual(names, [...new Set(names)].sort());
+  for (const row of rows) {
+    assert.ok(row.documentation.length > 10, row.name);
+    assert.equal(fault(row.name, row.default), null, row.name);
+  }
+  assert.equal(rows.find(({ name }) => name === "durability")!.default, "fsync");
+  assert.equal(rows.find(({ name }) => name === "cleanup.policy")!.type, "list");
+  assert.equal(rows.find(({ name }) => name === "segment.bytes")!.type, "int");
+  assert.equal(rows.find(({ name }) => name === "segment.ms")!.type, "long");
+});
+
+const changed = (
+  current: Record<string, string>,
+  changes: Record<string, ConfigChange>,
+  replacesAll = false,
+): Readonly<Record<string, string>> => changedConfig(current, { changes, replacesAll }, DEFAULTS);
+
+test("changedConfig() sets, deletes, keeps what is not named, or replaces all", () => {
+  const current = { "retention.ms": "1", "segment.ms": "2" };
+  assert.deepEqual(changed(current, { "retention.ms": "5" }), { "retention.ms": "5", "segment.ms": "2" });
+  assert.deepEqual(changed(current, { "retention.ms": null, "no.such": null }), { "segment.ms": "2" });
+  assert.deepEqual(changed(current, { "retention.bytes": "5" }, true), { "retention.bytes": "5" });
+  assert.deepEqual(changed(current, {}, true), {});
+  assert.deepEqual(changed(current, {}), current);
+});
+
+test("changedConfig() adds to a list and takes from it, and from nothing else", () => {
+  const policy = (current: Record<string, string>, change: ConfigChange) =>
+    changed(current, { "cleanup.policy": change })["cleanup.policy"];
+  assert.equal(policy({}, { append: "compact" }), "delete,compact");
+  assert.equal(policy({}, { append: "delete" }), "delete");
+  assert.equal(policy({}, { append: " compact , delete ,, compact" }), "delete,compact");
+  assert.equal(policy({}, { subtract: "compact" }), "delete");
+  assert.equal(policy({ "cleanup.policy": "compact,delete" }, { subtract: "delete" }), "compact");
+  assert.equal(policy({}, { subtract: "delete" }), "");
+  for (const [verb, change] of [["APPEND", { append: "1" }], ["SUBTRACT", { subtract: "1" }]] as const) {
+    for (const name of ["retention.ms", "no.such", "message.timestamp.type"]) {
+      assert.throws(
+        () => changed({}, { [name]: change }),
+        (thrown) =>
+          thrown instanceof SentinelError && thrown.code === "invalid_config" &&
+          thrown.message === `Can't ${verb} to key ${name} because its type is not LIST.`,
+      );
+    }
+  }
+});

@@ -1,0 +1,31 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { PlatformError } from "../../../src/base/errors.ts";
+import { Retention } from "../../../src/partitions/maintenance/retention.ts";
+import type { Topics } from "../../../src/partitions/topic_registry.ts";
+import { ManualClock } from "../../manual_clock.ts";
+import { openBroker, produce } from "../../broker/broker_fixture.ts";
+
+test("a changed retention counts at once, without a tick of the clock", async () => {
+  await using opened = await openBroker();
+  const { broker } = opened;
+  await broker.createTopic("orders", { config: { "segment.bytes": "100" } });
+  for (let count = 0; count < 10; count++) await produce(broker, "orders", "a record in a segment of its own");
+  const start = (): number => broker.ownPartitions("orders")[0]!.start;
+  assert.equal(start(), 0);
+  await broker.alterTopic("orders", { config: { "retention.bytes": "250" } });
+  while (start() === 0) await new Promise((resolve) => setImmediate(resolve));
+  assert.ok(start() < 10, `everything up to ${start()} is gone`);
+});
+
+test("a read that the disk refuses is reported, and the next partition has its turn", async () => {
+  const failing = { applyRetention: () => Promise.reject(new PlatformError("io", "read", "a table")) };
+  const topics = { onChange: new Set(), values: () => [{ replicas: [failing, failing] }] } as unknown as Topics;
+  const clock = new ManualClock();
+  const codes: string[] = [];
+  const retention = new Retention({ topics, clock, everyMs: 1, onError: ({ code }) => codes.push(code) });
+  retention.start();
+  clock.advance(1);
+  await retention.ended;
+  assert.deepEqual(codes, ["storage_error", "storage_error"]);
+});

@@ -1,0 +1,43 @@
+import { equal, rejects } from "node:assert/strict";
+import { test } from "node:test";
+import { LIMITS } from "../../../src/base/limits.ts";
+import { Gate } from "../../../src/broker/authenticator.ts";
+import type { RoutedRecord } from "../../../src/broker/broker_api.ts";
+import { PendingRecords } from "../../../src/partitions/produce/pending_records.ts";
+import { currentPlatform } from "../../adapters/current.ts";
+import { openBroker } from "../../broker/broker_fixture.ts";
+
+const MAX = LIMITS.brokerPendingObjectsMax;
+
+/** One record that counts for so many objects. */
+function objects(count: number): RoutedRecord[] {
+  return [{ record: { key: null, value: null, headers: Array(count - 1).fill({ key: "", value: null }) } }];
+}
+
+test("records and headers that wait are bounded, with a reserve for small calls", async () => {
+  for (const [count, limit] of [[1_000, MAX], [1_001, 0.75 * MAX]] as const) {
+    for (const more of [-1, 0, 1]) {
+      const pending = new PendingRecords();
+      const stored = Promise.withResolvers<void>();
+      const first = pending.hold(objects(limit - count + more), () => stored.promise);
+      const outcome = await pending.hold(objects(count), async () => "taken").catch(({ code }) => code);
+      equal(outcome, more > 0 ? "overloaded" : "taken");
+      stored.reject(new Error("The disk is full"));
+      await rejects(first, /full/);
+      await pending.hold(objects(MAX + 1), async () => {});
+    }
+  }
+});
+
+test("all callers share that bound, with a key or without", async () => {
+  await using opened = await openBroker();
+  const { broker } = opened;
+  const platform = currentPlatform({ memory: true });
+  const { anonymous } = await Gate.open({ broker, access: broker.accounts, platform, adminPasswords: [] });
+  const records = Array(400).fill(objects(1_000)[0]);
+  const first = anonymous.produceRecords("t", records, { acks: "all" });
+  await rejects(anonymous.withClientId("other").produceOnce("t", "key", records, { acks: "all" }), {
+    code: "overloaded",
+  });
+  equal((await first)[0]!.ok, true);
+});

@@ -1,0 +1,201 @@
+import { deepEqual, equal, match, ok, rejects, throws } from "node:assert/strict";
+import { test } from "node:test";
+import type { AclRule } from "../../src/base/acl_rule.ts";
+import { LIMITS } from "../../src/base/limits.ts";
+import { Access } from "../../src/security/security_store.ts";
+import { Gate } from "../../src/broker/authenticator.ts";
+import { SignIn } from "../../src/broker/sasl_session.ts";
+import { buildRecordBatch } from "../../src/records/build_batch.ts";
+import type { SaltedPassword } from "../../src/security/types.ts";
+import { saltPassword } from "../../src/sasl/scram.ts";
+import { currentPlatform } from "../adapters/current.ts";
+import { openBroker, type OpenedBroker } from "../broker/broker_fixture.ts";
+
+const platform = currentPlatform({ memory: true });
+const ASKING = { secretFile: "secret" };
+const READ: AclRule = { permission: "allow", operation: "read", resource: "topic", pattern: "literal", name: "a" };
+
+function gateOf({ broker, clock }: OpenedBroker): Promise<Gate> {
+  const adminPasswords = ["of the administrator"];
+  return Gate.open({ broker, access: broker.accounts, platform: { ...platform, clock }, adminPasswords });
+}
+
+async function salted(password: string, more: Partial<SaltedPassword> = {}): Promise<SaltedPassword> {
+  const salt = new Uint8Array(8);
+  const saltedPassword = await saltPassword(platform.pbkdf2, "SCRAM-SHA-256", password, salt, 4_096);
+  return { mechanism: "SCRAM-SHA-256", iterations: 4_096, salt, saltedPassword, ...more };
+}
+
+test("a token opens what its rules say, until it is revoked or its time is over, also in a view that was there before", async () => {
+  await using opened = await openBroker(ASKING);
+  const { broker, clock } = opened;
+  await broker.createTopic("a");
+  const gate = await gateOf(opened);
+  const made = await broker.access.createToken({ name: "t", rules: [READ], expiresMs: null });
+  const view = gate.byToken(made.token);
+  equal(view.partitionCount("a"), 1);
+  throws(() => view.partitionCount("b"), { code: "forbidden_topic", message: /Token t .*"describe" on topic b/ });
+  await rejects(view.deleteTopic("a"), { code: "forbidden_topic" });
+  throws(() => view.access.tokens(), { code: "forbidden_cluster" });
+  await broker.access.revokeToken(made.description.id);
+  throws(() => view.partitionCount("a"), { code: "unauthenticated", message: /revoked/ });
+  throws(() => gate.byToken(made.token), { code: "unauthenticated" });
+  await rejects(broker.access.revokeToken(made.description.id), { code: "unknown_token" });
+
+  const brief = await broker.access.createToken({ name: "brief", rules: [READ], expiresMs: clock.nowMs() + 1_000 });
+  const briefView = gate.byToken(brief.token);
+  clock.advance(999);
+  equal(briefView.partitionCount("a"), 1);
+  clock.advance(1);
+  throws(() => briefView.partitionCount("a"), { code: "unauthenticated", message: /expired/ });
+  throws(() => gate.byToken(brief.token), { code: "unauthenticated", message: /expired/ });
+});
+
+test("users and tokens outlast a restart and a snapshot; neither a token nor a password is on the disk", async () => {
+  const first = await openBroker(ASKING);
+  const { accounts: access } = first.broker;
+  const kept = await access.createToken({ name: "kept", rules: [READ], expiresMs: null });
+  const revoked = await access.createToken({ name: "revoked", rules: [READ], expiresMs: null });
+  await access.revokeToken(revoked.description.id);
+  await access.setPasswords("app", [await salted("a password")]);
+  await access.setPasswords("gone", [await salted("a password")]);
+  await access.removePasswords("gone");
+  const described = [access.tokens(), access.users()];
+  const restored = new Access({
+    metadata: { append: async () => {}, whenCurrent: async () => {} },
+    clock: first.clock,
+    random: platform.random,
+    asks: true,
+  });
+  for (const record of [{ type: "snapshot" }, ...access.snapshot()]) restored.apply(record);
+  deepEqual([restored.tokens(), restored.users()], described);
+  await first[Symbol.asyncDispose]();
+
+  await using second = await openBroker(ASKING, first.disk);
+  deepEqual([second.broker.access.tokens(), second.broker.access.users()], described);
+  const gate = await gateOf(second);
+  gate.byToken(kept.token);
+  throws(() => gate.byToken(revoked.token), { code: "unauthenticated" });
+  equal(await gate.checkPassword("app", "a password"), true);
+
+  for (const name of await first.disk.list("/data/__cluster_metadata-0")) {
+    const file = await first.disk.open(`/data/__cluster_metadata-0/${name}`, "read");
+    const bytes = new Uint8Array(await file.sizeBytes());
+    await file.readAt(0, bytes);
+    await file.close();
+    const text = new TextDecoder("latin1").decode(bytes);
+    for (const secret of [kept.token, kept.token.slice(15), "a password"]) ok(!text.includes(secret), name);
+  }
+});
+
+test("a user may do everything but make users and tokens, until it is removed", async () => {
+  await using opened = await openBroker(ASKING);
+  const { broker } = opened;
+  const gate = await gateOf(opened);
+  await broker.access.setPasswords("app", [
+    await salted("a"),
+    await salted("", { mechanism: "SCRAM-SHA-512", saltedPassword: new Uint8Array(64) }),
+  ]);
+  for (const password of ["a", "a", "b", ""]) equal(await gate.checkPassword("app", password), password === "a");
+  equal(await gate.checkPassword("nobody", "a"), false);
+  equal(await gate.checkPassword("admin", "of the administrator"), true);
+  equal(await gate.checkPassword("admin", "a"), false);
+  const view = gate.byUser("app", "127.0.0.1");
+  await view.createTopic("a");
+  deepEqual(view.access.users().map(({ name }) => name), ["app"]);
+  await rejects(view.access.setPasswords("other", [await salted("a")]), { code: "forbidden_cluster" });
+  await rejects(view.access.createToken({ name: "t", rules: [READ], expiresMs: null }), { code: "forbidden_cluster" });
+  await broker.access.removePasswords("app", "SCRAM-SHA-512");
+  equal(view.partitionCount("a"), 1);
+  await broker.access.removePasswords("app", "SCRAM-SHA-256");
+  throws(() => view.partitionCount("a"), { code: "unauthenticated" });
+  throws(() => gate.byUser("app", "127.0.0.1"), { code: "unauthenticated" });
+  await gate.byUser("admin", "127.0.0.1").access.setPasswords("other", [await salted("a")]);
+});
+
+test("invalid users and tokens are refused, and a broker without a secret makes neither", async () => {
+  await using opened = await openBroker(ASKING);
+  const { access } = opened.broker;
+  const wrong: readonly [string, SaltedPassword][] = [
+    ["admin", await salted("a")],
+    ["", await salted("a")],
+    ["a\nb", await salted("a")],
+    ["a".repeat(LIMITS.userNameCharsMax + 1), await salted("a")],
+    ["a", await salted("a", { iterations: LIMITS.scramIterationsMin - 1 })],
+    ["a", await salted("a", { iterations: LIMITS.scramIterationsMax + 1 })],
+    ["a", await salted("a", { salt: new Uint8Array(0) })],
+    ["a", await salted("a", { saltedPassword: new Uint8Array(31) })],
+  ];
+  for (const [user, password] of wrong) {
+    await rejects(access.setPasswords(user, [password]), { code: "invalid_credential" }, user);
+  }
+  await access.setPasswords("a".repeat(LIMITS.userNameCharsMax), [
+    await salted("a", { iterations: LIMITS.scramIterationsMax }),
+  ]);
+  await rejects(access.createToken({ name: "a", rules: [], expiresMs: null }), { code: "invalid_parameter" });
+  await rejects(access.removePasswords("b"), { code: "unknown_user" });
+
+  await using open = await openBroker();
+  await rejects(open.broker.access.createToken({ name: "a", rules: [READ], expiresMs: null }), (thrown: Error) => {
+    match(thrown.message, /--secret-file/);
+    return true;
+  });
+});
+
+test("a client with a certificate may still sign in as another user, once", async () => {
+  await using opened = await openBroker(ASKING);
+  const { clock } = opened;
+  const services = { gate: await gateOf(opened), clock, random: platform.random };
+  const signIn = new SignIn(services, { peer: "127.0.0.1:5", isPrivate: true, certificateName: "CN=app" });
+  deepEqual([signIn.isDone, signIn.mayBegin], [true, true]);
+  deepEqual(signIn.broker.rights.principal, { kind: "user", name: "CN=app" });
+  await rejects(signIn.broker.access.setPasswords("a", []), { code: "forbidden_cluster" });
+  ok(signIn.begin("PLAIN"));
+  await signIn.take(new TextEncoder().encode("\0admin\0of the administrator"));
+  deepEqual(signIn.broker.rights.principal, { kind: "user", name: "admin" });
+  equal(signIn.mayBegin, false);
+
+  const open = new SignIn(services, { peer: "127.0.0.1:5", isPrivate: false, certificateName: null });
+  deepEqual([open.isDone, open.begin("PLAIN"), open.begin("SCRAM-SHA-512")], [false, false, true]);
+});
+
+test("a refusal comes late, and does not say whether there is such a user", async () => {
+  await using opened = await openBroker(ASKING);
+  const { broker, clock } = opened;
+  await broker.access.setPasswords("app", [await salted("right")]);
+  const services = { gate: await gateOf(opened), clock, random: platform.random };
+  const answers: unknown[] = [];
+  for (const user of ["app", "nobody"]) {
+    const signIn = new SignIn(services, { peer: "127.0.0.1:5", isPrivate: true, certificateName: null });
+    ok(signIn.begin("PLAIN"));
+    const pending = clock.pending;
+    const refused = signIn.take(new TextEncoder().encode(`\0${user}\0wrong`)).catch((thrown: Error) => thrown.message);
+    while (clock.pending === pending) await new Promise((resolve) => setTimeout(resolve, 1));
+    clock.advance(LIMITS.signInFailureDelayMs - 1);
+    equal(await Promise.race([refused, Promise.resolve("not yet")]), "not yet");
+    clock.advance(1);
+    answers.push(await refused);
+  }
+  deepEqual(answers, Array(2).fill("The user or the password is wrong"));
+});
+
+test("a producer that is known needs the right to write for each batch", async () => {
+  await using opened = await openBroker(ASKING);
+  const { broker } = opened;
+  await broker.createTopic("orders", { partitions: 1 });
+  const app = (await gateOf(opened)).byCertificate("app", "10.0.0.1");
+  const write = { principal: "User:app", host: "*", ...READ, operation: "write", name: "orders" } as const;
+  await broker.access.createAcls([write]);
+  const producerId = await app.allocateProducerId();
+  const send = (baseSequence: number) => {
+    const records = [{ key: null, value: null, headers: [] }];
+    const batch = buildRecordBatch(records, { nowMs: 1, producerId, producerEpoch: 0, baseSequence });
+    return app.produceBatch("orders", 0, batch, { acks: "all" });
+  };
+  equal((await send(0)).first, 0);
+  await broker.access.deleteAcls([write]);
+  await rejects(send(1), { code: "forbidden_topic" });
+  await rejects(app.allocateProducerId(), { code: "forbidden_cluster" });
+  await broker.access.createAcls([write]);
+  equal((await send(1)).first, 1);
+});

@@ -1,0 +1,127 @@
+/**
+ * The end of a run: all faults stop, and everything must be well again within a bound. What was sent is acknowledged, and
+ * everything is read, once from whoever leads, and then again while each node in turn is stopped.
+ */
+import { SentinelError } from "../../../src/base/errors.ts";
+import { TREE_DIRECTORY } from "../../../src/cluster/shared_lsm_store.ts";
+import { METADATA_TOPIC } from "../../../src/cluster/partition_store.ts";
+import { isCorruption } from "../../../src/storage/corruption.ts";
+import { readAll } from "../../storage/log_fixture.ts";
+import { DATA_PATH } from "../hosts/host.ts";
+import { assertEqualLogs } from "./checkers/equal_logs.ts";
+import type { ClusterActor } from "./cluster_actor.ts";
+import { ClusterClient } from "./cluster_client.ts";
+import type { ClusterWorld } from "./cluster_world.ts";
+import type { GroupCommitter } from "./group_committer.ts";
+import type { NodeHost } from "./node_host.ts";
+import { PartitionReader } from "./partition_reader.ts";
+
+export async function finishCluster(
+  world: ClusterWorld,
+  actors: readonly ClusterActor[],
+  committers: readonly GroupCommitter[],
+): Promise<void> {
+  world.revive();
+  await world.within("not all nodes are up", () => world.hosts.every(({ broker }) => broker?.isReady === true));
+  if (world.victim !== null) await exposeCorruption(world, world.victim);
+  for (const actor of actors) {
+    for (const producer of actor.producers.values()) {
+      if (!world.topics.some(({ topicId }) => topicId === producer.partition.topicId)) continue;
+      producer.make();
+      await world.within(
+        () => `${producer.partition.name} does not take records: ${producer.lastFailure}`,
+        async () => {
+          await producer.send();
+          return producer.isDone;
+        },
+      );
+    }
+  }
+  for (const { partitions } of world.topics) {
+    for (const { leaders } of partitions) {
+      world.probes.sometimes("a partition had more than two leaders", leaders.size > 2);
+    }
+  }
+  for (const committer of committers) {
+    await world.within(() => `a group has no position: ${committer.lastFailure}`, () => committer.look());
+  }
+  await world.within(
+    "a move does not end",
+    () => world.hosts.every(({ broker }) => broker!.placement.moves().length === 0),
+  );
+  // A node that was partitioned from the others stays ready while it catches up.
+  await world.within(
+    "the nodes know different metadata",
+    () => new Set(world.hosts.map(({ broker }) => broker!.metadataOffset)).size === 1,
+  );
+  await compareLogs(world);
+  const client = new ClusterClient(world, "finale");
+  await readEverything(world, client, 1);
+  for (const host of world.hosts) {
+    if (world.violation !== null) return;
+    await host.stop();
+    await readEverything(world, client, 3);
+    host.start();
+    await world.within(`${host.name} does not come back`, () => host.broker?.isReady === true);
+  }
+}
+
+/** Has the host read all of its files, until that finds nothing. The cluster must repair whatever is found. */
+async function exposeCorruption(world: ClusterWorld, host: NodeHost): Promise<void> {
+  // After a restart nothing is cached.
+  host.kill();
+  host.start();
+  let problems: unknown = null;
+  await world.within(() => `${host.name} is not repaired: ${JSON.stringify(problems)}`, async () => {
+    const { broker } = host;
+    if (broker?.isReady !== true) return false;
+    const logs = [...host.logs.values()];
+    for (const log of logs) await readAll(log).catch(() => {});
+    const { scrubPasses } = broker.counters;
+    await world.within("the scrubber does not run", () => broker.counters.scrubPasses >= scrubPasses + 2);
+    const { troubles } = await broker.placement.status();
+    problems = troubles;
+    return troubles.length === 0 && logs.every((log) => [...host.logs.values()].includes(log));
+  });
+  const quarantined = host.volume.filePaths().filter((path) => path.includes("-stray/"));
+  const has = (name: string): boolean => quarantined.some((path) => path.startsWith(`${DATA_PATH}/${name}`));
+  world.probes.sometimes("a corrupt replica was rebuilt", quarantined.length > 0);
+  world.probes.sometimes("a corrupt metadata log was rebuilt", has(METADATA_TOPIC));
+  world.probes.sometimes("a corrupt LSM store was replaced", has(`${TREE_DIRECTORY}.`));
+}
+
+async function compareLogs({ hosts }: ClusterWorld): Promise<void> {
+  for (const group of new Set(hosts.flatMap(({ logs }) => [...logs.keys()]))) {
+    const open = hosts.filter(({ logs }) => logs.get(group)?.failure === null);
+    try {
+      await assertEqualLogs(group, new Map(open.map(({ name, logs }) => [name, logs.get(group)!])));
+    } catch (thrown) {
+      // A replica may be removed or trimmed while it is read.
+      if (!(thrown instanceof SentinelError) || isCorruption(thrown)) throw thrown;
+    }
+  }
+}
+
+/** Of all partitions that have at least so many replicas. */
+async function readEverything(world: ClusterWorld, client: ClusterClient, replicasMin: number): Promise<void> {
+  const broker = world.hosts.find(({ broker }) => broker !== null)!.broker!;
+  for (const { partitions } of world.topics) {
+    for (const partition of partitions) {
+      // A move that was asked for long ago may begin only now.
+      const { topic, partition: at } = partition;
+      const hasTooFew = () =>
+        (broker.placement.moves().find((move) => move.topic === topic && move.partition === at)?.nodes ??
+          broker.describeTopic(topic)!.partitions[at]!.replicas).length < replicasMin;
+      const reader = new PartitionReader(client, partition);
+      await world.within(() => `${partition.name} cannot be read: ${reader.lastFailure}`, async () => {
+        if (hasTooFew()) return true;
+        const answer = await reader.read(0, 1_000_000);
+        return answer !== null && reader.next >= answer.highWatermark;
+      });
+      const last = Math.max(-1, ...partition.acknowledged);
+      if (reader.next <= last && !hasTooFew()) {
+        world.violate("I18", `${partition.name} ends at ${reader.next}, and offset ${last} was acknowledged`);
+      }
+    }
+  }
+}

@@ -1,0 +1,82 @@
+/** Looks into the disks and the store themselves: no broker is asked. */
+import type { SimulatedStore } from "../../../adapters/simulation/object_store.ts";
+import type { Volume } from "../../../adapters/simulation/volume.ts";
+import {
+  decodeDocument,
+  folderOf,
+  MANIFEST,
+  MANIFEST_NAME,
+  type UploadedSegment,
+} from "../../../src/tiered_storage/manifests.ts";
+import { readRecords } from "../../../src/records/read_records.ts";
+import { isBatchFault, parseRecordBatch } from "../../../src/records/record_batch.ts";
+import type { PartitionHistory } from "../cluster/history.ts";
+import { DATA_PATH } from "../hosts/host.ts";
+import { Violation } from "../observation.ts";
+
+const decoder = new TextDecoder();
+const recordsOfObjects = new WeakMap<Uint8Array, readonly string[]>();
+
+/**
+ * Each record that a client knows to be committed is synced on `majority` disks, or is in an object that the manifest
+ * names. Returns whether one is on no disk.
+ */
+export function majorityOrBucket(
+  partition: PartitionHistory,
+  volumes: readonly Volume[],
+  majority: number,
+  store: SimulatedStore,
+): boolean {
+  const disks = volumes.map((volume) => new Set(recordsOnDisk(volume, partition)));
+  const uploaded = new Set(
+    segmentsIn(store, partition).flatMap(({ name }) => {
+      const { bytes } = store.objects.get(`${folderOf(partition.topicId, partition.partition)}${name}.log`) ?? {};
+      if (bytes === undefined) {
+        throw new Violation("I18", `${partition.name}: the manifest names ${name}, which is missing`);
+      }
+      if (!recordsOfObjects.has(bytes)) {
+        recordsOfObjects.set(bytes, recordsIn(bytes));
+      }
+      return recordsOfObjects.get(bytes)!;
+    }),
+  );
+  let isOffDisks = false;
+  for (const [offset, value] of partition.records) {
+    const record = `${offset} ${value}`;
+    const copies = disks.filter((disk) => disk.has(record)).length;
+    if (copies < majority && !uploaded.has(record)) {
+      throw new Violation("I18", `${partition.name}: offset ${offset} is on ${copies} disks, and not in the bucket`);
+    }
+    isOffDisks ||= copies === 0;
+  }
+  return isOffDisks;
+}
+
+export function segmentsIn(store: SimulatedStore, { name, topicId, partition }: PartitionHistory): UploadedSegment[] {
+  const object = store.objects.get(folderOf(topicId, partition) + MANIFEST_NAME);
+  const manifest = object && decodeDocument(MANIFEST, object.bytes);
+  if (typeof manifest === "string") throw new Violation("I18", `${name}: the manifest cannot be read: ${manifest}`);
+  return manifest?.segments ?? [];
+}
+
+function recordsOnDisk(volume: Volume, { name }: PartitionHistory): string[] {
+  const directory = volume.find(`${DATA_PATH}/${name}`);
+  if (directory?.kind !== "directory") return [];
+  return [...directory.entries].flatMap(([file, node]) =>
+    node.kind === "file" && file.endsWith(".log") ? recordsIn(node.durable.view()) : []
+  );
+}
+
+/** `<offset> <value>` of each record before the first bad batch. */
+function recordsIn(bytes: Uint8Array): string[] {
+  const found: string[] = [];
+  for (let position = 0;;) {
+    const batch = parseRecordBatch(bytes, position, { verifyCrc: true, batchBytesMax: bytes.length });
+    if (isBatchFault(batch)) return found;
+    const records = batch.isControl ? [] : readRecords(batch);
+    if (Array.isArray(records)) {
+      found.push(...records.map(({ offset, value }) => `${offset} ${decoder.decode(value!)}`));
+    }
+    position += batch.sizeBytes;
+  }
+}

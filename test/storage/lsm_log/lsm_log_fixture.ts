@@ -1,0 +1,37 @@
+/** Logs in a store. */
+import type { Clock } from "../../../src/platform/clock.ts";
+import type { KeyValueStore } from "../../../src/storage/key_value_store.ts";
+import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
+import type { LogSettings, PartitionLog } from "../../../src/storage/partition_log.ts";
+import { ProducerBudget } from "../../../src/storage/producer_budget.ts";
+import { openTreeLog as openOwnerless } from "../../../src/storage/lsm_log/lsm_log_storage.ts";
+import type { TreeLogPlace } from "../../../src/storage/lsm_log/lsm_log_storage.ts";
+import { ManualClock } from "../../manual_clock.ts";
+import { own, SETTINGS } from "../log_fixture.ts";
+
+export const SMALL_SEGMENTS: LogSettings = { ...SETTINGS, segmentBytes: 1_000 };
+
+export interface TreeLogOptions {
+  readonly partition?: number;
+  readonly cacheBytes?: number;
+  readonly clock?: Clock;
+  /** See `own`. */
+  readonly commits?: boolean;
+}
+
+export function placeOf(
+  store: KeyValueStore,
+  { partition = 0, clock = new ManualClock() }: TreeLogOptions = {},
+): TreeLogPlace {
+  const topicId = Uint8Array.from({ length: 16 }, (_, index) => index);
+  return { store, clock, name: `orders-${partition}`, topicId, partition };
+}
+
+export async function openTreeLog(
+  store: KeyValueStore,
+  settings: LogSettings = SMALL_SEGMENTS,
+  options: TreeLogOptions = {},
+): Promise<PartitionLog> {
+  const budgets = { tail: new TailCacheBudget(options.cacheBytes ?? 0), producers: new ProducerBudget() };
+  return own(await openOwnerless(placeOf(store, options), settings, budgets), options.commits);
+}

@@ -1,0 +1,96 @@
+/** One broker after another over a simulated store, in virtual time. */
+import { SimulatedBucket, SimulatedStore } from "../../adapters/simulation/object_store.ts";
+import { type Settings, settingsWith } from "../../src/base/settings.ts";
+import { Broker } from "../../src/broker/broker.ts";
+import type { OffsetSpec } from "../../src/partitions/types.ts";
+import { BucketTier } from "../../src/tiered_storage/tiered_storage.ts";
+import type { RuleOf } from "../../src/cluster/partition_store.ts";
+import type { PartitionLog } from "../../src/storage/partition_log.ts";
+import { buildVotersBatch } from "../../src/storage/voters_batch.ts";
+import { fetchOne, produce, valuesOf } from "../broker/broker_fixture.ts";
+import { OperatedWorld } from "../cluster/operator_fixture.ts";
+import type { TestProcess } from "../server/peers/peer_world.ts";
+import { FaultyDisk } from "../storage/faulty_disk.ts";
+
+const SETTINGS = settingsWith({
+  ...{ data: "/data", scrubBytesPerSecond: 0, offsetsTopicPartitions: 1, retentionCheckMs: 1_000 },
+  ...{ bucket: "s3://simulated", bucketUploadInterval: 1, bucketBlockBytes: 50, bucketCacheBytes: 400 },
+});
+
+export class LoneWorld extends OperatedWorld {
+  readonly store = new SimulatedStore(this.scheduler);
+  readonly lines: string[] = [];
+  broker!: Broker;
+  #ordersLog!: PartitionLog;
+  #process: TestProcess | null = null;
+
+  /** A broker with the topic `orders`, whose disk keeps nothing that is uploaded; each value is a segment there. */
+  static async with(...values: string[]): Promise<LoneWorld> {
+    const world = new LoneWorld();
+    await world.restart();
+    await world.done(world.broker.createTopic("orders", { config: { "local.retention.bytes": "0" } }));
+    for (const value of values) await world.upload(value);
+    return world;
+  }
+
+  get disk(): FaultyDisk {
+    return this.#process!.disk;
+  }
+
+  /** Kills the broker and starts one, on its disk or on `other`. */
+  async restart(more: Partial<Settings> = {}, other?: FaultyDisk): Promise<void> {
+    const own = this.#process === null ? new FaultyDisk() : this.crash(this.#process);
+    const { platform, clock } = this.#process = this.process("n1", other ?? own);
+    const settings = { ...SETTINGS, ...more };
+    const log = (_: string, line: string): void => void this.lines.push(line);
+    const tier = settings.bucket
+      ? new BucketTier(platform, new SimulatedBucket(this.store, clock), settings, log)
+      : undefined;
+    const ruleOf: RuleOf = (topic, _partition, opened) => {
+      if (topic === "orders") this.#ordersLog = opened;
+      return null;
+    };
+    this.broker = (await this.done(Broker.open(platform, settings, { tier, ruleOf }))).broker;
+    if (tier !== undefined) await this.done(tier.start(this.broker));
+  }
+
+  write(value: string, timestamp?: number): Promise<number> {
+    return this.done(produce(this.broker, "orders", value, 0, timestamp));
+  }
+
+  /** Appends a Raft control batch, as a replicated partition would. */
+  async appendControlBatch(): Promise<void> {
+    const log = this.#ordersLog;
+    log.appendAsLeader(buildVotersBatch([{ node: 1, incarnation: 0 }], log.clock.nowMs()), 0);
+    await this.done(log.flush());
+  }
+
+  async upload(value: string, timestamp?: number): Promise<void> {
+    await this.write(value, timestamp);
+    await this.until(() => this.broker.counters.bucketPendingBytes === 0, "an upload");
+    await this.pass(100);
+  }
+
+  async alter(config: Record<string, string>): Promise<void> {
+    await this.done(this.broker.alterTopic("orders", { config }));
+  }
+
+  async offset(spec: OffsetSpec): Promise<number | undefined> {
+    return (await this.done(this.broker.listOffset("orders", 0, spec)))?.offset;
+  }
+
+  /** Joined into one text. */
+  async values(from: number | "earliest" = "earliest"): Promise<string> {
+    const fetched = await this.done(fetchOne(this.broker, "orders", 0, from));
+    const text = valuesOf(fetched).join("");
+    return fetched.batches.length === 0 ? text : text + await this.values(fetched.batches.at(-1)!.endOffset);
+  }
+
+  keys(ending: string): string[] {
+    return [...this.store.objects.keys()].filter((key) => key.endsWith(ending)).sort();
+  }
+
+  said(words: RegExp): Promise<void> {
+    return this.until(() => this.lines.some((line) => words.test(line)), `${words} in the log`);
+  }
+}
