@@ -1,5 +1,6 @@
 /** Segment logs for the workloads that measure storage alone. */
-import { createLog, type LogLocation, type RecoveryReport } from "../src/storage/segments/recover_segments.ts";
+import { type RecoveryReport } from "../src/storage/segments/recover_segments.ts";
+import { createLog, type LogLocation } from "../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../src/storage/tail_cache.ts";
 import type { LogSettings, PartitionLog } from "../src/storage/partition_log.ts";

@@ -1,5 +1,5 @@
 /** What the broker answers with: the parts that the page shows. Times are milliseconds since 1970. */
-export type { TopicRow } from "../src/http/topic_row.ts";
+export type { TopicRow } from "../src/http/topic_routes.ts";
 
 /** Columns: each list has a value for each time. */
 export interface History {

@@ -1,7 +1,7 @@
 import { nodeZlib } from "./lazy_modules.ts";
 import { LIMITS } from "../../src/base/limits.ts";
 import type { Codec, Compression, OpenedCodec } from "../../src/platform/compression.ts";
-import { Semaphore } from "../../src/base/semaphore.ts";
+import { Semaphore } from "../../src/base/async.ts";
 import { blockTooLarge, damagedBlock, unlessTooLarge } from "./corrupt_block.ts";
 import { compressLz4, decompressLz4, openLz4 } from "./lz4.ts";
 import { runInSlices } from "./cooperative_work.ts";

@@ -16,10 +16,10 @@
  * longer than in Kafka (`kafka-connections`).
  */
 import { lstat, mkdir, readdir, rename, rmdir, statfs, unlink } from "node:fs/promises";
+import { Semaphore } from "../../src/base/async.ts";
 import { PlatformError } from "../../src/base/errors.ts";
 import type { Disk, DiskFile, DiskLock, DiskSpace, FileStatus, OpenMode } from "../../src/platform/disk.ts";
 import { errnoName, platformError } from "./errors.ts";
-import { FairSlots } from "./fair_slots.ts";
 import { gatherSlices } from "./coalesce.ts";
 
 /** Mode of every file that we make: other users must not read a log. */
@@ -77,12 +77,12 @@ async function attempt<Result>(operation: string, subject: string, call: () => P
 class NodeDisk implements Disk {
   readonly #raw: RawFileSystem;
   readonly #faults: DiskFaults;
-  readonly #syncs: FairSlots;
+  readonly #syncs: Semaphore;
 
   constructor(raw: RawFileSystem, faults: DiskFaults) {
     this.#raw = raw;
     this.#faults = faults;
-    this.#syncs = new FairSlots(raw.syncsAtOnceMax);
+    this.#syncs = new Semaphore(raw.syncsAtOnceMax);
   }
 
   async open(path: string, mode: OpenMode): Promise<DiskFile> {
@@ -151,13 +151,13 @@ class NodeDiskFile implements DiskFile {
   readonly #path: string;
   readonly #isReadOnly: boolean;
   readonly #raw: RawFile;
-  readonly #syncs: FairSlots;
+  readonly #syncs: Semaphore;
   readonly #faults: DiskFaults;
   #running = 0;
   #idle: (() => void) | null = null;
   #closing: Promise<void> | null = null;
 
-  constructor(opened: { path: string; isReadOnly: boolean }, raw: RawFile, syncs: FairSlots, faults: DiskFaults) {
+  constructor(opened: { path: string; isReadOnly: boolean }, raw: RawFile, syncs: Semaphore, faults: DiskFaults) {
     this.#path = opened.path;
     this.#isReadOnly = opened.isReadOnly;
     this.#raw = raw;

@@ -7,14 +7,11 @@
  */
 import { PlatformError } from "../../src/base/errors.ts";
 import type { Disk, DiskFile, DiskLock, DiskSpace, FileStatus, OpenMode } from "../../src/platform/disk.ts";
-import { DiskFaults, faultError } from "./disk_faults.ts";
-import type { DiskFault, DiskOperation } from "./disk_faults.ts";
-import { immediatePace } from "./disk_pace.ts";
-import type { DiskPace } from "./disk_pace.ts";
+import { type DiskFault, DiskFaults, type DiskOperation, faultError } from "./disk_faults.ts";
+import { type DiskPace, immediatePace } from "./disk_latency.ts";
 import { SimulatedFile } from "./disk_file.ts";
 import type { ProcessGate } from "./process_events.ts";
-import { DirectoryNode, FileNode, partsOf } from "./volume.ts";
-import type { EntryOfChange, TreeNode, Volume } from "./volume.ts";
+import { DirectoryNode, type EntryOfChange, FileNode, partsOf, type TreeNode, type Volume } from "./volume.ts";
 
 /** A change of the volume, as it is made. */
 export interface DiskEffect {

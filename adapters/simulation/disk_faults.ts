@@ -1,6 +1,5 @@
 /** Faults of a simulated disk: what fails, how often, and what the failed operation did all the same. */
-import { PlatformError } from "../../src/base/errors.ts";
-import type { PlatformErrorCode } from "../../src/base/errors.ts";
+import { PlatformError, type PlatformErrorCode } from "../../src/base/errors.ts";
 
 export type DiskOperation =
   | "open"

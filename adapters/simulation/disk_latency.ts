@@ -1,6 +1,5 @@
 /** The pace of a disk in a simulated world: each operation is an event, later ones may overtake earlier ones. */
 import type { DiskOperation } from "./disk_faults.ts";
-import type { DiskPace } from "./disk_pace.ts";
 import type { SimulatedRandom } from "./random.ts";
 import type { Scheduler } from "./scheduler.ts";
 
@@ -60,3 +59,18 @@ function outcomeOf<Result>(effect: () => Result): Outcome<Result> {
     return { isGood: false, thrown };
   }
 }
+
+/** When the operations of a simulated disk take effect, and when they are answered. */
+
+export interface DiskPace {
+  /** Runs `effect` once; the answer, or what it throws, comes later, never in the same turn. */
+  perform<Result>(operation: DiskOperation, bytes: number, effect: () => Result): Promise<Result>;
+}
+
+/** Effects in the order of the calls, each a microtask later, without any time: for runs that count effects. */
+export const immediatePace: DiskPace = {
+  async perform(_operation, _bytes, effect) {
+    await undefined;
+    return effect();
+  },
+};

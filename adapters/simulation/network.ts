@@ -1,8 +1,7 @@
 /** The network of a simulated world: named hosts, and links between them that may stand still in either direction. */
 import { PlatformError } from "../../src/base/errors.ts";
 import type { Address, Connection, Listener, Network } from "../../src/platform/network.ts";
-import { connectPair } from "./connection.ts";
-import type { SimulatedConnection } from "./connection.ts";
+import { connectPair, type SimulatedConnection } from "./connection.ts";
 import { ProcessGate } from "./process_events.ts";
 import type { SimulatedRandom } from "./random.ts";
 import type { Scheduler } from "./scheduler.ts";

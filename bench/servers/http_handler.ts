@@ -9,7 +9,7 @@ import { LIMITS } from "../../src/base/limits.ts";
 import { decodeCbor } from "../../src/cbor/decode_cbor.ts";
 import type { RequestContext } from "../../src/platform/http_server.ts";
 import { produceBodySchema } from "../../src/http/schemas.ts";
-import { HTTP_BOUNDS } from "../../src/server/http_bounds.ts";
+import { HTTP_BOUNDS } from "../../src/server/listeners.ts";
 import { currentPlatform } from "../runtime.ts";
 import { entryOptions, serveUntilInputEnds } from "./serve.ts";
 

@@ -4,7 +4,7 @@
  */
 import { concatBytes } from "../../src/bytes/concat.ts";
 import type { Connection } from "../../src/platform/network.ts";
-import { HTTP_BOUNDS } from "../../src/server/http_bounds.ts";
+import { HTTP_BOUNDS } from "../../src/server/listeners.ts";
 import { currentPlatform } from "../runtime.ts";
 import { entryOptions, serveUntilInputEnds } from "./serve.ts";
 

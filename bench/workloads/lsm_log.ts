@@ -8,7 +8,7 @@ import { LIMITS } from "../../src/base/limits.ts";
 import { TailCacheBudget } from "../../src/storage/tail_cache.ts";
 import type { LsmStore } from "../../src/storage/lsm/lsm_store.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
-import { ProducerBudget } from "../../src/storage/producer_budget.ts";
+import { ProducerBudget } from "../../src/storage/producer_states.ts";
 import { openTreeLog } from "../../src/storage/lsm_log/lsm_log_storage.ts";
 import { own } from "../../test/storage/log_fixture.ts";
 import { LOG_SETTINGS, makeLog, openLog } from "../bench_log.ts";

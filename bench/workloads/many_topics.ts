@@ -1,7 +1,7 @@
 /** `many-topics`: what 10,000 partitions in 5,000 topics cost one broker, in each engine. Each partition has a record. */
 import { execSync } from "node:child_process";
 import { setTimeout as pause } from "node:timers/promises";
-import { inParallel } from "../../src/base/in_parallel.ts";
+import { inParallel } from "../../src/base/async.ts";
 import type { Figure } from "../measurement.ts";
 import { KafkaConnection } from "../kafka_connection.ts";
 import { createTopicRequest, holdGood, produceRequest } from "../kafka_frames.ts";

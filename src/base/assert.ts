@@ -14,15 +14,6 @@ export function assert(condition: boolean, message: string | (() => string)): as
   if (!condition) throw new AssertionError(typeof message === "string" ? message : message());
 }
 
-/** States that two values are equal, and prints both when they are not. */
-export function assertEqual(
-  actual: number | string | boolean,
-  expected: number | string | boolean,
-  what: string,
-): void {
-  if (actual !== expected) throw new AssertionError(`${what}: ${actual} is not ${expected}`);
-}
-
 /** For the last branch of a closed union: the compiler proves that it is never reached. */
 export function unreachable(value: never): never {
   throw new AssertionError(`Unreachable value ${String(value)}`);

@@ -6,19 +6,25 @@
  */
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 } from "@noble/hashes/sha2.js";
+import { Mutex } from "../base/async.ts";
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
-import type { Platform } from "../platform/platform.ts";
-import { equalBytes } from "../sasl/equal_bytes.ts";
-import { saltPassword, SCRAM_MECHANISMS, type ScramCredential, scramKeys, type ScramMechanism } from "../sasl/scram.ts";
-import { ADMIN } from "../sasl/secret_file.ts";
-import { Mutex } from "../base/async.ts";
-import type { BrokerApi } from "./broker_api.ts";
 import { PendingRecords } from "../partitions/produce/pending_records.ts";
+import type { Platform } from "../platform/platform.ts";
+import {
+  equalBytes,
+  saltPassword,
+  SCRAM_MECHANISMS,
+  type ScramCredential,
+  scramKeys,
+  type ScramMechanism,
+} from "../sasl/scram.ts";
+import { ADMIN } from "../sasl/secret_file.ts";
+import { allRights, describePrincipal, noRights, type Rights, rightsBy } from "../security/authorizer.ts";
 import type { Access } from "../security/security_store.ts";
 import type { TokenEntry, UserEntry } from "../security/security_table.ts";
 import { AuthorizedBroker } from "./authorized_broker.ts";
-import { allRights, describePrincipal, noRights, type Rights, rightsBy } from "../security/authorizer.ts";
+import type { BrokerApi } from "./broker_api.ts";
 
 const SALT_BYTES = 16;
 
@@ -205,4 +211,19 @@ export class Gate {
   #mac(text: string): Uint8Array {
     return hmac(sha256, this.#key, new TextEncoder().encode(text));
   }
+}
+
+/** `Authorization: Bearer TOKEN` (RFC 6750), as HTTP and gRPC send it. Never in the URL, where logs and histories keep it. */
+
+const BEARER = /^bearer +([\x21-\x7e]+)$/i;
+
+/** The token in the header's value; `unauthenticated` when there is none. */
+export function bearerToken(header: string | null): string {
+  if (header === null) {
+    const detail = "This broker asks for a token: send Authorization: Bearer TOKEN; sentinel tokens create makes one";
+    throw new SentinelError("unauthenticated", detail);
+  }
+  const token = BEARER.exec(header)?.[1];
+  if (token === undefined) throw new SentinelError("unauthenticated", "Authorization is not of the form Bearer TOKEN");
+  return token;
 }

@@ -9,7 +9,7 @@ import type { Epoch, Offset, PartitionId, ProducerId, TimestampMs } from "../bas
 import { recordBytes } from "../records/build_batch.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { StoreStats } from "../storage/key_value_store.ts";
-import type { BrokerApi, KeyedOutcome, ProduceOutcome, RoutedRecord } from "./broker_api.ts";
+import type { BrokerApi } from "./broker_api.ts";
 import type { LatencyHistogram, StepTimes } from "../partitions/counters.ts";
 import type { GroupsApi } from "../coordinator/group/groups_api.ts";
 import type { KeyIndexProgress, KeyLookup, KeyLookupRequest, KeysApi } from "../partitions/key_index/types.ts";
@@ -25,6 +25,7 @@ import type {
   FetchedPartition,
   FetchPartition,
   FetchRequest,
+  KeyedOutcome,
   ListedOffset,
   LogDirectoryDescription,
   OffsetAndTimestamp,
@@ -33,7 +34,9 @@ import type {
   PendingFetch,
   ProduceAck,
   ProduceOptions,
+  ProduceOutcome,
   ProducerDescription,
+  RoutedRecord,
   TopicChange,
   TopicDescription,
   TopicPlan,

@@ -18,14 +18,13 @@ import type { Platform } from "../platform/platform.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { Access } from "../security/security_store.ts";
 import type { AccessApi } from "../security/types.ts";
-import { openDataDirectory } from "../storage/data_directory.ts";
-import type { DataDirectory } from "../storage/data_directory.ts";
+import { type DataDirectory, openDataDirectory } from "../storage/data_directory.ts";
 import type { ProducerState } from "../storage/producer_states.ts";
 import type { StoreStats } from "../storage/key_value_store.ts";
-import type { BrokerApi, KeyedOutcome, ProduceOutcome, RoutedRecord } from "./broker_api.ts";
+import type { BrokerApi } from "./broker_api.ts";
 import type { ConfigEntry } from "../metadata/config_entry.ts";
 import { describeBrokerConfig, describeTopicConfig } from "../metadata/describe_config.ts";
-import { describeReplicas, describeTopic } from "../partitions/describe_topic.ts";
+import { describeReplicas, describeTopic, wholeTopic } from "../partitions/describe_topic.ts";
 import { type BrokerConfigChange, DYNAMIC_BROKER_CONFIGS } from "../metadata/dynamic_broker_configs.ts";
 import { Fetching } from "../partitions/fetch/fetch_service.ts";
 import { Groups } from "../coordinator/group/group_service.ts";
@@ -49,19 +48,16 @@ import { MetadataChanges } from "./forwarding/controller_client.ts";
 import { NodeCalls } from "./forwarding/forwarder.ts";
 import { NodeService } from "./node_service.ts";
 import { RoutedBroker } from "./routed_broker.ts";
-import { becomeFirstNode, closeBelowTopics, openStorage } from "./open_storage.ts";
+import { becomeFirstNode, closeBelowTopics, type OpenStorage, openStorage } from "./open_storage.ts";
 import type { ClusterNodes } from "../metadata/node_registry.ts";
 import { MemberKeeper } from "../partitions/reassignment_reconciler.ts";
 import { NodeKeeper } from "../partitions/controller/node_controller.ts";
 import { Placement } from "./placement.ts";
 import type { PlacementApi } from "../metadata/cluster_status.ts";
-import type { OpenStorage } from "./open_storage.ts";
 import type { ProducerIds } from "../metadata/producer_ids.ts";
 import { Producing } from "../partitions/produce/produce_service.ts";
 import type { TopicConfig } from "../metadata/topic_config.ts";
-import { mustGet, replicaOf } from "../partitions/topic_registry.ts";
-import type { OpenReport, Topic, Topics } from "../partitions/topic_registry.ts";
-import { wholeTopic } from "../partitions/whole_topic.ts";
+import { mustGet, type OpenReport, replicaOf, type Topic, type Topics } from "../partitions/topic_registry.ts";
 import type {
   BrokerCounters,
   BrokerHooks,
@@ -69,6 +65,7 @@ import type {
   CreateTopicOptions,
   EpochEnd,
   FetchRequest,
+  KeyedOutcome,
   ListedOffset,
   LogDirectoryDescription,
   NodeDescription,
@@ -78,7 +75,9 @@ import type {
   PendingFetch,
   ProduceAck,
   ProduceOptions,
+  ProduceOutcome,
   ProducerDescription,
+  RoutedRecord,
   TopicChange,
   TopicDescription,
   TopicPlan,

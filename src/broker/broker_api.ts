@@ -6,7 +6,6 @@
  */
 import type { Epoch, Offset, PartitionId, ProducerId, TimestampMs } from "../base/ids.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
-import type { RecordInput } from "../records/record.ts";
 import type { StoreStats } from "../storage/key_value_store.ts";
 import type { ConfigEntry } from "../metadata/config_entry.ts";
 import type { GroupsApi } from "../coordinator/group/groups_api.ts";
@@ -22,6 +21,7 @@ import type {
   CreateTopicOptions,
   EpochEnd,
   FetchRequest,
+  KeyedOutcome,
   ListedOffset,
   LogDirectoryDescription,
   OffsetAndTimestamp,
@@ -30,36 +30,14 @@ import type {
   PendingFetch,
   ProduceAck,
   ProduceOptions,
+  ProduceOutcome,
   ProducerDescription,
+  RoutedRecord,
   TopicChange,
   TopicDescription,
   TopicPlan,
   WholeTopic,
 } from "../partitions/types.ts";
-
-/** A record and the partition that its producer chose, if it did. */
-export interface RoutedRecord {
-  readonly record: RecordInput;
-  readonly partition?: PartitionId;
-}
-
-/** The outcome for one partition of a produce that touched several. */
-export type ProduceOutcome =
-  | { readonly ok: true; readonly ack: ProduceAck; readonly indexes: readonly number[] }
-  | {
-    readonly ok: false;
-    readonly partition: PartitionId;
-    readonly error: unknown;
-    readonly indexes: readonly number[];
-  };
-
-/** What became of a request with an idempotency key. */
-export interface KeyedOutcome {
-  /** Nothing was appended now: an earlier request with the key has stored everything, and this is its answer. */
-  readonly replayed: boolean;
-  /** One for each run of offsets; a partition has several where a crash came between. */
-  readonly outcomes: readonly ProduceOutcome[];
-}
 
 export interface BrokerApi extends RecordsApi, TopicsApi, NodeApi {
   /** Consumer groups and the positions that they commit. */

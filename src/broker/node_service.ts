@@ -5,11 +5,12 @@ import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from
 import type { QuotaChange } from "../base/quota.ts";
 import type { MetadataLog } from "../metadata/metadata_log.ts";
 import type { Newcomer } from "../cluster/peers.ts";
+import type { WantedMove } from "../metadata/topic_table.ts";
 import type { RecordInput } from "../records/record.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { ProducerState } from "../storage/producer_states.ts";
 import type { AccessApi, NewToken, SaltedPassword } from "../security/types.ts";
-import type { BrokerApi, KeyedOutcome, RoutedRecord } from "./broker_api.ts";
+import type { BrokerApi } from "./broker_api.ts";
 import type { Leaders } from "../coordinator/runtime/partition_client.ts";
 import { groupError } from "../coordinator/group/types.ts";
 import type { GroupLag, GroupList, GroupsApi } from "../coordinator/group/groups_api.ts";
@@ -24,11 +25,12 @@ import type { PreferredElection, ReplicaTrouble } from "../metadata/cluster_stat
 import type { ProducerIds } from "../metadata/producer_ids.ts";
 import { describeTrouble, describeTroubles } from "../partitions/describe_topic.ts";
 import type { BrokerConfigChange } from "../metadata/dynamic_broker_configs.ts";
-import { mustGet, type Topics, type WantedMove } from "../partitions/topic_registry.ts";
+import { mustGet, type Topics } from "../partitions/topic_registry.ts";
 import type {
   CreateTopicOptions,
   EpochEnd,
   FetchRequest,
+  KeyedOutcome,
   ListedOffset,
   OffsetAndTimestamp,
   OffsetSpec,
@@ -37,6 +39,7 @@ import type {
   ProduceAck,
   ProduceOptions,
   ProducerDescription,
+  RoutedRecord,
   TopicChange,
 } from "../partitions/types.ts";
 

@@ -2,9 +2,10 @@ import { asSentinelError, SentinelError } from "../base/errors.ts";
 import { type NodeId, type PartitionId, partitionName } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { METADATA_TOPIC } from "../cluster/partition_store.ts";
+import type { WantedMove } from "../metadata/topic_table.ts";
 import type { MetadataChanges } from "./forwarding/controller_client.ts";
 import type { NodeCalls } from "./forwarding/forwarder.ts";
-import { mustGet, replicaOf, type Topics, type WantedMove } from "../partitions/topic_registry.ts";
+import { mustGet, replicaOf, type Topics } from "../partitions/topic_registry.ts";
 import type { NodeKeeper } from "../partitions/controller/node_controller.ts";
 import type { ClusterStatus, PartitionOnItsWay, PlacementApi, PreferredElection } from "../metadata/cluster_status.ts";
 

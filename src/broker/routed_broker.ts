@@ -2,8 +2,15 @@
  * The broker for callers that know only one node: whatever they ask of this one is done where it can be. Kafka's clients
  * find leaders by themselves and are answered by `Broker` alone.
  */
-import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../base/ids.ts";
-import { partitionName } from "../base/ids.ts";
+import {
+  type Epoch,
+  type NodeId,
+  type Offset,
+  type PartitionId,
+  partitionName,
+  type ProducerId,
+  type TimestampMs,
+} from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { ClusterView } from "../cluster/cluster_view.ts";
 import type { Clock } from "../platform/clock.ts";
@@ -12,7 +19,7 @@ import type { ProducerState } from "../storage/producer_states.ts";
 import type { StoreStats } from "../storage/key_value_store.ts";
 import type { AccessApi } from "../security/types.ts";
 import type { Broker } from "./broker.ts";
-import type { BrokerApi, KeyedOutcome, ProduceOutcome, RoutedRecord } from "./broker_api.ts";
+import type { BrokerApi } from "./broker_api.ts";
 import { OFFSETS_TOPIC } from "../metadata/internal_topics.ts";
 import type { Leaders } from "../coordinator/runtime/partition_client.ts";
 import type { GroupsApi } from "../coordinator/group/groups_api.ts";
@@ -26,12 +33,13 @@ import type { ConfigEntry } from "../metadata/config_entry.ts";
 import type { BrokerConfigChange } from "../metadata/dynamic_broker_configs.ts";
 import type { TopicConfig } from "../metadata/topic_config.ts";
 import type { Topic, Topics } from "../partitions/topic_registry.ts";
-import { wholeTopic } from "../partitions/whole_topic.ts";
+import { wholeTopic } from "../partitions/describe_topic.ts";
 import type {
   ClusterDescription,
   CreateTopicOptions,
   EpochEnd,
   FetchRequest,
+  KeyedOutcome,
   ListedOffset,
   LogDirectoryDescription,
   OffsetAndTimestamp,
@@ -40,7 +48,9 @@ import type {
   PendingFetch,
   ProduceAck,
   ProduceOptions,
+  ProduceOutcome,
   ProducerDescription,
+  RoutedRecord,
   TopicChange,
   TopicDescription,
   TopicPlan,

@@ -24,7 +24,7 @@ import type {
   JoinGroupRequest,
   PartitionOutcome,
 } from "../coordinator/group/groups_api.ts";
-import { lagsAtLeaders } from "../coordinator/group/lags_at_leaders.ts";
+import { lagsAtLeaders } from "../coordinator/group/lag.ts";
 import type { LeasesApi, PendingLeases, TakeRequest } from "../coordinator/group/lease/leases_api.ts";
 import type { Answer, Arguments, AskOptions, MethodName, NodeCalls, Owner } from "./forwarding/forwarder.ts";
 import type { GroupMethod } from "./node_service.ts";

@@ -36,11 +36,6 @@ export function encodeCbor(value: CborInput, expectedBytes = 0): Uint8Array {
   return writer.written;
 }
 
-/** Writes one item behind what the writer has already. */
-export function writeCbor(writer: ByteWriter, value: CborInput): void {
-  writeItem(writer, value);
-}
-
 function writeItem(writer: ByteWriter, value: CborInput): void {
   switch (typeof value) {
     case "string":

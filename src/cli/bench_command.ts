@@ -6,7 +6,7 @@ import { clientFlags } from "./client_flags.ts";
 import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
 import { choice, flag, integer, text } from "./flags.ts";
 import { PartitionReader } from "../client/native/partition_reader.ts";
-import { ProgressLine } from "./progress_line.ts";
+import { ProgressLine } from "./output.ts";
 
 const benchFlags = () =>
   z.object({

@@ -5,9 +5,7 @@ import { connectNative, type NativeClient } from "../client/native/native_client
 import type { Platform } from "../platform/platform.ts";
 import type { Terminal } from "../platform/terminal.ts";
 import type { z } from "zod";
-import type { ClientFlags } from "./client_flags.ts";
-import { readClientTls } from "./client_tls.ts";
-import { readCredentials } from "./credentials.ts";
+import { type ClientFlags, readClientTls, readCredentials } from "./client_flags.ts";
 import { describeFlags, readArguments, settleFlags } from "./flags.ts";
 import { EXIT_DONE, EXIT_FAILED, EXIT_WRONG_USAGE } from "./exit_codes.ts";
 import type { Output } from "./output.ts";

@@ -4,8 +4,7 @@ import { decodeUtf8Leniently } from "../bytes/utf8.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
 import { PartitionReader } from "../client/native/partition_reader.ts";
 import type { StoredRecord } from "../records/record.ts";
-import type { Output } from "./output.ts";
-import { writeTable } from "./table.ts";
+import { type Output, writeTable } from "./output.ts";
 
 /** Records that a group's workers could not do: what `sentinel groups dead-letters` and `retry` show and move. */
 

@@ -1,8 +1,8 @@
+import { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
+import type { NativeClient } from "../client/native/native_client.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
-import type { NativeClient } from "../client/native/native_client.ts";
-import { z } from "zod";
 import { clientFlags } from "./client_flags.ts";
 import {
   type Command,
@@ -14,10 +14,9 @@ import {
   readFlags,
   refuse,
 } from "./command.ts";
-import { parseCsv } from "./csv.ts";
-import { flag, text, trueOrFalse } from "./flags.ts";
-import { isoTime } from "./iso_time.ts";
 import { readSmallFile } from "./file_chunks.ts";
+import { flag, text, trueOrFalse } from "./flags.ts";
+import { isoTime } from "./output.ts";
 
 const demoFlags = () =>
   z.object({
@@ -162,4 +161,36 @@ export function toPrediction(row: ReadonlyMap<string, string>, nowMs: number) {
 
 function pause(clock: Clock, durationMs: number): Promise<void> {
   return new Promise((resolve) => void clock.after(durationMs, resolve));
+}
+
+/**
+ * Rows of a CSV text (RFC 4180) by the names in its first line. Fields may be quoted, with `""` for a quote and with line
+ * ends and commas inside. Short rows lack their last columns, empty lines are none, fields beyond the names are left out.
+ */
+export function parseCsv(text: string): Map<string, string>[] {
+  const [names, ...rows] = splitFields(text.startsWith("\ufeff") ? text.slice(1) : text);
+  if (names === undefined) return [];
+  return rows.map((fields) =>
+    new Map(fields.slice(0, names.length).map((field, index): [string, string] => [names[index]!, field]))
+  );
+}
+
+/** A field with what ends it: quoted, or plain up to a comma or a line end. An unended quote takes the rest. */
+const FIELD = /(?:"((?:[^"]|"")*)(?:"|$)([^,\r\n]*)|([^,\r\n]*))(,|\r\n|\n|\r|$)/y;
+
+function splitFields(text: string): string[][] {
+  const rows: string[][] = [];
+  let row: string[] = [];
+  FIELD.lastIndex = 0;
+  let at = 0;
+  while (at < text.length || row.length > 0) {
+    FIELD.lastIndex = at;
+    const [whole, quoted, afterQuote, plain, end] = FIELD.exec(text)!;
+    at += whole.length;
+    row.push(quoted === undefined ? plain! : quoted.replaceAll('""', '"') + afterQuote);
+    if (end === ",") continue;
+    if (row.length > 1 || row[0] !== "") rows.push(row);
+    row = [];
+  }
+  return rows;
 }

@@ -15,7 +15,7 @@ import {
   refuse,
 } from "./command.ts";
 import { choice, flag, integer, text, trueOrFalse } from "./flags.ts";
-import { type RecordForm, writeRecord } from "./record_lines.ts";
+import { type RecordForm, writeRecord } from "./record_printer.ts";
 
 const getFlags = () =>
   z.object({

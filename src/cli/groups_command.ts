@@ -7,8 +7,7 @@ import { clientFlags, partitionNumber } from "./client_flags.ts";
 import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
 import { listDeadLetters, retryDeadLetters } from "./dead_letters.ts";
 import { flag, text, trueOrFalse } from "./flags.ts";
-import { isoTime } from "./iso_time.ts";
-import { writeTable } from "./table.ts";
+import { isoTime, writeTable } from "./output.ts";
 import { parseStart, resolveStart, type Start } from "../client/native/start_offset.ts";
 
 const groupsFlags = () =>

@@ -2,8 +2,7 @@ import { z } from "zod";
 import { parseAddress } from "../base/address.ts";
 import { SentinelError } from "../base/errors.ts";
 import type { Connection } from "../platform/network.ts";
-import { clientFlags } from "./client_flags.ts";
-import { readClientTls } from "./client_tls.ts";
+import { clientFlags, readClientTls } from "./client_flags.ts";
 import { type Command, type CommandContext, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
 import { flag, text } from "./flags.ts";
 

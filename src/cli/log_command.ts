@@ -10,8 +10,7 @@ import {
   readFlags,
   refuse,
 } from "./command.ts";
-import type { Output } from "./output.ts";
-import { ProgressLine } from "./progress_line.ts";
+import { type Output, ProgressLine } from "./output.ts";
 
 /** What looks into a data directory without a broker. Each tells its lines as it finds them. */
 export interface LogTools {

@@ -1,6 +1,6 @@
 import type { Clock } from "../platform/clock.ts";
 import type { Terminal } from "../platform/terminal.ts";
-import { isoTime } from "./iso_time.ts";
+import { isoTime } from "./output.ts";
 
 export type LogLevel = "info" | "warn" | "error";
 export type Log = (level: LogLevel, message: string) => void;

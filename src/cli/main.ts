@@ -1,8 +1,10 @@
 /** The program: arguments in, exit code out. An adapter gives it the platform and the terminal. */
 import type { Platform } from "../platform/platform.ts";
 import type { Terminal } from "../platform/terminal.ts";
+import { PROGRAM_VERSION } from "../server/program.ts";
 import { aclsCommand } from "./acls_command.ts";
 import { benchCommand } from "./bench_command.ts";
+import { clusterCommand } from "./cluster_command.ts";
 import {
   type Command,
   type CommandContext,
@@ -11,7 +13,6 @@ import {
   EXIT_FAILED,
   EXIT_WRONG_USAGE,
 } from "./command.ts";
-import { clusterCommand } from "./cluster_command.ts";
 import { consumeCommand } from "./consume_command.ts";
 import { demoCommand } from "./demo_command.ts";
 import { getCommand } from "./get_command.ts";
@@ -26,9 +27,7 @@ import { restoreCommand, serveCommand, type StartServer } from "./serve_command.
 import { StopSignals } from "./shutdown_signals.ts";
 import { tokensCommand } from "./tokens_command.ts";
 import { topicsCommand } from "./topics_command.ts";
-import { usage } from "./usage.ts";
 import { usersCommand } from "./users_command.ts";
-import { PROGRAM_VERSION } from "../server/program.ts";
 
 /** What the commands use beyond the platform; a test puts others in. */
 export interface CliParts {
@@ -85,4 +84,24 @@ export async function runCli(platform: Platform, terminal: Terminal, parts: CliP
     await output.error(`Error: ${describeError(thrown)}`);
     return EXIT_FAILED;
   }
+}
+
+/** The list of commands and some examples: the seeds' text with what they did not have. */
+export function usage(commands: readonly Command[]): string {
+  const rows = [...commands.map(({ name, summary }) => [name, summary] as const), ["help", "Show this help"] as const];
+  return `Sentinel CLI - Distributed Log Streaming
+
+Usage:
+  sentinel <command> [options]
+
+Commands:
+${rows.map(([name, summary]) => `  ${name.padEnd(12)}${summary}`).join("\n")}
+
+Examples:
+  sentinel produce -topic events -message "Hello, World!"
+  sentinel consume -topic events -from-beginning
+  sentinel topics -list
+  sentinel serve --port 9092 --data ./data
+
+sentinel <command> -help lists a command's options.`;
 }

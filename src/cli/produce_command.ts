@@ -18,10 +18,8 @@ import {
 } from "./command.ts";
 import { readChunks } from "./file_chunks.ts";
 import { choice, flag, integer, text, textList, trueOrFalse } from "./flags.ts";
-import { InputChunks } from "./input_chunks.ts";
-import { readJsonLine } from "./json_lines.ts";
-import { LineSplitter } from "./input.ts";
-import { ProgressLine } from "./progress_line.ts";
+import { InputChunks, LineSplitter, readJsonLine } from "./input.ts";
+import { ProgressLine } from "./output.ts";
 import { exitCodeOf, type StopSignal } from "./shutdown_signals.ts";
 
 const COUNT_MAX = 1_000_000_000;

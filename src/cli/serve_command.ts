@@ -1,9 +1,7 @@
 import { isPlatformError, SentinelError } from "../base/errors.ts";
 import { SETTINGS, type Settings } from "../base/settings.ts";
+import type { Disk } from "../platform/disk.ts";
 import type { Platform } from "../platform/platform.ts";
-import { type Command, type CommandContext, describeError, EXIT_DONE, EXIT_FAILED, refuseUsage } from "./command.ts";
-import { describeFlags, readArguments, settleFlags } from "./flags.ts";
-import { type Log, openLog } from "./logger.ts";
 import {
   assertMayAdvertise,
   assertMayCluster,
@@ -12,8 +10,11 @@ import {
   namesOtherMachines,
 } from "../server/listener_validation.ts";
 import { plannedListeners } from "../server/listeners.ts";
+import { type Command, type CommandContext, describeError, EXIT_DONE, EXIT_FAILED, refuseUsage } from "./command.ts";
+import { readSmallFile } from "./file_chunks.ts";
+import { describeFlags, readArguments, settleFlags } from "./flags.ts";
+import { type Log, openLog } from "./logger.ts";
 import type { Output } from "./output.ts";
-import { readConfigFile } from "./config_file.ts";
 
 /** Where a node of a cluster on several machines listens unless it is told otherwise. */
 const EVERY_ADDRESS = "0.0.0.0";
@@ -254,4 +255,21 @@ async function removeFile({ disk }: Pick<Platform, "disk">, path: string): Promi
   } catch (thrown) {
     if (!isPlatformError(thrown, "not_found")) throw thrown;
   }
+}
+
+const CONFIG_BYTES_MAX = 1024 * 1024;
+
+/** The configuration file's settings. Fails with `invalid_config` when it is not one JSON object. */
+export async function readConfigFile(disk: Disk, path: string): Promise<Readonly<Record<string, unknown>>> {
+  const content = await readSmallFile(disk, path, CONFIG_BYTES_MAX);
+  let value: unknown;
+  try {
+    value = JSON.parse(content);
+  } catch {
+    throw new SentinelError("invalid_config", `${path} is not JSON`);
+  }
+  if (typeof value !== "object" || value === null || Array.isArray(value)) {
+    throw new SentinelError("invalid_config", `${path} is not a JSON object`);
+  }
+  return value as Record<string, unknown>;
 }

@@ -2,8 +2,7 @@ import { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
-import { clientFlags } from "./client_flags.ts";
-import { readLine } from "./credentials.ts";
+import { clientFlags, readLine } from "./client_flags.ts";
 import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
 import { flag, text } from "./flags.ts";
 

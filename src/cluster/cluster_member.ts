@@ -7,12 +7,11 @@ import type { Random } from "../platform/random.ts";
 import type { Founder } from "../storage/data_directory.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import { ClusterClock } from "./cluster_clock.ts";
-import type { ClusterNode, PeerAddress } from "./cluster_node.ts";
+import type { ClusterNode, PeerAddress, PeerEvents, Peers } from "./peers.ts";
 import { ClusterView } from "./cluster_view.ts";
 import type { CommitRule } from "./commit_policy.ts";
 import { GroupDriver, type GroupDriverOptions } from "./raft_driver.ts";
 import type { VoteStore } from "./vote_store.ts";
-import type { PeerEvents, Peers } from "./peers.ts";
 import type { Replica } from "./replica.ts";
 import { ReplicatedLog } from "./replicated_log.ts";
 

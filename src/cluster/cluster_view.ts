@@ -3,11 +3,9 @@
  * down, and only a hint: a request that follows a wrong one is refused.
  */
 import { clientAddressOf, type NamedAddress } from "../base/address.ts";
-import type { Epoch, NodeId, PartitionId } from "../base/ids.ts";
-import { partitionName } from "../base/ids.ts";
+import { type Epoch, type NodeId, type PartitionId, partitionName } from "../base/ids.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
-import type { PeerAddress } from "./cluster_node.ts";
-import type { Peers } from "./peers.ts";
+import type { PeerAddress, Peers } from "./peers.ts";
 
 /** A node as clients should reach it. */
 export interface NodeDescription {

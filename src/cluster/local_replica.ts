@@ -17,14 +17,15 @@ import type { Scrubbing } from "../storage/scrub.ts";
 import type { CompactionBounds } from "../storage/log_compaction.ts";
 import { type CommitRule, DurableHere, type PartitionMembers } from "./commit_policy.ts";
 import type { LogPast } from "./remote_log.ts";
-import { notLeader, outOfRange } from "./replica.ts";
-import type {
-  AppendOptions,
-  FollowerState,
-  Replica,
-  ReplicaAppend,
-  ReplicaCompaction,
-  ReplicaSettings,
+import {
+  type AppendOptions,
+  type FollowerState,
+  notLeader,
+  outOfRange,
+  type Replica,
+  type ReplicaAppend,
+  type ReplicaCompaction,
+  type ReplicaSettings,
 } from "./replica.ts";
 
 interface Waiter {

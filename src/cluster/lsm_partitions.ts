@@ -3,8 +3,7 @@
  * there, and its topic's id and number are its place.
  */
 import { SentinelError } from "../base/errors.ts";
-import { formatUuid, parseUuid, partitionName } from "../base/ids.ts";
-import type { PartitionId } from "../base/ids.ts";
+import { formatUuid, parseUuid, type PartitionId, partitionName } from "../base/ids.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { KeyValueStore } from "../storage/key_value_store.ts";
 import type { LogSettings, PartitionLog } from "../storage/partition_log.ts";

@@ -3,24 +3,24 @@
  * directory each, those of engine `lsm` lie in the node's tree.
  */
 import { asSentinelError, isPlatformError, SentinelError } from "../base/errors.ts";
-import { parseUuid, partitionName } from "../base/ids.ts";
-import type { NodeId, Offset, PartitionId } from "../base/ids.ts";
+import { type NodeId, type Offset, parseUuid, type PartitionId, partitionName } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
 import type { Random } from "../platform/random.ts";
 import { isCorruption } from "../storage/corruption.ts";
 import { readRecoveryPoint } from "../storage/recovery_point.ts";
-import { inParallel } from "../base/in_parallel.ts";
+import { inParallel } from "../base/async.ts";
 import type { NodeState, StoredReplica } from "../storage/node_state.ts";
 import { NEW_LOG } from "../storage/log_snapshot.ts";
 import { loadPartitionMetadata, storePartitionMetadata } from "../storage/partition_metadata.ts";
-import { createLog, type LogLocation, type RecoveryReport } from "../storage/segments/recover_segments.ts";
+import { type RecoveryReport } from "../storage/segments/recover_segments.ts";
+import { createLog, type LogLocation } from "../storage/segments/create_log.ts";
 import { openSegmentLog, type SegmentStorage } from "../storage/segments/segment_storage.ts";
 import { copyPartition } from "../storage/lsm_log/partitions.ts";
 import { TailCacheBudget } from "../storage/tail_cache.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
-import { ProducerBudget } from "../storage/producer_budget.ts";
+import { ProducerBudget } from "../storage/producer_states.ts";
 import type { ClusterMember } from "./cluster_member.ts";
 import type { CommitRule } from "./commit_policy.ts";
 import { LocalReplica } from "./local_replica.ts";

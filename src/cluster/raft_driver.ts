@@ -9,22 +9,19 @@ import { LIMITS } from "../base/limits.ts";
 import type { Lease } from "../bytes/ref_count.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
-import { type AppendEntries, changesLog, isLeaders, type RaftMessage } from "../raft/messages.ts";
 import { nextVoters } from "../raft/membership_change.ts";
+import { type AppendEntries, changesLog, isLeaders, type RaftMessage, type StoredVote } from "../raft/messages.ts";
 import type { AppendRange, Progress } from "../raft/progress.ts";
 import { isIn, isMajority } from "../raft/quorum.ts";
 import { RaftGroup } from "../raft/raft_group.ts";
-import type { StoredVote } from "../raft/raft_output.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { StoredReplica } from "../storage/node_state.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import type { CommitRule, PartitionMembers } from "./commit_policy.ts";
-import { fillGaps } from "./fill_gaps.ts";
 import { CorruptReplica } from "./corrupt_replica.ts";
-import { MajorityWaits } from "./majority_waits.ts";
+import { fillGaps } from "./fill_gaps.ts";
 import type { Peers } from "./peers.ts";
-import { batchesOf, decodeRaftFrame } from "./raft_frames.ts";
-import { RaftOutbox } from "./raft_outbox.ts";
+import { batchesOf, decodeRaftFrame, type GroupMessage, RaftFrameWriter } from "./raft_frames.ts";
 import { ReplicatedLog } from "./replicated_log.ts";
 import { firstReplica, isSoleVoter, newReplica, type VoteStore } from "./vote_store.ts";
 
@@ -754,4 +751,67 @@ class GroupMember implements CommitRule {
 /** A group that has no leader by then has no majority. */
 function electedUntilMs(clock: Clock): number {
   return clock.monotonicMs() + 2 * LIMITS.raftElectionMs;
+}
+
+interface Wait {
+  readonly isAnswered: () => boolean;
+  readonly resolve: () => void;
+  readonly reject: (error: SentinelError) => void;
+}
+
+/** Who waits at a leader for a majority's word: that it still leads, or that a trim is durable. */
+class MajorityWaits {
+  readonly #waits: Wait[] = [];
+
+  get isEmpty(): boolean {
+    return this.#waits.length === 0;
+  }
+
+  /** Resolves at the first `settle` that finds it answered, and all that came before it. */
+  until(isAnswered: () => boolean): Promise<void> {
+    return new Promise((resolve, reject) => this.#waits.push({ isAnswered, resolve, reject }));
+  }
+
+  settle(): void {
+    while (this.#waits[0]?.isAnswered()) this.#waits.shift()!.resolve();
+  }
+
+  fail(error: SentinelError): void {
+    for (const { reject } of this.#waits.splice(0)) reject(error);
+  }
+}
+
+/**
+ * What the groups of this node tell other nodes. The messages of one turn of the event loop leave in one frame for each
+ * node: a thousand groups that have nothing to do cost a few frames a second.
+ */
+export class RaftOutbox {
+  readonly #peers: Pick<Peers, "send">;
+  readonly #frames = new Map<NodeId, RaftFrameWriter>();
+  readonly #waiting = new Set<NodeId>();
+
+  constructor(peers: Pick<Peers, "send">) {
+    this.#peers = peers;
+  }
+
+  /** Batches come with the holds of the read that gave them; these are released when the frame has left. */
+  send(to: NodeId, message: GroupMessage): void {
+    let frame = this.#frames.get(to);
+    if (frame === undefined) this.#frames.set(to, frame = new RaftFrameWriter());
+    frame.add(message);
+    const batches = batchesOf(message.message);
+    // A sender of records asks after each message whether there is room for more.
+    if (batches.length > 0) return this.#flush(to, frame, () => batches.forEach(({ lease }) => lease?.release()));
+    if (this.#waiting.size === 0) void Promise.resolve().then(() => this.#flushAll());
+    this.#waiting.add(to);
+  }
+
+  #flushAll(): void {
+    for (const to of this.#waiting) this.#flush(to, this.#frames.get(to)!);
+  }
+
+  #flush(to: NodeId, frame: RaftFrameWriter, onSent?: () => void): void {
+    this.#waiting.delete(to);
+    this.#peers.send(to, frame.take(), onSent);
+  }
 }

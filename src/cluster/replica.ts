@@ -1,6 +1,13 @@
 /** One partition as the broker sees it, whether it stands on one node or on several. */
-import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../base/ids.ts";
-import { partitionName } from "../base/ids.ts";
+import {
+  type Epoch,
+  type NodeId,
+  type Offset,
+  type PartitionId,
+  partitionName,
+  type ProducerId,
+  type TimestampMs,
+} from "../base/ids.ts";
 import { asSentinelError, SentinelError } from "../base/errors.ts";
 import type { Durability, PartitionMembers } from "./commit_policy.ts";
 import type { RecordBatch } from "../records/record_batch.ts";

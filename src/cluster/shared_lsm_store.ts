@@ -22,11 +22,14 @@ import { LIMITS } from "../base/limits.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Disk } from "../platform/disk.ts";
 import { isCorruption } from "../storage/corruption.ts";
-import type { RecoveryGuard } from "../storage/recovery_guard.ts";
+import { readIdentity } from "../storage/data_directory.ts";
 import type { KeyValueStore } from "../storage/key_value_store.ts";
+import { lockTree } from "../storage/lsm/directory.ts";
 import { LsmStore } from "../storage/lsm/lsm_store.ts";
-import type { Scrubbing } from "../storage/scrub.ts";
 import type { TreeSettings } from "../storage/lsm/options.ts";
+import { type TreeSummary, verifyTree } from "../storage/lsm/verify.ts";
+import type { RecoveryGuard } from "../storage/recovery_guard.ts";
+import type { Scrubbing, VerifyOptions } from "../storage/scrub.ts";
 
 export const TREE_DIRECTORY = "tree";
 const SALVAGE_SUFFIX = ".salvage";
@@ -214,4 +217,29 @@ function failureOf(thrown: unknown, directory: string): SentinelError {
   if (thrown instanceof SentinelError) return thrown;
   const reason = thrown instanceof Error ? thrown.message : String(thrown);
   return new SentinelError("storage_error", `The tree ${directory} cannot be opened: ${reason}`, { cause: thrown });
+}
+
+/**
+ * Checks the tree of a data directory that no broker has open; null: it has none. Fails with `storage_error` when a broker
+ * has it, or when the directory does not say whose it is, since a tree's checksums begin with that.
+ */
+export async function verifyNodeTree(
+  disk: Disk,
+  dataPath: string,
+  options: VerifyOptions,
+): Promise<TreeSummary | null> {
+  const directory = `${dataPath}/${TREE_DIRECTORY}`;
+  if ((await disk.status(directory))?.kind !== "directory") return null;
+  const identity = parseUuid((await readIdentity(disk, dataPath))?.directoryId ?? "");
+  if (identity === null) {
+    const path = `${dataPath}/meta.properties`;
+    options.onFinding({ severity: "damage", path, position: 0, detail: "the file is missing, and there is a tree" });
+    return { tables: 0, logs: 0, bytes: 0, damaged: 1 };
+  }
+  const lock = await lockTree({ disk, directory });
+  try {
+    return await verifyTree({ disk, directory, identity }, options);
+  } finally {
+    await lock.release();
+  }
 }

@@ -1,13 +1,31 @@
 /** ACLs of users: make, list, remove. */
-import type { Acl } from "../base/acl_rule.ts";
+import { z } from "zod";
+import { type Acl, aclFilterSchema, aclSchema, aclsSchema } from "../base/acl_rule.ts";
 import { SentinelError } from "../base/errors.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
-import { aclQuerySchema, createAclsBodySchema } from "./acl_schemas.ts";
 import { answer, commonHeaders, type Exchange } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import { queryReader } from "./query.ts";
 import { readChecked } from "./request_body.ts";
 import { noQuerySchema } from "./schemas.ts";
+
+const namedAclSchema = aclSchema.meta({ id: "Acl" });
+
+export const createAclsBodySchema = z.strictObject({ acls: aclsSchema });
+
+/** Each parameter is one that the ACL must have. */
+export const aclQuerySchema = aclFilterSchema;
+
+export const aclListSchema = z.lazy(() =>
+  z.object({
+    acls: z.array(namedAclSchema),
+    usersNeedAcls: z.boolean().describe(
+      "Whether users may do only what ACLs allow: so it is since the first one was made",
+    ),
+  })
+);
+
+export const deletedAclsSchema = z.object({ acls: z.array(namedAclSchema) });
 
 const readNoQuery = queryReader(noQuerySchema);
 const readFilter = queryReader(aclQuerySchema);

@@ -1,8 +1,11 @@
 /** Answers with a strong `ETag`, for callers that have an earlier one (RFC 9110 §8.8.3). */
+import type { Offset, PartitionId } from "../base/ids.ts";
 import { crc32c } from "../bytes/crc32c.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
 import { type CborInput, encodeCbor } from "../cbor/encode_cbor.ts";
+import type { DurabilityReached, TopicDescription } from "../partitions/types.ts";
 import { asBody, commonHeaders, type Exchange } from "./exchange.ts";
+import type { HttpAppContext } from "./http_app_context.ts";
 import { documentFormat } from "./media_types.ts";
 
 export interface TaggedContent {
@@ -34,4 +37,39 @@ export function taggedAnswer(
 export function matches(header: string | null, etag: string): boolean {
   if (header === null) return false;
   return header.trim() === "*" || header.split(",").some((tag) => tag.trim().replace(/^W\//, "") === etag);
+}
+
+/**
+ * Answers that never change: `from` and `to` are both below the high watermark and every record between them is there.
+ * They carry a strong ETag; what grows with the log (`tail`) is therefore a header and not in the body. With the topic's
+ * id in the URL the answer may be kept for ever: no other topic can come to stand behind that URL.
+ */
+
+export interface ClosedRange {
+  readonly description: TopicDescription;
+  readonly range: { readonly partition: PartitionId; readonly from: Offset; readonly to: Offset };
+  readonly tail: Offset;
+  /** Whether the URL names the topic's id. */
+  readonly isPinned: boolean;
+  readonly body: CborInput;
+}
+
+const IMMUTABLE = "max-age=31536000, immutable";
+/** What survives the loss of power: only then is an offset never given to another record. */
+const LASTING: ReadonlySet<string> = new Set<DurabilityReached>(["fsync", "quorum-fsync"]);
+
+export function closedRangeAnswer(app: HttpAppContext, exchange: Exchange, closed: ClosedRange): Response {
+  const { partition, from, to } = closed.range;
+  const headers: Record<string, string> = { "log-tail": String(closed.tail) };
+  if (closed.isPinned && isLasting(app, closed.description)) {
+    // A cache that several people share must not give the records to those who have no right to them.
+    headers["cache-control"] = `${app.brokerFor === undefined ? "public" : "private"}, ${IMMUTABLE}`;
+  }
+  const name = `${closed.description.topicId}-${partition}-${from}-${to}`;
+  return taggedAnswer(exchange, { name, body: closed.body }, headers);
+}
+
+function isLasting(app: HttpAppContext, description: TopicDescription): boolean {
+  const isCompacted = (description.config["cleanup.policy"] ?? "delete").includes("compact");
+  return !isCompacted && LASTING.has(description.config["durability"] ?? app.durability ?? "fsync");
 }

@@ -1,16 +1,112 @@
 /** Committed offsets of a group: the store that Kafka's clients see. */
-import { SentinelError } from "../base/errors.ts";
-import type { FieldFault } from "../base/errors.ts";
+import { z } from "zod";
+import { type FieldFault, SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
-import { assertNoGroupError, groupError } from "../coordinator/group/types.ts";
-import type { GroupDescription } from "../coordinator/group/types.ts";
-import type { CommitPartition } from "../coordinator/group/groups_api.ts";
-import { utf8Bytes } from "../bytes/utf8.ts";
+import { decodeBase64Url, encodeBase64Url } from "../bytes/base64.ts";
+import { decodeUtf8, encodeUtf8, utf8Bytes } from "../bytes/utf8.ts";
+import type { CborInput } from "../cbor/encode_cbor.ts";
+import type { CommitPartition, GroupLag, GroupsApi } from "../coordinator/group/groups_api.ts";
+import { assertNoGroupError, type GroupDescription, groupError } from "../coordinator/group/types.ts";
 import { answer, type Exchange } from "./exchange.ts";
-import { groupOffsetsQuerySchema, putGroupOffsetsBodySchema } from "./group_schemas.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
 import { queryReader } from "./query.ts";
 import { readChecked } from "./request_body.ts";
+import { integerText, noQuerySchema, topicNameSchema } from "./schemas.ts";
+
+/** The shapes of what goes in and out about groups. */
+
+const offset = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER);
+const partition = z.number().int().min(0).max(LIMITS.topicPartitionsMax - 1);
+
+export const groupOffsetsQuerySchema = z.lazy(() =>
+  z.strictObject({
+    topic: topicNameSchema.optional().describe("Only offsets of this topic"),
+  })
+);
+
+export const putGroupOffsetsBodySchema = z.lazy(() =>
+  z.strictObject({
+    offsets: z.array(z.strictObject({
+      topic: topicNameSchema,
+      partition,
+      offset,
+      metadata: z.string().refine((text) => text.isWellFormed(), "has a lone surrogate").optional(),
+    })).min(1).max(LIMITS.topicPartitionsMax),
+  })
+);
+
+const state = z.enum(["Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead"]);
+const timeMs = z.number().int().describe("Milliseconds since 1970");
+
+export const groupListQuerySchema = z.lazy(() =>
+  z.strictObject({
+    limit: integerText(1, LIMITS.httpPageGroupsMax).default(LIMITS.httpPageGroupsMax),
+    pageToken: z.string().optional(),
+  })
+);
+export const groupListSchema = z.lazy(() =>
+  z.object({
+    groups: z.array(z.object({
+      group: z.string(),
+      state,
+      protocolType: z.string(),
+      members: z.number().int(),
+      topics: z.array(z.string()).describe("Topics in which it has committed"),
+      lag: offset.describe("Records behind the high watermarks, over all partitions in which it has committed"),
+      advancedAt: timeMs.optional().describe("When one of its offsets last changed"),
+    })),
+    nextPageToken: z.string().optional(),
+  })
+);
+export const groupSchema = z.lazy(() =>
+  z.object({
+    group: z.string(),
+    state,
+    generation: z.number().int(),
+    protocolType: z.string(),
+    protocol: z.string(),
+    leader: z.string().nullable(),
+    members: z.array(z.object({
+      memberId: z.string(),
+      instanceId: z.string().nullable(),
+      clientId: z.string(),
+      host: z.string(),
+      partitions: z.array(z.object({ topic: z.string(), partition })),
+      advancedAt: timeMs.optional().describe("When an offset of its partitions last changed"),
+    })),
+    leases: z.array(z.object({
+      topic: z.string(),
+      partition,
+      generation: z.number().int(),
+      first: offset,
+      last: offset,
+      records: z.number().int().describe("That are not acknowledged"),
+      attempt: z.number().int(),
+      state: z.enum(["leased", "returned", "dead"]),
+      untilMs: timeMs,
+    })).describe("What workers over HTTP have, or had and did not acknowledge"),
+  })
+);
+
+export const groupOffsetsSchema = z.lazy(() =>
+  z.object({
+    group: z.string(),
+    state,
+    offsets: z.array(z.object({
+      topic: z.string(),
+      partition,
+      offset,
+      metadata: z.string(),
+      timestamp: z.number().int().describe("When it was committed, in milliseconds since 1970"),
+      end: offset.optional().describe("The high watermark; absent when the partition is gone"),
+      lag: offset.optional(),
+      lagMs: z.number().int().optional().describe(
+        "For how long the first record has been there that the group has not committed; absent when that is not known",
+      ),
+      advancedAt: timeMs.optional().describe("When the offset last changed, as far as this process knows"),
+    })),
+  })
+);
 
 const readQuery = queryReader(groupOffsetsQuerySchema);
 /** No member: an administrator's commit, which only a group without members takes. */
@@ -112,4 +208,85 @@ export function groupOf(path: PathParameters): string {
     throw new SentinelError("invalid_group_id", `A group id has 1 to ${LIMITS.groupNameBytesMax} bytes`);
   }
   return group;
+}
+
+/** Consumer groups: all of them in lines, and one with its members. */
+
+const readPageQuery = queryReader(groupListQuerySchema);
+const readNoQuery = queryReader(noQuerySchema);
+
+export async function listGroups(app: HttpAppContext, exchange: Exchange): Promise<Response> {
+  const query = readPageQuery(exchange.request.url);
+  const after = query.pageToken === undefined ? null : nameOfToken(query.pageToken);
+  const limit = Math.min(query.limit, app.limits.httpPageGroupsMax);
+  const { error, groups } = await app.broker.groups.list();
+  assertNoGroupError(error, "");
+  const rest = after === null ? groups : groups.filter(({ groupId }) => groupId > after);
+  const rows = await Promise.all(
+    rest.slice(0, limit).map(async ({ groupId, state, protocolType }): Promise<CborInput> => ({
+      group: groupId,
+      state,
+      protocolType,
+      ...await sumOf(app.broker.groups, groupId),
+    })),
+  );
+  const last = rest.length > limit ? rest[limit - 1] : undefined;
+  const next = last === undefined ? {} : { nextPageToken: encodeBase64Url(encodeUtf8(last.groupId.toWellFormed())!) };
+  return answer(exchange, 200, { groups: rows, ...next });
+}
+
+async function sumOf(groups: GroupsApi, groupId: string): Promise<{ readonly [key: string]: CborInput }> {
+  const [description, lags] = await Promise.all([groups.describe(groupId), groups.lags(groupId)]);
+  const members = description === null || typeof description === "string" ? 0 : description.members.length;
+  return {
+    members,
+    topics: [...new Set(lags.map(({ topic }) => topic))],
+    lag: lags.reduce((sum, { lag }) => sum + lag, 0),
+    ...lastAdvance(lags),
+  };
+}
+
+export async function showGroup(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
+  const group = groupOf(path);
+  readNoQuery(exchange.request.url);
+  const { groups } = app.broker;
+  const { error } = await groups.list();
+  if (error !== null) await groups.whenLoaded(group);
+  const description = await groups.describe(group);
+  if (description === null) throw groupError("unknown_group", group);
+  if (typeof description === "string") throw groupError(description, group);
+  const { state, generation, protocolType, protocol, leader } = description;
+  const lags = await groups.lags(group);
+  const members = description.members.map(({ memberId, instanceId, clientId, clientHost, partitions }) => {
+    const own = lags.filter((lag) =>
+      partitions.some(({ topic, partition }) => topic === lag.topic && partition === lag.partition)
+    );
+    return {
+      memberId,
+      instanceId,
+      clientId,
+      // Kafka writes a slash before the address.
+      host: clientHost.replace(/^\//, ""),
+      partitions: partitions.map(({ topic, partition }) => ({ topic, partition })),
+      ...lastAdvance(own),
+    };
+  });
+  const leases = description.leases.map((lease) => ({ ...lease }));
+  return answer(exchange, 200, { group, state, generation, protocolType, protocol, leader, members, leases });
+}
+
+function lastAdvance(lags: readonly GroupLag[]): { readonly advancedAt?: number } {
+  if (lags.length === 0) return {};
+  return { advancedAt: lags.reduce((last, { advancedMs }) => Math.max(last, advancedMs), 0) };
+}
+
+/** The last name of the page before, which a token holds. */
+function nameOfToken(token: string): string {
+  const bytes = decodeBase64Url(token);
+  const name = bytes === null ? null : decodeUtf8(bytes);
+  if (name !== null) return name;
+  throw new SentinelError(
+    "invalid_parameter",
+    `Parameter pageToken is ${JSON.stringify(token.slice(0, 100))}, which is no page`,
+  );
 }

@@ -2,8 +2,7 @@
 import { asSentinelError, type FieldFault, SentinelError } from "../base/errors.ts";
 import type { Offset, PartitionId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
-import type { ProduceOutcome, RoutedRecord } from "../broker/broker_api.ts";
-import type { DurabilityReached, ProduceOptions } from "../partitions/types.ts";
+import type { DurabilityReached, ProduceOptions, ProduceOutcome, RoutedRecord } from "../partitions/types.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import type { RecordHeader } from "../records/record.ts";

@@ -1,11 +1,11 @@
 /** `GET …/records` of one partition and of a whole topic: one page, a long poll, or a stream. */
 import { SentinelError } from "../base/errors.ts";
 import { type Offset, OFFSET_MAX, type PartitionId } from "../base/ids.ts";
-import { assertTopicId } from "../partitions/assert_topic_id.ts";
+import { assertTopicId } from "../partitions/topic_registry.ts";
 import type { StartOffset, TopicDescription } from "../partitions/types.ts";
 import { type Cursor, decodeCursor, encodeCursor } from "./cursor.ts";
 import { answer, commonHeaders, type Exchange } from "./exchange.ts";
-import { closedRangeAnswer } from "./closed_range.ts";
+import { closedRangeAnswer } from "./etag.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
 import { pageRecords } from "./page_encoding.ts";
 import { problemOf } from "./problem.ts";

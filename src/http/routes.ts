@@ -1,37 +1,52 @@
 /** All routes, as data: the router and `/openapi.json` are made of this one table. */
 import type { z } from "zod";
-import { createAcls, deleteAcls, listAcls } from "./acl_routes.ts";
-import { aclListSchema, aclQuerySchema, createAclsBodySchema, deletedAclsSchema } from "./acl_schemas.ts";
+import {
+  aclListSchema,
+  aclQuerySchema,
+  createAcls,
+  createAclsBodySchema,
+  deleteAcls,
+  deletedAclsSchema,
+  listAcls,
+} from "./acl_routes.ts";
 import { showCluster, showLife, showLimits, showMetrics, showReadiness } from "./broker_routes.ts";
 import type { Exchange } from "./exchange.ts";
-import { listGroups, showGroup } from "./group_list_routes.ts";
-import { putGroupOffsets, showGroupOffsets } from "./group_routes.ts";
 import {
   groupListQuerySchema,
   groupListSchema,
   groupOffsetsQuerySchema,
   groupOffsetsSchema,
   groupSchema,
+  listGroups,
+  putGroupOffsets,
   putGroupOffsetsBodySchema,
-} from "./group_schemas.ts";
+  showGroup,
+  showGroupOffsets,
+} from "./group_routes.ts";
 import { showHome } from "./home_page.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
 import { lookUpKey } from "./key_routes.ts";
-import { changeLeases, takeLeases } from "./lease_routes.ts";
 import {
   changedLeasesSchema,
+  changeLeases,
   changeLeasesBodySchema,
+  takeLeases,
   takeLeasesBodySchema,
   takenLeasesSchema,
-} from "./lease_schemas.ts";
+} from "./lease_routes.ts";
 import { nodeQuerySchema, nodeSchema, showNode } from "./node_routes.ts";
 import { produceRaw, produceRecords } from "./produce_routes.ts";
 import { readPartition, readTopic } from "./read_routes.ts";
 import * as schemas from "./schemas.ts";
-import { searchTopic } from "./search_routes.ts";
-import { searchAnswerSchema, searchQuerySchema } from "./search_schemas.ts";
-import { createToken, listTokens, revokeToken } from "./token_routes.ts";
-import { createdTokenSchema, createTokenBodySchema, tokenListSchema } from "./token_schemas.ts";
+import { searchAnswerSchema, searchQuerySchema, searchTopic } from "./search_routes.ts";
+import {
+  createdTokenSchema,
+  createToken,
+  createTokenBodySchema,
+  listTokens,
+  revokeToken,
+  tokenListSchema,
+} from "./token_routes.ts";
 import { deleteTopic, listTopics, patchTopic, putTopic, showTopic, showTopicConfig } from "./topic_routes.ts";
 
 /** What one status of a route's answer holds; null: nothing. */

@@ -1,9 +1,11 @@
 /** `GET …/search`: the newest records of a topic, all of them or those that hold a text. */
+import { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
 import type { Offset, PartitionId } from "../base/ids.ts";
-import { assertTopicId } from "../partitions/assert_topic_id.ts";
-import type { PartitionState, StartOffset, TopicDescription } from "../partitions/types.ts";
+import { LIMITS } from "../base/limits.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
+import { assertTopicId } from "../partitions/topic_registry.ts";
+import type { PartitionState, StartOffset, TopicDescription } from "../partitions/types.ts";
 import { decodeCursor, encodeCursor } from "./cursor.ts";
 import { answer, type Exchange } from "./exchange.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
@@ -13,8 +15,44 @@ import { problemOf } from "./problem.ts";
 import { queryReader } from "./query.ts";
 import { RecordFilter } from "./record_filter.ts";
 import { searchRecords } from "./record_search.ts";
-import { searchQuerySchema } from "./search_schemas.ts";
+import { integerText, partitionText, problemSchema, storedRecordSchema } from "./schemas.ts";
 import { assertReadable } from "./topic_reader.ts";
+
+/** The shapes of a search and of its answer. */
+
+const soughtText = z.string().max(LIMITS.httpSearchTextCharsMax).optional();
+const place = z.string().regex(/^@?(0|[1-9][0-9]{0,14})$/, "must be an offset, or @ and milliseconds since 1970");
+
+export const searchQuerySchema = z.lazy(() =>
+  z.strictObject({
+    text: soughtText.describe("What the key or the value holds; the case of ASCII letters does not matter"),
+    key: soughtText.describe("What the key holds"),
+    value: soughtText.describe("What the value holds"),
+    partition: partitionText.optional().describe("Only this partition"),
+    from: place.optional().describe("The oldest record: an offset, or @ and milliseconds since 1970"),
+    to: place.optional().describe("Where to begin, exclusive: an offset, or @ and milliseconds since 1970"),
+    before: z.string().optional().describe("Go on with older records: `before` of the last answer"),
+    after: z.string().optional().describe("Only records that have come since: `after` of an earlier answer"),
+    limit: integerText(1, LIMITS.httpReadRecordsMax).default(LIMITS.httpReadRecordsDefault),
+    preview: integerText(0, LIMITS.httpSearchPreviewBytesMax).default(LIMITS.httpSearchPreviewBytesDefault).describe(
+      "Bytes of each value that are shown",
+    ),
+  })
+);
+
+export const searchAnswerSchema = z.lazy(() =>
+  z.object({
+    records: z.array(
+      storedRecordSchema.unwrap().extend({
+        valueBytes: z.number().int().optional().describe("Of the whole value, where only its beginning is shown"),
+      }),
+    ).describe("Newest first"),
+    before: z.string().optional().describe("For what is older; absent when all was searched"),
+    after: z.string().describe("For what comes from now on"),
+    searched: z.object({ records: z.number().int(), bytes: z.number().int() }),
+    problems: z.array(problemSchema).optional().describe("Partitions that could not be read"),
+  })
+);
 
 const readQuery = queryReader(searchQuerySchema);
 type SearchQuery = ReturnType<typeof readQuery>;

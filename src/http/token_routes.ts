@@ -1,12 +1,43 @@
 /** Bearer tokens: make, list, revoke. */
-import type { TokenDescription } from "../security/types.ts";
+import { z } from "zod";
+import { aclRuleSchema, aclRulesSchema } from "../base/acl_rule.ts";
+import { LIMITS } from "../base/limits.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
+import type { TokenDescription } from "../security/types.ts";
 import { answer, commonHeaders, type Exchange } from "./exchange.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
 import { queryReader } from "./query.ts";
 import { readChecked } from "./request_body.ts";
 import { noQuerySchema } from "./schemas.ts";
-import { createTokenBodySchema } from "./token_schemas.ts";
+
+const time = z.number().int().min(0);
+const ruleSchema = aclRuleSchema.meta({ id: "AclRule" });
+
+export const createTokenBodySchema = z.lazy(() =>
+  z.strictObject({
+    name: z.string().min(1).max(LIMITS.userNameCharsMax).describe("For people; several tokens may have one name"),
+    rules: aclRulesSchema.min(1).describe("Kafka's ACLs; a deny wins, and what no rule allows is refused"),
+    expiresAt: time.nullable().default(null).describe("Milliseconds since 1970; null: no end"),
+  })
+);
+
+const tokenSchema = z.lazy(() =>
+  z.object({
+    id: z.string(),
+    name: z.string(),
+    rules: z.array(ruleSchema),
+    createdAt: time,
+    expiresAt: time.nullable(),
+  }).meta({ id: "Token" })
+);
+
+export const createdTokenSchema = z.lazy(() =>
+  tokenSchema.unwrap().extend({
+    token: z.string().describe("What the caller sends as Authorization: Bearer. It is told this once"),
+  }).meta({ id: "CreatedToken" })
+);
+
+export const tokenListSchema = z.object({ tokens: z.array(tokenSchema) });
 
 const readNoQuery = queryReader(noQuerySchema);
 

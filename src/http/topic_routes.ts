@@ -1,19 +1,17 @@
 /** Topics: list, make, show, change, remove. */
 import type { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
-import { isInBucket, REMOTE_STORAGE } from "../metadata/remote_storage.ts";
-import { normalizeTopicConfig } from "../metadata/topic_config.ts";
-import { wholeTopic, wholeTopics } from "../partitions/whole_topic.ts";
-import type { CreateTopicOptions, TopicDescription, WholeTopic } from "../partitions/types.ts";
 import { decodeBase64, encodeBase64Url } from "../bytes/base64.ts";
 import { decodeUtf8, encodeUtf8 } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
+import { isInBucket, normalizeTopicConfig, REMOTE_STORAGE } from "../metadata/topic_config.ts";
+import { wholeTopic, wholeTopics } from "../partitions/describe_topic.ts";
+import type { CreateTopicOptions, TopicDescription, WholeTopic } from "../partitions/types.ts";
 import { answer, commonHeaders, type Exchange } from "./exchange.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
 import { queryReader } from "./query.ts";
 import { readDocument } from "./request_body.ts";
 import { alterTopicBodySchema, createTopicBodySchema, noQuerySchema, pageQuerySchema, TOPIC_NAME } from "./schemas.ts";
-import { topicRow } from "./topic_row.ts";
 
 const readPageQuery = queryReader(pageQuerySchema);
 const readNoQuery = queryReader(noQuerySchema);
@@ -192,4 +190,45 @@ function nameOfToken(token: string): string {
     "invalid_parameter",
     `Parameter pageToken is ${JSON.stringify(token.slice(0, 100))}, which is no page`,
   );
+}
+
+/** A topic in a line. */
+export interface TopicRow {
+  readonly name: string;
+  readonly topicId: string;
+  readonly partitions: number;
+  /** From the start to the high watermark: compaction may have removed some. */
+  readonly records: number;
+  readonly bytes: number;
+  /** Sum of the high watermarks: it grows by each record that is written. */
+  readonly end: number;
+  /** Partitions that are offline, damaged, or not on all of their replicas. */
+  readonly faulty: number;
+  /** Those of them that only lack replicas: they take and give records. */
+  readonly underReplicated: number;
+}
+
+function topicRow({ name, topicId, partitions }: WholeTopic): TopicRow {
+  let records = 0;
+  let bytes = 0;
+  let end = 0;
+  let unwell = 0;
+  let underReplicated = 0;
+  for (const partition of partitions) {
+    records += partition.highWatermark - partition.start;
+    bytes += partition.bytes;
+    end += partition.highWatermark;
+    if (partition.offline !== undefined || partition.damaged !== undefined) unwell += 1;
+    else if (partition.isr.length < partition.replicas.length) underReplicated += 1;
+  }
+  return {
+    name,
+    topicId,
+    partitions: partitions.length,
+    records,
+    bytes,
+    end,
+    faulty: unwell + underReplicated,
+    underReplicated,
+  };
 }

@@ -1,5 +1,5 @@
 import type { NodeId, PartitionId } from "../base/ids.ts";
-import type { WantedMove } from "../partitions/topic_registry.ts";
+import type { WantedMove } from "./topic_table.ts";
 
 /** What came of an election: `not_available` when the preferred leader is down or has not caught up. */
 export type PreferredElection = "elected" | "leads_already" | "not_available";

@@ -1,12 +1,10 @@
 /** The settings of a topic and of this broker, each with its value, where it comes from, and what it does. */
 import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
-import { brokerSettingRows } from "./broker_config.ts";
-import type { BrokerAddresses } from "./broker_config.ts";
+import { type BrokerAddresses, brokerSettingRows } from "./broker_config.ts";
 import type { ConfigEntry, ConfigSynonym } from "./config_entry.ts";
 import { DYNAMIC_BROKER_CONFIGS, type DynamicBrokerConfigs } from "./dynamic_broker_configs.ts";
-import { describedSettings } from "./topic_config.ts";
-import type { TopicConfig, TopicConfigDefaults } from "./topic_config.ts";
+import { describedSettings, type TopicConfig, type TopicConfigDefaults } from "./topic_config.ts";
 
 /** Settings of ours whose default is how this broker was started, and the values that it is not told of then. */
 const STARTED_WITH: Readonly<Record<string, string>> = { "durability": "fsync", "storage.engine": "log" };

@@ -6,22 +6,23 @@
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import { utf8Bytes } from "../bytes/utf8.ts";
-import type { StorageEngine } from "../cluster/partition_store.ts";
 import type { Durability } from "../cluster/commit_policy.ts";
+import type { StorageEngine } from "../cluster/partition_store.ts";
 import type { ReplicaSettings } from "../cluster/replica.ts";
 import type { Codec } from "../platform/compression.ts";
 import type { LogSettings } from "../storage/partition_log.ts";
 import type { ConfigType } from "./config_entry.ts";
-import { isInBucket, REMOTE_STORAGE } from "./remote_storage.ts";
 import {
   INT32_MAX,
   INT32_MIN,
   INT64_MAX,
   INT64_MIN,
+  type SettingRow,
+  type SettingType,
   TOPIC_SETTINGS,
+  type TopicSettingName,
   topicSettingRow,
 } from "./topic_config_definitions.ts";
-import type { SettingRow, SettingType, TopicSettingName } from "./topic_config_definitions.ts";
 
 /** The configs that are set explicitly, even if to their default value. */
 export type TopicConfig = Readonly<Record<string, string>>;
@@ -322,4 +323,143 @@ export function canonical(name: TopicSettingName, value: string): string {
 function defaultOf(name: TopicSettingName, defaults: TopicConfigDefaults): string {
   if (name === "storage.engine") return defaults.engine;
   return name === "durability" ? defaults.durability : TOPIC_SETTINGS[name].default;
+}
+
+/** What is to become of a topic's settings (Kafka's IncrementalAlterConfigs and AlterConfigs). Pure. */
+
+/** Text sets, null returns to the default; a setting that is a list can get and lose values. */
+export type ConfigChange = string | null | { readonly append: string } | { readonly subtract: string };
+
+export interface ConfigChanges {
+  readonly changes: Readonly<Record<string, ConfigChange>>;
+  /** What is not named returns to its default; else it stays. */
+  readonly replacesAll: boolean;
+}
+
+/** The settings afterwards, not yet checked. Fails with `invalid_config` when a list is asked for where there is none. */
+export function changedConfig(
+  current: TopicConfig,
+  { changes, replacesAll }: ConfigChanges,
+  defaults: TopicConfigDefaults,
+): Readonly<Record<string, string>> {
+  const merged = new Map(replacesAll ? [] : Object.entries(current));
+  for (const [name, change] of Object.entries(changes)) {
+    if (change === null) merged.delete(name);
+    else if (typeof change === "string") merged.set(name, change);
+    else merged.set(name, changedList(name, merged.get(name), change, defaults));
+  }
+  return Object.fromEntries(merged);
+}
+
+/** Values that are there already are not added twice, those that are not there are not missed: as Kafka does. */
+function changedList(
+  name: string,
+  current: string | undefined,
+  change: { readonly append: string } | { readonly subtract: string },
+  defaults: TopicConfigDefaults,
+): string {
+  const isAppend = "append" in change;
+  if (!isListSetting(name)) {
+    const detail = `Can't ${isAppend ? "APPEND" : "SUBTRACT"} to key ${name} because its type is not LIST.`;
+    throw new SentinelError("invalid_config", detail, { errors: [{ pointer: `/config/${name}`, detail }] });
+  }
+  const before = current ?? describedSettings(defaults).find((row) => row.name === name)?.default ?? "";
+  const values = nonEmptyItems(before);
+  const named = nonEmptyItems(isAppend ? change.append : change.subtract);
+  const after = isAppend ? [...new Set([...values, ...named])] : values.filter((value) => !named.includes(value));
+  return after.join(",");
+}
+
+function nonEmptyItems(value: string): string[] {
+  return value.split(",").map((item) => item.trim()).filter((item) => item !== "");
+}
+
+/**
+ * A topic's `remote.storage.enable`. A broker with a bucket sets it for each topic that can have it and does not say no.
+ * It stands in the metadata, so that a broker which is started without its bucket knows what it lacks. Pure.
+ */
+
+export const REMOTE_STORAGE = "remote.storage.enable";
+const DELETE_ON_DISABLE = "remote.log.delete.on.disable";
+
+export function isInBucket({ config }: Pick<StoredSettings, "config">): boolean {
+  return config[REMOTE_STORAGE] === "true";
+}
+
+/** Why a topic cannot be in a bucket, or null. */
+export function bucketObstacle({ engine, config }: StoredSettings): string | null {
+  if (engine !== "log") return `storage.engine=${engine}`;
+  return config["cleanup.policy"]?.includes("compact") ? "cleanup.policy=compact" : null;
+}
+
+/** What a topic's settings become; `before` is empty for a new one. Fails with `invalid_config`. */
+export function withRemoteStorage(
+  name: string,
+  before: TopicConfig,
+  after: StoredSettings,
+  { hasBucket = false }: TopicConfigDefaults,
+): StoredSettings {
+  const refuse = (reason: string): never => {
+    const detail = `Invalid value for configuration ${REMOTE_STORAGE}: The topic ${name} ${reason}`;
+    throw new SentinelError("invalid_config", detail, { errors: [{ pointer: `/config/${REMOTE_STORAGE}`, detail }] });
+  };
+  const obstacle = bucketObstacle(after);
+  // Without tiered storage, "false" is an ordinary override that can be removed again.
+  const isSticky = hasBucket || isInBucket({ config: before }) || before[DELETE_ON_DISABLE] === "true";
+  const previous = isSticky ? before[REMOTE_STORAGE] : undefined;
+  const value = after.config[REMOTE_STORAGE] ?? previous ?? (hasBucket && !obstacle ? "true" : null);
+  if (value === null) return after;
+  const config: Record<string, string> = { ...after.config, [REMOTE_STORAGE]: value };
+  if (value === "true" && obstacle !== null) refuse(`cannot have ${obstacle} and be in a bucket`);
+  if (value === "false" && isInBucket({ config: before }) && config[DELETE_ON_DISABLE] !== "true") {
+    refuse(`would lose what only the bucket has; set ${DELETE_ON_DISABLE}=true with it, if it should`);
+  }
+  // Its old objects may be there still, or be half removed.
+  if (before[REMOTE_STORAGE] === "false" && before[DELETE_ON_DISABLE] === "true") {
+    if (value === "true") refuse("has left the bucket, and cannot come back");
+    config[DELETE_ON_DISABLE] = "true";
+  }
+  return { ...after, config };
+}
+
+/**
+ * A topic's `storage.engine`: chosen when the topic is made and fixed for its life. The metadata keep it beside the
+ * settings, so that a broker that is started with another default changes no topic. Pure.
+ */
+
+const SETTING = "storage.engine";
+
+/** What the metadata keep of a topic's settings. */
+export interface StoredSettings {
+  readonly engine: StorageEngine;
+  /** Without the engine. */
+  readonly config: TopicConfig;
+}
+
+/** Normalized settings, taken apart. */
+export function storedSettings(normalized: TopicConfig, { engine }: TopicConfigDefaults): StoredSettings {
+  const { [SETTING]: named = engine, ...config } = normalized;
+  return { engine: named as StorageEngine, config };
+}
+
+/** A topic's explicit configs, plus its engine if that is not this broker's default. */
+export function shownConfig({ engine, config }: StoredSettings, defaults: TopicConfigDefaults): TopicConfig {
+  return engine === defaults.engine ? config : { ...config, [SETTING]: engine };
+}
+
+/**
+ * What a change makes of a topic's settings. One that replaces all and does not name the engine leaves it; one that would
+ * change it fails with `invalid_config`.
+ */
+export function withKeptEngine(
+  name: string,
+  before: StoredSettings,
+  after: StoredSettings,
+  changes: Readonly<Record<string, unknown>>,
+): StoredSettings {
+  const { engine } = before;
+  if (after.engine === engine || !Object.hasOwn(changes, SETTING)) return { engine, config: after.config };
+  const detail = `Invalid value ${after.engine} for configuration ${SETTING}: ` +
+    `The topic ${name} is stored with ${engine}, which is fixed for its life`;
+  throw new SentinelError("invalid_config", detail, { errors: [{ pointer: `/config/${SETTING}`, detail }] });
 }

@@ -8,8 +8,7 @@ import type { NodeId, Offset, PartitionId } from "../base/ids.ts";
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import { REPLICAS_DEFAULT } from "./replication_factor.ts";
-import type { StoredSettings } from "./storage_engine.ts";
-import type { TopicConfig } from "./topic_config.ts";
+import type { StoredSettings, TopicConfig } from "./topic_config.ts";
 import { collisionName, topicNameFault } from "./topic_name.ts";
 
 /** One incarnation of a topic. */
@@ -293,3 +292,6 @@ function assigned(entry: TopicEntry, record: MetadataRecord): TopicEntry {
   const { growsTo = 0, ...grown } = entry;
   return { ...(nodesOf.every(({ length }) => length >= growsTo) ? grown : entry), assignment: nodesOf, moves: moved };
 }
+
+/** A partition and its nodes, the preferred leader first. */
+export type WantedMove = readonly [PartitionId, readonly NodeId[] | null];

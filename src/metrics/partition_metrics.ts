@@ -2,7 +2,7 @@
 import { LIMITS } from "../base/limits.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
 import type { GroupLag } from "../coordinator/group/groups_api.ts";
-import { lagsAtLeaders } from "../coordinator/group/lags_at_leaders.ts";
+import { lagsAtLeaders } from "../coordinator/group/lag.ts";
 import { gauge, gauges, type Labels } from "./prometheus_format.ts";
 
 /** Series of partitions that one answer shows, for each family: a scrape of more is slower than its interval. */

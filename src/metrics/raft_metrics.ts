@@ -1,7 +1,7 @@
 /** Metrics of a cluster as this node sees it. A broker that stands alone is a cluster of one. */
 import type { NodeId } from "../base/ids.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
-import { inSync } from "../partitions/whole_topic.ts";
+import { inSync } from "../partitions/describe_topic.ts";
 import type { ClusterDescription } from "../partitions/types.ts";
 import { gauge, gauges } from "./prometheus_format.ts";
 

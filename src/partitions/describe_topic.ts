@@ -3,7 +3,13 @@ import type { ClusterView } from "../cluster/cluster_view.ts";
 import type { Replica } from "../cluster/replica.ts";
 import type { ReplicaTrouble } from "../metadata/cluster_status.ts";
 import type { Topic } from "./topic_registry.ts";
-import type { PartitionDescription, PartitionState, TopicDescription } from "./types.ts";
+import type {
+  PartitionDescription,
+  PartitionState,
+  PartitionStateSource,
+  TopicDescription,
+  WholeTopic,
+} from "./types.ts";
 
 /**
  * A topic as clients see it. A node that stands alone (`view` null) leads all its partitions, also while they are offline.
@@ -85,4 +91,36 @@ function damageOf({ scrubbing }: Replica): Pick<PartitionState, "damaged"> {
   if (first === undefined) return {};
   const more = others.length === 0 ? "" : `, and ${others.length} places more`;
   return { damaged: `${first.path} at position ${first.position}: ${first.detail}${more}` };
+}
+
+/** Asks the leaders of all partitions of these topics. */
+export async function wholeTopics(
+  broker: PartitionStateSource,
+  topics: readonly TopicDescription[],
+): Promise<readonly WholeTopic[]> {
+  const states = await broker.partitionStates(topics.map(({ name }) => name));
+  return topics.map((topic, at) => ({
+    ...topic,
+    partitions: topic.partitions.map(({ partition, leader, epoch, replicas, isr }) => {
+      const { followers, ...state } = states[at]?.[partition] ?? goneState(partition);
+      return { leader, epoch, replicas, isr: inSync(isr, followers), ...state };
+    }),
+  }));
+}
+
+/** Every node knows which replicas are up. Only the leader knows which of them keep up. */
+export function inSync(up: readonly NodeId[], followers: PartitionState["followers"] = []): NodeId[] {
+  return up.filter((node) => followers.every((follower) => follower.node !== node || follower.isInSync));
+}
+
+export async function wholeTopic(
+  broker: PartitionStateSource,
+  topic: TopicDescription,
+): Promise<WholeTopic> {
+  return (await wholeTopics(broker, [topic]))[0]!;
+}
+
+/** The topic was deleted after it was described. */
+function goneState(partition: number): PartitionState {
+  return { partition, start: 0, end: 0, highWatermark: 0, bytes: 0, offline: "The topic was deleted" };
 }

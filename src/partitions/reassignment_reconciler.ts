@@ -5,8 +5,9 @@ import type { Settings } from "../base/settings.ts";
 import type { ClusterView } from "../cluster/cluster_view.ts";
 import { assertLeads } from "../cluster/offline_replica.ts";
 import type { Replica } from "../cluster/replica.ts";
+import type { WantedMove } from "../metadata/topic_table.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
-import { replicaOf, type Topic, type WantedMove } from "./topic_registry.ts";
+import { replicaOf, type Topic } from "./topic_registry.ts";
 import type { PreferredElection } from "../metadata/cluster_status.ts";
 
 export interface MemberKeeperOptions {

@@ -15,12 +15,15 @@ import { firstReplica, newReplica } from "../cluster/vote_store.ts";
 import type { Standing } from "../cluster/lsm_partitions.ts";
 import type { MetadataLog } from "../metadata/metadata_log.ts";
 import { OfflineReplica } from "../cluster/offline_replica.ts";
-import { METADATA_GROUP } from "../cluster/partition_store.ts";
-import type { OpenedPartition, PartitionKey, PartitionStore } from "../cluster/partition_store.ts";
+import {
+  METADATA_GROUP,
+  type OpenedPartition,
+  type PartitionKey,
+  type PartitionStore,
+} from "../cluster/partition_store.ts";
 import type { Random } from "../platform/random.ts";
-import { DISK_WORKERS, inParallel } from "../base/in_parallel.ts";
+import { DISK_WORKERS, inParallel, Semaphore } from "../base/async.ts";
 import type { NodeState, ReplicaRow, StoredReplica } from "../storage/node_state.ts";
-import { Semaphore } from "../base/semaphore.ts";
 import type { TopicSettings } from "../metadata/topic_config.ts";
 import type { TopicEntry, TopicTable } from "../metadata/topic_table.ts";
 

@@ -13,12 +13,10 @@ import { OfflineReplica, RemoteReplica } from "../cluster/offline_replica.ts";
 import type { Replica } from "../cluster/replica.ts";
 import { isSoleVoter } from "../cluster/vote_store.ts";
 import type { Clock } from "../platform/clock.ts";
-import { inParallel } from "../base/in_parallel.ts";
-import { Turns } from "../base/turns.ts";
+import { inParallel, Turns } from "../base/async.ts";
 import { isDone, partitionsOf, ReplicaFiles, type ReplicaFilesOptions, storageError } from "./replica_files.ts";
 import type { DynamicBrokerConfigs } from "../metadata/dynamic_broker_configs.ts";
-import { shownConfig } from "../metadata/storage_engine.ts";
-import { type TopicConfigDefaults, type TopicSettings, topicSettings } from "../metadata/topic_config.ts";
+import { shownConfig, type TopicConfigDefaults, type TopicSettings, topicSettings } from "../metadata/topic_config.ts";
 import type { TopicEntry } from "../metadata/topic_table.ts";
 import type { OpenReport, Topic } from "./topic_registry.ts";
 

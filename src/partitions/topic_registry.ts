@@ -4,17 +4,18 @@
  * `local_partitions.ts` makes the node's replicas follow.
  */
 import { SentinelError } from "../base/errors.ts";
-import type { NodeId, PartitionId } from "../base/ids.ts";
+import type { PartitionId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
+import type { ClusterView } from "../cluster/cluster_view.ts";
 import type { Replica } from "../cluster/replica.ts";
-import type { CreateTopicOptions } from "./types.ts";
 import type { DynamicBrokerConfigs } from "../metadata/dynamic_broker_configs.ts";
-import type { LocalPartitions, LocalPartitionsOptions } from "./replica_reconciler.ts";
-import type { TopicChanges, TopicChangesOptions } from "./controller/topic_change_validator.ts";
 import type { TopicConfig, TopicConfigDefaults, TopicSettings } from "../metadata/topic_config.ts";
-import type { TopicController } from "./controller/topic_controller.ts";
 import type { TopicEntry } from "../metadata/topic_table.ts";
-import { whenAllLed } from "./when_all_led.ts";
+import type { Clock } from "../platform/clock.ts";
+import type { TopicChanges, TopicChangesOptions } from "./controller/topic_change_validator.ts";
+import type { TopicController } from "./controller/topic_controller.ts";
+import type { LocalPartitions, LocalPartitionsOptions } from "./replica_reconciler.ts";
+import type { CreateTopicOptions } from "./types.ts";
 
 /** A topic that is there, with its replicas. */
 export interface Topic {
@@ -39,9 +40,6 @@ export interface ControllerCalls {
   /** Resolves when this node has applied every record that was committed before the call. */
   passBarrier(): Promise<void>;
 }
-
-/** A partition and its nodes, the preferred leader first. */
-export type WantedMove = readonly [PartitionId, readonly NodeId[] | null];
 
 /** What opening found, for the start's lines. */
 export interface OpenReport {
@@ -185,5 +183,43 @@ export function replicaOf(topic: Topic, partition: PartitionId): Replica {
   throw new SentinelError(
     "unknown_partition",
     `Partition ${partition} does not exist (topic ${name} has ${partitions} partition${partitions === 1 ? "" : "s"})`,
+  );
+}
+
+/** Resolves when each partition has a leader that is known here, or after `timeoutMs` without. */
+async function whenAllLed(
+  replicas: readonly Replica[],
+  view: ClusterView,
+  clock: Clock,
+  timeoutMs: number = LIMITS.topicLeadersMsMax,
+): Promise<void> {
+  const isLed = (): boolean => replicas.every(({ leader }) => leader !== null);
+  if (isLed()) return;
+  await new Promise<void>((resolve) => {
+    const end = (): void => {
+      cancel();
+      view.onChange.delete(look);
+      for (const replica of replicas) replica.onRole.delete(look);
+      resolve();
+    };
+    const look = (): void => {
+      if (isLed()) end();
+    };
+    const cancel = clock.after(timeoutMs, end);
+    view.onChange.add(look);
+    for (const replica of replicas) replica.onRole.add(look);
+  });
+}
+
+/**
+ * Fails with `topic_id_mismatch` when a caller means another incarnation of a topic. It was deleted and made again then:
+ * an offset of the old one means another record in the new one.
+ */
+export function assertTopicId(name: string, topicId: string, wanted: string | undefined): void {
+  if (wanted === undefined || wanted === topicId) return;
+  throw new SentinelError(
+    "topic_id_mismatch",
+    `Topic ${name} has the id ${topicId}, not ${JSON.stringify(wanted.slice(0, 100))}: it was deleted and made again`,
+    { facts: { topicId } },
   );
 }

@@ -1,14 +1,16 @@
 /** The broker's requests and answers. Every protocol translates to and from these types. */
+import type { Pending } from "../base/async.ts";
 import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../base/ids.ts";
 import type { SentinelError } from "../base/errors.ts";
-import type { ClusterNode } from "../cluster/cluster_node.ts";
+import type { ClusterNode } from "../cluster/peers.ts";
 import type { NodeDescription } from "../cluster/cluster_view.ts";
 import type { LogPast, LogPresent } from "../cluster/remote_log.ts";
+import type { RecordInput } from "../records/record.ts";
 import type { Topics } from "./topic_registry.ts";
 import type { RuleOf } from "../cluster/partition_store.ts";
 import type { FollowerState } from "../cluster/replica.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
-import type { ConfigChange } from "../metadata/config_change.ts";
+import type { ConfigChange } from "../metadata/topic_config.ts";
 
 /** How many copies an acknowledgement waits for (Kafka's acks 0, 1, −1). */
 export type Acks = "none" | "leader" | "all";
@@ -111,12 +113,8 @@ export interface ReadMemory {
   awaitRoom?(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): PendingRoom | null;
 }
 
-/** A read that waits for memory. */
-export interface PendingRoom {
-  /** What `take` would have given; 0 when the wait was ended before there was room. */
-  readonly result: Promise<number>;
-  cancel(): void;
-}
+/** A read that waits for memory. Resolves with the bytes reserved, or 0 if it was canceled first. */
+export type PendingRoom = Pending<number>;
 
 /** One partition's part of a fetch: whole batches, the first of which contains `offset` (unless at the end). */
 export interface FetchedPartition {
@@ -138,10 +136,7 @@ export interface FetchedPartition {
 }
 
 /** A wait that its caller may end early: `cancel` makes the promise resolve with what is there. */
-export interface PendingFetch {
-  readonly result: Promise<readonly FetchedPartition[]>;
-  cancel(): void;
-}
+export type PendingFetch = Pending<readonly FetchedPartition[]>;
 
 /** The end of a leader epoch in a log: the start of the next one, or the log's end. */
 export interface EpochEnd {
@@ -340,3 +335,33 @@ export interface BucketHooks {
 
 /** The first offset on the disk, the last one in the bucket, and the one behind that (KIP-405, 1005, 1023). */
 export type BucketPlace = "earliest-local" | "latest-uploaded" | "earliest-pending";
+
+/** A record and the partition that its producer chose, if it did. */
+export interface RoutedRecord {
+  readonly record: RecordInput;
+  readonly partition?: PartitionId;
+}
+
+/** The outcome for one partition of a produce that touched several. */
+export type ProduceOutcome =
+  | { readonly ok: true; readonly ack: ProduceAck; readonly indexes: readonly number[] }
+  | {
+    readonly ok: false;
+    readonly partition: PartitionId;
+    readonly error: unknown;
+    readonly indexes: readonly number[];
+  };
+
+/** What became of a request with an idempotency key. */
+export interface KeyedOutcome {
+  /** Nothing was appended now: an earlier request with the key has stored everything, and this is its answer. */
+  readonly replayed: boolean;
+  /** One for each run of offsets; a partition has several where a crash came between. */
+  readonly outcomes: readonly ProduceOutcome[];
+}
+
+/** Looks up partition states at the partitions' leaders, which may be other nodes. */
+export interface PartitionStateSource {
+  /** One list per topic, in request order and indexed by partition. An unknown topic has an empty list. */
+  partitionStates(topics: readonly string[]): Promise<readonly (readonly PartitionState[])[]>;
+}

@@ -16,12 +16,24 @@ import { assert, AssertionError } from "../base/assert.ts";
 import { type Epoch, isSameReplica, type NodeId, type Offset, type ReplicaId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { Heartbeats } from "./heartbeats.ts";
-import type { AppendEntries, AppendReply, InstallSnapshot, RequestVote, TimeoutNow, VoteReply } from "./messages.ts";
-import type { Addressed, RaftMessage, RepairReply, RepairRequest } from "./messages.ts";
+import type {
+  Addressed,
+  AppendEntries,
+  AppendReply,
+  InstallSnapshot,
+  RaftMessage,
+  RaftOutput,
+  RepairReply,
+  RepairRequest,
+  RequestVote,
+  StoredLoss,
+  StoredVote,
+  TimeoutNow,
+  VoteReply,
+} from "./messages.ts";
 import { type AppendRange, Progress } from "./progress.ts";
 import { isIn, isMajority, reachedByMajority } from "./quorum.ts";
 import type { LogBatch, RaftLog, VoterSet } from "./raft_log.ts";
-import type { RaftOutput, StoredLoss, StoredVote } from "./raft_output.ts";
 import { Repair } from "./repair.ts";
 
 /** A prospective replica asks whether it would be elected; a candidate is up for election. */

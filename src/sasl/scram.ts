@@ -8,7 +8,6 @@ import { LIMITS } from "../base/limits.ts";
 import { decodeBase64, encodeBase64 } from "../bytes/base64.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Pbkdf2 } from "../platform/pbkdf2.ts";
-import { equalBytes } from "./equal_bytes.ts";
 
 const HASHES = { "SCRAM-SHA-256": sha256, "SCRAM-SHA-512": sha512 } as const;
 
@@ -177,4 +176,12 @@ function readName(written: string): string | null {
 
 function xor(left: Uint8Array, right: Uint8Array): Uint8Array {
   return left.map((byte, at) => byte ^ right[at]!);
+}
+
+/** Whether both are the same. Takes as long wherever they differ, so that its time tells nothing of a secret. */
+export function equalBytes(left: Uint8Array, right: Uint8Array): boolean {
+  if (left.length !== right.length) return false;
+  let difference = 0;
+  for (let at = 0; at < left.length; at += 1) difference |= left[at]! ^ right[at]!;
+  return difference === 0;
 }

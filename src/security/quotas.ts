@@ -2,6 +2,7 @@
  * The quotas of clients, and what is used of them on this node. As in Kafka, the most exact quota counts: a user with a
  * client id before the user, the user before its client id, a name before everybody.
  */
+import type { Pending } from "../base/async.ts";
 import { type Quota, type QuotaChange, type QuotaEntity, type QuotaKey, quotaSchema } from "../base/quota.ts";
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -52,12 +53,6 @@ export function workWithin<Result>(allowance: Allowance, task: () => Result): Re
   const refused = quotaRefusal(allowance, "request_percentage");
   if (refused !== null) throw refused;
   return allowance.work(task);
-}
-
-/** Something that is read, and may be waited for. */
-interface Pending<Result> {
-  readonly result: Promise<Result>;
-  cancel(): void;
 }
 
 /** Reads for a caller, and counts what that has brought. */

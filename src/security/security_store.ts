@@ -23,7 +23,7 @@ import { ADMIN } from "../sasl/secret_file.ts";
 import { Mutex } from "../base/async.ts";
 import type { AccessApi, AclListing, NewToken, SaltedPassword, TokenDescription, UserDescription } from "./types.ts";
 import { AccessTable, aclRecord, type TokenEntry, tokenRecord, type UserEntry, userRecord } from "./security_table.ts";
-import { matchesFilter } from "./acl.ts";
+import { matchesFilter } from "./authorizer.ts";
 import { type Allowance, quotaRecord, Quotas, UNLIMITED } from "./quotas.ts";
 
 /** So that a token that somebody published is found, by people and by scanners. */

@@ -4,7 +4,9 @@
  */
 import type { Address } from "../base/address.ts";
 import { SentinelError } from "../base/errors.ts";
+import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
+import type { HttpServerOptions } from "../platform/http_server.ts";
 import { assertMayListen, isLoopbackHost, isWildcardHost } from "./listener_validation.ts";
 
 export interface ListenerPlan {
@@ -50,3 +52,15 @@ export function advertisedAddress({ address: { host }, advertised }: ListenerPla
 function refuse(detail: string): never {
   throw new SentinelError("invalid_parameter", detail);
 }
+
+/** What the HTTP listener keeps, where nothing else is set. */
+export const HTTP_BOUNDS: HttpServerOptions = {
+  headerMsMax: LIMITS.httpHeaderMsMax,
+  idleMsMax: LIMITS.httpIdleMsMax,
+  headerBytesMax: LIMITS.httpHeaderBytesMax,
+  // One record of a topic that allows it; other bodies have smaller bounds, which the app keeps.
+  bodyBytesMax: LIMITS.batchBytesMax,
+  bodyMsMax: LIMITS.httpBodyMsMax,
+  writeStallMsMax: LIMITS.connectionWriteStallMsMax,
+  connectionsMax: LIMITS.httpConnectionsMax,
+};

@@ -13,15 +13,13 @@ import type { Settings } from "../base/settings.ts";
 import type { BufferPool } from "../bytes/buffer_pool.ts";
 import { setAsideText } from "../partitions/replica_reconciler.ts";
 import type { OpenReport } from "../partitions/topic_registry.ts";
-import { bearerToken } from "../broker/bearer_token.ts";
-import { Gate, type RequestGate } from "../broker/authenticator.ts";
+import { bearerToken, Gate, type RequestGate } from "../broker/authenticator.ts";
 import { SignIn } from "../broker/sasl_session.ts";
 import { Broker } from "../broker/broker.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
 import { RequestTimes } from "../metrics/request_latencies.ts";
 import { BucketTier } from "../tiered_storage/tiered_storage.ts";
-import { createHttpApp } from "../http/app.ts";
-import type { HttpApp } from "../http/app.ts";
+import { createHttpApp, type HttpApp } from "../http/app.ts";
 import { DiskTimes, measuredDisk } from "../metrics/instrumented_disk.ts";
 import { EventLoopDelay } from "../metrics/event_loop_delay.ts";
 import { NodeHistory } from "../metrics/node_history.ts";
@@ -32,8 +30,7 @@ import type { Platform } from "../platform/platform.ts";
 import { GrpcSession } from "../protocols/grpc/grpc_session.ts";
 import type { ServerIdentity, TlsPeer } from "../platform/tls.ts";
 import { FetchSessions } from "../protocols/kafka/fetch_sessions.ts";
-import type { KafkaServices } from "../protocols/kafka/handler.ts";
-import { HandlerRegistry } from "../protocols/kafka/handler_registry.ts";
+import { HandlerRegistry, type KafkaServices } from "../protocols/kafka/handler.ts";
 import { KAFKA_HANDLERS } from "../protocols/kafka/handlers.ts";
 import { KafkaSession } from "../protocols/kafka/kafka_session.ts";
 import { NativeSession } from "../protocols/native/native_session.ts";
@@ -49,9 +46,8 @@ import {
   isLoopbackHost,
   plainTextWarning,
 } from "./listener_validation.ts";
-import { advertisedAddress, type ListenerPlan, plannedListeners } from "./listeners.ts";
+import { advertisedAddress, HTTP_BOUNDS, type ListenerPlan, plannedListeners } from "./listeners.ts";
 import { type FormedNode, joinCluster } from "./peers/bootstrap.ts";
-import { HTTP_BOUNDS } from "./http_bounds.ts";
 import { PROGRAM_NAME, PROGRAM_VERSION } from "./program.ts";
 import { readSecretFile } from "./read_secret_file.ts";
 import { RefusedWrites } from "./disk_error_logger.ts";

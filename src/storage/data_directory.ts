@@ -9,8 +9,7 @@
  * its directory id alone, then with the cluster and its founders (`controller.quorum.voters`, as in Kafka).
  */
 import { type Address, formatAddress, parseAddress } from "../base/address.ts";
-import { makeUuid, parseUuid } from "../base/ids.ts";
-import type { NodeId } from "../base/ids.ts";
+import { makeUuid, type NodeId, parseUuid } from "../base/ids.ts";
 import { isPlatformError, SentinelError } from "../base/errors.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Disk, DiskLock } from "../platform/disk.ts";

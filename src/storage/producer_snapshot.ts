@@ -25,8 +25,7 @@ import { ByteReader } from "../bytes/byte_reader.ts";
 import { ByteWriter } from "../bytes/byte_writer.ts";
 import type { Offset, ProducerId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
-import { SEQUENCE_MAX } from "./producer_states.ts";
-import type { ProducerBatch, ProducerState } from "./producer_states.ts";
+import { type ProducerBatch, type ProducerState, SEQUENCE_MAX } from "./producer_states.ts";
 
 const VERSION = 1;
 const CRC_START = 6;

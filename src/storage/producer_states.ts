@@ -23,11 +23,10 @@
  * - There are no transactions yet: a transactional batch is refused with Kafka's 53, which every client takes for
  *   final.
  */
-import type { Offset, ProducerId, TimestampMs } from "../base/ids.ts";
 import type { ErrorCode } from "../base/errors.ts";
+import type { Offset, ProducerId, TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
-import type { ProducerBudget } from "./producer_budget.ts";
 
 /** After it a sequence number is 0 again. */
 export const SEQUENCE_MAX = 2_147_483_647;
@@ -292,4 +291,13 @@ function isExpired({ seenMs }: Known, nowMs: number): boolean {
 
 function refused(code: ErrorCode, detail: string): ProducerVerdict {
   return { kind: "refused", code, detail };
+}
+
+/** How many producers all partitions of a broker know together. */
+export class ProducerBudget {
+  producers = 0;
+
+  get isFull(): boolean {
+    return this.producers >= LIMITS.brokerProducersMax;
+  }
 }

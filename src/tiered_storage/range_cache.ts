@@ -4,10 +4,9 @@
  */
 import { PlatformError, SentinelError } from "../base/errors.ts";
 import { BUCKET_LIMITS } from "../base/tiered_storage_limits.ts";
-import { Semaphore } from "../base/semaphore.ts";
+import { Mutex, Semaphore } from "../base/async.ts";
 import type { Bucket } from "../platform/object_store.ts";
 import type { Disk, DiskFile } from "../platform/disk.ts";
-import { Mutex } from "../base/async.ts";
 
 export interface RangeCacheOptions {
   readonly bucket: Bucket;

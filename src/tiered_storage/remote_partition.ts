@@ -21,9 +21,19 @@ import { isCorruption } from "../storage/corruption.ts";
 import { retentionPoint } from "../storage/retention_point.ts";
 import type { Segment } from "../storage/segments/segment.ts";
 import type { BucketTier } from "./tiered_storage.ts";
-import { BucketDocument, emptyManifest, endOf, folderOf, MANIFEST, MANIFEST_NAME } from "./manifests.ts";
-import { type Manifest, newNonce, trimmedBefore, type UploadedSegment } from "./manifests.ts";
-import { uploadSegment } from "./upload_segment.ts";
+import {
+  BucketDocument,
+  emptyManifest,
+  endOf,
+  folderOf,
+  MANIFEST,
+  type Manifest,
+  MANIFEST_NAME,
+  newNonce,
+  trimmedBefore,
+  type UploadedSegment,
+} from "./manifests.ts";
+import { uploadSegment } from "./remote_segments.ts";
 
 /** An upload that no manifest names yet. Another try takes it up, so that failures do not fill the bucket. */
 interface Upload {

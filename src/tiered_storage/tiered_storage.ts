@@ -4,25 +4,24 @@
  *
  * A broker without `--bucket` runs nothing of this folder.
  */
+import { inParallel, Semaphore } from "../base/async.ts";
 import { asSentinelError, SentinelError } from "../base/errors.ts";
-import { BUCKET_LIMITS } from "../base/tiered_storage_limits.ts";
 import type { Settings } from "../base/settings.ts";
+import { BUCKET_LIMITS } from "../base/tiered_storage_limits.ts";
 import type { Broker } from "../broker/broker.ts";
-import { Semaphore } from "../base/semaphore.ts";
-import { isInBucket } from "../metadata/remote_storage.ts";
+import type { LogPast, LogPresent } from "../cluster/remote_log.ts";
+import { isInBucket } from "../metadata/topic_config.ts";
 import type { Topics } from "../partitions/topic_registry.ts";
 import type { BrokerCounters, BucketHooks } from "../partitions/types.ts";
-import type { LogPast, LogPresent } from "../cluster/remote_log.ts";
-import type { Bucket } from "../platform/object_store.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
+import type { Bucket } from "../platform/object_store.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { Random } from "../platform/random.ts";
-import { inParallel } from "../base/in_parallel.ts";
-import { RangeCache } from "./range_cache.ts";
 import { CatalogKeeper } from "./catalog_sync.ts";
-import { PartitionPast } from "./remote_partition.ts";
-import { probeBucket } from "./probe.ts";
 import { sweepBucket } from "./garbage_collection.ts";
+import { newNonce } from "./manifests.ts";
+import { RangeCache } from "./range_cache.ts";
+import { PartitionPast } from "./remote_partition.ts";
 import { UploadedSegments } from "./remote_segments.ts";
 
 const CACHE_FILE = "bucket-cache";
@@ -232,4 +231,25 @@ export class BucketTier implements BucketHooks {
     });
     this.#running.set(job, ended.then(() => void this.#running.delete(job)));
   }
+}
+
+/**
+ * Four conditional writes: two make one object, then two replace it. One of each pair must win. Fails
+ * with `invalid_config` when both do: in such a store an old leader could overwrite what a new one has written.
+ *
+ * `atOnce` may also find a store that checks first and writes later. A good one may let the loser wait for seconds.
+ */
+async function probeBucket(bucket: Bucket, random: Random, { atOnce }: { atOnce: boolean }): Promise<void> {
+  const key = `probes/${newNonce(random)}`;
+  const race = async (header: string, etag: string | null): Promise<string> => {
+    const write = () => bucket.swap(key, new TextEncoder().encode(newNonce(random)), etag);
+    const answers = atOnce ? await Promise.all([write(), write()]) : [await write(), await write()];
+    const won = answers.filter((answer) => answer !== null);
+    if (won.length === 1) return won[0]!;
+    const detail =
+      `${bucket.name} cannot be used: ${won.length} of 2 writes with the same ${header} passed, and 1 must`;
+    throw new SentinelError(won.length === 0 ? "storage_error" : "invalid_config", detail);
+  };
+  await race("If-Match", await race("If-None-Match", null));
+  await bucket.remove(key);
 }

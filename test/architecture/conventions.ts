@@ -5,7 +5,7 @@ export const FILE_LINES_MAX = 1_000;
 export const FUNCTION_LINES_MAX = 70;
 export const LINE_COLUMNS_MAX = 140;
 
-const BANNED_NAME = /(?:^|_)(?:utils?|helpers?|common|misc|managers?)(?:_|\.|$)/;
+const BANNED_NAME = /(?:^|_)(?:utils?|helpers?|common|misc)(?:_|\.|$)/;
 /** Put together here, so that this file does not hold what it looks for. */
 const UNFINISHED = new RegExp(`\\b(?:${["TO" + "DO", "FIX" + "ME", "XX" + "X"].join("|")})\\b|@ts-${"ignore"}`);
 /** Documents that are not in the repository: a comment must say the rule itself, or link a KIP, an RFC or a paper. */

@@ -1,6 +1,6 @@
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
-import { findCycle, findWrongImports, importsOf, MAY_IMPORT, MAY_IMPORT_PACKAGES } from "./layers.ts";
+import { findCycle, findImportCycles, findWrongImports, importsOf, MAY_IMPORT, MAY_IMPORT_PACKAGES } from "./layers.ts";
 import { readSourceFiles } from "./source_files.ts";
 
 test("every import in src/ is one that the layer table allows", async () => {
@@ -12,6 +12,17 @@ test("every import in src/ is one that the layer table allows", async () => {
 test("the layer table has no cycle", () => {
   deepEqual(findCycle(MAY_IMPORT), []);
   for (const layer of Object.keys(MAY_IMPORT_PACKAGES)) ok(layer in MAY_IMPORT, layer);
+});
+
+test("src/ and adapters/ have no run-time import cycle", async () => {
+  deepEqual(findImportCycles([...await readSourceFiles("src"), ...await readSourceFiles("adapters")]), []);
+});
+
+test("findImportCycles() reports value imports and ignores type imports", () => {
+  const withBackEdge = (text: string) =>
+    findImportCycles([{ path: "src/a.ts", text: `import { b } from "./b.ts";` }, { path: "src/b.ts", text }]);
+  deepEqual(withBackEdge(`import { a } from "./a.ts";`), ["src/a.ts -> src/b.ts -> src/a.ts"]);
+  deepEqual(withBackEdge(`import type { A } from "./a.ts";`), []);
 });
 
 test("findCycle() names the layers of a planted cycle", () => {

@@ -4,8 +4,13 @@ import type { SourceFile } from "./source_files.ts";
  * What each folder of src/ may import besides itself and base/: the architecture, in one table. Folders inside another
  * come before it, so that they match first.
  *
- * adapters → cli → server → http, protocols → broker → cluster → storage → records → bytes → base. Protocols do not
- * know each other, they share `records` and the error table; the broker knows no protocol.
+ * Imports only point down:
+ *
+ *   cli → server → http, protocols, tiered_storage → metrics → broker
+ *   broker → coordinator → partitions → metadata → cluster → storage, raft → records → bytes → base
+ *   broker, coordinator → security → metadata
+ *
+ * Protocols do not import each other, and the broker imports no protocol.
  */
 export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   "base": [],
@@ -18,7 +23,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   "sasl": ["bytes", "platform"],
   "storage/compaction": ["bytes", "records", "platform", "storage"],
   "storage/segments": ["bytes", "schema", "records", "platform", "storage", "storage/compaction"],
-  "storage/tree": ["bytes", "records", "platform", "storage", "storage/compaction"],
+  "storage/lsm_log": ["bytes", "records", "platform", "storage", "storage/compaction"],
   "storage/lsm": ["bytes", "platform", "storage"],
   "storage": ["bytes", "schema", "records", "platform"],
   "cluster": [
@@ -30,28 +35,92 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "storage",
     "storage/segments",
     "storage/lsm",
-    "storage/tree",
+    "storage/lsm_log",
   ],
-  "broker": ["bytes", "cbor", "schema", "records", "platform", "sasl", "storage", "storage/tree", "cluster"],
-  "bucket": ["bytes", "records", "platform", "storage", "storage/segments", "cluster", "broker"],
-  "metrics": ["platform", "broker"],
+  "metadata": ["bytes", "records", "platform", "storage", "cluster"],
+  "security": ["bytes", "platform", "sasl", "metadata"],
+  "partitions": ["bytes", "records", "platform", "storage", "storage/lsm_log", "cluster", "metadata"],
+  "coordinator": ["bytes", "schema", "records", "platform", "storage", "cluster", "metadata", "security", "partitions"],
+  "broker": [
+    "bytes",
+    "cbor",
+    "records",
+    "platform",
+    "sasl",
+    "storage",
+    "cluster",
+    "metadata",
+    "security",
+    "partitions",
+    "coordinator",
+  ],
+  "tiered_storage": [
+    "bytes",
+    "records",
+    "platform",
+    "storage",
+    "storage/segments",
+    "cluster",
+    "metadata",
+    "partitions",
+    "broker",
+  ],
+  "metrics": ["platform", "partitions", "coordinator", "broker"],
   "protocols/native/wire": ["bytes", "cbor", "records", "sasl"],
-  "protocols/native": ["bytes", "cbor", "records", "platform", "broker", "metrics", "protocols/native/wire"],
+  "protocols/native": [
+    "bytes",
+    "cbor",
+    "records",
+    "platform",
+    "security",
+    "partitions",
+    "coordinator",
+    "broker",
+    "metrics",
+    "protocols/native/wire",
+  ],
   "protocols/kafka/wire": ["bytes", "schema", "records"],
-  "protocols/kafka": ["bytes", "schema", "records", "platform", "sasl", "broker", "protocols/kafka/wire"],
+  "protocols/kafka": [
+    "bytes",
+    "schema",
+    "records",
+    "platform",
+    "sasl",
+    "metadata",
+    "security",
+    "partitions",
+    "coordinator",
+    "broker",
+    "metrics",
+    "protocols/kafka/wire",
+  ],
   "protocols/grpc/http2": ["bytes"],
   "protocols/grpc/protobuf": ["bytes"],
   "protocols/grpc": [
     "bytes",
     "records",
     "platform",
+    "security",
+    "partitions",
     "broker",
+    "metrics",
     "protocols/grpc/http2",
     "protocols/grpc/protobuf",
   ],
-  "client": ["bytes", "cbor", "records", "platform", "sasl", "protocols/native/wire"],
-  "http_client": ["bytes", "platform"],
-  "http": ["bytes", "cbor", "records", "platform", "broker", "metrics"],
+  "client/native": ["bytes", "cbor", "records", "platform", "sasl", "protocols/native/wire"],
+  "client/http": ["bytes", "platform"],
+  "http": [
+    "bytes",
+    "cbor",
+    "records",
+    "platform",
+    "metadata",
+    "security",
+    "partitions",
+    "coordinator",
+    "broker",
+    "metrics",
+  ],
   "server": [
     "bytes",
     "records",
@@ -61,7 +130,8 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "storage/segments",
     "cluster",
     "broker",
-    "bucket",
+    "partitions",
+    "tiered_storage",
     "metrics",
     "http",
     "protocols/native",
@@ -81,7 +151,9 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "cluster",
     "broker",
     "metrics",
-    "client",
+    "metadata",
+    "coordinator",
+    "client/native",
     "protocols/native/wire",
     "server",
   ],
@@ -91,10 +163,13 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 export const MAY_IMPORT_PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "base": ["zod"],
   "sasl": ["@noble/hashes"],
-  "broker": ["@noble/hashes", "zod"],
+  "security": ["@noble/hashes", "zod"],
+  "partitions": ["@noble/hashes"],
+  "coordinator": ["@noble/hashes"],
+  "broker": ["@noble/hashes"],
   "protocols/native/wire": ["zod"],
-  "bucket": ["zod"],
-  "client": ["zod"],
+  "tiered_storage": ["zod"],
+  "client/native": ["zod"],
   "http": ["hono", "zod"],
   "server": ["zod"],
   "cli": ["zod", "node:util"],
@@ -147,4 +222,23 @@ export function findCycle(table: Readonly<Record<string, readonly string[]>>): s
     if (left.length === layers.length) return left;
     layers = left;
   }
+}
+
+/** Cycles of imports that exist at run time, each as `a -> b -> a`. Type-only and dynamic imports are not counted. */
+export function findImportCycles(files: readonly SourceFile[]): string[] {
+  const imports = new Map(files.map(({ path, text }) => [
+    path,
+    [...text.matchAll(/^(?:import|export) (?!type )[^;]*?from "(\.[^"]+)";/gm)]
+      .map((match) => new URL(match[1]!, `file:///${path}`).pathname.slice(1)),
+  ]));
+  const cycles: string[] = [];
+  const visited = new Set<string>();
+  const visit = (path: string, stack: readonly string[]): void => {
+    if (stack.includes(path)) cycles.push([...stack.slice(stack.indexOf(path)), path].join(" -> "));
+    if (visited.has(path)) return;
+    visited.add(path);
+    for (const target of imports.get(path) ?? []) visit(target, [...stack, path]);
+  };
+  for (const path of imports.keys()) visit(path, []);
+  return cycles;
 }

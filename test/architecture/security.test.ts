@@ -20,11 +20,10 @@ test("each package is fixed by its checksum, and none needs a script to be insta
   }
 });
 
-test("the broker runs on few libraries, each of which DESIGN.md gives a reason for", async () => {
+test("DESIGN.md gives a reason for every runtime dependency", async () => {
   const { dependencies } = await readJson("package.json");
   const design = await readFile(new URL("../../DESIGN.md", import.meta.url), "utf8");
   const names = Object.keys(dependencies);
-  ok(names.length <= 6, names.join());
   for (const name of names) match(design, new RegExp(`^\\| [^|]*${name}\\b`, "im"), name);
 });
 

@@ -1,6 +1,6 @@
 import { deepEqual, equal } from "node:assert/strict";
 import { test } from "node:test";
-import { ProgressLine } from "../../src/cli/progress_line.ts";
+import { ProgressLine } from "../../src/cli/output.ts";
 import { ManualClock } from "../server/fake_connection.ts";
 import { FakeTerminal } from "./fake_terminal.ts";
 

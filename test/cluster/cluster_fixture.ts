@@ -3,7 +3,7 @@ import { Broker } from "../../src/broker/broker.ts";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import { type Settings, settingsWith } from "../../src/base/settings.ts";
-import type { ClusterNode } from "../../src/cluster/cluster_node.ts";
+import type { ClusterNode } from "../../src/cluster/peers.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import { type Founder, openDataDirectory } from "../../src/storage/data_directory.ts";
 import { currentPlatform } from "../adapters/current.ts";

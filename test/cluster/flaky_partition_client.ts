@@ -2,9 +2,14 @@
 import { SentinelError } from "../../src/base/errors.ts";
 import type { Offset, PartitionId, ProducerId } from "../../src/base/ids.ts";
 import type { Broker } from "../../src/broker/broker.ts";
-import type { ProduceOutcome, RoutedRecord } from "../../src/broker/broker_api.ts";
 import type { Leaders } from "../../src/coordinator/runtime/partition_client.ts";
-import type { FetchRequest, PendingFetch, ProduceOptions } from "../../src/partitions/types.ts";
+import type {
+  FetchRequest,
+  PendingFetch,
+  ProduceOptions,
+  ProduceOutcome,
+  RoutedRecord,
+} from "../../src/partitions/types.ts";
 import type { ProducerState } from "../../src/storage/producer_states.ts";
 import type { SeededRandom } from "../seeded_random.ts";
 import type { TestCluster } from "./cluster_fixture.ts";

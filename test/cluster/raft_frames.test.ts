@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decodeRaftFrame, type GroupMessage, RaftFrameWriter } from "../../src/cluster/raft_frames.ts";
-import { RaftOutbox } from "../../src/cluster/raft_outbox.ts";
+import { RaftOutbox } from "../../src/cluster/raft_driver.ts";
 import type { RaftMessage } from "../../src/raft/messages.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import type { LogSnapshot } from "../../src/storage/log_snapshot.ts";

@@ -4,7 +4,7 @@ import { NodeTree } from "../../src/cluster/shared_lsm_store.ts";
 import { formatUuid } from "../../src/base/ids.ts";
 import { LIMITS } from "../../src/base/limits.ts";
 import { TailCacheBudget } from "../../src/storage/tail_cache.ts";
-import { ProducerBudget } from "../../src/storage/producer_budget.ts";
+import { ProducerBudget } from "../../src/storage/producer_states.ts";
 import { openTreeLog } from "../../src/storage/lsm_log/lsm_log_storage.ts";
 import { ManualClock } from "../manual_clock.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
-import { inSync } from "../../src/partitions/whole_topic.ts";
+import { inSync } from "../../src/partitions/describe_topic.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { ENGINES } from "../storage/log_lifecycle.ts";
 import { bySize } from "../test_size.ts";

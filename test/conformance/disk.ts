@@ -1,8 +1,7 @@
 /** What every `Disk` must do. An adapter's test gives a maker of disks and of empty directories. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { PlatformErrorCode } from "../../src/base/errors.ts";
-import { isPlatformError } from "../../src/base/errors.ts";
+import { isPlatformError, type PlatformErrorCode } from "../../src/base/errors.ts";
 import type { Disk } from "../../src/platform/disk.ts";
 
 export interface DiskUnderTest extends AsyncDisposable {

@@ -1,8 +1,7 @@
 /** What every `KeyValueStore` must do. A store's test gives a maker of empty stores. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SentinelError } from "../../src/base/errors.ts";
-import type { ErrorCode } from "../../src/base/errors.ts";
+import { type ErrorCode, SentinelError } from "../../src/base/errors.ts";
 import { LIMITS } from "../../src/base/limits.ts";
 import type { KeyValueStore } from "../../src/storage/key_value_store.ts";
 import { WriteBatch } from "../../src/storage/write_batch.ts";

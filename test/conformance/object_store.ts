@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { sourceOf } from "../../src/tiered_storage/upload_segment.ts";
+import { sourceOf } from "../../src/tiered_storage/remote_segments.ts";
 import type { Bucket, ObjectPage } from "../../src/platform/object_store.ts";
-import { inParallel } from "../../src/base/in_parallel.ts";
+import { inParallel } from "../../src/base/async.ts";
 
 /** What `platform/bucket.ts` promises, of an empty bucket. So many `objects` are listed. */
 export async function checkBucket(bucket: Bucket, objects: number): Promise<void> {

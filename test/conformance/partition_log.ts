@@ -2,8 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { SentinelError } from "../../src/base/errors.ts";
-import type { ErrorCode } from "../../src/base/errors.ts";
+import { type ErrorCode, SentinelError } from "../../src/base/errors.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { batchOf, NOW_MS, readAll, store, textOf } from "../storage/log_fixture.ts";
 

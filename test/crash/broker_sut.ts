@@ -6,8 +6,7 @@ import { OFFSETS_TOPIC } from "../../src/metadata/internal_topics.ts";
 import type { FetchedPartition, TopicDescription } from "../../src/partitions/types.ts";
 import type { StoredRecord } from "../../src/records/record.ts";
 import type { Observed, ObservedGroup, ObservedPartition, ObservedRecord, ObservedTopic } from "./observed.ts";
-import { APPENDED_VALUE, messageOf, observedRecords, storedRecords } from "./system_under_test.ts";
-import type { OpensSubject } from "./system_under_test.ts";
+import { APPENDED_VALUE, messageOf, observedRecords, type OpensSubject, storedRecords } from "./system_under_test.ts";
 
 export const BROKER_SETTINGS = settingsWith({
   data: "/data",

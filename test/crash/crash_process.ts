@@ -1,10 +1,9 @@
 /** A process over a simulated volume, as the crash scenarios start it: disk, clock and chance, and no network. */
 import { SimulatedClock } from "../../adapters/simulation/clock.ts";
 import { simulatedCompression } from "../../adapters/simulation/compression.ts";
-import { SimulatedDisk } from "../../adapters/simulation/disk.ts";
+import { type DiskEffect, SimulatedDisk } from "../../adapters/simulation/disk.ts";
 import { simulatedPbkdf2 } from "../../adapters/simulation/pbkdf2.ts";
-import type { DiskEffect } from "../../adapters/simulation/disk.ts";
-import type { DiskPace } from "../../adapters/simulation/disk_pace.ts";
+import type { DiskPace } from "../../adapters/simulation/disk_latency.ts";
 import { immediateMacrotask } from "../../adapters/simulation/macrotask.ts";
 import { noHttpServer, noTls } from "../../adapters/simulation/platform.ts";
 import { SimulatedRandom } from "../../adapters/simulation/random.ts";

@@ -1,8 +1,7 @@
 /** One partition's log, in either storage engine, as the thing that is crashed: for what only its replica does to it. */
 import { SentinelError } from "../../src/base/errors.ts";
 import type { LogSettings, PartitionLog } from "../../src/storage/partition_log.ts";
-import { createLog } from "../../src/storage/segments/recover_segments.ts";
-import type { LogLocation } from "../../src/storage/segments/recover_segments.ts";
+import { createLog, type LogLocation } from "../../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../../src/storage/tail_cache.ts";
 import type { Platform } from "../../src/platform/platform.ts";
@@ -10,8 +9,14 @@ import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import type { RecordBatch } from "../../src/records/record_batch.ts";
 import { own } from "../storage/log_fixture.ts";
 import type { Observed, ObservedPartition } from "./observed.ts";
-import { APPENDED_VALUE, messageOf, observedRecords, storedRecords } from "./system_under_test.ts";
-import type { OpensSubject, OpenSubject } from "./system_under_test.ts";
+import {
+  APPENDED_VALUE,
+  messageOf,
+  observedRecords,
+  type OpensSubject,
+  type OpenSubject,
+  storedRecords,
+} from "./system_under_test.ts";
 
 /** The one partition that a log is shown as. */
 export const LOG_TOPIC = "log";

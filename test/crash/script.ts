@@ -1,14 +1,12 @@
 /** What every scenario's script has: a disk, time, chance, and the ledger of what clients were told. */
-import { afterPowerLoss } from "../../adapters/simulation/power_loss.ts";
-import type { PowerLoss } from "../../adapters/simulation/power_loss.ts";
+import { afterPowerLoss, type PowerLoss } from "../../adapters/simulation/power_loss.ts";
 import { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { ScheduledPace } from "../../adapters/simulation/disk_latency.ts";
 import { Scheduler } from "../../adapters/simulation/scheduler.ts";
 import { Volume } from "../../adapters/simulation/volume.ts";
 import type { RecordInput } from "../../src/records/record.ts";
 import { CrashPointRecorder } from "./crash_point.ts";
-import { startCrashProcess } from "./crash_process.ts";
-import type { CrashProcess } from "./crash_process.ts";
+import { type CrashProcess, startCrashProcess } from "./crash_process.ts";
 import type { LedgerEvent } from "./ledger.ts";
 import type { Observed } from "./observed.ts";
 

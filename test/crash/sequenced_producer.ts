@@ -9,8 +9,7 @@ import { RecordBatch } from "../../src/records/record_batch.ts";
 import { BROKER_SETTINGS, observeBroker } from "./broker_sut.ts";
 import { digestOf } from "./ledger.ts";
 import type { Observed, ObservedRecord } from "./observed.ts";
-import { messageOf } from "./system_under_test.ts";
-import type { OpensSubject } from "./system_under_test.ts";
+import { messageOf, type OpensSubject } from "./system_under_test.ts";
 
 export interface SequencedBatch {
   readonly producer: SequencedProducer;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { jsonDepthExceeds } from "../../src/http/json_depth.ts";
+import { jsonDepthExceeds } from "../../src/http/request_body.ts";
 
 const exceeds = (text: string, depthMax: number): boolean => jsonDepthExceeds(new TextEncoder().encode(text), depthMax);
 

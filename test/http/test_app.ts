@@ -1,12 +1,13 @@
 /** An HTTP app over the fake broker, called without sockets; time passes only when a test says so. */
 import assert from "node:assert/strict";
 import { SentinelError } from "../../src/base/errors.ts";
-import type { ProduceOutcome, RoutedRecord } from "../../src/broker/broker_api.ts";
 import type {
   CreateTopicOptions,
   FetchRequest,
   PendingFetch,
   ProduceOptions,
+  ProduceOutcome,
+  RoutedRecord,
   TopicDescription,
   WholeTopic,
 } from "../../src/partitions/types.ts";

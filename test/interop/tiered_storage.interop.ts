@@ -7,7 +7,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 import { BucketDocument, emptyManifest, MANIFEST } from "../../src/tiered_storage/manifests.ts";
-import { inParallel } from "../../src/base/in_parallel.ts";
+import { inParallel } from "../../src/base/async.ts";
 import { ROOT } from "../../tools/paths.mjs";
 import { currentPlatform } from "../adapters/current.ts";
 import { checkBucket } from "../conformance/object_store.ts";

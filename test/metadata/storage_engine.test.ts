@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { PlatformError, SentinelError } from "../../src/base/errors.ts";
-import type { ErrorCode } from "../../src/base/errors.ts";
+import { type ErrorCode, PlatformError, SentinelError } from "../../src/base/errors.ts";
 import { formatUuid } from "../../src/base/ids.ts";
 import type { Broker } from "../../src/broker/broker.ts";
 import { NodeTree } from "../../src/cluster/shared_lsm_store.ts";

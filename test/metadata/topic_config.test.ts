@@ -3,11 +3,14 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
 import { LIMITS } from "../../src/base/limits.ts";
-import { changedConfig } from "../../src/metadata/config_change.ts";
-import type { ConfigChange } from "../../src/metadata/config_change.ts";
-import { describedSettings, normalizeTopicConfig, topicSettingFault } from "../../src/metadata/topic_config.ts";
-import { TOPIC_SETTINGS } from "../../src/metadata/topic_config_definitions.ts";
-import type { SettingRow } from "../../src/metadata/topic_config_definitions.ts";
+import {
+  changedConfig,
+  type ConfigChange,
+  describedSettings,
+  normalizeTopicConfig,
+  topicSettingFault,
+} from "../../src/metadata/topic_config.ts";
+import { type SettingRow, TOPIC_SETTINGS } from "../../src/metadata/topic_config_definitions.ts";
 
 const DEFAULTS = { durability: "fsync", engine: "log", segmentBytesMin: LIMITS.segmentBytesMin } as const;
 const fault = (name: string, value: string) => topicSettingFault(name, value, DEFAULTS);

@@ -5,7 +5,7 @@ const SWAP = "src/storage/segments/swap_compacted.ts";
 
 export const COMPACTION_MUTANTS: readonly Mutant[] = [
   mutant("a compacted segment not synced before it takes its place", "compact", [
-    "src/storage/segments/compacted_segment_writer.ts",
+    "src/storage/segments/segment_compaction.ts",
     `    await this.#file!.sync();\n`,
     ``,
   ]),

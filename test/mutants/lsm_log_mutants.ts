@@ -2,7 +2,7 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
 const STORAGE = "src/storage/lsm_log/lsm_log_storage.ts";
-const REWRITER = "src/storage/lsm_log/tree_group_rewriter.ts";
+const REWRITER = "src/storage/lsm_log/compaction.ts";
 
 export const TREE_LOG_MUTANTS: readonly Mutant[] = [
   mutant("log in a tree: ack before fsync", "tree_log_cuts", [

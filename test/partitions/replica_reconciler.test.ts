@@ -1,7 +1,7 @@
 /** Fears: one topic's files hold up everything else; a start removes what it should keep, or keeps what was deleted. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { DISK_WORKERS } from "../../src/base/in_parallel.ts";
+import { DISK_WORKERS } from "../../src/base/async.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 import { bySize } from "../test_size.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
 import kafkajs from "kafkajs";
 import { OFFSETS_TOPIC } from "../../src/metadata/internal_topics.ts";
-import { partitionOfKey } from "../../src/coordinator/runtime/partition_of_key.ts";
+import { partitionOfKey } from "../../src/coordinator/runtime/coordinator_runtime.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { ClusterProcesses, type NodeProcess } from "./cluster_processes.ts";
 import { ownKind } from "./sentinel_command.ts";

@@ -14,7 +14,7 @@ import { saslAuthenticateApi } from "../../src/protocols/kafka/wire/messages/sas
 import { saslHandshakeApi } from "../../src/protocols/kafka/wire/messages/sasl_handshake.ts";
 import { MESSAGE_TYPES, type MessageName } from "../../src/protocols/native/wire/message_types.ts";
 import { adminPasswords, makeSecret } from "../../src/sasl/secret_file.ts";
-import { inParallel } from "../../src/base/in_parallel.ts";
+import { inParallel } from "../../src/base/async.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { requestFrame } from "../protocols/kafka/request_frame.ts";

@@ -6,12 +6,11 @@ import { NO_ACCESS } from "../broker/stub_security.ts";
 import { NO_GROUPS } from "../broker/stub_groups.ts";
 import type { GroupsApi } from "../../src/coordinator/group/groups_api.ts";
 import type { PlacementApi } from "../../src/metadata/cluster_status.ts";
-import type { BrokerApi, KeyedOutcome, ProduceOutcome, RoutedRecord } from "../../src/broker/broker_api.ts";
+import type { BrokerApi } from "../../src/broker/broker_api.ts";
 import type { KeyIndexProgress, KeyLookup, KeyLookupRequest, KeysApi } from "../../src/partitions/key_index/types.ts";
 import { describeTopicConfig } from "../../src/metadata/describe_config.ts";
-import { wholeTopic } from "../../src/partitions/whole_topic.ts";
-import { LatencyHistogram, StepTimes } from "../../src/partitions/counters.ts";
-import { noCounts } from "../../src/partitions/counters.ts";
+import { wholeTopic } from "../../src/partitions/describe_topic.ts";
+import { LatencyHistogram, noCounts, StepTimes } from "../../src/partitions/counters.ts";
 import type {
   BrokerCounters,
   ClusterDescription,
@@ -20,6 +19,7 @@ import type {
   FetchedPartition,
   FetchPartition,
   FetchRequest,
+  KeyedOutcome,
   ListedOffset,
   LogDirectoryDescription,
   OffsetAndTimestamp,
@@ -28,7 +28,9 @@ import type {
   PendingFetch,
   ProduceAck,
   ProduceOptions,
+  ProduceOutcome,
   ProducerDescription,
+  RoutedRecord,
   TopicChange,
   TopicDescription,
   TopicPlan,

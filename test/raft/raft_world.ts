@@ -1,8 +1,7 @@
 import { isSameReplica, type NodeId, type ReplicaId } from "../../src/base/ids.ts";
-import type { RaftMessage } from "../../src/raft/messages.ts";
+import type { RaftMessage, StoredLoss, StoredVote } from "../../src/raft/messages.ts";
 import { RaftGroup } from "../../src/raft/raft_group.ts";
 import type { VoterSet } from "../../src/raft/raft_log.ts";
-import type { StoredLoss, StoredVote } from "../../src/raft/raft_output.ts";
 import { batchOf, MemoryLog } from "./memory_log.ts";
 
 export interface Envelope {

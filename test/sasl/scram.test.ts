@@ -1,9 +1,16 @@
 import { equal, notEqual, ok } from "node:assert/strict";
 import { createHmac } from "node:crypto";
 import { test } from "node:test";
-import { saltPassword, ScramClient, type ScramCredential, scramKeys, ScramServer } from "../../src/sasl/scram.ts";
+import {
+  saltPassword,
+  SCRAM_MECHANISMS,
+  ScramClient,
+  type ScramCredential,
+  scramKeys,
+  type ScramMechanism,
+  ScramServer,
+} from "../../src/sasl/scram.ts";
 import { currentPlatform } from "../adapters/current.ts";
-import { SCRAM_MECHANISMS, type ScramMechanism } from "../../src/sasl/scram.ts";
 
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 const textOf = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);

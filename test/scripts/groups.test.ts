@@ -1,5 +1,4 @@
-import { ERRORS } from "../../src/base/errors.ts";
-import type { ErrorCode } from "../../src/base/errors.ts";
+import { type ErrorCode, ERRORS } from "../../src/base/errors.ts";
 import type { GroupAnswer, TopicPartition } from "../../src/coordinator/group/types.ts";
 import {
   formatAnswer,

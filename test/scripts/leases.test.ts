@@ -1,5 +1,4 @@
-import { ERRORS } from "../../src/base/errors.ts";
-import type { ErrorCode } from "../../src/base/errors.ts";
+import { type ErrorCode, ERRORS } from "../../src/base/errors.ts";
 import type { LeaseChange, LeaseMode } from "../../src/coordinator/group/lease/types.ts";
 import { formatRecord } from "../coordinator/group/group_harness.ts";
 import { LeaseDriver, PLACE, type ToldLease } from "../coordinator/group/lease/lease_harness.ts";

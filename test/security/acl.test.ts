@@ -1,7 +1,7 @@
 import { equal } from "node:assert/strict";
 import { test } from "node:test";
 import type { AclRule, Operation } from "../../src/base/acl_rule.ts";
-import { isAllowed } from "../../src/security/acl.ts";
+import { isAllowed } from "../../src/security/authorizer.ts";
 import { SeededRandom } from "../seeded_random.ts";
 
 const rule = (permission: AclRule["permission"], operation: AclRule["operation"], name: string): AclRule => {

@@ -11,7 +11,7 @@ import { type CborInput, encodeCbor } from "../../src/cbor/encode_cbor.ts";
 import { createHttpApp } from "../../src/http/app.ts";
 import { messageBytes } from "../../src/protocols/grpc/protobuf/write_message.ts";
 import { CONSUME_REQUEST, METADATA_REQUEST, PRODUCE_REQUEST } from "../../src/protocols/grpc/sentinel_proto.ts";
-import { HandlerRegistry } from "../../src/protocols/kafka/handler_registry.ts";
+import { HandlerRegistry } from "../../src/protocols/kafka/handler.ts";
 import { KAFKA_HANDLERS } from "../../src/protocols/kafka/handlers.ts";
 import { KafkaSession } from "../../src/protocols/kafka/kafka_session.ts";
 import type { KafkaApi } from "../../src/protocols/kafka/wire/api.ts";

@@ -2,10 +2,8 @@
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import type { NativeClient } from "../../src/client/native/native_client.ts";
 import type { Durability } from "../../src/cluster/commit_policy.ts";
-import type { ClientActor } from "./client_actor.ts";
-import { isRefusal } from "./client_actor.ts";
-import { TopicModel } from "./model.ts";
-import type { TopicSlot } from "./model.ts";
+import { type ClientActor, isRefusal } from "./client_actor.ts";
+import { TopicModel, type TopicSlot } from "./model.ts";
 
 /** Tombstones outlive a run, clock jumps and all: what a reader must find is then easy to say. */
 const COMPACTION = {

@@ -1,8 +1,7 @@
 /** What native frames have no message for, asked of the broker itself: If-Match and DeleteRecords. */
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { SentinelError } from "../../src/base/errors.ts";
-import type { ClientActor } from "./client_actor.ts";
-import { isRefusal } from "./client_actor.ts";
+import { type ClientActor, isRefusal } from "./client_actor.ts";
 import type { PartitionModel } from "./model.ts";
 import { noteProduced, noteRefusal } from "./outcomes.ts";
 

@@ -1,16 +1,14 @@
 /** The broker's process: it starts, dies, loses its power and starts again, over what its disk holds. */
 import { TREE_DIRECTORY } from "../../src/cluster/shared_lsm_store.ts";
 import { ScheduledPace } from "../../adapters/simulation/disk_latency.ts";
-import { afterPowerLoss, pendingSequences } from "../../adapters/simulation/power_loss.ts";
-import type { PowerLoss } from "../../adapters/simulation/power_loss.ts";
-import { startProcess } from "../../adapters/simulation/platform.ts";
-import type { SimulatedProcess } from "../../adapters/simulation/platform.ts";
+import { afterPowerLoss, pendingSequences, type PowerLoss } from "../../adapters/simulation/power_loss.ts";
+import { type SimulatedProcess, startProcess } from "../../adapters/simulation/platform.ts";
 import type { SentinelError } from "../../src/base/errors.ts";
 import { settingsWith } from "../../src/base/settings.ts";
 import { Broker } from "../../src/broker/broker.ts";
 import { OFFSETS_TOPIC } from "../../src/metadata/internal_topics.ts";
 import type { OpenReport } from "../../src/partitions/topic_registry.ts";
-import { HandlerRegistry } from "../../src/protocols/kafka/handler_registry.ts";
+import { HandlerRegistry } from "../../src/protocols/kafka/handler.ts";
 import { KAFKA_HANDLERS } from "../../src/protocols/kafka/handlers.ts";
 import { KafkaSession } from "../../src/protocols/kafka/kafka_session.ts";
 import { NativeSession } from "../../src/protocols/native/native_session.ts";

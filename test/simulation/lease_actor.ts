@@ -1,8 +1,7 @@
 /** A function that takes records by lease: it works, acknowledges, gives back, comes too late, or is never heard of again. */
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { SentinelError } from "../../src/base/errors.ts";
-import { parseLeaseToken } from "../../src/coordinator/group/lease/types.ts";
-import type { LeaseChange, LeaseMode } from "../../src/coordinator/group/lease/types.ts";
+import { type LeaseChange, type LeaseMode, parseLeaseToken } from "../../src/coordinator/group/lease/types.ts";
 import type { TakenLease } from "../../src/coordinator/group/lease/leases_api.ts";
 import type { Broker } from "../../src/broker/broker.ts";
 import { GONE, unlessGone } from "./broker_actions.ts";

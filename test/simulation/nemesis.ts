@@ -5,8 +5,7 @@ import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { BROKER_ADDRESS } from "./broker_node.ts";
 import { damageIndex, damageLog, rememberSector, restoreSector } from "./corruption.ts";
 import { recoverTwice } from "./double_recovery.ts";
-import { FAULT_NAMES } from "./swarm.ts";
-import type { FaultName } from "./swarm.ts";
+import { FAULT_NAMES, type FaultName } from "./swarm.ts";
 import type { World } from "./world.ts";
 
 export class Nemesis {

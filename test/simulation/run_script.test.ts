@@ -10,8 +10,7 @@ import { LogScrubber } from "../../src/storage/segments/log_scrubber.ts";
 import type { Damage } from "../../src/storage/scrub.ts";
 import { deepTest } from "../test_size.ts";
 import { runScript, StrayFailures } from "./run_script.ts";
-import { parseScript, scriptOf } from "./script.ts";
-import type { Script } from "./script.ts";
+import { parseScript, type Script, scriptOf } from "./script.ts";
 import { shrink } from "./shrink.ts";
 
 const run = (script: Script) => runScript(script, immediateMacrotask, new StrayFailures());

@@ -6,8 +6,7 @@
  * crash image at that very point.
  */
 import { Buffer } from "node:buffer";
-import { PlatformError } from "../../src/base/errors.ts";
-import type { PlatformErrorCode } from "../../src/base/errors.ts";
+import { PlatformError, type PlatformErrorCode } from "../../src/base/errors.ts";
 import type { Disk, DiskFile, DiskLock, DiskSpace, FileStatus, OpenMode } from "../../src/platform/disk.ts";
 import type { SeededRandom } from "../seeded_random.ts";
 

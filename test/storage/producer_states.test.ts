@@ -2,8 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
-import { ProducerBudget } from "../../src/storage/producer_budget.ts";
-import { ProducerStates, SEQUENCE_MAX } from "../../src/storage/producer_states.ts";
+import { ProducerBudget, ProducerStates, SEQUENCE_MAX } from "../../src/storage/producer_states.ts";
 import { sequencedBatch } from "./log_fixture.ts";
 
 /** A log's end and its producers. */

@@ -7,7 +7,7 @@ import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 import { AwsClient } from "aws4fetch";
 import { S3Bucket } from "../../adapters/node/s3_object_store.ts";
-import { sourceOf } from "../../src/tiered_storage/upload_segment.ts";
+import { sourceOf } from "../../src/tiered_storage/remote_segments.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { freeClusterPorts } from "../cluster/free_ports.ts";
 import { HANG_MS_MAX } from "../test_timeout.ts";

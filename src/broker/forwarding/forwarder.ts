@@ -3,6 +3,7 @@
  * refused, never forwarded.
  */
 import { formatAddress } from "../../base/address.ts";
+import type { Pending } from "../../base/async.ts";
 import { asSentinelError, type ErrorCode, SentinelError } from "../../base/errors.ts";
 import type { NodeId, Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -18,12 +19,6 @@ export type Arguments<Method extends MethodName> = Parameters<NodeService[Method
 type Returned<Method extends MethodName> = Awaited<ReturnType<NodeService[Method]>>;
 export type Answer<Method extends MethodName> = Returned<Method> extends Pending<infer Result> ? Result
   : Returned<Method>;
-
-/** Something whose caller may end the wait for it: then it resolves with what is there. */
-export interface Pending<Result> {
-  readonly result: Promise<Result>;
-  cancel(): void;
-}
 
 /** The node that can serve a call now. */
 export interface Owner {

@@ -2,9 +2,7 @@
  * What nodes ask of each other, as bytes: a method's name with its arguments, and what came of it. One form serves all
  * methods. It is CBOR, in which a map with the member `$` stands for what CBOR has no form for.
  */
-import { asSentinelError, SentinelError } from "../../base/errors.ts";
-import type { ErrorCode, FieldFault } from "../../base/errors.ts";
-import { ERRORS } from "../../base/errors.ts";
+import { asSentinelError, type ErrorCode, ERRORS, type FieldFault, SentinelError } from "../../base/errors.ts";
 import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { type CborValue, decodeCbor, isCborFault } from "../../cbor/decode_cbor.ts";

@@ -1,3 +1,4 @@
+import type { Pending } from "../../base/async.ts";
 import { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -5,7 +6,7 @@ import { CallFailed } from "../../cluster/peers.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { isWithheld } from "../../partitions/fetch/fetch_service.ts";
 import type { FetchedPartition, FetchPartition, FetchRequest } from "../../partitions/types.ts";
-import { isElsewhere, type NodeCalls, type Pending } from "./forwarder.ts";
+import { isElsewhere, type NodeCalls } from "./forwarder.ts";
 
 export interface RoutedFetchOptions {
   readonly calls: NodeCalls;

@@ -1,6 +1,5 @@
 /** Records by lease (docs/leases.md): a group's workers share a topic, and the broker keeps what each of them has. */
-import type { ClientError } from "./client_error.ts";
-import { errorOfProblem } from "./client_error.ts";
+import { type ClientError, errorOfProblem } from "./client_error.ts";
 import type { CallOptions, Lease, LeaseOptions, NackOptions, StoredRecord } from "./client_interface.ts";
 import { decoded, parseJson, type Requests, WAIT_SECONDS } from "./transport.ts";
 

@@ -1,8 +1,13 @@
 /** Groups over native frames, for applications and the command line. */
 import type { z } from "zod";
-import type { Offset, PartitionId } from "../../base/ids.ts";
-import type { MessageName } from "../../protocols/native/wire/message_types.ts";
-import type { Payload } from "../../protocols/native/wire/payload.ts";
+import type { NodeId, Offset, PartitionId } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
+import {
+  type BalanceReply,
+  balanceReply,
+  type ClusterStatusReply,
+  clusterStatusReply,
+} from "../../protocols/native/wire/cluster_messages.ts";
 import {
   type CommitOffsetsReply,
   commitOffsetsReply,
@@ -17,6 +22,8 @@ import {
   retryDeadLettersReply,
   syncGroupReply,
 } from "../../protocols/native/wire/group_messages.ts";
+import type { MessageName } from "../../protocols/native/wire/message_types.ts";
+import type { Payload } from "../../protocols/native/wire/payload.ts";
 import { emptyReply } from "../../protocols/native/wire/replies.ts";
 
 /** Sends one request; `waitMs`: how long the broker may hold the answer back, on top of the usual time. */
@@ -130,3 +137,27 @@ export class NativeGroups {
 
 /** A rebalance may wait for the slowest member that there is: Kafka's default of max.poll.interval.ms. */
 const JOIN_WAIT_MS_MAX = 300_000;
+
+/** A cluster's nodes and where its replicas are, over native frames. */
+
+export class NativePlacement {
+  readonly #ask: Ask;
+
+  constructor(ask: Ask) {
+    this.#ask = ask;
+  }
+
+  status(): Promise<ClusterStatusReply> {
+    return this.#ask("clusterStatus", {}, clusterStatusReply);
+  }
+
+  /** The node leaves when this resolves, and is gone when the status names it no more. `invalid_parameter` if it cannot. */
+  async removeNode(node: NodeId): Promise<void> {
+    await this.#ask("removeNode", { node }, emptyReply, LIMITS.passedOnMsMax);
+  }
+
+  /** The moves that spread the partitions evenly. They have begun, unless it is a dry run. */
+  async balance(dryRun: boolean): Promise<BalanceReply["moves"]> {
+    return (await this.#ask("balance", { dryRun }, balanceReply, LIMITS.passedOnMsMax)).moves;
+  }
+}

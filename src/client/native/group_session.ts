@@ -1,6 +1,5 @@
 /** One member of a group over native frames: joins, assigns when it leads, says that it lives, commits, leaves. */
-import { PlatformError, SentinelError } from "../../base/errors.ts";
-import type { ErrorCode } from "../../base/errors.ts";
+import { type ErrorCode, PlatformError, SentinelError } from "../../base/errors.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { NativeClient } from "./native_client.ts";
 import type { CommittedPosition, PartitionName } from "./group_client.ts";

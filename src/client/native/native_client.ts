@@ -1,4 +1,5 @@
 /** What applications and the CLI use to speak native frames with a broker. */
+import type { z } from "zod";
 import { SentinelError } from "../../base/errors.ts";
 import type { Offset, PartitionId, ProducerId, TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -26,15 +27,12 @@ import {
   produceReply,
 } from "../../protocols/native/wire/replies.ts";
 import { buildRecordBatch } from "../../records/build_batch.ts";
-import type { RecordInput, StoredRecord } from "../../records/record.ts";
+import type { RecordHeader, RecordInput, StoredRecord } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
-import type { z } from "zod";
-import { type Credentials, NativeAccess } from "./security_admin.ts";
-import { NativePlacement } from "./native_placement.ts";
-import { type Ask, NativeGroups } from "./group_client.ts";
+import { type Ask, NativeGroups, NativePlacement } from "./group_client.ts";
 import { type ConnectionHooks, LastingPipe, type OpenedPipe } from "./reconnecting_transport.ts";
+import { type Credentials, NativeAccess } from "./security_admin.ts";
 import { type Pipe, RequestPipe } from "./transport.ts";
-import { storedRecordFromCbor } from "./stored_record.ts";
 
 export interface NativeClientOptions {
   /** Encrypts the connection. The broker must prove that it is the host of its address. */
@@ -286,4 +284,42 @@ export class NativeClient {
     // A full fetch has more items than a request may; an item takes a byte at least, so the frame bounds them.
     return readPayload(payload, schema, payload.length);
   }
+}
+
+/**
+ * A record of a fetch reply. The broker is not trusted blindly: a map of another form fails with `invalid_request`
+ * instead of reaching the application.
+ */
+export function storedRecordFromCbor(value: unknown): StoredRecord {
+  const { offset, timestamp, key, value: content, headers } = Object(value) as Record<string, unknown>;
+  if (
+    isInteger(offset) && isInteger(timestamp) && isBytesOrNothing(key) && isBytesOrNothing(content) &&
+    Array.isArray(headers)
+  ) {
+    return {
+      offset,
+      timestamp,
+      key: key ?? null,
+      value: content ?? null,
+      headers: headers.length === 0 ? NO_HEADERS : headers.map(headerFromCbor),
+    };
+  }
+  throw new SentinelError("invalid_request", "The broker sent a record that is not one");
+}
+
+const NO_HEADERS: readonly RecordHeader[] = [];
+
+function headerFromCbor(pair: unknown): RecordHeader {
+  if (Array.isArray(pair) && pair.length === 2 && typeof pair[0] === "string" && isBytesOrNothing(pair[1])) {
+    return { key: pair[0], value: pair[1] ?? null };
+  }
+  throw new SentinelError("invalid_request", "The broker sent a record header that is not one");
+}
+
+function isInteger(value: unknown): value is number {
+  return Number.isSafeInteger(value);
+}
+
+function isBytesOrNothing(value: unknown): value is Uint8Array | null | undefined {
+  return value === undefined || value === null || value instanceof Uint8Array;
 }

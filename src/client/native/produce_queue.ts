@@ -1,5 +1,4 @@
-import { PlatformError, SentinelError } from "../../base/errors.ts";
-import type { ErrorCode } from "../../base/errors.ts";
+import { type ErrorCode, PlatformError, SentinelError } from "../../base/errors.ts";
 import type { Offset, PartitionId, ProducerId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Clock } from "../../platform/clock.ts";

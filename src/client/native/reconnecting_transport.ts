@@ -1,5 +1,4 @@
-import { PlatformError, SentinelError } from "../../base/errors.ts";
-import type { ErrorCode } from "../../base/errors.ts";
+import { type ErrorCode, PlatformError, SentinelError } from "../../base/errors.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { MESSAGE_TYPES } from "../../protocols/native/wire/message_types.ts";
 import type { Pipe } from "./transport.ts";

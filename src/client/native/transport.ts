@@ -1,5 +1,4 @@
-import { ERRORS, PlatformError, SentinelError } from "../../base/errors.ts";
-import type { ErrorCode } from "../../base/errors.ts";
+import { type ErrorCode, ERRORS, PlatformError, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Connection } from "../../platform/network.ts";

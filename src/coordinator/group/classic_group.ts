@@ -5,8 +5,7 @@
  */
 import type { ErrorCode } from "../../base/errors.ts";
 import { partitionName } from "../../base/ids.ts";
-import { GroupLeases } from "./lease/group_leases.ts";
-import type { LeasesReset } from "./lease/group_leases.ts";
+import { GroupLeases, type LeasesReset } from "./lease/group_leases.ts";
 import type { LeaseTotals } from "./lease/leased_partition.ts";
 import {
   CONSUMER_PROTOCOL_TYPE,
@@ -15,34 +14,34 @@ import {
   writeAssignment,
   writeSubscription,
 } from "./consumer_protocol.ts";
-import { done, joinFailure } from "./types.ts";
-import { metadataOf, NO_BYTES, storedMember } from "./group_member.ts";
-import { GroupOffsets } from "./group_offsets.ts";
-import type { OffsetTotals } from "./group_offsets.ts";
-import { GroupOutbox } from "./group_outbox.ts";
+import {
+  type CommitRequest,
+  done,
+  type GroupDescription,
+  type GroupEffect,
+  type GroupListing,
+  GroupOutbox,
+  type GroupRecord,
+  type GroupSettings,
+  type GroupState,
+  joinFailure,
+  type JoinRequest,
+  type LeaveOutcome,
+  type LeavingMember,
+  type MemberClaim,
+  type MemberDescription,
+  type Moment,
+  type OffsetToCommit,
+  type SyncRequest,
+  type Ticket,
+  type TopicPartition,
+  type WriteId,
+} from "./types.ts";
+import { metadataOf, NO_BYTES, storedMember } from "./group_members.ts";
+import { GroupOffsets, type OffsetTotals } from "./group_offsets.ts";
 import { InvalidRecords } from "./invalid_records.ts";
 import { GroupMembership } from "./membership.ts";
 import { GroupRebalance } from "./rebalance.ts";
-import type {
-  CommitRequest,
-  GroupDescription,
-  GroupEffect,
-  GroupListing,
-  GroupRecord,
-  GroupSettings,
-  GroupState,
-  JoinRequest,
-  LeaveOutcome,
-  LeavingMember,
-  MemberClaim,
-  MemberDescription,
-  Moment,
-  OffsetToCommit,
-  SyncRequest,
-  Ticket,
-  TopicPartition,
-  WriteId,
-} from "./types.ts";
 
 /** What all groups of a machine have together. */
 export type GroupTotals = OffsetTotals & LeaseTotals;

@@ -15,8 +15,7 @@ import type { InternalLog } from "../runtime/internal_log.ts";
 import { Coordinators, type CoordinatorsOptions } from "../runtime/coordinator_runtime.ts";
 import { OFFSETS_TOPIC, OFFSETS_TOPIC_CONFIG } from "../../metadata/internal_topics.ts";
 import type { Group, GroupTotals } from "./classic_group.ts";
-import { GroupMachine } from "./group_state_machine.ts";
-import type { GroupMachineOptions } from "./group_state_machine.ts";
+import { GroupMachine, type GroupMachineOptions } from "./group_state_machine.ts";
 import { decodeGroupRecord, encodeGroupRecord } from "./group_records.ts";
 import type { GroupRecord } from "./types.ts";
 

@@ -1,6 +1,5 @@
 /** Groups as protocols see them (`GroupsApi`): the coordinator, joined with the topics that positions are of. */
-import { asSentinelError } from "../../base/errors.ts";
-import type { ErrorCode, SentinelError } from "../../base/errors.ts";
+import { asSentinelError, type ErrorCode, type SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Settings } from "../../base/settings.ts";
@@ -8,25 +7,26 @@ import { utf8Bytes } from "../../bytes/utf8.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
 import type { Random } from "../../platform/random.ts";
-import { Leasing } from "./lease/lease_service.ts";
-import type { LeasingOptions } from "./lease/lease_service.ts";
+import { Leasing, type LeasingOptions } from "./lease/lease_service.ts";
 import type { LeasesApi } from "./lease/leases_api.ts";
 import type { Topics } from "../../partitions/topic_registry.ts";
 import { CONSUMER_PROTOCOL_TYPE } from "./consumer_protocol.ts";
 import { GroupCoordinator } from "./group_coordinator.ts";
 import type { GroupMachine } from "./group_state_machine.ts";
 import type { GroupOffsets } from "./group_offsets.ts";
-import type {
-  CommittedOffset,
-  GroupDescription,
-  JoinAnswer,
-  LeaveOutcome,
-  LeavingMember,
-  MemberClaim,
-  OffsetToCommit,
-  SyncAnswer,
-  SyncRequest,
-  TopicPartition,
+import {
+  type CommittedOffset,
+  type GroupDescription,
+  type JoinAnswer,
+  joinFailure,
+  type LeaveOutcome,
+  type LeavingMember,
+  type MemberClaim,
+  type OffsetToCommit,
+  type SyncAnswer,
+  syncFailure,
+  type SyncRequest,
+  type TopicPartition,
 } from "./types.ts";
 import type {
   CommitOptions,
@@ -39,7 +39,6 @@ import type {
   JoinGroupRequest,
   PartitionOutcome,
 } from "./groups_api.ts";
-import { joinFailure, syncFailure } from "./types.ts";
 import { LagTimes } from "./lag.ts";
 
 export interface GroupsOptions extends Pick<LeasingOptions, "leaders" | "counters" | "access"> {

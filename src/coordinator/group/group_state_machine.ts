@@ -10,32 +10,32 @@
  *   with Kafka's consumers, and its leader assigns in the client.
  */
 import { assert } from "../../base/assert.ts";
-import { asSentinelError } from "../../base/errors.ts";
-import type { ErrorCode, SentinelError } from "../../base/errors.ts";
+import { asSentinelError, type ErrorCode, type SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { InternalLog } from "../runtime/internal_log.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Machine } from "../runtime/coordinator_shard.ts";
-import { Group, noGroups } from "./classic_group.ts";
-import type { Position } from "./classic_group.ts";
-import { done, joinFailure, syncFailure } from "./types.ts";
-import { makeMemberId } from "./member_id.ts";
-import type {
-  DoneAnswer,
-  GroupAnswer,
-  GroupRecord,
-  GroupSettings,
-  JoinAnswer,
-  JoinRequest,
-  LeaveOutcome,
-  LeavingMember,
-  MemberClaim,
-  Moment,
-  SyncAnswer,
-  SyncRequest,
-  Ticket,
+import { Group, noGroups, type Position } from "./classic_group.ts";
+import {
+  done,
+  type DoneAnswer,
+  type GroupAnswer,
+  type GroupRecord,
+  type GroupSettings,
+  type JoinAnswer,
+  joinFailure,
+  type JoinRequest,
+  type LeaveOutcome,
+  type LeavingMember,
+  type MemberClaim,
+  type Moment,
+  type SyncAnswer,
+  syncFailure,
+  type SyncRequest,
+  type Ticket,
 } from "./types.ts";
+import { makeMemberId } from "./group_members.ts";
 
 export interface GroupMachineOptions {
   readonly clock: Clock;

@@ -2,9 +2,10 @@
 import type { Offset, TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Replica } from "../../cluster/replica.ts";
-import type { Clock } from "../../platform/clock.ts";
 import { readVisible } from "../../partitions/fetch/read_visible.ts";
 import type { Topics } from "../../partitions/topic_registry.ts";
+import type { PartitionStateSource } from "../../partitions/types.ts";
+import type { Clock } from "../../platform/clock.ts";
 import type { GroupLag } from "./groups_api.ts";
 
 /** Offsets of one partition whose time is remembered: about one for each group that reads it. */
@@ -62,4 +63,17 @@ export class LagTimes {
       return null;
     }
   }
+}
+
+/** A coordinator knows the positions, and the leaders where their partitions end: it may have no replica of them. */
+export async function lagsAtLeaders(
+  broker: PartitionStateSource,
+  lags: readonly GroupLag[],
+): Promise<GroupLag[]> {
+  const topics = [...new Set(lags.map(({ topic }) => topic))];
+  const states = new Map((await broker.partitionStates(topics)).map((each, at) => [topics[at], each]));
+  return lags.map((lag) => {
+    const end = states.get(lag.topic)?.[lag.partition]?.highWatermark ?? lag.end;
+    return { ...lag, end, lag: Math.max(0, end - lag.offset) };
+  });
 }

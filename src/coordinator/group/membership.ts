@@ -5,22 +5,22 @@
 import type { ErrorCode } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { utf8Bytes } from "../../bytes/utf8.ts";
-import { joinFailure, syncFailure } from "./types.ts";
-import { hasSameProtocols, NO_BYTES } from "./group_member.ts";
-import type { GroupMember } from "./group_member.ts";
-import type { GroupOutbox } from "./group_outbox.ts";
-import type { GroupRebalance } from "./rebalance.ts";
-import type {
-  GroupSettings,
-  GroupState,
-  JoinRequest,
-  LeaveOutcome,
-  LeavingMember,
-  MemberClaim,
-  Moment,
-  SyncRequest,
-  Ticket,
+import {
+  type GroupOutbox,
+  type GroupSettings,
+  type GroupState,
+  joinFailure,
+  type JoinRequest,
+  type LeaveOutcome,
+  type LeavingMember,
+  type MemberClaim,
+  type Moment,
+  syncFailure,
+  type SyncRequest,
+  type Ticket,
 } from "./types.ts";
+import { type GroupMember, hasSameProtocols, NO_BYTES } from "./group_members.ts";
+import type { GroupRebalance } from "./rebalance.ts";
 
 export class GroupMembership {
   readonly #settings: GroupSettings;

@@ -14,12 +14,26 @@
 import { assert } from "../../base/assert.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { ErrorCode } from "../../base/errors.ts";
-import { joinFailure, syncFailure } from "./types.ts";
-import { joinedMember, NO_BYTES, restoredMember, storedMember } from "./group_member.ts";
-import type { GroupMember, ParkedJoin } from "./group_member.ts";
-import type { GroupOutbox } from "./group_outbox.ts";
-import { GroupRoster } from "./group_members.ts";
-import type { GroupRecord, GroupSettings, GroupState, JoinAnswer, Moment, StoredGroup } from "./types.ts";
+import {
+  type GroupOutbox,
+  type GroupRecord,
+  type GroupSettings,
+  type GroupState,
+  type JoinAnswer,
+  joinFailure,
+  type Moment,
+  type StoredGroup,
+  syncFailure,
+} from "./types.ts";
+import {
+  type GroupMember,
+  GroupRoster,
+  joinedMember,
+  NO_BYTES,
+  type ParkedJoin,
+  restoredMember,
+  storedMember,
+} from "./group_members.ts";
 
 /** The first rebalance of an empty group, which waits for others to come (KIP-134). */
 interface InitialDelay {

@@ -1,8 +1,9 @@
+import { assert } from "../../base/assert.ts";
 import { type ErrorCode, ERRORS, SentinelError } from "../../base/errors.ts";
 import type { Epoch, Offset, PartitionId, TimestampMs } from "../../base/ids.ts";
 import type { Settings } from "../../base/settings.ts";
+import { NO_BYTES } from "./group_members.ts";
 import type { LeaseDescription, LeaseRecord } from "./lease/types.ts";
-import { NO_BYTES } from "./group_member.ts";
 
 /** Requests, answers and effects of the pure state machine of a classic consumer group. */
 
@@ -207,7 +208,7 @@ export interface GroupDescription {
 }
 
 /** Generation of an answer that has none. */
-export const NO_GENERATION = -1;
+const NO_GENERATION = -1;
 
 export function joinFailure(error: ErrorCode, memberId: string): JoinAnswer {
   return {
@@ -239,4 +240,43 @@ export function groupError(code: ErrorCode, groupId: string): SentinelError {
 /** Fails unless there is no error. */
 export function assertNoGroupError(code: ErrorCode | null, groupId: string): void {
   if (code !== null) throw groupError(code, groupId);
+}
+
+/** What becomes of an append: null when it is durable, or why it is not. */
+export type WriteOutcome = (failure: ErrorCode | null, now: Moment) => void;
+
+/** A group's pending effects, and its callbacks for finished appends. */
+export class GroupOutbox {
+  #effects: GroupEffect[] = [];
+  readonly #writes = new Map<WriteId, WriteOutcome>();
+  #nextWrite: WriteId = 1;
+
+  /** Appends that have not come back. */
+  get writesInFlight(): number {
+    return this.#writes.size;
+  }
+
+  reply(ticket: Ticket, answer: GroupAnswer): void {
+    this.#effects.push({ kind: "reply", ticket, answer });
+  }
+
+  append(records: readonly GroupRecord[], then: WriteOutcome): void {
+    const write = this.#nextWrite++;
+    this.#writes.set(write, then);
+    this.#effects.push({ kind: "append", write, records });
+  }
+
+  appended(write: WriteId, failure: ErrorCode | null, now: Moment): void {
+    const then = this.#writes.get(write);
+    assert(then !== undefined, () => `Write ${write} of a group has come back twice or was never asked for`);
+    this.#writes.delete(write);
+    then(failure, now);
+  }
+
+  /** Hands over what is to be done, once. */
+  take(): readonly GroupEffect[] {
+    const effects = this.#effects;
+    this.#effects = [];
+    return effects;
+  }
 }

@@ -2,12 +2,10 @@
 import { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { InternalFormat } from "../../cluster/internal_batch.ts";
-import type { KeyedOutcome, RoutedRecord } from "../../broker/broker_api.ts";
 import { Coordinators, type CoordinatorsOptions } from "../runtime/coordinator_runtime.ts";
 import { assertNotInternal, IDEMPOTENCY_TOPIC, IDEMPOTENCY_TOPIC_CONFIG } from "../../metadata/internal_topics.ts";
-import type { ProduceOptions } from "../../partitions/types.ts";
-import { decodeIdempotencyRecord, encodeIdempotencyRecord } from "./idempotency_records.ts";
-import type { IdempotencyRecord } from "./idempotency_records.ts";
+import type { KeyedOutcome, ProduceOptions, RoutedRecord } from "../../partitions/types.ts";
+import { decodeIdempotencyRecord, encodeIdempotencyRecord, type IdempotencyRecord } from "./idempotency_records.ts";
 import { KeyMachine, type KeyMachineOptions } from "./idempotency_state_machine.ts";
 import { assertIdempotencyKey, requestHash, scopedKey } from "./idempotent_request.ts";
 

@@ -24,20 +24,21 @@ import type { Replica } from "../../cluster/replica.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { RecordInput } from "../../records/record.ts";
 import { PRODUCER_EPOCH_MAX, type ProducerState, sequenceAfter } from "../../storage/producer_states.ts";
-import type { KeyedOutcome, ProduceOutcome, RoutedRecord } from "../../broker/broker_api.ts";
 import type { Machine } from "../runtime/coordinator_shard.ts";
 import { IDEMPOTENCY_TOPIC } from "../../metadata/internal_topics.ts";
 import { committedProducer, type Leaders } from "../runtime/partition_client.ts";
-import { buildRun, cutRun } from "../../partitions/produce/batching.ts";
-import type { Run } from "../../partitions/produce/batching.ts";
-import { assertExpectedOffset, isOffsetMismatch } from "../../partitions/produce/produce_service.ts";
-import type { Producing } from "../../partitions/produce/produce_service.ts";
-import { replicaOf } from "../../partitions/topic_registry.ts";
-import type { Topic, Topics } from "../../partitions/topic_registry.ts";
-import type { BrokerCounters, ProduceOptions } from "../../partitions/types.ts";
+import { buildRun, cutRun, type Run } from "../../partitions/produce/batching.ts";
+import { assertExpectedOffset, isOffsetMismatch, type Producing } from "../../partitions/produce/produce_service.ts";
+import { replicaOf, type Topic, type Topics } from "../../partitions/topic_registry.ts";
+import type {
+  BrokerCounters,
+  KeyedOutcome,
+  ProduceOptions,
+  ProduceOutcome,
+  RoutedRecord,
+} from "../../partitions/types.ts";
 import type { IdempotencyRecord, Intent, KeyedAnswer, Piece, RouteStep, SequencedRun } from "./idempotency_records.ts";
-import { IdempotencyTable } from "./idempotency_table.ts";
-import type { Interrupted } from "./idempotency_table.ts";
+import { IdempotencyTable, type Interrupted } from "./idempotency_table.ts";
 import { landedOf, outcomesOf, restOf, routeOf, scopedKey, topicIdOf } from "./idempotent_request.ts";
 
 export interface KeyMachineOptions {

@@ -5,9 +5,8 @@ import { LIMITS } from "../../base/limits.ts";
 import { encodeBase64 } from "../../bytes/base64.ts";
 import { ByteWriter } from "../../bytes/byte_writer.ts";
 import { type ProducerState, SEQUENCE_MAX } from "../../storage/producer_states.ts";
-import type { ProduceOutcome, RoutedRecord } from "../../broker/broker_api.ts";
 import type { Run } from "../../partitions/produce/batching.ts";
-import type { DurabilityReached } from "../../partitions/types.ts";
+import type { DurabilityReached, ProduceOutcome, RoutedRecord } from "../../partitions/types.ts";
 import type { Intent, Piece, RouteStep, SequencedRun } from "./idempotency_records.ts";
 import { sha256 } from "@noble/hashes/sha2.js";
 

@@ -8,8 +8,7 @@
 import { asSentinelError, type ErrorCode, SentinelError } from "../../base/errors.ts";
 import type { Epoch } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
-import { InternalLog } from "./internal_log.ts";
-import type { InternalLogOptions, ReplayTarget } from "./internal_log.ts";
+import { InternalLog, type InternalLogOptions, type ReplayTarget } from "./internal_log.ts";
 import type { Replica } from "../../cluster/replica.ts";
 
 /** State that is made of a partition's records. */

@@ -7,15 +7,20 @@ import { loadsOf, placeReplicas } from "../../cluster/replica_placement.ts";
 import type { Random } from "../../platform/random.ts";
 import { assertSafeInternalConfig, isInternalTopic } from "../../metadata/internal_topics.ts";
 import type { CreateTopicOptions, TopicChange, TopicPlan } from "../types.ts";
-import { changedConfig } from "../../metadata/config_change.ts";
+import {
+  changedConfig,
+  normalizeTopicConfig,
+  shownConfig,
+  storedSettings,
+  type TopicConfigDefaults,
+  topicSettings,
+  withKeptEngine,
+  withRemoteStorage,
+} from "../../metadata/topic_config.ts";
 import { assertReplicable, replicaCount, REPLICAS_DEFAULT } from "../../metadata/replication_factor.ts";
-import { withRemoteStorage } from "../../metadata/remote_storage.ts";
-import { shownConfig, storedSettings, withKeptEngine } from "../../metadata/storage_engine.ts";
-import { normalizeTopicConfig, topicSettings } from "../../metadata/topic_config.ts";
-import type { TopicConfigDefaults } from "../../metadata/topic_config.ts";
 import { assertTopicName, collisionName } from "../../metadata/topic_name.ts";
-import type { PartitionMove, TopicEntry, TopicTable } from "../../metadata/topic_table.ts";
-import { replicaOf, type Topic, type WantedMove } from "../topic_registry.ts";
+import type { PartitionMove, TopicEntry, TopicTable, WantedMove } from "../../metadata/topic_table.ts";
+import { replicaOf, type Topic } from "../topic_registry.ts";
 
 export interface TopicChangesOptions {
   readonly table: TopicTable;

@@ -6,15 +6,21 @@
 import { SentinelError } from "../../base/errors.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import type { MetadataLog, MetadataRecord } from "../../metadata/metadata_log.ts";
-import { Mutex } from "../../base/async.ts";
-import { Turns } from "../../base/turns.ts";
+import { Mutex, Turns } from "../../base/async.ts";
 import type { CreateTopicOptions, TopicChange } from "../types.ts";
 import type { LocalPartitions } from "../replica_reconciler.ts";
 import type { TopicChanges } from "./topic_change_validator.ts";
 import { collisionName } from "../../metadata/topic_name.ts";
-import { assignRecord, changeRecord, deleteRecord, topicRecord } from "../../metadata/topic_table.ts";
-import type { PartitionMove, TopicEntry } from "../../metadata/topic_table.ts";
-import { mustGet, type Topic, type WantedMove } from "../topic_registry.ts";
+import {
+  assignRecord,
+  changeRecord,
+  deleteRecord,
+  type PartitionMove,
+  type TopicEntry,
+  topicRecord,
+  type WantedMove,
+} from "../../metadata/topic_table.ts";
+import { mustGet, type Topic } from "../topic_registry.ts";
 
 export interface TopicControllerOptions {
   readonly metadata: MetadataLog;

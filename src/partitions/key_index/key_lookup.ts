@@ -12,7 +12,7 @@ import type { Compression } from "../../platform/compression.ts";
 import { openBatch } from "../../records/compressed_batch.ts";
 import type { StoredRecord } from "../../records/record.ts";
 import { isRecordsFault, readRecords } from "../../records/read_records.ts";
-import type { Semaphore } from "../../base/semaphore.ts";
+import type { Semaphore } from "../../base/async.ts";
 import type { IndexWait, PartitionIndex } from "./partition_index.ts";
 
 export interface KeyLookupOptions {

@@ -16,9 +16,8 @@ import { openBatch } from "../../records/compressed_batch.ts";
 import { RecordCursor } from "../../records/record_cursor.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { BrokerCounters } from "../types.ts";
-import type { Semaphore } from "../../base/semaphore.ts";
-import type { KeyIndexChanges, KeyIndexStore } from "./key_index_store.ts";
-import { appliedBatch, type KeyIndexState } from "./key_index_state.ts";
+import type { Semaphore } from "../../base/async.ts";
+import { appliedBatch, type KeyIndexChanges, type KeyIndexState, type KeyIndexStore } from "./key_index_store.ts";
 
 export interface PartitionIndexOptions {
   readonly replica: Replica;

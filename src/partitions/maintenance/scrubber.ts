@@ -4,8 +4,15 @@ import { LIMITS } from "../../base/limits.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { corruption } from "../../storage/corruption.ts";
-import { loadScrubCheckpoint, type ScrubCheckpoint, storeScrubCheckpoint } from "../../storage/scrub_checkpoint.ts";
-import type { Damage, Scrubbing, ScrubPace, ScrubUnit } from "../../storage/scrub.ts";
+import {
+  type Damage,
+  loadScrubCheckpoint,
+  type Scrubbing,
+  type ScrubCheckpoint,
+  type ScrubPace,
+  type ScrubUnit,
+  storeScrubCheckpoint,
+} from "../../storage/scrub.ts";
 import type { BrokerCounters } from "../types.ts";
 import type { MaintenanceTask } from "./maintenance.ts";
 

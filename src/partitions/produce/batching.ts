@@ -1,8 +1,6 @@
 /** Making batches of the records of one call that go to one partition. */
-import { SentinelError } from "../../base/errors.ts";
-import type { FieldFault } from "../../base/errors.ts";
-import { partitionName } from "../../base/ids.ts";
-import type { PartitionId, ProducerId, TimestampMs } from "../../base/ids.ts";
+import { type FieldFault, SentinelError } from "../../base/errors.ts";
+import { type PartitionId, partitionName, type ProducerId, type TimestampMs } from "../../base/ids.ts";
 import { Lease } from "../../bytes/ref_count.ts";
 import { type BuildBatchOptions, buildRecordBatch, cutIntoBatches } from "../../records/build_batch.ts";
 import type { RecordInput } from "../../records/record.ts";

@@ -1,7 +1,6 @@
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
-import { Mutex } from "../../base/async.ts";
-import { Semaphore } from "../../base/semaphore.ts";
+import { Mutex, Semaphore } from "../../base/async.ts";
 import type { Topic, Topics } from "../topic_registry.ts";
 
 /**

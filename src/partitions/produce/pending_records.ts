@@ -1,6 +1,6 @@
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
-import type { RoutedRecord } from "../../broker/broker_api.ts";
+import type { RoutedRecord } from "../types.ts";
 
 /** A call up to this size may use the last quarter of the limit. */
 const SMALL_CALL_OBJECTS_MAX = 1_000;

@@ -1,7 +1,6 @@
 /** Appending: what `BrokerApi.produceRecords` and `produceBatch` do between a topic and its replicas. */
 import { SentinelError } from "../../base/errors.ts";
-import { partitionName } from "../../base/ids.ts";
-import type { PartitionId } from "../../base/ids.ts";
+import { type PartitionId, partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { BufferPool } from "../../bytes/buffer_pool.ts";
 import { confirmedRefusal, type Replica, type ReplicaAppend } from "../../cluster/replica.ts";
@@ -9,24 +8,25 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
 import type { RecordInput } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
-import type { ProduceOutcome, RoutedRecord } from "../../broker/broker_api.ts";
 import { assertNotInternal } from "../../metadata/internal_topics.ts";
 import type { StepTimes } from "../counters.ts";
-import { Partitioner } from "./partitioner.ts";
-import type { PartitionerName } from "./partitioner.ts";
-import { buildRun, cutRun } from "./batching.ts";
+import { Partitioner, type PartitionerName } from "./partitioner.ts";
+import { buildRun, cutRun, type Run } from "./batching.ts";
 import { FirstBatches } from "./first_sequence_guard.ts";
-import type { Run } from "./batching.ts";
-import { ProduceLanes } from "./ordering.ts";
-import { ProducedCheck } from "./batch_validator.ts";
-import { convertedBatch, mustBeConverted, openProduced, openSmallProduced } from "./stored_form.ts";
-import { topicSettings } from "../../metadata/topic_config.ts";
-import type { TopicSettings } from "../../metadata/topic_config.ts";
+import { ProduceLanes, TopicTurns } from "./ordering.ts";
+import { convertedBatch, mustBeConverted, openProduced, openSmallProduced, ProducedCheck } from "./batch_validator.ts";
+import { type TopicSettings, topicSettings } from "../../metadata/topic_config.ts";
 import { assertTopicName } from "../../metadata/topic_name.ts";
-import { TopicTurns } from "./ordering.ts";
-import { replicaOf } from "../topic_registry.ts";
-import type { Topic, Topics } from "../topic_registry.ts";
-import type { BrokerCounters, DurabilityReached, ProduceAck, ProduceOptions, RecordsProducer } from "../types.ts";
+import { replicaOf, type Topic, type Topics } from "../topic_registry.ts";
+import type {
+  BrokerCounters,
+  DurabilityReached,
+  ProduceAck,
+  ProduceOptions,
+  ProduceOutcome,
+  RecordsProducer,
+  RoutedRecord,
+} from "../types.ts";
 
 export interface ProducerOptions {
   readonly partitioner: PartitionerName;

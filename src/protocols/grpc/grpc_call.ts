@@ -1,7 +1,7 @@
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { workWithin } from "../../security/quotas.ts";
-import type { Cancelable } from "../../base/until_end.ts";
+import type { Cancelable } from "../../base/async.ts";
 import type { ReadMemory } from "../../partitions/types.ts";
 import type { Cancel } from "../../platform/clock.ts";
 import type { HeaderField } from "./http2/hpack.ts";

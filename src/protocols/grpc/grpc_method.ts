@@ -3,7 +3,7 @@ import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { RequestGate } from "../../broker/authenticator.ts";
 import type { ReadMemory } from "../../partitions/types.ts";
-import type { Cancelable } from "../../base/until_end.ts";
+import type { Cancelable } from "../../base/async.ts";
 import type { RequestTimes } from "../../metrics/request_latencies.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";

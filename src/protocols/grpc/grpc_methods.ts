@@ -1,9 +1,7 @@
 import type { GrpcMethod } from "./grpc_method.ts";
-import { checkHealth, watchHealth } from "./health_service.ts";
-import { HEALTH_FILE } from "./health_proto.ts";
+import { checkHealth, HEALTH_FILE, watchHealth } from "./health_service.ts";
 import type { ProtoFile } from "./protobuf/proto_file.ts";
-import { REFLECTION_FILES } from "./reflection_proto.ts";
-import { reflectionOf } from "./reflection_service.ts";
+import { REFLECTION_FILES, reflectionOf } from "./reflection_service.ts";
 import { SENTINEL_FILE } from "./sentinel_proto.ts";
 import { consume } from "./consume.ts";
 import { fetchMetadata } from "./fetch_metadata.ts";

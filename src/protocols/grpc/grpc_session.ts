@@ -3,11 +3,10 @@ import { LIMITS } from "../../base/limits.ts";
 import type { ReadMemory } from "../../partitions/types.ts";
 import { type CallHost, GrpcCall } from "./grpc_call.ts";
 import { type GrpcServices, isOpenPath } from "./grpc_method.ts";
-import { OtherRequest } from "./other_request.ts";
 import { GRPC_METHODS } from "./grpc_methods.ts";
 import { statusFields, statusOf } from "./grpc_status.ts";
 import { Http2Connection } from "./http2/http2_connection.ts";
-import type { Http2Stream } from "./http2/http2_stream.ts";
+import { type Http2Stream, NOBODY, type StreamReceiver } from "./http2/http2_stream.ts";
 
 /** Granted even when the budget is used up, so that a reader goes on in small steps. */
 const GRANT_BYTES_MIN = 64 * 1024;
@@ -280,4 +279,33 @@ function refuse(stream: Http2Stream, error: SentinelError): true {
     ...statusFields(statusOf(error), error.message),
   ]);
   return true;
+}
+
+const ANSWER = "This port speaks gRPC, Kafka's protocol and native frames. The HTTP API has a port of its own.\n";
+
+/** A request over HTTP/2 that is no gRPC, from a browser or curl: told so when it is complete. */
+class OtherRequest implements StreamReceiver {
+  readonly #stream: Http2Stream;
+
+  constructor(stream: Http2Stream) {
+    this.#stream = stream;
+  }
+
+  onData(): void {
+    // Its window is never enlarged: a long one is answered before it has to stop.
+    if (this.#stream.receiveWindow < LIMITS.http2WindowBytes / 2) void this.#answer();
+  }
+
+  onEnd(): void {
+    void this.#answer();
+  }
+
+  onGone(): void {}
+
+  async #answer(): Promise<void> {
+    this.#stream.receiver = NOBODY;
+    this.#stream.respond([[":status", "415"], ["content-type", "text/plain"]]);
+    await this.#stream.send(new TextEncoder().encode(ANSWER));
+    this.#stream.end([]);
+  }
 }

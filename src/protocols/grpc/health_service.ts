@@ -1,8 +1,30 @@
 import { SentinelError } from "../../base/errors.ts";
-import type { CallContext } from "./grpc_method.ts";
-import { grpcMethod } from "./grpc_method.ts";
-import { HEALTH_FILE, SERVING_STATUS } from "./health_proto.ts";
+import { type CallContext, grpcMethod } from "./grpc_method.ts";
+import { message, one } from "./protobuf/message_type.ts";
+import type { ProtoFile } from "./protobuf/proto_file.ts";
 import { SENTINEL_FILE } from "./sentinel_proto.ts";
+
+/** gRPC's health check: `grpc/health/v1/health.proto`. */
+
+const SERVING_STATUS = {
+  name: "HealthCheckResponse.ServingStatus",
+  values: { UNKNOWN: 0, SERVING: 1, NOT_SERVING: 2, SERVICE_UNKNOWN: 3 },
+} as const;
+const HEALTH_REQUEST = message("HealthCheckRequest", { service: one(1, "string") });
+const HEALTH_RESPONSE = message("HealthCheckResponse", { status: one(1, SERVING_STATUS) });
+
+export const HEALTH_FILE = {
+  name: "grpc/health/v1/health.proto",
+  package: "grpc.health.v1",
+  types: [HEALTH_REQUEST, HEALTH_RESPONSE, SERVING_STATUS],
+  service: {
+    name: "Health",
+    methods: {
+      Check: { request: HEALTH_REQUEST, reply: HEALTH_RESPONSE },
+      Watch: { request: HEALTH_REQUEST, reply: HEALTH_RESPONSE, streamsReplies: true },
+    },
+  },
+} as const satisfies ProtoFile;
 
 const { SERVING, NOT_SERVING, SERVICE_UNKNOWN } = SERVING_STATUS.values;
 /** The empty name is the whole server. */

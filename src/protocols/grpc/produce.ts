@@ -1,7 +1,6 @@
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
-import type { RoutedRecord } from "../../broker/broker_api.ts";
-import type { Acks, ProduceAck } from "../../partitions/types.ts";
 import type { BrokerApi } from "../../broker/broker_api.ts";
+import type { Acks, ProduceAck, RoutedRecord } from "../../partitions/types.ts";
 import { grpcMethod } from "./grpc_method.ts";
 import type { MessageOf } from "./protobuf/message_type.ts";
 import { type PRODUCE_REQUEST, type RECORD, SENTINEL_FILE } from "./sentinel_proto.ts";

@@ -1,8 +1,67 @@
 import { type GrpcMethod, grpcMethod } from "./grpc_method.ts";
-import type { Message, MessageInput } from "./protobuf/message_type.ts";
-import { describeFile, type ProtoFile, symbolsOf } from "./protobuf/proto_file.ts";
-import { REFLECTION_REQUEST, REFLECTION_RESPONSE } from "./reflection_proto.ts";
 import { STATUS } from "./grpc_status.ts";
+import { many, maybe, type Message, message, type MessageInput, one } from "./protobuf/message_type.ts";
+import { describeFile, type ProtoFile, symbolsOf } from "./protobuf/proto_file.ts";
+
+/** gRPC's reflection: `grpc/reflection/v1/reflection.proto`, and the same under its older name, which many tools use. */
+
+const EXTENSION_REQUEST = message("ExtensionRequest", {
+  containing_type: one(1, "string"),
+  extension_number: one(2, "int32"),
+});
+/** Members of the `oneof` may be there and empty: Python asks for the list with an empty text. */
+export const REFLECTION_REQUEST = message("ServerReflectionRequest", {
+  host: one(1, "string"),
+  file_by_filename: maybe(3, "string", "message_request"),
+  file_containing_symbol: maybe(4, "string", "message_request"),
+  file_containing_extension: maybe(5, EXTENSION_REQUEST, "message_request"),
+  all_extension_numbers_of_type: maybe(6, "string", "message_request"),
+  list_services: maybe(7, "string", "message_request"),
+});
+const FILE_RESPONSE = message("FileDescriptorResponse", { file_descriptor_proto: many(1, "bytes") });
+const EXTENSIONS_RESPONSE = message("ExtensionNumberResponse", {
+  base_type_name: one(1, "string"),
+  extension_number: many(2, "int32"),
+});
+const SERVICE_RESPONSE = message("ServiceResponse", { name: one(1, "string") });
+const SERVICES_RESPONSE = message("ListServiceResponse", { service: many(1, SERVICE_RESPONSE) });
+const ERROR_RESPONSE = message("ErrorResponse", { error_code: one(1, "int32"), error_message: one(2, "string") });
+export const REFLECTION_RESPONSE = message("ServerReflectionResponse", {
+  valid_host: one(1, "string"),
+  original_request: maybe(2, REFLECTION_REQUEST),
+  file_descriptor_response: maybe(4, FILE_RESPONSE, "message_response"),
+  all_extension_numbers_response: maybe(5, EXTENSIONS_RESPONSE, "message_response"),
+  list_services_response: maybe(6, SERVICES_RESPONSE, "message_response"),
+  error_response: maybe(7, ERROR_RESPONSE, "message_response"),
+});
+
+const reflectionFile = (version: string): ProtoFile => ({
+  name: `grpc/reflection/${version}/reflection.proto`,
+  package: `grpc.reflection.${version}`,
+  types: [
+    REFLECTION_REQUEST,
+    EXTENSION_REQUEST,
+    REFLECTION_RESPONSE,
+    FILE_RESPONSE,
+    EXTENSIONS_RESPONSE,
+    SERVICES_RESPONSE,
+    SERVICE_RESPONSE,
+    ERROR_RESPONSE,
+  ],
+  service: {
+    name: "ServerReflection",
+    methods: {
+      ServerReflectionInfo: {
+        request: REFLECTION_REQUEST,
+        reply: REFLECTION_RESPONSE,
+        streamsRequests: true,
+        streamsReplies: true,
+      },
+    },
+  },
+});
+
+export const REFLECTION_FILES: readonly ProtoFile[] = [reflectionFile("v1"), reflectionFile("v1alpha")];
 
 type Answer = MessageInput<(typeof REFLECTION_RESPONSE)["fields"]>;
 

@@ -41,3 +41,11 @@ export function errorCodeOf(code: ErrorCode | null): number {
     ? KAFKA_ERRORS.NONE
     : KAFKA_OWN[code] ?? ERRORS[code].kafkaError ?? KAFKA_ERRORS.UNKNOWN_SERVER_ERROR;
 }
+
+/** The values that are there more than once. */
+export function repeated<Value>(values: Iterable<Value>): Set<Value> {
+  const seen = new Set<Value>();
+  const again = new Set<Value>();
+  for (const value of values) (seen.has(value) ? again : seen).add(value);
+  return again;
+}

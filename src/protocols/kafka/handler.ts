@@ -1,10 +1,12 @@
 /** What a handler of one API is, and what it works with. */
+import { assert } from "../../base/assert.ts";
+import type { Cancelable } from "../../base/async.ts";
 import type { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { QuotaKey } from "../../base/quota.ts";
-import type { Lease } from "../../bytes/ref_count.ts";
-import type { SignIn } from "../../broker/sasl_session.ts";
 import type { BrokerApi } from "../../broker/broker_api.ts";
+import type { SignIn } from "../../broker/sasl_session.ts";
+import type { Lease } from "../../bytes/ref_count.ts";
 import type { RequestTimes } from "../../metrics/request_latencies.ts";
 import type { ReadMemory } from "../../partitions/types.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -34,11 +36,6 @@ export interface KafkaServices {
   readonly requestTimes?: RequestTimes;
   /** Told which topic was deleted, and by whom, for the log. */
   readonly onTopicDeleted?: (topic: string, by: string) => void;
-}
-
-/** Something that waits, and answers with what there is when it is told to. */
-export interface Cancelable {
-  cancel(): void;
 }
 
 /** One request's surroundings. */
@@ -140,4 +137,25 @@ export function defineHandler<Q extends AnySchema, A extends AnySchema>(
     fail: (request, error, context) =>
       options.fail(request as MessageValue<Q>, error, context) as HandlerAnswer<object>,
   };
+}
+
+/** The handlers of a listener by API key, and what ApiVersions says of them: nothing is advertised without a handler. */
+export class HandlerRegistry {
+  /** Ascending by key. */
+  readonly advertised: readonly AdvertisedApi[];
+  readonly #byKey = new Map<number, KafkaHandler>();
+
+  constructor(handlers: readonly KafkaHandler[]) {
+    for (const handler of handlers) {
+      assert(!this.#byKey.has(handler.api.key), `${handler.api.name} has two handlers`);
+      this.#byKey.set(handler.api.key, handler);
+    }
+    this.advertised = [...handlers]
+      .sort((left, right) => left.api.key - right.api.key)
+      .map(({ api, advertised }) => ({ apiKey: api.key, minVersion: advertised.min, maxVersion: advertised.max }));
+  }
+
+  get(apiKey: number): KafkaHandler | undefined {
+    return this.#byKey.get(apiKey);
+  }
 }

@@ -1,3 +1,4 @@
+import type { Cancelable } from "../../base/async.ts";
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { QuotaKey } from "../../base/quota.ts";
@@ -7,21 +8,19 @@ import type { Lease } from "../../bytes/ref_count.ts";
 import { isSchemaFault } from "../../schema/message_schema.ts";
 import { answerThrown } from "./errors.ts";
 import {
-  type Cancelable,
   CloseConnection,
   type ConnectionState,
   type HandlerAnswer,
+  type HandlerRegistry,
   type KafkaHandler,
   type KafkaServices,
   type RequestContext,
 } from "./handler.ts";
-import type { HandlerRegistry } from "./handler_registry.ts";
 import { apiVersionsApi } from "./wire/messages/api_versions.ts";
 import { saslAuthenticateApi } from "./wire/messages/sasl_authenticate.ts";
 import { saslHandshakeApi } from "./wire/messages/sasl_handshake.ts";
-import { encodeResponse } from "./wire/encode_response.ts";
+import { encodeResponse, readRequest, readRequestKey, type RequestKey } from "./wire/codec.ts";
 import { KAFKA_ERRORS } from "./wire/error_codes.ts";
-import { readRequest, readRequestKey, type RequestKey } from "./wire/codec.ts";
 
 type Reply = readonly Uint8Array[] | null;
 

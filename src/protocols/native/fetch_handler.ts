@@ -1,9 +1,10 @@
 import { assert } from "../../base/assert.ts";
+import type { Cancelable } from "../../base/async.ts";
 import { SentinelError } from "../../base/errors.ts";
 import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
-import type { FetchedPartition } from "../../partitions/types.ts";
 import { encodeCbor } from "../../cbor/encode_cbor.ts";
+import type { FetchedPartition } from "../../partitions/types.ts";
 import type { Compression } from "../../platform/compression.ts";
 import { openBatch } from "../../records/compressed_batch.ts";
 import { isRecordsFault, readRecords } from "../../records/read_records.ts";
@@ -11,8 +12,8 @@ import type { StoredRecord } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { recordToCbor } from "../../records/record_encoding.ts";
 import type { HandlerContext } from "./handler_context.ts";
-import { readPayload } from "./wire/payload.ts";
-import { fetchRequest, type FetchRequestMessage } from "./wire/requests.ts";
+import { type Payload, readPayload } from "./wire/payload.ts";
+import { fetchRequest, type FetchRequestMessage, getByKeyRequest } from "./wire/requests.ts";
 
 /** What a record costs in a reply besides its own bytes: the keys of its map, the numbers, the lengths. */
 const RECORD_OVERHEAD_BYTES = 64;
@@ -122,4 +123,29 @@ function recordBytes(record: StoredRecord): number {
   let bytes = RECORD_OVERHEAD_BYTES + (record.key?.length ?? 0) + (record.value?.length ?? 0);
   for (const header of record.headers) bytes += HEADER_OVERHEAD_BYTES + header.key.length + (header.value?.length ?? 0);
   return bytes;
+}
+
+/** The newest committed record of a key. No such record is an answer, not an error. */
+export async function handleGetByKey(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
+  const { topic, key, partition, waitMs } = readPayload(payload, getByKeyRequest);
+  let wait: Cancelable | null = null;
+  try {
+    const found = await context.broker.keys.lookUp({
+      topic,
+      key,
+      ...(partition === undefined ? {} : { partition }),
+      waitMs,
+      onWait: (cancel) => {
+        wait = { cancel };
+        context.track(wait);
+      },
+    });
+    return {
+      partition: found.partition,
+      highWatermark: found.highWatermark,
+      record: found.record === null ? null : recordToCbor(found.record),
+    };
+  } finally {
+    if (wait !== null) context.untrack(wait);
+  }
 }

@@ -10,9 +10,8 @@ import {
   writeAssignment,
   writeSubscription,
 } from "../../coordinator/group/consumer_protocol.ts";
-import { joinFailure, syncFailure } from "../../coordinator/group/types.ts";
-import { assertNoGroupError, groupError } from "../../coordinator/group/types.ts";
-import { untilEnd } from "../../base/until_end.ts";
+import { assertNoGroupError, groupError, joinFailure, syncFailure } from "../../coordinator/group/types.ts";
+import { untilEnd } from "../../base/async.ts";
 import type { HandlerContext } from "./handler_context.ts";
 import {
   type CommitOffsetsReply,

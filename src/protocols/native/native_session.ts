@@ -1,11 +1,33 @@
-import { asSentinelError, SentinelError } from "../../base/errors.ts";
-import type { ErrorCode } from "../../base/errors.ts";
-import type { Lease } from "../../bytes/ref_count.ts";
 import { unreachable } from "../../base/assert.ts";
+import type { Cancelable } from "../../base/async.ts";
+import { asSentinelError, type ErrorCode, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { ClientView } from "../../broker/client_view.ts";
+import type { Lease } from "../../bytes/ref_count.ts";
 import { workWithin } from "../../security/quotas.ts";
-import type { Cancelable } from "../../base/until_end.ts";
+import {
+  handleBalance,
+  handleClusterStatus,
+  handleHello,
+  handleMetadata,
+  handleOffsets,
+  handleRemoveNode,
+} from "./cluster_handlers.ts";
+import { handleFetch, handleGetByKey } from "./fetch_handler.ts";
+import {
+  handleCommitOffsets,
+  handleCommittedOffsets,
+  handleDeleteGroup,
+  handleDescribeGroup,
+  handleGroupHeartbeat,
+  handleJoinGroup,
+  handleLeaveGroup,
+  handleListGroups,
+  handleRetryDeadLetters,
+  handleSyncGroup,
+} from "./group_handlers.ts";
+import { type HandlerContext, type NativeSessionOptions, ReplyBudget } from "./handler_context.ts";
+import { handleAllocateProducerId, handleProduce } from "./produce_handler.ts";
 import {
   handleAlterQuotas,
   handleAuthenticate,
@@ -20,35 +42,16 @@ import {
   handleRevokeToken,
   handleSetPasswords,
 } from "./security_handlers.ts";
-import type { HandlerContext, NativeSessionOptions } from "./handler_context.ts";
-import { encodeErrorReply } from "./error_reply.ts";
-import { handleFetch } from "./fetch_handler.ts";
-import { handleGetByKey } from "./key_handler.ts";
-import {
-  handleBalance,
-  handleClusterStatus,
-  handleHello,
-  handleMetadata,
-  handleOffsets,
-  handleRemoveNode,
-} from "./cluster_handlers.ts";
-import {
-  handleCommitOffsets,
-  handleCommittedOffsets,
-  handleDeleteGroup,
-  handleDescribeGroup,
-  handleGroupHeartbeat,
-  handleJoinGroup,
-  handleLeaveGroup,
-  handleListGroups,
-  handleRetryDeadLetters,
-  handleSyncGroup,
-} from "./group_handlers.ts";
-import { handleAllocateProducerId, handleProduce } from "./produce_handler.ts";
-import { ReplyBudget } from "./reply_budget.ts";
 import { handleAlterTopic, handleCreateTopic, handleDeleteTopic, handleDescribeTopic } from "./topic_handlers.ts";
 import { encodeFrame, readFrame } from "./wire/frame.ts";
-import { formatMessageType, MESSAGE_TYPES, type MessageName, messageName, REPLY_STEP } from "./wire/message_types.ts";
+import {
+  ERROR_REPLY,
+  formatMessageType,
+  MESSAGE_TYPES,
+  type MessageName,
+  messageName,
+  REPLY_STEP,
+} from "./wire/message_types.ts";
 import { type Payload, readPayload, writePayload } from "./wire/payload.ts";
 import { pingRequest } from "./wire/requests.ts";
 
@@ -258,4 +261,23 @@ export class NativeSession {
         return unreachable(name);
     }
   }
+}
+
+/** Error texts may quote what a caller sent; this many characters of it are enough. */
+const MESSAGE_CHARS_MAX = 4_096;
+
+/** The frame that says why a request was not done. */
+function encodeErrorReply(correlationId: number, error: SentinelError): Uint8Array[] {
+  const { kafkaError, retryable } = error.row;
+  // A cut may fall inside a surrogate pair, and a half of one is no text in CBOR.
+  const message = error.message.slice(0, MESSAGE_CHARS_MAX).toWellFormed();
+  const payload = writePayload({
+    code: error.code,
+    message,
+    kafkaError,
+    retryable,
+    ...(error.errors.length === 0 ? {} : { errors: error.errors.map(({ pointer, detail }) => ({ pointer, detail })) }),
+    ...(Object.keys(error.facts).length === 0 ? {} : { facts: error.facts }),
+  });
+  return encodeFrame(ERROR_REPLY, correlationId, payload);
 }

@@ -1,11 +1,8 @@
-import { SentinelError } from "../../base/errors.ts";
-import type { FieldFault } from "../../base/errors.ts";
+import { type FieldFault, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Lease } from "../../bytes/ref_count.ts";
-import type { ProduceOutcome, RoutedRecord } from "../../broker/broker_api.ts";
-import type { ProduceAck } from "../../partitions/types.ts";
-import { isBatchFault, parseRecordBatch } from "../../records/record_batch.ts";
-import type { RecordBatch } from "../../records/record_batch.ts";
+import type { ProduceAck, ProduceOutcome, RoutedRecord } from "../../partitions/types.ts";
+import { isBatchFault, parseRecordBatch, type RecordBatch } from "../../records/record_batch.ts";
 import { recordFromCbor } from "../../records/record_encoding.ts";
 import type { HandlerContext } from "./handler_context.ts";
 import { type Payload, readPayload } from "./wire/payload.ts";

@@ -1,5 +1,5 @@
 import { SentinelError } from "../../base/errors.ts";
-import { wholeTopic } from "../../partitions/whole_topic.ts";
+import { wholeTopic } from "../../partitions/describe_topic.ts";
 import { partitionMetadata } from "./cluster_handlers.ts";
 import type { HandlerContext } from "./handler_context.ts";
 import { type Payload, readPayload } from "./wire/payload.ts";

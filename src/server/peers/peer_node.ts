@@ -7,8 +7,7 @@ import type { PeerEvents, PendingCall } from "../../cluster/peers.ts";
 import type { Frame } from "../../protocols/native/wire/frame.ts";
 import { DialedLine, type DialedLineOptions } from "./reconnecting_connection.ts";
 import type { FrameStream } from "./frame_stream.ts";
-import { IncomingCalls } from "./incoming_calls.ts";
-import { failedCall, OutgoingCalls } from "./rpc.ts";
+import { failedCall, IncomingCalls, OutgoingCalls } from "./rpc.ts";
 import { type Greeting, type LineKind, PEER_FRAMES, writeMessage } from "./peer_frames.ts";
 import type { PeerDialing } from "./peer_network.ts";
 

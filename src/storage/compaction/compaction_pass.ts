@@ -29,10 +29,15 @@ import { RecordCursor } from "../../records/record_cursor.ts";
 import type { CompactionBounds, CompactionResult, CompactionSettings, CompactionTools } from "../log_compaction.ts";
 import type { CompactableLog, CompactableSegment } from "./compactable_log.ts";
 import type { CompactionPace } from "./log_compactor.ts";
-import { groupSegments } from "./compaction_plan.ts";
-import type { CompactionPlan } from "./compaction_plan.ts";
-import { filterBatch, openRecords, unreadable, withoutRecords } from "./filter_batch.ts";
-import type { BatchFilter, OpenedRecords } from "./filter_batch.ts";
+import { type CompactionPlan, groupSegments } from "./compaction_plan.ts";
+import {
+  type BatchFilter,
+  filterBatch,
+  type OpenedRecords,
+  openRecords,
+  unreadable,
+  withoutRecords,
+} from "./filter_batch.ts";
 import { KeyMap } from "./offset_map.ts";
 
 /** A horizon lies so far away at most: as a number it and every delta from it are exact. */

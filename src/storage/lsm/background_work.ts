@@ -20,7 +20,7 @@ import {
   type CompactionPointers,
   pickCompaction,
 } from "./pick_compaction.ts";
-import { Condition } from "../../base/condition.ts";
+import { Condition } from "../../base/async.ts";
 import { tableFileName } from "./file_names.ts";
 import type { TableMeta } from "./table_meta.ts";
 import type { TableReader } from "./table_reader.ts";

@@ -11,7 +11,7 @@ import { LIMITS } from "../../base/limits.ts";
 import type { Cancel } from "../../platform/clock.ts";
 import type { WriteBatch } from "../write_batch.ts";
 import type { BackgroundWork } from "./background_work.ts";
-import { createLog } from "./create_log.ts";
+import { createLog } from "./wal_writer.ts";
 import { forEachOperation } from "./wal_format.ts";
 import { Memtable } from "./memtable.ts";
 import type { SyncMode } from "./options.ts";

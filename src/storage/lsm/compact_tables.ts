@@ -4,10 +4,9 @@
  */
 import { LIMITS } from "../../base/limits.ts";
 import { compareBytes } from "../../bytes/compare_bytes.ts";
-import type { EntryCursor } from "./entry_cursor.ts";
+import { type EntryCursor, MergeCursor } from "./cursor.ts";
 import type { LiveSnapshots } from "./live_snapshots.ts";
 import type { PlacedTable } from "./manifest_edit.ts";
-import { MergeCursor } from "./cursor.ts";
 import type { Compaction } from "./pick_compaction.ts";
 import { TableCursor } from "./table_cursor.ts";
 import { firstReaching } from "./table_meta.ts";

@@ -7,10 +7,9 @@ import { LIMITS } from "../../base/limits.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { corruption } from "../corruption.ts";
 import { pacedFile, type ScrubPace } from "../scrub.ts";
-import { readSmallFile } from "../file_io.ts";
+import { readSmallFile, rewriteRange } from "../file_io.ts";
 import { MANIFEST_FILE, TEMPORARY_SUFFIX } from "./file_names.ts";
 import { fileSeed } from "./checksum_seed.ts";
-import { rewriteRange } from "./rewrite_range.ts";
 import {
   decodeManifestEdit,
   decodeManifestHeader,

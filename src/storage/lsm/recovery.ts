@@ -8,12 +8,13 @@
  * - A log that is missing or too short shows in the next one's header, which has the last sequence before it.
  * - The manifest is written anew before anything relies on it; then what nobody needs is removed.
  */
-import type { DiskFile } from "../../platform/disk.ts";
+import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { corruption } from "../corruption.ts";
+import { rewriteRange } from "../file_io.ts";
 import { isFull } from "../write_errors.ts";
-import { unmadeLog, WritesBeginning } from "./write_init.ts";
 import { BlockCache } from "./block_cache.ts";
-import { createLog } from "./create_log.ts";
+import { fileSeed } from "./checksum_seed.ts";
+import { lockTree, makeTreeDirectory, mustBeUnused } from "./directory.ts";
 import {
   logFileName,
   MANIFEST_FILE,
@@ -22,23 +23,20 @@ import {
   tableFileName,
   TEMPORARY_SUFFIX,
 } from "./file_names.ts";
-import { fileSeed } from "./checksum_seed.ts";
 import { LiveSnapshots } from "./live_snapshots.ts";
-import { forEachOperation, LOG_HEADER_BYTES, type LogHeader } from "./wal_format.ts";
-import { type LogEnd, readLogHeader, scanLog } from "./wal_reader.ts";
-import { LogWriter } from "./wal_writer.ts";
 import { type LoadedManifest, loadManifest, Manifest, type ManifestState } from "./manifest.ts";
 import { Memtable } from "./memtable.ts";
-import { lockTree, makeTreeDirectory, mustBeUnused } from "./directory.ts";
-import { removeOrphans } from "./remove_orphans.ts";
-import { rewriteRange } from "./rewrite_range.ts";
-import { type StorePoint, StorePointFile } from "./sync_point.ts";
-import { noTableCounts } from "./table_reader.ts";
-import { TableFiles } from "./table_cache.ts";
 import type { TreeSettings } from "./options.ts";
 import { FailureGate, type RecoveredTree, type TreeLocation } from "./state.ts";
+import { type StorePoint, StorePointFile } from "./sync_point.ts";
+import { TableFiles } from "./table_cache.ts";
+import { noTableCounts } from "./table_reader.ts";
 import { inLevels, levelsFaultOf } from "./version.ts";
 import { VersionSet } from "./version_set.ts";
+import { forEachOperation, LOG_HEADER_BYTES, type LogHeader } from "./wal_format.ts";
+import { type LogEnd, readLogHeader, scanLog } from "./wal_reader.ts";
+import { createLog, LogWriter } from "./wal_writer.ts";
+import { unmadeLog, WritesBeginning } from "./write_init.ts";
 
 /** What a start did. */
 export interface TreeReport {
@@ -398,4 +396,29 @@ class TreeRecovery {
       await manifest.resume(loaded, this.#gate.orFail);
     }
   }
+}
+
+/**
+ * Removes the tables and logs among `names` that the manifest does not need, and files that were made only half.
+ * Returns how many.
+ */
+async function removeOrphans(
+  place: { readonly disk: Disk; readonly directory: string },
+  names: readonly string[],
+  state: Pick<ManifestState, "logNumber" | "tables">,
+): Promise<number> {
+  const live = new Set(state.tables.map(({ meta }) => tableFileName(meta.writtenLevel, meta.number)));
+  let orphans = 0;
+  for (const name of names) {
+    const file = parseNumberedFile(name);
+    const isOrphan = file === null
+      ? name.endsWith(TEMPORARY_SUFFIX) && name !== `${MANIFEST_FILE}${TEMPORARY_SUFFIX}`
+      : file.kind === "log"
+      ? file.number < state.logNumber
+      : !live.has(name);
+    if (!isOrphan) continue;
+    await place.disk.remove(`${place.directory}/${name}`);
+    orphans += 1;
+  }
+  return orphans;
 }

@@ -14,8 +14,63 @@
  * unless a live snapshot sees that.
  */
 import { assert } from "../../base/assert.ts";
+import type { EntryCursor } from "./cursor.ts";
 import type { LiveSnapshots } from "./live_snapshots.ts";
-import { LEVELS_MAX, XorShift } from "./xor_shift.ts";
+
+/** Levels are 0 … 15. */
+export const LEVELS_MAX = 16;
+
+/** Over a skip list. It starts before the first entry and delays no writer. */
+export class SkipListCursor implements EntryCursor {
+  readonly #list: SkipList;
+  #node = 0;
+  #version = 0;
+  key: Uint8Array | null = null;
+
+  constructor(list: SkipList) {
+    this.#list = list;
+  }
+
+  get sequence(): number {
+    return this.#list.sequenceOf(this.#version);
+  }
+
+  get timestamp(): number {
+    return this.#list.timestampOf(this.#version);
+  }
+
+  value(): Uint8Array | null {
+    return this.#list.valueOf(this.#version);
+  }
+
+  seekUp(key: Uint8Array | null): void {
+    this.#goTo(key === null ? this.#list.first() : this.#list.seek(key));
+  }
+
+  seekDown(key: Uint8Array | null): void {
+    this.#goTo(key === null ? this.#list.last() : this.#list.seekBefore(key));
+  }
+
+  up(): void {
+    if (!this.#hasOlder()) this.#goTo(this.#list.next(this.#node));
+  }
+
+  down(): void {
+    if (!this.#hasOlder()) this.#goTo(this.#list.seekBefore(this.key!));
+  }
+
+  #hasOlder(): boolean {
+    const older = this.#list.olderThan(this.#version);
+    if (older !== 0) this.#version = older;
+    return older !== 0;
+  }
+
+  #goTo(node: number): void {
+    this.#node = node;
+    this.key = node === 0 ? null : this.#list.keyOf(node);
+    this.#version = node === 0 ? 0 : this.#list.versionAt(node, Number.MAX_SAFE_INTEGER);
+  }
+}
 
 const NODE_VERSION = 1;
 const NODE_KEY = 2;
@@ -355,5 +410,52 @@ export class SkipList {
       path[level] = node;
     }
     return node;
+  }
+}
+
+/**
+ * XorShift64 (Marsaglia: left 13, right 7, left 17) in two 32-bit halves: a step takes 22 ns so, and 337 ns as a BigInt.
+ * It chooses the levels of a skip list's nodes. Always the same from one seed: no chance of the platform.
+ */
+
+/** floor(65535 / 4): one node in four goes up, compared against the state's low 16 bits. */
+const PROMOTION_BELOW = 16_383;
+
+export class XorShift {
+  #high: number;
+  #low: number;
+
+  constructor(seedLow = 1, seedHigh = 0) {
+    this.#low = seedLow | 0;
+    this.#high = seedHigh | 0;
+  }
+
+  /** The state, for tests. */
+  get state(): bigint {
+    return (BigInt(this.#high >>> 0) << 32n) | BigInt(this.#low >>> 0);
+  }
+
+  step(): void {
+    let high = this.#high;
+    let low = this.#low;
+    high ^= (high << 13) | (low >>> 19);
+    low ^= low << 13;
+    low ^= (low >>> 7) | (high << 25);
+    high ^= high >>> 7;
+    high ^= (high << 17) | (low >>> 15);
+    low ^= low << 17;
+    this.#high = high;
+    this.#low = low;
+  }
+
+  /** The next node's level: one step, and one more for each promotion. */
+  level(): number {
+    let level = 0;
+    this.step();
+    while (level < LEVELS_MAX - 1 && (this.#low & 0xffff) < PROMOTION_BELOW) {
+      level += 1;
+      this.step();
+    }
+    return level;
   }
 }

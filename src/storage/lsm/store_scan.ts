@@ -1,7 +1,6 @@
 import { compareBytes } from "../../bytes/compare_bytes.ts";
 import type { Answer, KeyRange, KeyValue, Scan } from "../key_value_store.ts";
-import type { EntryCursor } from "./entry_cursor.ts";
-import { MergeCursor } from "./cursor.ts";
+import { type EntryCursor, MergeCursor } from "./cursor.ts";
 
 /** What a scan goes over. */
 export interface ScanParts extends KeyRange {

@@ -1,7 +1,7 @@
 import { LIMITS } from "../../base/limits.ts";
 import type { Answer } from "../key_value_store.ts";
 import type { Block } from "./block.ts";
-import type { EntryCursor } from "./entry_cursor.ts";
+import type { EntryCursor } from "./cursor.ts";
 import { firstReaching } from "./table_meta.ts";
 import type { TableReader } from "./table_reader.ts";
 

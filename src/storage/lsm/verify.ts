@@ -7,7 +7,7 @@ import type { Disk } from "../../platform/disk.ts";
 import { damageOf } from "../corruption.ts";
 import { decodeSlot, RECOVERY_POINT_FILE } from "../recovery_point.ts";
 import { readSmallFile } from "../file_io.ts";
-import type { VerifyOptions } from "../verify_finding.ts";
+import type { VerifyOptions } from "../scrub.ts";
 import { BlockCache } from "./block_cache.ts";
 import { logFileName, MANIFEST_FILE, parseNumberedFile, tableFileName } from "./file_names.ts";
 import { fileSeed } from "./checksum_seed.ts";

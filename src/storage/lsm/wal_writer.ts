@@ -6,11 +6,11 @@
  * place when there is room, or is taken back. A failed *sync* is final: `failure` stays.
  */
 import { assert } from "../../base/assert.ts";
-import type { DiskFile } from "../../platform/disk.ts";
 import { Mutex } from "../../base/async.ts";
+import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { OPERATION_HEADER_BYTES } from "../write_batch.ts";
-import { seedAt } from "./checksum_seed.ts";
-import { encodeRecordHeader, RECORD_HEADER_BYTES } from "./wal_format.ts";
+import { fileSeed, seedAt } from "./checksum_seed.ts";
+import { encodeLogHeader, encodeRecordHeader, LOG_HEADER_BYTES, RECORD_HEADER_BYTES } from "./wal_format.ts";
 
 const FIRST_BYTES = 64 * 1024;
 /** A buffer that one large record has made is not kept. */
@@ -213,4 +213,31 @@ export class LogWriter {
       await this.#file.close();
     });
   }
+}
+
+/**
+ * Makes a new log. Durable, its name too, when it resolves; a file that is made only half is taken back, since the next
+ * start would take it for the newest log.
+ */
+export async function createLog(
+  place: { readonly disk: Disk; readonly directory: string; readonly identity: Uint8Array; readonly path: string },
+  log: { readonly number: number; readonly previousSequence: number },
+  orFail: (sync: () => Promise<void>) => Promise<void>,
+): Promise<LogWriter> {
+  const { disk, directory, identity, path } = place;
+  const seed = fileSeed(identity, "log", log.number);
+  const file = await disk.open(path, "create");
+  try {
+    await file.writeAt(0, [encodeLogHeader(log, seed)]);
+    await orFail(() => file.sync());
+    await orFail(() => disk.syncDirectory(directory));
+  } catch (thrown) {
+    await file.close();
+    await orFail(async () => {
+      await disk.remove(path);
+      await disk.syncDirectory(directory);
+    });
+    throw thrown;
+  }
+  return new LogWriter({ number: log.number, path, file, seed, sizeBytes: LOG_HEADER_BYTES });
 }

@@ -23,8 +23,7 @@ import type { LogSnapshot } from "../log_snapshot.ts";
 import type { LogStorage, OpenLog } from "../log_storage.ts";
 import { Mutex } from "../../base/async.ts";
 import { type LogSettings, PartitionLog } from "../partition_log.ts";
-import type { ProducerBudget } from "../producer_budget.ts";
-import { type ProducerState, ProducerStates } from "../producer_states.ts";
+import { type ProducerBudget, type ProducerState, ProducerStates } from "../producer_states.ts";
 import { TailCache, type TailCacheBudget } from "../tail_cache.ts";
 import { WriteBatch } from "../write_batch.ts";
 import { writesEnded } from "../write_errors.ts";
@@ -34,8 +33,15 @@ import { StoredBatches } from "./stored_batches.ts";
 import { StoredProducers } from "./producer_snapshots.ts";
 import { StoredTimes } from "./time_index.ts";
 import { TreeCompaction } from "./compaction.ts";
-import { SegmentGrowth, TreeSegments } from "./virtual_segments.ts";
-import { decodeTreeSegment, emptySegment, encodeTreeSegment, grown, type TreeSegment } from "./tree_segment.ts";
+import {
+  decodeTreeSegment,
+  emptySegment,
+  encodeTreeSegment,
+  grown,
+  SegmentGrowth,
+  type TreeSegment,
+  TreeSegments,
+} from "./virtual_segments.ts";
 
 /** Records of an old tree's segments go into the store in steps of so many operations. */
 const REBUILD_STEP_OPERATIONS = 1_000;

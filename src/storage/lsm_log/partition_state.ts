@@ -17,8 +17,13 @@
 import type { Offset } from "../../base/ids.ts";
 import { int64At, putInt64 } from "../../bytes/big_endian.ts";
 import { decodeLeaderEpochs, encodeLeaderEpochs, type LeaderEpochs } from "../leader_epochs.ts";
-import { decodeTreeSegment, emptySegment, encodeTreeSegment, SEGMENT_RECORD_BYTES } from "./tree_segment.ts";
-import type { TreeSegment } from "./tree_segment.ts";
+import {
+  decodeTreeSegment,
+  emptySegment,
+  encodeTreeSegment,
+  SEGMENT_RECORD_BYTES,
+  type TreeSegment,
+} from "./virtual_segments.ts";
 
 const VERSION = 2;
 const SEGMENT_AT = 41;

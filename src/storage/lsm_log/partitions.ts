@@ -10,7 +10,7 @@ import { LeaderEpochs } from "../leader_epochs.ts";
 import { WriteBatch } from "../write_batch.ts";
 import { PartitionKeys, TOPIC_ID_BYTES } from "./partition_keys.ts";
 import { encodePartitionState } from "./partition_state.ts";
-import { emptySegment } from "./tree_segment.ts";
+import { emptySegment } from "./virtual_segments.ts";
 
 /** What the first bytes of a key name. */
 export interface StoredPartition {

@@ -11,73 +11,24 @@
  *   the files to say.
  */
 import type { Offset } from "../../base/ids.ts";
-import type { Clock } from "../../platform/clock.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
-import { type LogSnapshot, NEW_LOG } from "../log_snapshot.ts";
-import type { LogSettings } from "../partition_log.ts";
-import type { ProducerBudget } from "../producer_budget.ts";
-import { encodeProducerSnapshot } from "../producer_snapshot.ts";
-import { ProducerStates } from "../producer_states.ts";
-import { checkSegmentEnd } from "./check_segment.ts";
-import { CompactionCheckpointFiles } from "./compaction_checkpoint.ts";
 import { corruption } from "../corruption.ts";
 import { LEADER_EPOCH_FILE, LeaderEpochs, loadLeaderEpochs, storeLeaderEpochs } from "../leader_epochs.ts";
-import { ProducerSnapshots } from "./producer_snapshots.ts";
-import type { RecoveryGuard } from "../recovery_guard.ts";
-import { isCleanStopOf, ONE_RUN, RecoveryPointFile } from "../recovery_point.ts";
-import type { RecoveryPoint, Run } from "../recovery_point.ts";
-import { replaceFile } from "../file_io.ts";
+import type { LogSettings } from "../partition_log.ts";
+import { type ProducerBudget, ProducerStates } from "../producer_states.ts";
+import { isCleanStopOf, ONE_RUN, type RecoveryPoint, RecoveryPointFile } from "../recovery_point.ts";
 import { hasCorruptEpoch } from "../voters_batch.ts";
-import { finishReset } from "./reset_log.ts";
+import { checkSegmentEnd } from "./check_segment.ts";
+import { CompactionCheckpointFiles } from "./compaction_checkpoint.ts";
+import { ProducerSnapshots } from "./producer_snapshots.ts";
+import { finishReset, type LogLocation } from "./create_log.ts";
 import { rewriteRange } from "./rewrite_range.ts";
-import { scanDirectory } from "./scan_directory.ts";
-import { scanSegment } from "./scan_segment.ts";
-import type { ScanEnd } from "./scan_segment.ts";
-import { Segment } from "./segment.ts";
-import type { ReplayStart } from "./segment.ts";
-import { snapshotFileName } from "./segment_file_name.ts";
+import { type ScanEnd, scanSegment } from "./scan_segment.ts";
+import { type ReplayStart, Segment } from "./segment.ts";
+import { parseSegmentFileName } from "./segment_file_name.ts";
 import type { RecoveredSegments } from "./segment_storage.ts";
-
-export interface LogLocation {
-  readonly disk: Disk;
-  readonly clock: Clock;
-  /** `<data>/<topic>-<partition>`. */
-  readonly directory: string;
-  /** Topic id and partition: what the log's own files are bound to. */
-  readonly identity: Uint8Array;
-  /** Left out: `ONE_RUN`. */
-  readonly run?: Run;
-  /** Absent for a log that has no other replica. */
-  readonly guard?: RecoveryGuard | undefined;
-}
-
-/** Makes the directory and files of an empty log that begins where the snapshot says. Durable but for the directory's own entry. */
-export async function createLog(location: LogLocation, snapshot: LogSnapshot = NEW_LOG): Promise<void> {
-  const { disk, directory, identity } = location;
-  const { startOffset, producers } = snapshot;
-  await disk.makeDirectory(directory);
-  const segment = new Segment(disk, directory, startOffset);
-  await segment.create();
-  await segment.closeFile();
-  const { file } = await RecoveryPointFile.open(disk, directory, identity);
-  try {
-    await file.writeBoth({
-      segmentBaseOffset: startOffset,
-      position: 0,
-      endOffset: startOffset,
-      logStartOffset: startOffset,
-      clean: true,
-    });
-  } finally {
-    await file.close();
-  }
-  await storeLeaderEpochs(disk, directory, LeaderEpochs.before(snapshot));
-  if (producers.length > 0) {
-    await replaceFile(disk, directory, snapshotFileName(startOffset), encodeProducerSnapshot(producers));
-  }
-  await disk.syncDirectory(directory);
-}
+import { settleCompaction } from "./swap_compacted.ts";
 
 /** What recovery did, for the start's report. */
 export interface RecoveryReport {
@@ -441,4 +392,38 @@ class SegmentRecovery {
     }
     await this.#location.disk.syncDirectory(this.#location.directory);
   }
+}
+
+/**
+ * All segments of a directory by base offset. Files that a crash left half made are removed; they never counted. What the
+ * compactor was about to swap in is there, or gone, and what it has written is marked so.
+ */
+async function scanDirectory(
+  disk: Disk,
+  directory: string,
+  checkpoint: CompactionCheckpointFiles,
+): Promise<Segment[]> {
+  await settleCompaction(disk, directory, checkpoint);
+  const names = await disk.list(directory);
+  const bases = new Set<Offset>();
+  for (const name of names) {
+    const parsed = parseSegmentFileName(name);
+    if (parsed?.kind === "log") bases.add(parsed.baseOffset);
+    if (name.endsWith(".tmp")) await disk.remove(`${directory}/${name}`);
+  }
+  for (const name of names) {
+    const parsed = parseSegmentFileName(name);
+    if (parsed !== null && !bases.has(parsed.baseOffset)) await disk.remove(`${directory}/${name}`);
+  }
+  const sorted = [...bases].sort((left, right) => left - right);
+  const segments: Segment[] = [];
+  for (const [at, baseOffset] of sorted.entries()) {
+    const segment = new Segment(disk, directory, baseOffset, sorted[at + 1] ?? baseOffset);
+    segment.sizeBytes = (await disk.status(segment.logPath))?.sizeBytes ?? 0;
+    segments.push(segment);
+  }
+  const compacted = new Map(checkpoint.current.segments.map((each) => [each.baseOffset, each]));
+  // The last one never is: writers go on in it.
+  for (const segment of segments.slice(0, -1)) segment.compacted = compacted.get(segment.baseOffset) ?? null;
+  return segments;
 }

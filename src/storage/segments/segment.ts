@@ -10,13 +10,11 @@
  * holds an older version of the same batch with the same offset and epoch, which only a truncation and a rewrite can
  * produce.
  */
-import { OFFSET_MAX } from "../../base/ids.ts";
-import type { Offset, TimestampMs } from "../../base/ids.ts";
+import { type Offset, OFFSET_MAX, type TimestampMs } from "../../base/ids.ts";
 import { assert } from "../../base/assert.ts";
 import { PlatformError } from "../../base/errors.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
-import { BATCH_HEADER_BYTES } from "../../records/record_batch.ts";
-import type { RecordBatch } from "../../records/record_batch.ts";
+import { BATCH_HEADER_BYTES, type RecordBatch } from "../../records/record_batch.ts";
 import { checkCompacted } from "./check_segment.ts";
 import type { CompactedSegment } from "./compaction_checkpoint.ts";
 import { corruption } from "../corruption.ts";

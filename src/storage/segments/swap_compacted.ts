@@ -10,9 +10,8 @@
  */
 import type { Offset } from "../../base/ids.ts";
 import type { Disk } from "../../platform/disk.ts";
-import type { CompactedSegmentWriter } from "./compacted_segment_writer.ts";
-import { CompactedSummary } from "./compaction_checkpoint.ts";
-import type { CompactedSegment, CompactionCheckpointFiles } from "./compaction_checkpoint.ts";
+import type { CompactedSegmentWriter } from "./segment_compaction.ts";
+import { type CompactedSegment, CompactedSummary, type CompactionCheckpointFiles } from "./compaction_checkpoint.ts";
 import { scanSegment } from "./scan_segment.ts";
 import type { Segment } from "./segment.ts";
 import type { SegmentStorage } from "./segment_storage.ts";

@@ -3,29 +3,36 @@
  * changes nothing. Damage below the recovery point is named with file and position; a torn tail above it is what an
  * ordinary crash leaves, and the next start cuts it.
  */
-import { parseUuid } from "../../base/ids.ts";
 import { isPlatformError, SentinelError } from "../../base/errors.ts";
+import { type Offset, parseUuid } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
-import type { Offset } from "../../base/ids.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
-import { loadPartitionMetadata, PARTITION_METADATA_FILE } from "../partition_metadata.ts";
-import { readSmallFile } from "../file_io.ts";
-import type { VerifyOptions } from "../verify_finding.ts";
-import { CompactedSummary } from "./compaction_checkpoint.ts";
-import { inspectCompaction } from "./inspect_compaction.ts";
-import type { InspectedCompaction } from "./inspect_compaction.ts";
-import { LEADER_EPOCH_FILE, loadLeaderEpochs } from "../leader_epochs.ts";
-import type { LeaderEpochs } from "../leader_epochs.ts";
-import { OFFSET_INDEX_ENTRY_BYTES, OffsetIndex } from "./offset_index.ts";
-import { decodeProducerSnapshot } from "../producer_snapshot.ts";
 import { readIdentity } from "../data_directory.ts";
+import { readSmallFile } from "../file_io.ts";
+import { LEADER_EPOCH_FILE, type LeaderEpochs, loadLeaderEpochs } from "../leader_epochs.ts";
 import { NodeState } from "../node_state.ts";
-import { decodeSlot, isCleanStopOf, RECOVERY_POINT_FILE } from "../recovery_point.ts";
-import type { RecoveryPoint } from "../recovery_point.ts";
-import { isResetAnnounced } from "./reset_log.ts";
+import { loadPartitionMetadata, PARTITION_METADATA_FILE } from "../partition_metadata.ts";
+import { decodeProducerSnapshot } from "../producer_snapshot.ts";
+import { decodeSlot, isCleanStopOf, RECOVERY_POINT_FILE, type RecoveryPoint } from "../recovery_point.ts";
+import type { VerifyOptions } from "../scrub.ts";
+import {
+  type CompactedSegment,
+  CompactedSummary,
+  COMPACTION_CHECKPOINT_FILES,
+  CompactionCheckpointFiles,
+  decodeCompactionCheckpoint,
+} from "./compaction_checkpoint.ts";
+import { OFFSET_INDEX_ENTRY_BYTES, OffsetIndex } from "./offset_index.ts";
+import { isResetAnnounced } from "./create_log.ts";
 import { scanSegment } from "./scan_segment.ts";
-import { parseSegmentFileName, parseSnapshotFileName, segmentFileName } from "./segment_file_name.ts";
+import {
+  parseCompactedFileName,
+  parseSegmentFileName,
+  parseSnapshotFileName,
+  segmentFileName,
+} from "./segment_file_name.ts";
+import { isCompacted } from "./swap_compacted.ts";
 import { TimeIndex } from "./time_index.ts";
 
 export interface VerifySummary {
@@ -296,4 +303,53 @@ class PartitionVerifier {
   #note(path: string, position: number, detail: string): void {
     this.#options.onFinding({ severity: "note", path, position, detail });
   }
+}
+
+/** What compaction has done to a directory, without touching it. */
+export interface InspectedCompaction {
+  readonly compacted: ReadonlyMap<Offset, CompactedSegment>;
+  /** Segments that still lie under another name: the next start gives them their own. */
+  readonly paths: ReadonlyMap<Offset, string>;
+  /** Segments that another has replaced: the next start removes them. */
+  readonly replaced: ReadonlySet<Offset>;
+}
+
+/** As `settleCompaction`, but that it tells what it would do. */
+async function inspectCompaction(
+  disk: Disk,
+  directory: string,
+  identity: Uint8Array,
+  onNote: (path: string, detail: string) => void,
+): Promise<InspectedCompaction> {
+  for (const name of COMPACTION_CHECKPOINT_FILES) {
+    const path = `${directory}/${name}`;
+    const bytes = await readSmallFile(disk, path, 64 * 1024 * 1024);
+    if (bytes !== null && decodeCompactionCheckpoint(bytes, identity) === null) {
+      onNote(path, "the file is not readable");
+    }
+  }
+  const { current } = await CompactionCheckpointFiles.load(disk, directory, identity);
+  const compacted = new Map(current.segments.map((segment) => [segment.baseOffset, segment]));
+  const paths = new Map<Offset, string>();
+  const replaced = new Set<Offset>();
+  const names = await disk.list(directory);
+  for (const name of names) {
+    const parsed = parseCompactedFileName(name);
+    if (parsed === null) continue;
+    const path = `${directory}/${name}`;
+    const segment = compacted.get(parsed.baseOffset);
+    if (parsed.suffix === "swap" && segment !== undefined && await isCompacted(disk, path, segment)) {
+      paths.set(parsed.baseOffset, path);
+      onNote(path, "a compacted segment takes its place at the next start");
+    } else onNote(path, "a compaction that was not finished; the next start removes the file");
+  }
+  for (const name of names) {
+    const parsed = parseSegmentFileName(name);
+    if (parsed?.kind !== "log") continue;
+    const base = parsed.baseOffset;
+    if (current.segments.every(({ baseOffset, endOffset }) => base <= baseOffset || base >= endOffset)) continue;
+    replaced.add(base);
+    onNote(`${directory}/${name}`, "a compacted segment holds what is in it; the next start removes it");
+  }
+  return { compacted, paths, replaced };
 }

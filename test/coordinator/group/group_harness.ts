@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import type { ErrorCode } from "../../../src/base/errors.ts";
 import {
+  readAssignment,
   readSubscription,
   writeAssignment,
   writeSubscription,
 } from "../../../src/coordinator/group/consumer_protocol.ts";
-import { readAssignment } from "../../../src/coordinator/group/consumer_protocol.ts";
 import { Group } from "../../../src/coordinator/group/classic_group.ts";
 import type {
   GroupAnswer,

@@ -6,8 +6,7 @@ import { writeAssignment, writeSubscription } from "../../../src/coordinator/gro
 import type { GroupsApi, JoinGroupRequest } from "../../../src/coordinator/group/groups_api.ts";
 import type { JoinAnswer, MemberClaim } from "../../../src/coordinator/group/types.ts";
 import { OFFSETS_TOPIC } from "../../../src/metadata/internal_topics.ts";
-import { openBroker, produce, values } from "../../broker/broker_fixture.ts";
-import type { OpenedBroker } from "../../broker/broker_fixture.ts";
+import { openBroker, type OpenedBroker, produce, values } from "../../broker/broker_fixture.ts";
 import type { ManualClock } from "../../manual_clock.ts";
 
 const OPTIONS: Partial<Settings> = {

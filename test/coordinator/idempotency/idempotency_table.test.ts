@@ -13,7 +13,7 @@ import type {
   KeyedAnswer,
 } from "../../../src/coordinator/idempotency/idempotency_records.ts";
 import { IdempotencyTable } from "../../../src/coordinator/idempotency/idempotency_table.ts";
-import type { RoutedRecord } from "../../../src/broker/broker_api.ts";
+import type { RoutedRecord } from "../../../src/partitions/types.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 
 const answer = (hash: string): KeyedAnswer => (

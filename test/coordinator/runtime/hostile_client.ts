@@ -7,9 +7,10 @@ import { setImmediate as nextTick } from "node:timers/promises";
 import type { Acl, AclRule } from "../../../src/base/acl_rule.ts";
 import { ERRORS, SentinelError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
-import type { BrokerApi, ProduceOutcome, RoutedRecord } from "../../../src/broker/broker_api.ts";
+import type { BrokerApi } from "../../../src/broker/broker_api.ts";
 import type { JoinAnswer } from "../../../src/coordinator/group/types.ts";
 import { type LeaseChange, parseLeaseToken } from "../../../src/coordinator/group/lease/types.ts";
+import type { ProduceOutcome, RoutedRecord } from "../../../src/partitions/types.ts";
 import type { SeededRandom } from "../../seeded_random.ts";
 
 export const TOPIC = "orders";

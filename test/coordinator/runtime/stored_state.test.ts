@@ -3,7 +3,7 @@ import { deepEqual, equal, match, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import type { Acl } from "../../../src/base/acl_rule.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
-import { isAllowed } from "../../../src/security/acl.ts";
+import { isAllowed } from "../../../src/security/authorizer.ts";
 import type { Broker } from "../../../src/broker/broker.ts";
 import { encodeGroupRecord } from "../../../src/coordinator/group/group_records.ts";
 import type { JoinGroupRequest } from "../../../src/coordinator/group/groups_api.ts";

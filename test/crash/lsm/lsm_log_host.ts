@@ -4,7 +4,7 @@ import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
 import type { LsmStore } from "../../../src/storage/lsm/lsm_store.ts";
 import type { TreeSettings } from "../../../src/storage/lsm/options.ts";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
-import { ProducerBudget } from "../../../src/storage/producer_budget.ts";
+import { ProducerBudget } from "../../../src/storage/producer_states.ts";
 import { openTreeLog } from "../../../src/storage/lsm_log/lsm_log_storage.ts";
 import { own } from "../../storage/log_fixture.ts";
 import type { LogHost } from "../log_sut.ts";

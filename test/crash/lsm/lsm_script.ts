@@ -1,6 +1,5 @@
 /** A scenario's script over one LSM tree, and the ledger of what its writers were told. */
-import type { PowerLoss } from "../../../adapters/simulation/power_loss.ts";
-import { afterPowerLoss } from "../../../adapters/simulation/power_loss.ts";
+import { afterPowerLoss, type PowerLoss } from "../../../adapters/simulation/power_loss.ts";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import { ScheduledPace } from "../../../adapters/simulation/disk_latency.ts";
 import { Scheduler } from "../../../adapters/simulation/scheduler.ts";

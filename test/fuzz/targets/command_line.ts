@@ -4,7 +4,7 @@ import { PlatformError, SentinelError } from "../../../src/base/errors.ts";
 import { readArguments, settleFlags } from "../../../src/cli/flags.ts";
 import { type CliParts, runCli } from "../../../src/cli/main.ts";
 import { SETTINGS } from "../../../src/base/settings.ts";
-import { readConfigFile } from "../../../src/cli/config_file.ts";
+import { readConfigFile } from "../../../src/cli/serve_command.ts";
 import { decodeUtf8Leniently } from "../../../src/bytes/utf8.ts";
 import type { Platform } from "../../../src/platform/platform.ts";
 import { FakeTerminal } from "../../cli/fake_terminal.ts";

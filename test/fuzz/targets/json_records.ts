@@ -1,7 +1,7 @@
 /** JSON: the depth check before the parser, records of the record form, and the command line's lines of it. */
 import assert from "node:assert/strict";
-import { readJsonLine } from "../../../src/cli/json_lines.ts";
-import { jsonDepthExceeds } from "../../../src/http/json_depth.ts";
+import { readJsonLine } from "../../../src/cli/input.ts";
+import { jsonDepthExceeds } from "../../../src/http/request_body.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { findValueText } from "../../../src/records/raw_json.ts";
 import { isFieldFault, recordFromJson, recordToJson } from "../../../src/records/record_encoding.ts";

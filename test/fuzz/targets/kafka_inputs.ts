@@ -1,6 +1,5 @@
 /** Bodies of Kafka requests, nearly right, for every API in every version that is served. */
-import type { KafkaHandler } from "../../../src/protocols/kafka/handler.ts";
-import type { HandlerRegistry } from "../../../src/protocols/kafka/handler_registry.ts";
+import type { HandlerRegistry, KafkaHandler } from "../../../src/protocols/kafka/handler.ts";
 import { KAFKA_HANDLERS } from "../../../src/protocols/kafka/handlers.ts";
 import { requestFrame } from "../../protocols/kafka/request_frame.ts";
 import { randomStruct } from "../../schema/random_value.ts";

@@ -8,7 +8,7 @@ import { SentinelError } from "../../../src/base/errors.ts";
 import { Broker } from "../../../src/broker/broker.ts";
 import { concatBytes } from "../../../src/bytes/concat.ts";
 import { FetchSessions } from "../../../src/protocols/kafka/fetch_sessions.ts";
-import { HandlerRegistry } from "../../../src/protocols/kafka/handler_registry.ts";
+import { HandlerRegistry } from "../../../src/protocols/kafka/handler.ts";
 import { KAFKA_HANDLERS } from "../../../src/protocols/kafka/handlers.ts";
 import { KafkaSession } from "../../../src/protocols/kafka/kafka_session.ts";
 import { currentPlatform } from "../../adapters/current.ts";

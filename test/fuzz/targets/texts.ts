@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { decodeBase64, encodeBase64 } from "../../../src/bytes/base64.ts";
 import { decodeUtf8, decodeUtf8Leniently } from "../../../src/bytes/utf8.ts";
-import { parseCsv } from "../../../src/cli/csv.ts";
+import { parseCsv } from "../../../src/cli/demo_command.ts";
 import { LineSplitter } from "../../../src/cli/input.ts";
 import { decodeCursor, encodeCursor } from "../../../src/http/cursor.ts";
 import { parseQuery } from "../../../src/http/query.ts";

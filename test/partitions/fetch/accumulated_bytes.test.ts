@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { AwaitedBytes } from "../../../src/partitions/fetch/awaited_bytes.ts";
+import { AwaitedBytes } from "../../../src/partitions/fetch/fetch_service.ts";
 import type { Replica } from "../../../src/cluster/replica.ts";
 import type { RecordBatch } from "../../../src/records/record_batch.ts";
 import { batchOf } from "../../storage/log_fixture.ts";

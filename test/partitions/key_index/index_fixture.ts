@@ -5,7 +5,7 @@ import { noCounts } from "../../../src/partitions/counters.ts";
 import { KeyIndexStore } from "../../../src/partitions/key_index/key_index_store.ts";
 import { type FoundRecord, KeyLookupRun } from "../../../src/partitions/key_index/key_lookup.ts";
 import { PartitionIndex } from "../../../src/partitions/key_index/partition_index.ts";
-import { Semaphore } from "../../../src/base/semaphore.ts";
+import { Semaphore } from "../../../src/base/async.ts";
 import type { Clock } from "../../../src/platform/clock.ts";
 import type { KeyValueStore } from "../../../src/storage/key_value_store.ts";
 import { MemoryStore } from "../../storage/lsm/memory_store.ts";

@@ -4,8 +4,11 @@ import { test } from "node:test";
 import { nodeCompression } from "../../../adapters/node/compression.ts";
 import { SentinelError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
-import { indexedKey } from "../../../src/partitions/key_index/indexed_key.ts";
-import { decodeKeyIndexState, encodeKeyIndexState } from "../../../src/partitions/key_index/key_index_state.ts";
+import {
+  decodeKeyIndexState,
+  encodeKeyIndexState,
+  indexedKey,
+} from "../../../src/partitions/key_index/key_index_store.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
 import { compressBatch } from "../../../src/records/compressed_batch.ts";
 import { ManualClock } from "../../manual_clock.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PlatformError } from "../../../src/base/errors.ts";
-import { Retention } from "../../../src/partitions/maintenance/retention.ts";
+import { Retention } from "../../../src/partitions/maintenance/maintenance.ts";
 import type { Topics } from "../../../src/partitions/topic_registry.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { openBroker, produce } from "../../broker/broker_fixture.ts";

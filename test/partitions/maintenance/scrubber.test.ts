@@ -5,16 +5,14 @@ import { SentinelError } from "../../../src/base/errors.ts";
 import { noCounts } from "../../../src/partitions/counters.ts";
 import type { Broker } from "../../../src/broker/broker.ts";
 import type { Settings } from "../../../src/base/settings.ts";
-import { ScrubBudget } from "../../../src/partitions/maintenance/scrubber.ts";
-import { Scrubber } from "../../../src/partitions/maintenance/scrubber.ts";
-import type { ScrubSource } from "../../../src/partitions/maintenance/scrubber.ts";
+import { Scrubber, ScrubBudget, type ScrubSource } from "../../../src/partitions/maintenance/scrubber.ts";
 import { renderMetrics } from "../../../src/metrics/render_metrics.ts";
 import {
+  type Damage,
   decodeScrubCheckpoint,
   encodeScrubCheckpoint,
   SCRUB_CHECKPOINT_FILE,
-} from "../../../src/storage/scrub_checkpoint.ts";
-import type { Damage } from "../../../src/storage/scrub.ts";
+} from "../../../src/storage/scrub.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { FaultyDisk } from "../../storage/faulty_disk.ts";
 import { IN_DIRECTORIES, openBroker, produce } from "../../broker/broker_fixture.ts";

@@ -2,16 +2,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { nodeCompression } from "../../../adapters/node/compression.ts";
-import { SentinelError } from "../../../src/base/errors.ts";
-import type { ErrorCode } from "../../../src/base/errors.ts";
+import { type ErrorCode, SentinelError } from "../../../src/base/errors.ts";
 import type { Codec } from "../../../src/platform/compression.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
 import { compressBatch } from "../../../src/records/compressed_batch.ts";
 import { rebuiltBatch } from "../../../src/records/rebuild_batch.ts";
 import type { RecordBatch } from "../../../src/records/record_batch.ts";
 import { lineOf, recordsOf } from "../../storage/compaction/compaction_fixture.ts";
-import { fetchOne, openBroker } from "../../broker/broker_fixture.ts";
-import type { OpenedBroker } from "../../broker/broker_fixture.ts";
+import { fetchOne, openBroker, type OpenedBroker } from "../../broker/broker_fixture.ts";
 
 const CODECS = ["gzip", "snappy", "lz4", "zstd"] as const;
 

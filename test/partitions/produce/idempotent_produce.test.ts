@@ -6,8 +6,7 @@ import type { ProduceAck } from "../../../src/partitions/types.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
 import type { RecordBatch } from "../../../src/records/record_batch.ts";
 import { FaultyDisk } from "../../storage/faulty_disk.ts";
-import { isLogOf, openBroker, values } from "../../broker/broker_fixture.ts";
-import type { OpenedBroker } from "../../broker/broker_fixture.ts";
+import { isLogOf, openBroker, type OpenedBroker, values } from "../../broker/broker_fixture.ts";
 
 const CREATED_MS = 1_000;
 

@@ -2,8 +2,8 @@ import { equal, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { Gate } from "../../../src/broker/authenticator.ts";
-import type { RoutedRecord } from "../../../src/broker/broker_api.ts";
 import { PendingRecords } from "../../../src/partitions/produce/pending_records.ts";
+import type { RoutedRecord } from "../../../src/partitions/types.ts";
 import { currentPlatform } from "../../adapters/current.ts";
 import { openBroker } from "../../broker/broker_fixture.ts";
 

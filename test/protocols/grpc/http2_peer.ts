@@ -2,11 +2,11 @@
 import { ByteWriter } from "../../../src/bytes/byte_writer.ts";
 import { concatBytes } from "../../../src/bytes/concat.ts";
 import { encodeHeaders, type HeaderField, HpackReader } from "../../../src/protocols/grpc/http2/hpack.ts";
-import { HTTP2_ERRORS } from "../../../src/protocols/grpc/http2/http2_error.ts";
 import {
   FLAGS,
   FRAME_TYPES,
   type FrameTypeName,
+  HTTP2_ERRORS,
   isHttp2Fault,
   readUint31,
   readUint32,

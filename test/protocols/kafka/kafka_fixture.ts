@@ -3,7 +3,7 @@ import { concatBytes } from "../../../src/bytes/concat.ts";
 import type { Broker } from "../../../src/broker/broker.ts";
 import type { Settings } from "../../../src/base/settings.ts";
 import { FetchSessions } from "../../../src/protocols/kafka/fetch_sessions.ts";
-import { HandlerRegistry } from "../../../src/protocols/kafka/handler_registry.ts";
+import { HandlerRegistry } from "../../../src/protocols/kafka/handler.ts";
 import { KAFKA_HANDLERS } from "../../../src/protocols/kafka/handlers.ts";
 import { KafkaSession } from "../../../src/protocols/kafka/kafka_session.ts";
 import type { KafkaApi } from "../../../src/protocols/kafka/wire/api.ts";

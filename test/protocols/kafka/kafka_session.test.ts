@@ -6,9 +6,9 @@ import {
   CloseConnection,
   defineHandler,
   type HandlerAnswer,
+  HandlerRegistry,
   type KafkaHandler,
 } from "../../../src/protocols/kafka/handler.ts";
-import { HandlerRegistry } from "../../../src/protocols/kafka/handler_registry.ts";
 import { apiVersionsHandler } from "../../../src/protocols/kafka/handlers/api_versions.ts";
 import { KafkaSession } from "../../../src/protocols/kafka/kafka_session.ts";
 import { apiVersionsApi, apiVersionsResponse } from "../../../src/protocols/kafka/wire/messages/api_versions.ts";

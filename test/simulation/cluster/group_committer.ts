@@ -1,6 +1,5 @@
 /** Commits the positions of a group that has no members, each one further, and looks at what is committed. */
-import { SentinelError } from "../../../src/base/errors.ts";
-import type { ErrorCode } from "../../../src/base/errors.ts";
+import { type ErrorCode, SentinelError } from "../../../src/base/errors.ts";
 import { GroupPosition } from "./checkers/committed_offsets.ts";
 import { ClusterClient, LeaderSearch } from "./cluster_client.ts";
 import type { ClusterWorld } from "./cluster_world.ts";

@@ -1,7 +1,6 @@
 import type { Offset, ReplicaId } from "../../../src/base/ids.ts";
 import type { Replica } from "../../../src/cluster/replica.ts";
-import type { Addressed, Present, RaftMessage } from "../../../src/raft/messages.ts";
-import type { StoredVote } from "../../../src/raft/raft_output.ts";
+import type { Addressed, Present, RaftMessage, StoredVote } from "../../../src/raft/messages.ts";
 import type { RecordBatch } from "../../../src/records/record_batch.ts";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
 import type { Entry } from "./ledger.ts";

@@ -14,7 +14,7 @@ import { LocalReplica } from "../../../src/cluster/local_replica.ts";
 import { decodeRaftFrame } from "../../../src/cluster/raft_frames.ts";
 import { isCorruption } from "../../../src/storage/corruption.ts";
 import { NODE_STATE_FILE, NodeState } from "../../../src/storage/node_state.ts";
-import type { StoredVote } from "../../../src/raft/raft_output.ts";
+import type { StoredVote } from "../../../src/raft/messages.ts";
 import type { RecordBatch } from "../../../src/records/record_batch.ts";
 import { joined } from "../../cluster/memory_peers.ts";
 import { YieldingClock } from "../../storage/compaction/compaction_fixture.ts";

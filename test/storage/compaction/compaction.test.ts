@@ -4,8 +4,7 @@ import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { COMPACTION_CHECKPOINT_FILES } from "../../../src/storage/segments/compaction_checkpoint.ts";
-import type { PartitionLog } from "../../../src/storage/partition_log.ts";
-import type { LogSettings } from "../../../src/storage/partition_log.ts";
+import type { LogSettings, PartitionLog } from "../../../src/storage/partition_log.ts";
 import {
   append,
   compact,

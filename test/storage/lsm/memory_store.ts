@@ -11,8 +11,7 @@ import type {
 import { checkKey, checkValue, WriteBatch } from "../../../src/storage/write_batch.ts";
 import { LiveSnapshots } from "../../../src/storage/lsm/live_snapshots.ts";
 import { forEachOperation } from "../../../src/storage/lsm/wal_format.ts";
-import { SkipList } from "../../../src/storage/lsm/skip_list.ts";
-import { SkipListCursor } from "../../../src/storage/lsm/skip_list_cursor.ts";
+import { SkipList, SkipListCursor } from "../../../src/storage/lsm/skip_list.ts";
 import { StoreScan } from "../../../src/storage/lsm/store_scan.ts";
 
 const FIRST_ARENA_BYTES = 64 * 1024;

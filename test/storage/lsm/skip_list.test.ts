@@ -1,9 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LiveSnapshots } from "../../../src/storage/lsm/live_snapshots.ts";
-import { SkipList } from "../../../src/storage/lsm/skip_list.ts";
-import { SkipListCursor } from "../../../src/storage/lsm/skip_list_cursor.ts";
-import { XorShift } from "../../../src/storage/lsm/xor_shift.ts";
+import { SkipList, SkipListCursor, XorShift } from "../../../src/storage/lsm/skip_list.ts";
 import { compareBytes } from "../../../src/bytes/compare_bytes.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { bytesOf, textOfBytes } from "../lsm_fixture.ts";

@@ -3,9 +3,8 @@ import type { Clock } from "../../../src/platform/clock.ts";
 import type { KeyValueStore } from "../../../src/storage/key_value_store.ts";
 import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
 import type { LogSettings, PartitionLog } from "../../../src/storage/partition_log.ts";
-import { ProducerBudget } from "../../../src/storage/producer_budget.ts";
-import { openTreeLog as openOwnerless } from "../../../src/storage/lsm_log/lsm_log_storage.ts";
-import type { TreeLogPlace } from "../../../src/storage/lsm_log/lsm_log_storage.ts";
+import { ProducerBudget } from "../../../src/storage/producer_states.ts";
+import { openTreeLog as openOwnerless, type TreeLogPlace } from "../../../src/storage/lsm_log/lsm_log_storage.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { own, SETTINGS } from "../log_fixture.ts";
 

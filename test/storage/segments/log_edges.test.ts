@@ -6,7 +6,7 @@ import { PlatformError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { RecordBatch } from "../../../src/records/record_batch.ts";
 import { RecoveryPointFile } from "../../../src/storage/recovery_point.ts";
-import { createLog } from "../../../src/storage/segments/recover_segments.ts";
+import { createLog } from "../../../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../../../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
 import { currentDisk } from "../../adapters/current.ts";

@@ -1,13 +1,12 @@
 import { memoryDisk } from "../../../adapters/memory/disk.ts";
 import type { Disk } from "../../../src/platform/disk.ts";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
-import { createLog } from "../../../src/storage/segments/recover_segments.ts";
+import { createLog } from "../../../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../../../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
 import { currentDisk, currentRuntime } from "../../adapters/current.ts";
 import { makeTemporaryDirectory } from "../../adapters/temporary_directory.ts";
-import { describePartitionLog } from "../../conformance/partition_log.ts";
-import type { LogUnderTest } from "../../conformance/partition_log.ts";
+import { describePartitionLog, type LogUnderTest } from "../../conformance/partition_log.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { IDENTITY, own, SETTINGS } from "../log_fixture.ts";
 

@@ -9,9 +9,15 @@ import type { ErrorCode } from "../../../base/errors.ts";
 import type { PartitionId } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import type { GroupOffsets } from "../group_offsets.ts";
-import type { GroupOutbox } from "../group_outbox.ts";
-import type { GroupRecord, Moment, OffsetToCommit, Ticket, TopicPartition } from "../types.ts";
-import { done } from "../types.ts";
+import {
+  done,
+  type GroupOutbox,
+  type GroupRecord,
+  type Moment,
+  type OffsetToCommit,
+  type Ticket,
+  type TopicPartition,
+} from "../types.ts";
 import { type Lease, LeasedPartition, type LeaseTotals, type Offer, type OfferRead } from "./leased_partition.ts";
 import type { LeaseChange, LeaseDescription, LeaseMode, LeaseRecord, LeaseTerms } from "./types.ts";
 

@@ -1,4 +1,5 @@
 /** What a protocol may ask about leases. A group is used by workers with leases or by members, never by both at once. */
+import type { Pending } from "../../../base/async.ts";
 import type { TimestampMs } from "../../../base/ids.ts";
 import type { StoredRecord } from "../../../records/record.ts";
 import type { ReadMemory } from "../../../partitions/types.ts";
@@ -44,10 +45,7 @@ export interface TakenLease extends TopicPartition {
 }
 
 /** A wait that its caller may end early. */
-export interface PendingLeases {
-  readonly result: Promise<readonly TakenLease[]>;
-  cancel(): void;
-}
+export type PendingLeases = Pending<readonly TakenLease[]>;
 
 export interface LeasesApi {
   /**

@@ -7,7 +7,7 @@ import { openBatch } from "../../../records/compressed_batch.ts";
 import { isRecordsFault, readRecords } from "../../../records/read_records.ts";
 import type { StoredRecord } from "../../../records/record.ts";
 import type { RecordBatch } from "../../../records/record_batch.ts";
-import type { ReadableLog } from "../../runtime/leader_logs.ts";
+import type { ReadableLog } from "../../runtime/partition_client.ts";
 
 export interface Run {
   readonly records: readonly StoredRecord[];

@@ -1,7 +1,7 @@
 /** HPACK (RFC 7541): how HTTP/2 writes header fields. What we write uses no table, so it needs no state. */
 import { ByteWriter } from "../../../bytes/byte_writer.ts";
 import { decodeHuffman } from "./huffman.ts";
-import { type Http2Fault, http2Fault } from "./http2_error.ts";
+import { type Http2Fault, http2Fault } from "./http2_frame.ts";
 
 /** Name and value, a character for each byte. */
 export type HeaderField = readonly [name: string, value: string];

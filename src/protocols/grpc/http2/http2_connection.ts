@@ -2,11 +2,14 @@ import type { LIMITS } from "../../../base/limits.ts";
 import { ByteWriter } from "../../../bytes/byte_writer.ts";
 import { concatBytes } from "../../../bytes/concat.ts";
 import { type HeaderField, type HeaderList, HpackReader } from "./hpack.ts";
-import { HTTP2_ERRORS, type Http2ErrorName, type Http2Fault, http2Fault } from "./http2_error.ts";
 import {
   FLAGS,
   type Frame,
   FRAME_TYPES,
+  HTTP2_ERRORS,
+  type Http2ErrorName,
+  type Http2Fault,
+  http2Fault,
   Http2FrameReader,
   isHttp2Fault,
   readUint31,

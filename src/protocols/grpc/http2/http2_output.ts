@@ -1,7 +1,6 @@
 import { ByteWriter } from "../../../bytes/byte_writer.ts";
 import { encodeHeaders, type HeaderField } from "./hpack.ts";
-import { FLAGS, type FrameTypeName, writeFrameHeader } from "./http2_frame.ts";
-import { HTTP2_ERRORS, type Http2ErrorName } from "./http2_error.ts";
+import { FLAGS, type FrameTypeName, HTTP2_ERRORS, type Http2ErrorName, writeFrameHeader } from "./http2_frame.ts";
 
 /** Both windows and frames begin with these (RFC 9113, sections 6.5.2 and 6.9.2). */
 const WINDOW_BYTES = 65_535;

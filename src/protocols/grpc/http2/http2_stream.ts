@@ -1,7 +1,6 @@
 import { assert } from "../../../base/assert.ts";
 import type { HeaderField } from "./hpack.ts";
-import { FLAGS } from "./http2_frame.ts";
-import type { Http2ErrorName } from "./http2_error.ts";
+import { FLAGS, type Http2ErrorName } from "./http2_frame.ts";
 import type { DataSource, Http2Output } from "./http2_output.ts";
 
 /** The handler of a request. */

@@ -11,7 +11,7 @@ import {
 } from "../../../base/quota.ts";
 import type { Fault } from "../admin_error.ts";
 import { defineHandler } from "../handler.ts";
-import { repeated } from "../repeated.ts";
+import { repeated } from "../errors.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { alterClientQuotasApi, type AlterClientQuotasRequest } from "../wire/messages/alter_client_quotas.ts";
 import { describeClientQuotasApi, type DescribeClientQuotasRequest } from "../wire/messages/describe_client_quotas.ts";

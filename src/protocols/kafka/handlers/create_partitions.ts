@@ -1,15 +1,12 @@
 /** CreatePartitions (API 37): a topic's partitions can only become more. Faults in Kafka's words. */
 import type { BrokerApi } from "../../../broker/broker_api.ts";
-import { adminFault, NO_FAULT } from "../admin_error.ts";
-import type { Fault } from "../admin_error.ts";
-import { defineHandler } from "../handler.ts";
-import type { RequestContext } from "../handler.ts";
-import { repeated } from "../repeated.ts";
+import { adminFault, type Fault, NO_FAULT } from "../admin_error.ts";
+import { defineHandler, type RequestContext } from "../handler.ts";
+import { repeated } from "../errors.ts";
 import { nodesOf, replicasFault } from "../replica_assignment.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
-import { createPartitionsApi } from "../wire/messages/create_partitions.ts";
-import type { CreatePartitionsRequest } from "../wire/messages/create_partitions.ts";
-import { withinTimeout } from "../../../base/within_timeout.ts";
+import { createPartitionsApi, type CreatePartitionsRequest } from "../wire/messages/create_partitions.ts";
+import { withinTimeout } from "../../../base/async.ts";
 
 const FORBIDDEN: Fault = { errorCode: KAFKA_ERRORS.TOPIC_AUTHORIZATION_FAILED, errorMessage: null };
 

@@ -2,17 +2,18 @@
 import type { NodeId } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import type { CreateTopicOptions, TopicDescription, TopicPlan } from "../../../partitions/types.ts";
-import { configValue } from "../config_answer.ts";
-import { adminFault } from "../admin_error.ts";
-import type { Fault } from "../admin_error.ts";
-import { defineHandler } from "../handler.ts";
-import type { RequestContext } from "../handler.ts";
-import { repeated } from "../repeated.ts";
+import { configValue } from "../configs.ts";
+import { adminFault, type Fault } from "../admin_error.ts";
+import { defineHandler, type RequestContext } from "../handler.ts";
+import { repeated } from "../errors.ts";
 import { assignmentsFault, nodesOf } from "../replica_assignment.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
-import { createTopicsApi } from "../wire/messages/create_topics.ts";
-import type { CreateTopicsRequest, CreateTopicsResponse } from "../wire/messages/create_topics.ts";
-import { withinTimeout } from "../../../base/within_timeout.ts";
+import {
+  createTopicsApi,
+  type CreateTopicsRequest,
+  type CreateTopicsResponse,
+} from "../wire/messages/create_topics.ts";
+import { withinTimeout } from "../../../base/async.ts";
 
 type AskedTopic = CreateTopicsRequest["topics"][number];
 type TopicAnswer = CreateTopicsResponse["topics"][number];

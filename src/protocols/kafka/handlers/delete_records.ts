@@ -1,11 +1,13 @@
 /** DeleteRecords (API 21): everything before an offset goes; −1 is the high watermark. */
 import { isInternalTopic } from "../../../metadata/internal_topics.ts";
 import { answerThrown } from "../errors.ts";
-import { defineHandler } from "../handler.ts";
-import type { RequestContext } from "../handler.ts";
+import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
-import { deleteRecordsApi } from "../wire/messages/delete_records.ts";
-import type { DeleteRecordsRequest, DeleteRecordsResponse } from "../wire/messages/delete_records.ts";
+import {
+  deleteRecordsApi,
+  type DeleteRecordsRequest,
+  type DeleteRecordsResponse,
+} from "../wire/messages/delete_records.ts";
 
 type PartitionAnswer = DeleteRecordsResponse["topics"][number]["partitions"][number];
 

@@ -1,13 +1,14 @@
 /** DeleteTopics (API 20): by name, or from version 6 by topic id. Faults in Kafka's words (ControllerApis). */
-import { adminFault, NO_FAULT } from "../admin_error.ts";
-import type { Fault } from "../admin_error.ts";
-import { defineHandler } from "../handler.ts";
-import type { RequestContext } from "../handler.ts";
-import { repeated } from "../repeated.ts";
+import { adminFault, type Fault, NO_FAULT } from "../admin_error.ts";
+import { defineHandler, type RequestContext } from "../handler.ts";
+import { repeated } from "../errors.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
-import { deleteTopicsApi } from "../wire/messages/delete_topics.ts";
-import type { DeleteTopicsRequest, DeleteTopicsResponse } from "../wire/messages/delete_topics.ts";
-import { withinTimeout } from "../../../base/within_timeout.ts";
+import {
+  deleteTopicsApi,
+  type DeleteTopicsRequest,
+  type DeleteTopicsResponse,
+} from "../wire/messages/delete_topics.ts";
+import { withinTimeout } from "../../../base/async.ts";
 
 type TopicAnswer = DeleteTopicsResponse["responses"][number];
 

@@ -1,4 +1,4 @@
-import { OPERATIONS_OMITTED, operationsOnCluster } from "../authorized_operations.ts";
+import { OPERATIONS_OMITTED, operationsOnCluster } from "../acl_codes.ts";
 import { defineHandler } from "../handler.ts";
 import { reachableNodes } from "../endpoints.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";

@@ -6,14 +6,15 @@ import { LIMITS } from "../../../base/limits.ts";
 import type { ConfigEntry } from "../../../metadata/config_entry.ts";
 import { clusterWideConfigs } from "../../../metadata/describe_config.ts";
 import { topicNameFault } from "../../../metadata/topic_name.ts";
-import { adminFault, NO_FAULT } from "../admin_error.ts";
-import type { Fault } from "../admin_error.ts";
-import { CONFIG_SOURCES, CONFIG_TYPES, configValue, nodeIdOf, RESOURCE_TYPES } from "../config_answer.ts";
-import { defineHandler } from "../handler.ts";
-import type { RequestContext } from "../handler.ts";
+import { adminFault, type Fault, NO_FAULT } from "../admin_error.ts";
+import { CONFIG_SOURCES, CONFIG_TYPES, configValue, nodeIdOf, RESOURCE_TYPES } from "../configs.ts";
+import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
-import { describeConfigsApi } from "../wire/messages/describe_configs.ts";
-import type { DescribeConfigsRequest, DescribeConfigsResponse } from "../wire/messages/describe_configs.ts";
+import {
+  describeConfigsApi,
+  type DescribeConfigsRequest,
+  type DescribeConfigsResponse,
+} from "../wire/messages/describe_configs.ts";
 
 type Resource = DescribeConfigsRequest["resources"][number];
 type ResourceAnswer = DescribeConfigsResponse["results"][number];

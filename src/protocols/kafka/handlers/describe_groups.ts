@@ -1,5 +1,5 @@
 import type { BrokerApi } from "../../../broker/broker_api.ts";
-import { operationsOn } from "../authorized_operations.ts";
+import { operationsOn } from "../acl_codes.ts";
 import { errorCodeOf } from "../errors.ts";
 import { defineHandler } from "../handler.ts";
 import { describeGroupsApi, type DescribeGroupsResponse } from "../wire/messages/describe_groups.ts";

@@ -3,8 +3,11 @@ import type { NodeId } from "../../../base/ids.ts";
 import type { BrokerApi } from "../../../broker/broker_api.ts";
 import { defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
-import { describeLogDirsApi } from "../wire/messages/describe_log_dirs.ts";
-import type { DescribeLogDirsRequest, DescribeLogDirsResponse } from "../wire/messages/describe_log_dirs.ts";
+import {
+  describeLogDirsApi,
+  type DescribeLogDirsRequest,
+  type DescribeLogDirsResponse,
+} from "../wire/messages/describe_log_dirs.ts";
 
 type TopicAnswer = DescribeLogDirsResponse["results"][number]["topics"][number];
 

@@ -3,7 +3,7 @@ import type { BrokerApi } from "../../../broker/broker_api.ts";
 import { isInternalTopic } from "../../../metadata/internal_topics.ts";
 import { assertTopicName } from "../../../metadata/topic_name.ts";
 import { UUID_NONE } from "../../../schema/schema_reader.ts";
-import { operationsOn } from "../authorized_operations.ts";
+import { operationsOn } from "../acl_codes.ts";
 import { answerThrown } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";

@@ -5,8 +5,11 @@
 import type { BrokerApi } from "../../../broker/broker_api.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
-import { electLeadersApi } from "../wire/messages/elect_leaders.ts";
-import type { ElectLeadersRequest, ElectLeadersResponse } from "../wire/messages/elect_leaders.ts";
+import {
+  electLeadersApi,
+  type ElectLeadersRequest,
+  type ElectLeadersResponse,
+} from "../wire/messages/elect_leaders.ts";
 
 type TopicAnswer = ElectLeadersResponse["replicaElectionResults"][number];
 type PartitionAnswer = TopicAnswer["partitionResult"][number];

@@ -1,12 +1,13 @@
 /** IncrementalAlterConfigs (API 44): other settings stay unchanged. */
-import { isListSetting } from "../../../metadata/topic_config.ts";
-import type { ConfigChange } from "../../../metadata/config_change.ts";
+import { type ConfigChange, isListSetting } from "../../../metadata/topic_config.ts";
 import type { Fault } from "../admin_error.ts";
 import { alterResources, resourceAnswer } from "../configs.ts";
 import { defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
-import { incrementalAlterConfigsApi } from "../wire/messages/incremental_alter_configs.ts";
-import type { IncrementalAlterConfigsRequest } from "../wire/messages/incremental_alter_configs.ts";
+import {
+  incrementalAlterConfigsApi,
+  type IncrementalAlterConfigsRequest,
+} from "../wire/messages/incremental_alter_configs.ts";
 
 type Resource = IncrementalAlterConfigsRequest["resources"][number];
 type Config = Resource["configs"][number];

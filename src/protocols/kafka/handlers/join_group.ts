@@ -1,9 +1,8 @@
-import { joinFailure } from "../../../coordinator/group/types.ts";
-import type { JoinAnswer } from "../../../coordinator/group/types.ts";
+import { type JoinAnswer, joinFailure } from "../../../coordinator/group/types.ts";
 import { errorCodeOf } from "../errors.ts";
-import { clientHostOf } from "../client_host.ts";
+import { clientHostOf } from "../endpoints.ts";
 import { defineHandler } from "../handler.ts";
-import { untilEnd } from "../../../base/until_end.ts";
+import { untilEnd } from "../../../base/async.ts";
 import { joinGroupApi, type JoinGroupResponse } from "../wire/messages/join_group.ts";
 
 /** KIP-394: from here on a newcomer is told its id first. */

@@ -1,7 +1,7 @@
 /** ListConfigResources (API 74): what has settings. Version 0 asks for client metrics alone, of which there are none. */
 import type { BrokerApi } from "../../../broker/broker_api.ts";
 import type { NodeId } from "../../../base/ids.ts";
-import { RESOURCE_TYPES } from "../config_answer.ts";
+import { RESOURCE_TYPES } from "../configs.ts";
 import { defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { listConfigResourcesApi } from "../wire/messages/list_config_resources.ts";

@@ -5,7 +5,7 @@ import { isInternalTopic } from "../../../metadata/internal_topics.ts";
 import { assertTopicName } from "../../../metadata/topic_name.ts";
 import type { PartitionDescription, TopicDescription } from "../../../partitions/types.ts";
 import { UUID_NONE } from "../../../schema/schema_reader.ts";
-import { OPERATIONS_OMITTED, operationsOn, operationsOnCluster } from "../authorized_operations.ts";
+import { OPERATIONS_OMITTED, operationsOn, operationsOnCluster } from "../acl_codes.ts";
 import { answerThrown } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { reachableNodes } from "../endpoints.ts";

@@ -11,8 +11,7 @@ import {
 } from "../../../records/record_batch.ts";
 import { answerThrown, type ErrorAnswer } from "../errors.ts";
 import { CloseConnection, defineHandler, type HandlerAnswer, type RequestContext } from "../handler.ts";
-import { currentLeaders } from "../leader_hints.ts";
-import { reachableNodes } from "../endpoints.ts";
+import { currentLeaders, reachableNodes } from "../endpoints.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { produceApi, type ProduceRequest, type ProduceResponse } from "../wire/messages/produce.ts";
 

@@ -1,7 +1,7 @@
 import { syncFailure } from "../../../coordinator/group/types.ts";
 import { errorCodeOf } from "../errors.ts";
 import { defineHandler } from "../handler.ts";
-import { untilEnd } from "../../../base/until_end.ts";
+import { untilEnd } from "../../../base/async.ts";
 import { syncGroupApi } from "../wire/messages/sync_group.ts";
 
 /** The leader brings the assignment, the others wait for it; each gets its own part when it is stored. */

@@ -2,7 +2,7 @@
 import { SCRAM_MECHANISMS, type ScramMechanism } from "../../../sasl/scram.ts";
 import { adminFault, type Fault, NO_FAULT } from "../admin_error.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
-import { repeated } from "../repeated.ts";
+import { repeated } from "../errors.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import {
   alterUserScramCredentialsApi,

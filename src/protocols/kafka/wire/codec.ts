@@ -1,7 +1,9 @@
-import { SchemaReader } from "../../../schema/schema_reader.ts";
 import type { SchemaFault } from "../../../schema/message_schema.ts";
+import { SchemaReader } from "../../../schema/schema_reader.ts";
+import { SchemaWriter } from "../../../schema/schema_writer.ts";
 import type { KafkaApi } from "./api.ts";
-import { requestHeader } from "./messages/headers.ts";
+import { apiVersionsApi } from "./messages/api_versions.ts";
+import { requestHeader, responseHeader } from "./messages/headers.ts";
 
 /** The part of a request's header that comes before anything depends on the API. */
 export interface RequestKey {
@@ -29,4 +31,19 @@ export function readRequest(body: Uint8Array, api: KafkaApi, apiVersion: number)
   const { clientId } = requestHeader.read(reader, api.request.isFlexible(apiVersion) ? 2 : 1);
   const value = api.request.read(reader, apiVersion);
   return reader.fault === null ? { clientId, value } : { fault: `${api.name} v${apiVersion}: ${reader.fault}` };
+}
+
+/**
+ * A whole response frame as slices, length first. The header of ApiVersions has no tagged fields in any version: the
+ * client may not know yet which versions we have (protocol §1).
+ */
+export function encodeResponse(api: KafkaApi, apiVersion: number, correlationId: number, value: object): Uint8Array[] {
+  const writer = new SchemaWriter();
+  writer.int32(0);
+  const hasTags = api.response.isFlexible(apiVersion) && api.key !== apiVersionsApi.key;
+  responseHeader.write(writer, { correlationId }, hasTags ? 1 : 0);
+  // The handler's answer has its API's type.
+  api.response.write(writer, value as never, apiVersion);
+  writer.patchInt32(0, writer.sizeBytes - 4);
+  return writer.finish();
 }

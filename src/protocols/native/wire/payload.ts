@@ -1,7 +1,6 @@
 /** A payload between bytes and a checked value. */
 import type { z } from "zod";
-import type { FieldFault } from "../../../base/errors.ts";
-import { SentinelError } from "../../../base/errors.ts";
+import { type FieldFault, SentinelError } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import { decodeCbor, isCborFault } from "../../../cbor/decode_cbor.ts";
 import { type CborInput, encodeCbor } from "../../../cbor/encode_cbor.ts";

@@ -1,8 +1,7 @@
 /** Workers that take records by lease while their group's coordinator moves, and a model of what they may be told. */
 import { SentinelError } from "../../../../src/base/errors.ts";
 import type { Broker } from "../../../../src/broker/broker.ts";
-import { parseLeaseToken } from "../../../../src/coordinator/group/lease/types.ts";
-import type { LeaseChange, LeaseMode } from "../../../../src/coordinator/group/lease/types.ts";
+import { type LeaseChange, type LeaseMode, parseLeaseToken } from "../../../../src/coordinator/group/lease/types.ts";
 import type { TakenLease } from "../../../../src/coordinator/group/lease/leases_api.ts";
 import { LEASE_GROUP, LEASE_TOPIC, LeaseModel } from "../../../simulation/lease_model.ts";
 import { produce } from "../../../broker/broker_fixture.ts";

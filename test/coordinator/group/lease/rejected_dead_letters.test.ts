@@ -3,8 +3,7 @@ import { deepEqual, equal, match, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../../src/base/limits.ts";
 import type { Broker } from "../../../../src/broker/broker.ts";
-import { parseLeaseToken } from "../../../../src/coordinator/group/lease/types.ts";
-import type { LeaseMode } from "../../../../src/coordinator/group/lease/types.ts";
+import { type LeaseMode, parseLeaseToken } from "../../../../src/coordinator/group/lease/types.ts";
 import { openBroker, produce, values } from "../../../broker/broker_fixture.ts";
 
 const DEAD = "orders.dead.g";

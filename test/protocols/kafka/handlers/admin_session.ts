@@ -6,7 +6,7 @@ import type { NodeId } from "../../../../src/base/ids.ts";
 import type { Settings } from "../../../../src/base/settings.ts";
 import { concatBytes } from "../../../../src/bytes/concat.ts";
 import type { Clock } from "../../../../src/platform/clock.ts";
-import { HandlerRegistry } from "../../../../src/protocols/kafka/handler_registry.ts";
+import { HandlerRegistry } from "../../../../src/protocols/kafka/handler.ts";
 import { KAFKA_HANDLERS } from "../../../../src/protocols/kafka/handlers.ts";
 import { KafkaSession } from "../../../../src/protocols/kafka/kafka_session.ts";
 import type { KafkaApi } from "../../../../src/protocols/kafka/wire/api.ts";

@@ -3,7 +3,7 @@ import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../../src/base/limits.ts";
 import { Gate } from "../../../../src/broker/authenticator.ts";
-import { HandlerRegistry } from "../../../../src/protocols/kafka/handler_registry.ts";
+import { HandlerRegistry } from "../../../../src/protocols/kafka/handler.ts";
 import { KAFKA_HANDLERS } from "../../../../src/protocols/kafka/handlers.ts";
 import { KafkaSession } from "../../../../src/protocols/kafka/kafka_session.ts";
 import { alterClientQuotasApi } from "../../../../src/protocols/kafka/wire/messages/alter_client_quotas.ts";

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { Broker } from "../../../../src/broker/broker.ts";
 import { writeAssignment, writeSubscription } from "../../../../src/coordinator/group/consumer_protocol.ts";
 import { concatBytes } from "../../../../src/bytes/concat.ts";
-import { HandlerRegistry } from "../../../../src/protocols/kafka/handler_registry.ts";
+import { HandlerRegistry } from "../../../../src/protocols/kafka/handler.ts";
 import { KAFKA_HANDLERS } from "../../../../src/protocols/kafka/handlers.ts";
 import { KafkaSession } from "../../../../src/protocols/kafka/kafka_session.ts";
 import type { KafkaApi } from "../../../../src/protocols/kafka/wire/api.ts";
@@ -21,8 +21,7 @@ import { offsetFetchApi } from "../../../../src/protocols/kafka/wire/messages/of
 import { syncGroupApi } from "../../../../src/protocols/kafka/wire/messages/sync_group.ts";
 import type { AnySchema, MessageValue } from "../../../../src/schema/message_schema.ts";
 import { SchemaReader } from "../../../../src/schema/schema_reader.ts";
-import { openBroker } from "../../../broker/broker_fixture.ts";
-import type { OpenedBroker } from "../../../broker/broker_fixture.ts";
+import { openBroker, type OpenedBroker } from "../../../broker/broker_fixture.ts";
 import { requestFrame } from "../request_frame.ts";
 
 const NO_BYTES = new Uint8Array(0);

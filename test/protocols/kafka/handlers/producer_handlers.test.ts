@@ -2,7 +2,7 @@
 import { deepEqual, equal, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { concatBytes } from "../../../../src/bytes/concat.ts";
-import { HandlerRegistry } from "../../../../src/protocols/kafka/handler_registry.ts";
+import { HandlerRegistry } from "../../../../src/protocols/kafka/handler.ts";
 import { describeProducersHandler } from "../../../../src/protocols/kafka/handlers/describe_producers.ts";
 import { initProducerIdHandler } from "../../../../src/protocols/kafka/handlers/init_producer_id.ts";
 import { KafkaSession } from "../../../../src/protocols/kafka/kafka_session.ts";

@@ -6,13 +6,23 @@
  *   3. `log-snapshot` goes.
  */
 import { LIMITS } from "../../base/limits.ts";
+import type { Clock } from "../../platform/clock.ts";
 import type { Disk } from "../../platform/disk.ts";
 import { corruption } from "../corruption.ts";
-import { decodeLogSnapshot, encodeLogSnapshot, type LogSnapshot } from "../log_snapshot.ts";
+import { LeaderEpochs, storeLeaderEpochs } from "../leader_epochs.ts";
+import { decodeLogSnapshot, encodeLogSnapshot, type LogSnapshot, NEW_LOG } from "../log_snapshot.ts";
 import { readSmallFile, replaceFile } from "../file_io.ts";
+import { encodeProducerSnapshot } from "../producer_snapshot.ts";
+import type { RecoveryGuard } from "../recovery_guard.ts";
+import { RecoveryPointFile, type Run } from "../recovery_point.ts";
 import { COMPACTION_CHECKPOINT_FILES } from "./compaction_checkpoint.ts";
-import { createLog, type LogLocation } from "./recover_segments.ts";
-import { parseCompactedFileName, parseSegmentFileName, parseSnapshotFileName } from "./segment_file_name.ts";
+import { Segment } from "./segment.ts";
+import {
+  parseCompactedFileName,
+  parseSegmentFileName,
+  parseSnapshotFileName,
+  snapshotFileName,
+} from "./segment_file_name.ts";
 
 const LOG_SNAPSHOT_FILE = "log-snapshot";
 
@@ -43,4 +53,44 @@ export async function finishReset(location: LogLocation): Promise<void> {
 function isOfOldLog(name: string): boolean {
   return parseSegmentFileName(name) !== null || parseSnapshotFileName(name) !== null ||
     parseCompactedFileName(name) !== null || COMPACTION_CHECKPOINT_FILES.some((file) => file === name);
+}
+
+export interface LogLocation {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  /** `<data>/<topic>-<partition>`. */
+  readonly directory: string;
+  /** Topic id and partition: what the log's own files are bound to. */
+  readonly identity: Uint8Array;
+  /** Left out: `ONE_RUN`. */
+  readonly run?: Run;
+  /** Absent for a log that has no other replica. */
+  readonly guard?: RecoveryGuard | undefined;
+}
+
+/** Makes the directory and files of an empty log that begins where the snapshot says. Durable but for the directory's own entry. */
+export async function createLog(location: LogLocation, snapshot: LogSnapshot = NEW_LOG): Promise<void> {
+  const { disk, directory, identity } = location;
+  const { startOffset, producers } = snapshot;
+  await disk.makeDirectory(directory);
+  const segment = new Segment(disk, directory, startOffset);
+  await segment.create();
+  await segment.closeFile();
+  const { file } = await RecoveryPointFile.open(disk, directory, identity);
+  try {
+    await file.writeBoth({
+      segmentBaseOffset: startOffset,
+      position: 0,
+      endOffset: startOffset,
+      logStartOffset: startOffset,
+      clean: true,
+    });
+  } finally {
+    await file.close();
+  }
+  await storeLeaderEpochs(disk, directory, LeaderEpochs.before(snapshot));
+  if (producers.length > 0) {
+    await replaceFile(disk, directory, snapshotFileName(startOffset), encodeProducerSnapshot(producers));
+  }
+  await disk.syncDirectory(directory);
 }
