@@ -1,6 +1,6 @@
 /** Segment logs for the workloads that measure storage alone. */
 import { type RecoveryReport } from "../src/storage/segments/recover_segments.ts";
-import { createLog, type LogLocation } from "../src/storage/segments/create_log.ts";
+import { createWal, type LogLocation } from "../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../src/storage/tail_cache.ts";
 import type { LogSettings, PartitionLog } from "../src/storage/partition_log.ts";
@@ -22,7 +22,7 @@ export function logLocation(platform: Platform, directory: string): LogLocation 
 }
 
 /** Owned as by a partition with one replica. */
-export async function openLog(
+export async function createLogger(
   platform: Platform,
   directory: string,
   settings = LOG_SETTINGS,
@@ -32,8 +32,8 @@ export async function openLog(
 }
 
 export async function makeLog(platform: Platform, directory: string): Promise<PartitionLog> {
-  await createLog(logLocation(platform, directory));
-  return (await openLog(platform, directory)).log;
+  await createWal(logLocation(platform, directory));
+  return (await createLogger(platform, directory)).log;
 }
 
 /** The log's only segment. */

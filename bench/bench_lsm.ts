@@ -1,14 +1,14 @@
 /** LSM trees for the workloads. */
 import { rm } from "node:fs/promises";
 import { LsmStore } from "../src/storage/lsm/lsm_store.ts";
-import type { TreeSettings } from "../src/storage/lsm/options.ts";
+import type { LsmOptions } from "../src/storage/lsm/options.ts";
 import { PairFormat } from "./pairs.ts";
 import type { BenchContext } from "./workload.ts";
 
 export function openTree(
   { platform }: BenchContext,
   path: string,
-  settings: Partial<TreeSettings> = {},
+  settings: Partial<LsmOptions> = {},
 ): Promise<LsmStore> {
   const { disk, clock } = platform;
   return LsmStore.open({ disk, clock, directory: path, identity: new Uint8Array(16) }, settings);

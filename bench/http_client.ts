@@ -1,6 +1,6 @@
 import { concatBytes } from "../src/bytes/concat.ts";
 import type { Connection, Network } from "../src/platform/network.ts";
-import { type HttpAnswer, HttpAnswers } from "./http_responses.ts";
+import { HttpAnswers, type HttpResponse } from "./http_responses.ts";
 import type { LoadClient } from "./load.ts";
 
 /** The bytes of a request that are sent again and again. */
@@ -61,7 +61,7 @@ export async function askOnce(network: Network, port: number, request: Uint8Arra
   }
 }
 
-async function readAnswer(connection: Connection, answers: HttpAnswers): Promise<HttpAnswer> {
+async function readAnswer(connection: Connection, answers: HttpAnswers): Promise<HttpResponse> {
   while (true) {
     const chunk = await connection.read();
     if (chunk === null) throw new Error("The server closed the connection");

@@ -4,7 +4,7 @@
  */
 
 /** What `push` found out: how much of the body of the answer in work is still to come; 0: the answer is whole. */
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly bodyBytes: number;
 }
@@ -37,7 +37,7 @@ export class HttpAnswers {
   }
 
   /** Takes the next bytes. The answer when it ends with them, null when more must come. One answer at a time. */
-  push(chunk: Uint8Array): HttpAnswer | null {
+  push(chunk: Uint8Array): HttpResponse | null {
     if (this.#missing >= 0) return this.#takeBody(chunk);
     let bytes = chunk;
     if (this.#head.length > 0) {
@@ -70,7 +70,7 @@ export class HttpAnswers {
     if (this.#body !== null) this.#body = [];
   }
 
-  #takeBody(bytes: Uint8Array): HttpAnswer | null {
+  #takeBody(bytes: Uint8Array): HttpResponse | null {
     if (this.#isChunked) return this.#takeChunks(bytes);
     if (bytes.length > this.#missing) throw new Error(`${bytes.length - this.#missing} bytes behind the answer's end`);
     this.#body?.push(bytes);
@@ -80,7 +80,7 @@ export class HttpAnswers {
     return { status: this.#status, bodyBytes: this.#bodyBytes };
   }
 
-  #takeChunks(bytes: Uint8Array): HttpAnswer | null {
+  #takeChunks(bytes: Uint8Array): HttpResponse | null {
     for (let at = 0; at < bytes.length;) {
       if (this.#missing > 0) {
         const part = bytes.subarray(at, at + this.#missing);

@@ -32,7 +32,7 @@ function App() {
         </span>
       </header>
       <main>
-        {needsToken.value ? <SignIn /> : <View key={`${route.value.slice(0, 2).join("/")} ${token.value}`} />}
+        {needsToken.value ? <SaslSession /> : <View key={`${route.value.slice(0, 2).join("/")} ${token.value}`} />}
       </main>
     </>
   );
@@ -47,7 +47,7 @@ function View() {
   return <ViewHead title="There is nothing here" />;
 }
 
-function SignIn() {
+function SaslSession() {
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     setToken(String(new FormData(event.currentTarget as HTMLFormElement).get("token")).trim());

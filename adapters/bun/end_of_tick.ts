@@ -11,7 +11,7 @@ let ending: Promise<void> | null = null;
  * Bun runs all that follows from one socket's bytes before it reads the next socket. Small requests that wait here are
  * worked on together: their code stays in the processor's cache, and their records share a write and a sync.
  */
-export function turnEnd(): Promise<void> {
+export function endOfTick(): Promise<void> {
   return ending ??= new Promise((resolve) => {
     bunClock.after(0, () => {
       ending = null;

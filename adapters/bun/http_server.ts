@@ -10,11 +10,11 @@
 import { concatBytes } from "../../src/bytes/concat.ts";
 import type { HttpListener, HttpServer, HttpServerOptions, RequestContext } from "../../src/platform/http_server.ts";
 import { bodyTooLarge, bodyTooSlow } from "../node/body_limits.ts";
-import { Deadlines } from "../node/timeout_queue.ts";
+import { TimeoutQueue } from "../node/timeout_queue.ts";
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "../node/errors.ts";
 import { bunClock } from "./clock.ts";
-import { TOGETHER_BYTES_MAX, turnEnd } from "./end_of_tick.ts";
+import { endOfTick, TOGETHER_BYTES_MAX } from "./end_of_tick.ts";
 
 type Handler = (request: Request, context: RequestContext) => Response | Promise<Response>;
 
@@ -40,7 +40,7 @@ const seconds = (ms: number): number => Math.min(TIMEOUT_SECONDS_MAX, Math.max(1
 interface Host {
   readonly handler: Handler;
   readonly options: HttpServerOptions;
-  readonly bodyDeadlines: Deadlines;
+  readonly bodyDeadlines: TimeoutQueue;
 }
 
 class BunRequestContext implements RequestContext {
@@ -48,7 +48,7 @@ class BunRequestContext implements RequestContext {
   readonly #server: Bun.Server<undefined>;
   readonly #request: Request;
   readonly #options: HttpServerOptions;
-  readonly #deadlines: Deadlines;
+  readonly #deadlines: TimeoutQueue;
   /** By its headers: `Request.body` would make a stream, and the body would go through it from then on. */
   readonly #declared: string | null;
   isKeptOpen = false;
@@ -91,7 +91,7 @@ class BunRequestContext implements RequestContext {
     const bytes = await inTime(reading, this.#deadlines, bodyMsMax);
     this.isBodyRead = true;
     if (mayBeCutByBun && !this.isKeptOpen) this.#server.timeout(this.#request, idleSeconds(this.#options));
-    if (bytes.length <= TOGETHER_BYTES_MAX) await turnEnd();
+    if (bytes.length <= TOGETHER_BYTES_MAX) await endOfTick();
     return bytes;
   }
 
@@ -116,7 +116,7 @@ class BunRequestContext implements RequestContext {
 }
 
 /** What `work` gives, or `timed_out`; `work` is then left to itself. */
-function inTime(work: Promise<Uint8Array>, deadlines: Deadlines, bodyMsMax: number): Promise<Uint8Array> {
+function inTime(work: Promise<Uint8Array>, deadlines: TimeoutQueue, bodyMsMax: number): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
     const cancel = deadlines.begin(() => reject(bodyTooSlow(bodyMsMax)));
     work.then((bytes) => {
@@ -228,7 +228,7 @@ export const bunHttpServer: HttpServer = {
       const { makeHttpServer } = await import("../node/http_server.ts");
       return await makeHttpServer(bunClock).listen(address, handler, options);
     }
-    const host = { handler, options, bodyDeadlines: new Deadlines(bunClock, options.bodyMsMax) };
+    const host = { handler, options, bodyDeadlines: new TimeoutQueue(bunClock, options.bodyMsMax) };
     let isStopping = false;
     let server: Bun.Server<undefined>;
     try {

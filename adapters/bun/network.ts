@@ -9,8 +9,8 @@ import { PlatformError } from "../../src/base/errors.ts";
 import type { Connection, Listener, Network } from "../../src/platform/network.ts";
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "../node/errors.ts";
-import { gatherSlices } from "../node/coalesce.ts";
-import { TOGETHER_BYTES_MAX, turnEnd } from "./end_of_tick.ts";
+import { coalesceSlices } from "../node/coalesce.ts";
+import { endOfTick, TOGETHER_BYTES_MAX } from "./end_of_tick.ts";
 
 /** Loaded when it is needed: `node:tls` is a good part of a start. */
 const encrypted = () => import("../node/network.ts");
@@ -80,7 +80,7 @@ class BunConnection implements Connection {
     this.#writing = true;
     let bytes = 0;
     try {
-      for (const slice of slices.length === 1 ? slices : gatherSlices(slices)) {
+      for (const slice of slices.length === 1 ? slices : coalesceSlices(slices)) {
         bytes += slice.length;
         let at = 0;
         while (at < slice.length) {
@@ -92,7 +92,7 @@ class BunConnection implements Connection {
           if (at < slice.length) await new Promise<void>((resolve, reject) => this.#drained = { resolve, reject });
         }
       }
-      if (bytes >= WRITTEN_BYTES_OF_A_TURN) await turnEnd();
+      if (bytes >= WRITTEN_BYTES_OF_A_TURN) await endOfTick();
     } finally {
       this.#writing = false;
     }
@@ -114,7 +114,7 @@ class BunConnection implements Connection {
       const reader = this.#reader;
       this.#reader = null;
       if (bytes.length > TOGETHER_BYTES_MAX) reader.resolve(bytes);
-      else void turnEnd().then(() => reader.resolve(bytes));
+      else void endOfTick().then(() => reader.resolve(bytes));
       return;
     }
     this.#chunks.push(bytes);

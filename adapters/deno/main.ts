@@ -1,5 +1,5 @@
 #!/usr/bin/env -S deno run -A
-import { brokerParts } from "../../src/cli/server_commands.ts";
+import { serverCommands } from "../../src/cli/server_commands.ts";
 import { runCli } from "../../src/cli/main.ts";
 import { memoryDisk } from "../memory/disk.ts";
 import { denoPlatform } from "./platform.ts";
@@ -7,5 +7,5 @@ import { denoTerminal } from "./terminal.ts";
 
 // The clock's timers keep no process alive, and a command may wait for a broker that is gone.
 setInterval(() => {}, 2 ** 30);
-const exitCode = await runCli(denoPlatform(), denoTerminal(), brokerParts(memoryDisk));
+const exitCode = await runCli(denoPlatform(), denoTerminal(), serverCommands(memoryDisk));
 Deno.exit(exitCode);

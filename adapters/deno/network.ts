@@ -4,7 +4,7 @@ import { PlatformError } from "../../src/base/errors.ts";
 import type { Connection, Listener, Network } from "../../src/platform/network.ts";
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "../node/errors.ts";
-import { gatherSlices } from "../node/coalesce.ts";
+import { coalesceSlices } from "../node/coalesce.ts";
 import { connectEncrypted, listenEncrypted } from "../node/network.ts";
 
 /** Reads begin with this, and come back to it after one that was not filled: an idle connection holds no more. */
@@ -77,7 +77,7 @@ class DenoConnection implements Connection {
     if (this.#closed) throw new PlatformError("closed", "write to", this.peer);
     this.#writing = true;
     try {
-      for (const slice of gatherSlices(slices)) {
+      for (const slice of coalesceSlices(slices)) {
         for (let at = 0; at < slice.length;) {
           at += await this.#socket.write(slice.subarray(at));
           if (this.#closed) throw new PlatformError("closed", "write to", this.peer);

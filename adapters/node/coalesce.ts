@@ -2,7 +2,7 @@
 const GATHER_BYTES_MAX = 64 * 1024;
 
 /** `slices` in order, small neighbours copied into one buffer, large ones as they are. No empty ones. */
-export function* gatherSlices(slices: readonly Uint8Array[]): Generator<Uint8Array> {
+export function* coalesceSlices(slices: readonly Uint8Array[]): Generator<Uint8Array> {
   let start = 0;
   while (start < slices.length) {
     let end = start;

@@ -2,9 +2,9 @@ import { nodeZlib } from "./lazy_modules.ts";
 import { LIMITS } from "../../src/base/limits.ts";
 import type { Codec, Compression, OpenedCodec } from "../../src/platform/compression.ts";
 import { Semaphore } from "../../src/base/async.ts";
-import { blockTooLarge, damagedBlock, unlessTooLarge } from "./corrupt_block.ts";
+import { blockTooLarge, corruptBlock, unlessTooLarge } from "./corrupt_block.ts";
 import { compressLz4, decompressLz4, openLz4 } from "./lz4.ts";
-import { runInSlices } from "./cooperative_work.ts";
+import { runYielding } from "./cooperative_work.ts";
 import { compressSnappy, decompressSnappy, openSnappy } from "./snappy.ts";
 import { onlyZstdFrame } from "./zstd_frame.ts";
 
@@ -61,7 +61,7 @@ function boundedBy(codec: ZlibCodec, outputBytesMax: number, expectedBytes: numb
 function zlibFailure(codec: ZlibCodec, outputBytesMax: number, thrown: unknown): Error {
   return (thrown as { code?: unknown }).code === "ERR_BUFFER_TOO_LARGE"
     ? blockTooLarge(codec, outputBytesMax)
-    : damagedBlock(codec, thrown instanceof Error ? thrown.message : String(thrown), thrown);
+    : corruptBlock(codec, thrown instanceof Error ? thrown.message : String(thrown), thrown);
 }
 
 async function decompressZlib(codec: ZlibCodec, bytes: Uint8Array, outputBytesMax: number): Promise<Uint8Array> {
@@ -141,9 +141,9 @@ export const nodeCompression: Compression = {
       case "zstd":
         return decompressZlib(codec, bytes, outputBytesMax);
       case "snappy":
-        return runInSlices(openSnappy(bytes, outputBytesMax));
+        return runYielding(openSnappy(bytes, outputBytesMax));
       case "lz4":
-        return runInSlices(openLz4(bytes, outputBytesMax));
+        return runYielding(openLz4(bytes, outputBytesMax));
     }
   },
 

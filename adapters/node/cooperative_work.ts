@@ -7,7 +7,7 @@ export type SlicedWork<Result> = Generator<void, Result, void>;
 export const SLICE_BYTES = 256 * 1024;
 
 /** All of it at once. */
-export function runThrough<Result>(work: SlicedWork<Result>): Result {
+export function runSync<Result>(work: SlicedWork<Result>): Result {
   while (true) {
     const step = work.next();
     if (step.done === true) return step.value;
@@ -15,7 +15,7 @@ export function runThrough<Result>(work: SlicedWork<Result>): Result {
 }
 
 /** Lets everything else that is due run between two slices. */
-export async function runInSlices<Result>(work: SlicedWork<Result>): Promise<Result> {
+export async function runYielding<Result>(work: SlicedWork<Result>): Promise<Result> {
   while (true) {
     const step = work.next();
     if (step.done === true) return step.value;

@@ -2,7 +2,7 @@ import { SentinelError } from "../../src/base/errors.ts";
 import type { OpenedCodec } from "../../src/platform/compression.ts";
 
 /** The error for bytes that are not in the decoder's format. */
-export function damagedBlock(codec: OpenedCodec, detail: string, cause?: unknown): SentinelError {
+export function corruptBlock(codec: OpenedCodec, detail: string, cause?: unknown): SentinelError {
   return new SentinelError(
     "corrupt_batch",
     `The ${codec} data is damaged: ${detail}`,

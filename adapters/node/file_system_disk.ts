@@ -20,7 +20,7 @@ import { Semaphore } from "../../src/base/async.ts";
 import { PlatformError } from "../../src/base/errors.ts";
 import type { Disk, DiskFile, DiskLock, DiskSpace, FileStatus, OpenMode } from "../../src/platform/disk.ts";
 import { errnoName, platformError } from "./errors.ts";
-import { gatherSlices } from "./coalesce.ts";
+import { coalesceSlices } from "./coalesce.ts";
 
 /** Mode of every file that we make: other users must not read a log. */
 export const FILE_MODE = 0o600;
@@ -182,7 +182,7 @@ class NodeDiskFile implements DiskFile {
     return this.#run("write", async () => {
       this.#mustBeWritable("write");
       let at = position;
-      for (let rest = [...gatherSlices(slices)]; rest.length > 0;) {
+      for (let rest = [...coalesceSlices(slices)]; rest.length > 0;) {
         const now = this.#cutToFault(rest.slice(0, SLICES_OF_ONE_WRITE_MAX));
         const count = await attempt("write", this.#path, async () => {
           await this.#faults.beforeWrite?.(this.#path);

@@ -4,11 +4,11 @@ import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { Cancel, Clock } from "../../src/platform/clock.ts";
-import type { Deadlines } from "./timeout_queue.ts";
+import type { TimeoutQueue } from "./timeout_queue.ts";
 import type { HttpServerOptions, RequestContext } from "../../src/platform/http_server.ts";
 import type { TlsPeer } from "../../src/platform/tls.ts";
 import { formatAddress } from "../../src/base/address.ts";
-import { writeAnswer } from "./http_response.ts";
+import { writeResponse } from "./http_response.ts";
 import { readBody, readHead, type RequestHead } from "./http_request.ts";
 
 export type Handler = (request: Request, context: RequestContext) => Response | Promise<Response>;
@@ -26,10 +26,10 @@ const ENCRYPTED_PIECE_BYTES = 256 * 1024;
 /** What all connections of a server share. */
 export interface ConnectionHost {
   readonly clock: Clock;
-  readonly bodyDeadlines: Deadlines;
+  readonly bodyDeadlines: TimeoutQueue;
   /** How long a new connection may take for its first head, and an old one for the next. */
-  readonly headDeadlines: Deadlines;
-  readonly idleDeadlines: Deadlines;
+  readonly headDeadlines: TimeoutQueue;
+  readonly idleDeadlines: TimeoutQueue;
   readonly handler: Handler;
   readonly options: HttpServerOptions;
   isStopping(): boolean;
@@ -69,7 +69,7 @@ export class HttpConnection {
   }
 
   /** Bun's `node:http` keeps no time on connections that it did not accept itself, as the encrypted ones. */
-  #beginHeadTime(deadlines: Deadlines): void {
+  #beginHeadTime(deadlines: TimeoutQueue): void {
     if (this.#tls !== null && !this.#socket.destroyed) {
       this.#endHeadTime = deadlines.begin(() => this.#socket.destroy());
     }
@@ -133,7 +133,7 @@ export class HttpConnection {
     }
     const closes = !incoming.complete || typeof head === "number" || this.#host.isStopping();
     if (this.#isKeptOpen) this.#socket.setTimeout(options.writeStallMsMax);
-    let last = await writeAnswer(response, outgoing, {
+    let last = await writeResponse(response, outgoing, {
       closes,
       isKeptOpen: this.#isKeptOpen,
       onStream: (reader) => {

@@ -3,7 +3,7 @@ import type { IncomingMessage } from "node:http";
 import { SentinelError } from "../../src/base/errors.ts";
 import { concatBytes } from "../../src/bytes/concat.ts";
 import type { Cancel } from "../../src/platform/clock.ts";
-import type { Deadlines } from "./timeout_queue.ts";
+import type { TimeoutQueue } from "./timeout_queue.ts";
 import { bodyTooLarge, bodyTooSlow } from "./body_limits.ts";
 
 const HOST = /^(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._~-]+)(?::[0-9]{1,5})?$/;
@@ -51,9 +51,9 @@ function absoluteUrl(target: string, origin: string): string | null {
   return ABSOLUTE_TARGET.test(url) && URL.canParse(url) ? url : null;
 }
 
-export interface BodyBounds {
+export interface BodyLimits {
   /** Of `bodyMsMax`, and shared by the requests of a listener. */
-  readonly deadlines: Deadlines;
+  readonly deadlines: TimeoutQueue;
   readonly bodyBytesMax: number;
   readonly bodyMsMax: number;
 }
@@ -61,7 +61,7 @@ export interface BodyBounds {
 /** The body, whole, bounded in bytes and in time: see `RequestContext.readBody`. */
 export async function readBody(
   incoming: IncomingMessage,
-  bounds: BodyBounds,
+  bounds: BodyLimits,
   onBytes: (count: number) => void = () => {},
 ): Promise<Uint8Array> {
   const { "content-length": declared, "transfer-encoding": encoding } = incoming.headers;

@@ -21,7 +21,7 @@ export interface AnswerHooks {
  * Writes all but the last piece, which it gives back: head, body and end then go out in one packet. The answer to a
  * request that is kept open goes piece by piece, as its reader takes it: in chunks, unless it brings a Content-Length.
  */
-export async function writeAnswer(
+export async function writeResponse(
   response: Response,
   outgoing: ServerResponse,
   hooks: AnswerHooks,

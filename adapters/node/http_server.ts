@@ -7,7 +7,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import type { Clock } from "../../src/platform/clock.ts";
-import { Deadlines } from "./timeout_queue.ts";
+import { TimeoutQueue } from "./timeout_queue.ts";
 import type { HttpListener, HttpServer, HttpServerOptions } from "../../src/platform/http_server.ts";
 import type { Address, Listener } from "../../src/platform/network.ts";
 import type { ServerIdentity, TlsPeer } from "../../src/platform/tls.ts";
@@ -108,9 +108,9 @@ function serve(server: Server, { listener, peers, clock, handler, options }: Ser
   let onDrained: (() => void) | null = null;
   const shared = {
     clock,
-    bodyDeadlines: new Deadlines(clock, options.bodyMsMax),
-    headDeadlines: new Deadlines(clock, options.headerMsMax),
-    idleDeadlines: new Deadlines(clock, options.idleMsMax),
+    bodyDeadlines: new TimeoutQueue(clock, options.bodyMsMax),
+    headDeadlines: new TimeoutQueue(clock, options.headerMsMax),
+    idleDeadlines: new TimeoutQueue(clock, options.idleMsMax),
     handler,
     options,
     isStopping: () => isStopping,

@@ -15,9 +15,9 @@
  * refuses blocks that refer to each other. We read those too. The npm package `lz4js` is not used: it writes blocks that
  * refer to each other with a descriptor that says so, and on bad input it loops for ever and reads what is not there.
  */
-import { blockTooLarge, damagedBlock } from "./corrupt_block.ts";
+import { blockTooLarge, corruptBlock } from "./corrupt_block.ts";
 import { COPY_MARGIN_BYTES, copyWords, repeatBytes, SHORT_COPY_BYTES_MAX, viewOf } from "./copy_bytes.ts";
-import { runThrough, SLICE_BYTES, type SlicedWork } from "./cooperative_work.ts";
+import { runSync, SLICE_BYTES, type SlicedWork } from "./cooperative_work.ts";
 import { xxhash32 } from "./xxhash32.ts";
 
 const MAGIC = 0x184d2204;
@@ -74,7 +74,7 @@ export function compressLz4(bytes: Uint8Array): Uint8Array {
 
 /** Opens one frame that fills `bytes`. Errors: `corrupt_batch`, `too_large`. */
 export function decompressLz4(bytes: Uint8Array, outputBytesMax: number): Uint8Array {
-  return runThrough(openLz4(bytes, outputBytesMax));
+  return runSync(openLz4(bytes, outputBytesMax));
 }
 
 /** As `decompressLz4`, in slices. */
@@ -92,12 +92,12 @@ export function* openLz4(bytes: Uint8Array, outputBytesMax: number): SlicedWork<
     if (length === 0) break;
     const isStored = length >= STORED;
     const blockBytes = isStored ? length - STORED : length;
-    if (blockBytes > frame.blockBytesMax) throw damagedBlock("lz4", `a block of ${blockBytes} bytes is too large`);
-    if (blockBytes > bytes.length - at) throw damagedBlock("lz4", `a block of ${blockBytes} bytes is cut off`);
+    if (blockBytes > frame.blockBytesMax) throw corruptBlock("lz4", `a block of ${blockBytes} bytes is too large`);
+    if (blockBytes > bytes.length - at) throw corruptBlock("lz4", `a block of ${blockBytes} bytes is cut off`);
     const block = bytes.subarray(at, at + blockBytes);
     at += blockBytes;
     if (frame.hasBlockChecksums) {
-      if (readU32(bytes, at) !== xxhash32(block)) throw damagedBlock("lz4", "a block's checksum is wrong");
+      if (readU32(bytes, at) !== xxhash32(block)) throw corruptBlock("lz4", "a block's checksum is wrong");
       at += 4;
     }
     const addedMax = isStored ? blockBytes : Math.min(frame.blockBytesMax, blockBytes * EXPANSION_MAX);
@@ -116,12 +116,12 @@ export function* openLz4(bytes: Uint8Array, outputBytesMax: number): SlicedWork<
   }
   // A buffer of its own if much more was reserved.
   const result = output.length - to > 4096 ? output.slice(0, to) : output.subarray(0, to);
-  if (frame.contentSize !== null && frame.contentSize !== to) throw damagedBlock("lz4", "the content size is wrong");
+  if (frame.contentSize !== null && frame.contentSize !== to) throw corruptBlock("lz4", "the content size is wrong");
   if (frame.hasContentChecksum) {
-    if (readU32(bytes, at) !== xxhash32(result)) throw damagedBlock("lz4", "the content checksum is wrong");
+    if (readU32(bytes, at) !== xxhash32(result)) throw corruptBlock("lz4", "the content checksum is wrong");
     at += 4;
   }
-  if (at !== bytes.length) throw damagedBlock("lz4", `${bytes.length - at} bytes follow the frame`);
+  if (at !== bytes.length) throw corruptBlock("lz4", `${bytes.length - at} bytes follow the frame`);
   return result;
 }
 
@@ -135,26 +135,26 @@ function withRoom(output: Uint8Array, used: number, added: number, bytesMax: num
 }
 
 function readU32(bytes: Uint8Array, at: number): number {
-  if (at + 4 > bytes.length) throw damagedBlock("lz4", "the frame is cut off");
+  if (at + 4 > bytes.length) throw corruptBlock("lz4", "the frame is cut off");
   return u32At(bytes, at) >>> 0;
 }
 
 function readHeader(bytes: Uint8Array) {
-  if (readU32(bytes, 0) !== MAGIC) throw damagedBlock("lz4", "the magic number is wrong");
+  if (readU32(bytes, 0) !== MAGIC) throw corruptBlock("lz4", "the magic number is wrong");
   const flags = bytes[4];
   const blockCode = bytes[5];
-  if (flags === undefined || blockCode === undefined) throw damagedBlock("lz4", "the header is cut off");
+  if (flags === undefined || blockCode === undefined) throw corruptBlock("lz4", "the header is cut off");
   if (flags >>> 6 !== 1 || (flags & 0x02) !== 0 || (blockCode & 0x8f) !== 0) {
-    throw damagedBlock("lz4", "the version is unknown");
+    throw corruptBlock("lz4", "the version is unknown");
   }
-  if ((flags & FLAG_DICTIONARY) !== 0) throw damagedBlock("lz4", "it needs a dictionary");
-  if (blockCode >>> 4 < 4) throw damagedBlock("lz4", "the block size is unknown");
+  if ((flags & FLAG_DICTIONARY) !== 0) throw corruptBlock("lz4", "it needs a dictionary");
+  if (blockCode >>> 4 < 4) throw corruptBlock("lz4", "the block size is unknown");
   const hasContentSize = (flags & FLAG_CONTENT_SIZE) !== 0;
   const headerBytes = hasContentSize ? 15 : 7;
   const checksum = bytes[headerBytes - 1];
-  if (checksum === undefined) throw damagedBlock("lz4", "the header is cut off");
+  if (checksum === undefined) throw corruptBlock("lz4", "the header is cut off");
   if (checksum !== ((xxhash32(bytes.subarray(4, headerBytes - 1)) >>> 8) & 0xff)) {
-    throw damagedBlock("lz4", "the header's checksum is wrong");
+    throw corruptBlock("lz4", "the header's checksum is wrong");
   }
   return {
     headerBytes,
@@ -182,13 +182,13 @@ function decompressBlock(block: Uint8Array, output: Uint8Array, start: number, b
   let at = 0;
   let to = start;
   while (true) {
-    if (at >= blockEnd) throw damagedBlock("lz4", "a block ends inside a sequence");
+    if (at >= blockEnd) throw corruptBlock("lz4", "a block ends inside a sequence");
     const token = block[at++]!;
     let literalBytes = token >>> 4;
     if (literalBytes === 15) {
       for (let more = 255; more === 255; literalBytes += more) more = lengthByte(block, at++);
     }
-    if (literalBytes > blockEnd - at) throw damagedBlock("lz4", "literals are cut off");
+    if (literalBytes > blockEnd - at) throw corruptBlock("lz4", "literals are cut off");
     if (literalBytes > end - to) throw outputTooLarge(bounds);
     if (literalBytes > SHORT_COPY_BYTES_MAX || at + literalBytes + COPY_MARGIN_BYTES > blockEnd) {
       output.set(block.subarray(at, at + literalBytes), to);
@@ -196,14 +196,14 @@ function decompressBlock(block: Uint8Array, output: Uint8Array, start: number, b
     at += literalBytes;
     to += literalBytes;
     if (at === blockEnd) return to;
-    if (at + 2 > blockEnd) throw damagedBlock("lz4", "a distance is cut off");
+    if (at + 2 > blockEnd) throw corruptBlock("lz4", "a distance is cut off");
     const distance = block[at]! | (block[at + 1]! << 8);
     at += 2;
     let matchBytes = (token & 15) + 4;
     if (matchBytes === 19) {
       for (let more = 255; more === 255; matchBytes += more) more = lengthByte(block, at++);
     }
-    if (distance === 0 || distance > to - oldest) throw damagedBlock("lz4", "a match begins before the output");
+    if (distance === 0 || distance > to - oldest) throw corruptBlock("lz4", "a match begins before the output");
     if (matchBytes > end - to) throw outputTooLarge(bounds);
     repeatBytes(output, outputView, to, distance, matchBytes);
     to += matchBytes;
@@ -211,14 +211,14 @@ function decompressBlock(block: Uint8Array, output: Uint8Array, start: number, b
 }
 
 function lengthByte(block: Uint8Array, at: number): number {
-  if (at >= block.length) throw damagedBlock("lz4", "a length is cut off");
+  if (at >= block.length) throw corruptBlock("lz4", "a length is cut off");
   return block[at]!;
 }
 
 function outputTooLarge({ end, outputBytesMax }: BlockBounds): Error {
   return end === outputBytesMax
     ? blockTooLarge("lz4", outputBytesMax)
-    : damagedBlock("lz4", "a block's output is too large");
+    : corruptBlock("lz4", "a block's output is too large");
 }
 
 /** Writes `block` (at most `BLOCK_BYTES`) and returns where it ends; the output may be larger than the block. */

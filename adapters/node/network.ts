@@ -11,7 +11,7 @@ import type { Address, Connection, Listener, Network } from "../../src/platform/
 import type { ClientTls, ServerIdentity, TlsPeer } from "../../src/platform/tls.ts";
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "./errors.ts";
-import { gatherSlices } from "./coalesce.ts";
+import { coalesceSlices } from "./coalesce.ts";
 import { clientContext } from "./tls.ts";
 import { pauseBelow } from "./tls_back_pressure.ts";
 import { listenTls } from "./tls_listener.ts";
@@ -86,7 +86,7 @@ class NodeConnection implements Connection {
     assert(!this.#writing, "One write at a time");
     this.#writing = true;
     try {
-      for (const slice of gatherSlices(slices)) await this.#writeOne(slice);
+      for (const slice of coalesceSlices(slices)) await this.#writeOne(slice);
     } finally {
       this.#writing = false;
     }

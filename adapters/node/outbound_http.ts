@@ -1,5 +1,5 @@
 import { PlatformError } from "../../src/base/errors.ts";
-import type { Outbound } from "../../src/platform/outbound_http.ts";
+import type { OutboundHttp } from "../../src/platform/outbound_http.ts";
 
 /** Longer answers are for people. */
 const ANSWER_CHARS_MAX = 10_000;
@@ -7,7 +7,7 @@ const ANSWER_CHARS_MAX = 10_000;
 const PKCS8_HEAD = [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
 
 /** By `fetch` and Web Crypto, which each runtime has. */
-export const webOutbound: Outbound = {
+export const webOutbound: OutboundHttp = {
   async put(url, body, { headers, timeoutMs }) {
     const signal = AbortSignal.timeout(timeoutMs);
     try {
@@ -19,8 +19,8 @@ export const webOutbound: Outbound = {
     }
   },
   async openBucket(url) {
-    const { S3Bucket } = await import("./s3_object_store.ts");
-    return new S3Bucket(url, process.env);
+    const { S3ObjectStore } = await import("./s3_object_store.ts");
+    return new S3ObjectStore(url, process.env);
   },
   async sign(privateKey, message) {
     const key = await imported(privateKey);

@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer";
 import { AwsV4Signer } from "aws4fetch";
 import { PlatformError, SentinelError } from "../../src/base/errors.ts";
 import { BUCKET_LIMITS } from "../../src/base/tiered_storage_limits.ts";
-import type { Bucket, ObjectPage } from "../../src/platform/object_store.ts";
+import type { ObjectPage, ObjectStore } from "../../src/platform/object_store.ts";
 import type { DiskFile } from "../../src/platform/disk.ts";
 
 interface S3Request {
@@ -26,7 +26,7 @@ const CONDITION_FAILED = ["PreconditionFailed", "ConditionalRequestConflict", "N
 const ENTITIES: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
 const SHOWN_CHARS_MAX = 200;
 
-export class S3Bucket implements Bucket {
+export class S3ObjectStore implements ObjectStore {
   readonly name: string;
   readonly #root: string;
   /** Empty, or it ends with a slash. */
@@ -54,7 +54,7 @@ export class S3Bucket implements Bucket {
     this.#signing = { accessKeyId, secretAccessKey, sessionToken, region, service: "s3", cache: new Map() };
   }
 
-  async get(key: string): ReturnType<Bucket["get"]> {
+  async get(key: string): ReturnType<ObjectStore["get"]> {
     const answer = await this.#ask("GET", key, { expected: ["NoSuchKey"] });
     return answer.isDone ? { bytes: answer.bytes, etag: this.#etagOf(key, answer) } : null;
   }

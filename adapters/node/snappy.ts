@@ -16,9 +16,9 @@
  * It is written here since the npm package `snappyjs` does not survive bad input: a literal whose 32-bit length is
  * negative moves its reader back, and it loops for ever.
  */
-import { blockTooLarge, damagedBlock } from "./corrupt_block.ts";
+import { blockTooLarge, corruptBlock } from "./corrupt_block.ts";
 import { COPY_MARGIN_BYTES, copyWords, repeatBytes, SHORT_COPY_BYTES_MAX, viewOf } from "./copy_bytes.ts";
-import { runThrough, SLICE_BYTES, type SlicedWork } from "./cooperative_work.ts";
+import { runSync, SLICE_BYTES, type SlicedWork } from "./cooperative_work.ts";
 
 const MAGIC = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00);
 const HEADER_BYTES = 16;
@@ -46,13 +46,13 @@ export function compressSnappy(bytes: Uint8Array): Uint8Array {
 
 /** Opens either shape. Errors: `corrupt_batch`, `too_large`. */
 export function decompressSnappy(bytes: Uint8Array, outputBytesMax: number): Uint8Array {
-  return runThrough(openSnappy(bytes, outputBytesMax));
+  return runSync(openSnappy(bytes, outputBytesMax));
 }
 
 /** As `decompressSnappy`, in slices. */
 export function* openSnappy(bytes: Uint8Array, outputBytesMax: number): SlicedWork<Uint8Array> {
   const isFramed = MAGIC.every((byte, at) => bytes[at] === byte);
-  if (isFramed && bytes.length < HEADER_BYTES) throw damagedBlock("snappy", "the header is cut off");
+  if (isFramed && bytes.length < HEADER_BYTES) throw corruptBlock("snappy", "the header is cut off");
   const blocks = isFramed ? [...framedBlocks(bytes)] : [bytes];
   let total = 0;
   for (const block of blocks) total += declaredLength(block).value;
@@ -73,7 +73,7 @@ export function* openSnappy(bytes: Uint8Array, outputBytesMax: number): SlicedWo
       yield;
     }
     if (place.to !== length.value) {
-      throw damagedBlock("snappy", `${length.value} bytes are declared, ${place.to} are there`);
+      throw corruptBlock("snappy", `${length.value} bytes are declared, ${place.to} are there`);
     }
     start += length.value;
   }
@@ -82,10 +82,10 @@ export function* openSnappy(bytes: Uint8Array, outputBytesMax: number): SlicedWo
 
 function* framedBlocks(bytes: Uint8Array): Generator<Uint8Array> {
   for (let at = HEADER_BYTES; at < bytes.length;) {
-    if (at + 4 > bytes.length) throw damagedBlock("snappy", "a block's length is cut off");
+    if (at + 4 > bytes.length) throw corruptBlock("snappy", "a block's length is cut off");
     const length = ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0;
     at += 4;
-    if (length > bytes.length - at) throw damagedBlock("snappy", `a block of ${length} bytes is cut off`);
+    if (length > bytes.length - at) throw corruptBlock("snappy", `a block of ${length} bytes is cut off`);
     yield bytes.subarray(at, at + length);
     at += length;
   }
@@ -95,15 +95,15 @@ function declaredLength(block: Uint8Array): { value: number; end: number } {
   let value = 0;
   for (let at = 0; at < 5; at++) {
     const byte = block[at];
-    if (byte === undefined) throw damagedBlock("snappy", "the length is cut off");
+    if (byte === undefined) throw corruptBlock("snappy", "the length is cut off");
     value += (byte & 0x7f) * 2 ** (7 * at);
     if (byte >= 0x80) continue;
     if (value > block.length * EXPANSION_MAX) {
-      throw damagedBlock("snappy", `${block.length} bytes cannot become ${value}`);
+      throw corruptBlock("snappy", `${block.length} bytes cannot become ${value}`);
     }
     return { value, end: at + 1 };
   }
-  throw damagedBlock("snappy", "the length is longer than five bytes");
+  throw corruptBlock("snappy", "the length is longer than five bytes");
 }
 
 /** Where the next element of a block is read from, and where its output goes to. */
@@ -130,12 +130,12 @@ function decompressElements(
       let length = (tag >>> 2) + 1;
       if (length > 60) {
         const width = length - 60;
-        if (at + width > blockEnd) throw damagedBlock("snappy", "a literal's length is cut off");
+        if (at + width > blockEnd) throw corruptBlock("snappy", "a literal's length is cut off");
         length = littleEndian(block, at, width) + 1;
         at += width;
       }
       if (length <= 0 || length > blockEnd - at || length > end - to) {
-        throw damagedBlock("snappy", "a literal is too long");
+        throw corruptBlock("snappy", "a literal is too long");
       }
       if (length > SHORT_COPY_BYTES_MAX || at + length + COPY_MARGIN_BYTES > blockEnd) {
         output.set(block.subarray(at, at + length), to);
@@ -145,7 +145,7 @@ function decompressElements(
       continue;
     }
     const width = kind === 3 ? 4 : kind;
-    if (at + width > blockEnd) throw damagedBlock("snappy", "a copy is cut off");
+    if (at + width > blockEnd) throw corruptBlock("snappy", "a copy is cut off");
     const distance = kind === 1
       ? ((tag >>> 5) << 8) | block[at]!
       : kind === 2
@@ -153,8 +153,8 @@ function decompressElements(
       : littleEndian(block, at, 4);
     const length = kind === 1 ? ((tag >>> 2) & 7) + 4 : (tag >>> 2) + 1;
     at += width;
-    if (distance <= 0 || distance > to) throw damagedBlock("snappy", "a copy begins before the output");
-    if (length > end - to) throw damagedBlock("snappy", "a copy is too long");
+    if (distance <= 0 || distance > to) throw corruptBlock("snappy", "a copy begins before the output");
+    if (length > end - to) throw corruptBlock("snappy", "a copy is too long");
     repeatBytes(output, outputView, to, distance, length);
     to += length;
   }

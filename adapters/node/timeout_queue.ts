@@ -10,7 +10,7 @@ interface Deadline {
  * in the order in which they began. With a timer and a race for each body, a handler that only parses a small one took 13
  * us of Bun's own time for a request, with these 11.
  */
-export class Deadlines {
+export class TimeoutQueue {
   readonly #clock: Clock;
   readonly #delayMs: number;
   /** In the order in which they are due. As many as callers have begun and not cancelled. */

@@ -15,7 +15,7 @@ import type { Address, Listener } from "../../src/platform/network.ts";
 import type { ServerIdentity, TlsPeer } from "../../src/platform/tls.ts";
 import { formatAddress } from "../../src/base/address.ts";
 import { systemClock } from "./clock.ts";
-import { Deadlines } from "./timeout_queue.ts";
+import { TimeoutQueue } from "./timeout_queue.ts";
 import { errnoName, platformError } from "./errors.ts";
 import { NodeServerIdentity, peerOf } from "./tls.ts";
 import { pauseBelow } from "./tls_back_pressure.ts";
@@ -43,11 +43,11 @@ function contextOf(identity: ServerIdentity): NodeServerIdentity["context"] {
 /** Connections that have not agreed on keys yet, the oldest first, by the address of their other side. */
 class Handshakes {
   readonly #sockets = new Map<string, { readonly socket: net.Socket; readonly cancel: () => void }>();
-  readonly #deadlines: Deadlines;
+  readonly #deadlines: TimeoutQueue;
   readonly #countMax: number;
 
   constructor(limits: TlsListenerLimits) {
-    this.#deadlines = new Deadlines(systemClock, limits.tlsHandshakeMsMax);
+    this.#deadlines = new TimeoutQueue(systemClock, limits.tlsHandshakeMsMax);
     this.#countMax = limits.tlsHandshakesMax;
   }
 

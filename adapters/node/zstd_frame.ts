@@ -11,7 +11,7 @@
  *     then blocks: 3 header: last (bit 0), kind (1-2: stored, one repeated byte, compressed, reserved), size (3-23); data
  *     4  checksum, if flagged
  */
-import { damagedBlock } from "./corrupt_block.ts";
+import { corruptBlock } from "./corrupt_block.ts";
 
 const MAGIC = [0x28, 0xb5, 0x2f, 0xfd];
 /** Magic number, descriptor, window or content size, and the header of a block without content. */
@@ -29,7 +29,7 @@ export function onlyZstdFrame(bytes: Uint8Array): Uint8Array {
   const end = frameEnd(bytes, 0).at;
   for (let at = end; at < bytes.length;) {
     const next = bytes.length - at < EMPTY_FRAME_BYTES_MIN ? null : frameEnd(bytes, at);
-    if (next === null || !next.isEmpty) throw damagedBlock("zstd", `${bytes.length - at} bytes follow the frame`);
+    if (next === null || !next.isEmpty) throw corruptBlock("zstd", `${bytes.length - at} bytes follow the frame`);
     at = next.at;
   }
   return bytes.subarray(0, end);
@@ -38,9 +38,9 @@ export function onlyZstdFrame(bytes: Uint8Array): Uint8Array {
 /** Where the frame at `start` ends, and whether it is one without content. */
 function frameEnd(bytes: Uint8Array, start: number): { readonly at: number; readonly isEmpty: boolean } {
   const descriptor = bytes[start + 4];
-  if (descriptor === undefined) throw damagedBlock("zstd", "the header is cut off");
+  if (descriptor === undefined) throw corruptBlock("zstd", "the header is cut off");
   if (!MAGIC.every((byte, index) => bytes[start + index] === byte)) {
-    throw damagedBlock("zstd", "the magic number is wrong");
+    throw corruptBlock("zstd", "the magic number is wrong");
   }
   const isSingleSegment = (descriptor & 0x20) !== 0;
   const contentSizeCode = descriptor >>> 6;
@@ -49,15 +49,15 @@ function frameEnd(bytes: Uint8Array, start: number): { readonly at: number; read
   if (isSingleSegment && contentSizeCode === 0) at++;
   let isEmpty = true;
   for (let isLast = false; !isLast;) {
-    if (at + 3 > bytes.length) throw damagedBlock("zstd", "a block's header is cut off");
+    if (at + 3 > bytes.length) throw corruptBlock("zstd", "a block's header is cut off");
     const header = bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16);
     const kind = (header >>> 1) & 3;
-    if (kind === RESERVED_KIND) throw damagedBlock("zstd", "a block's kind is unknown");
+    if (kind === RESERVED_KIND) throw corruptBlock("zstd", "a block's kind is unknown");
     isLast = (header & 1) !== 0;
     isEmpty &&= header >>> 3 === 0;
     at += 3 + (kind === REPEATED_BYTE ? 1 : header >>> 3);
   }
   if ((descriptor & 4) !== 0) at += 4;
-  if (at > bytes.length) throw damagedBlock("zstd", "it is cut off");
+  if (at > bytes.length) throw corruptBlock("zstd", "it is cut off");
   return { at, isEmpty };
 }

@@ -1,6 +1,6 @@
 /** The clock of one simulated process, over the world's virtual time. */
 import type { Cancel, Clock } from "../../src/platform/clock.ts";
-import type { ProcessGate } from "./process_events.ts";
+import type { ProcessEventQueue } from "./process_events.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 /** 2026-01-01: a world begins at the same moment, whenever it is run. */
@@ -10,12 +10,12 @@ const DELAY_US_MAX = 2 ** 52;
 
 export class SimulatedClock implements Clock {
   readonly #scheduler: Scheduler;
-  readonly #gate: ProcessGate | null;
+  readonly #gate: ProcessEventQueue | null;
   #isHalted = false;
   /** How wrong the wall clock is. The monotonic one never jumps. */
   wallOffsetMs = 0;
 
-  constructor(scheduler: Scheduler, gate: ProcessGate | null = null) {
+  constructor(scheduler: Scheduler, gate: ProcessEventQueue | null = null) {
     this.#scheduler = scheduler;
     this.#gate = gate;
   }

@@ -8,7 +8,7 @@ import { SPOILED } from "../../src/bytes/buffer_pool.ts";
 import { crc32c } from "../../src/bytes/crc32c.ts";
 import type { Address, Connection } from "../../src/platform/network.ts";
 import type { SimulatedNetworks } from "./network.ts";
-import type { ProcessGate } from "./process_events.ts";
+import type { ProcessEventQueue } from "./process_events.ts";
 
 /** Bytes between a writer and the reader: socket buffers of both sides. */
 const WINDOW_BYTES = 256 * 1024;
@@ -40,7 +40,7 @@ export class SimulatedConnection implements Connection {
   readonly #networks: SimulatedNetworks;
   readonly #from: string;
   readonly #to: string;
-  readonly #gate: ProcessGate | undefined;
+  readonly #gate: ProcessEventQueue | undefined;
   #other: SimulatedConnection | null = null;
   // Sending.
   #unsent: Uint8Array[] = [];

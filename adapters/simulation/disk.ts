@@ -8,9 +8,9 @@
 import { PlatformError } from "../../src/base/errors.ts";
 import type { Disk, DiskFile, DiskLock, DiskSpace, FileStatus, OpenMode } from "../../src/platform/disk.ts";
 import { type DiskFault, DiskFaults, type DiskOperation, faultError } from "./disk_faults.ts";
-import { type DiskPace, immediatePace } from "./disk_latency.ts";
+import { type DiskLatency, immediatePace } from "./disk_latency.ts";
 import { SimulatedFile } from "./disk_file.ts";
-import type { ProcessGate } from "./process_events.ts";
+import type { ProcessEventQueue } from "./process_events.ts";
 import { DirectoryNode, type EntryOfChange, FileNode, partsOf, type TreeNode, type Volume } from "./volume.ts";
 
 /** A change of the volume, as it is made. */
@@ -23,7 +23,7 @@ export interface DiskEffect {
 
 export interface SimulatedDiskOptions {
   /** Default: in order, without time. */
-  readonly pace?: DiskPace;
+  readonly pace?: DiskLatency;
   /** One read or write moves no more than this at a time; other operations come between. Default: all. */
   readonly pieceBytesMax?: number;
   /** The process dies right after the effect of this number, before it hears of it. */
@@ -31,7 +31,7 @@ export interface SimulatedDiskOptions {
   /** Called after each effect, before its answer; may halt the disk or take copies of the volume. */
   readonly onEffect?: (effect: DiskEffect) => void;
   /** Where the process hears the answers. Default: it is never stopped. */
-  readonly gate?: ProcessGate;
+  readonly gate?: ProcessEventQueue;
 }
 
 /** What a dead process gets. */
@@ -44,7 +44,7 @@ export class SimulatedDisk implements Disk {
   /** Resolves when the process has died. */
   readonly halted: Promise<void>;
   readonly #options: SimulatedDiskOptions;
-  readonly #pace: DiskPace;
+  readonly #pace: DiskLatency;
   readonly #open = new Set<FileNode[]>();
   #isHalted = false;
   #effects = 0;

@@ -13,7 +13,7 @@ export interface DiskTiming {
   readonly stallUs: number;
 }
 
-export class ScheduledPace implements DiskPace {
+export class ScheduledLatency implements DiskLatency {
   readonly #scheduler: Scheduler;
   readonly #random: SimulatedRandom;
   /** May be changed at any time: a disk that becomes slow. */
@@ -62,13 +62,13 @@ function outcomeOf<Result>(effect: () => Result): Outcome<Result> {
 
 /** When the operations of a simulated disk take effect, and when they are answered. */
 
-export interface DiskPace {
+export interface DiskLatency {
   /** Runs `effect` once; the answer, or what it throws, comes later, never in the same turn. */
   perform<Result>(operation: DiskOperation, bytes: number, effect: () => Result): Promise<Result>;
 }
 
 /** Effects in the order of the calls, each a microtask later, without any time: for runs that count effects. */
-export const immediatePace: DiskPace = {
+export const immediatePace: DiskLatency = {
   async perform(_operation, _bytes, effect) {
     await undefined;
     return effect();

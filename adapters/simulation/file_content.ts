@@ -1,5 +1,5 @@
 /** The bytes of a file. A copy shares them until one of the two is written to: images of a disk cost little. */
-export class Content {
+export class FileContent {
   #bytes: Uint8Array = new Uint8Array(0);
   #isShared = false;
   #sizeBytes = 0;
@@ -35,8 +35,8 @@ export class Content {
     this.#sizeBytes = sizeBytes;
   }
 
-  copy(): Content {
-    const copy = new Content();
+  copy(): FileContent {
+    const copy = new FileContent();
     copy.#bytes = this.#bytes;
     copy.#sizeBytes = this.#sizeBytes;
     copy.#isShared = this.#isShared = true;

@@ -2,7 +2,7 @@
 import { PlatformError } from "../../src/base/errors.ts";
 import type { Address, Connection, Listener, Network } from "../../src/platform/network.ts";
 import { connectPair, type SimulatedConnection } from "./connection.ts";
-import { ProcessGate } from "./process_events.ts";
+import { ProcessEventQueue } from "./process_events.ts";
 import type { SimulatedRandom } from "./random.ts";
 import type { Scheduler } from "./scheduler.ts";
 
@@ -43,7 +43,7 @@ export class SimulatedNetworks {
   }
 
   /** A process of its own on a host of this name; it takes the name over from a process that is dead. */
-  host(name: string, gate = new ProcessGate(this.scheduler)): SimulatedHost {
+  host(name: string, gate = new ProcessEventQueue(this.scheduler)): SimulatedHost {
     const host = new SimulatedHost(this, name, gate);
     this.#hosts.set(name, host);
     return host;
@@ -139,13 +139,13 @@ export class SimulatedNetworks {
 export class SimulatedHost implements Network {
   readonly spoilsMemory = true;
   readonly name: string;
-  readonly gate: ProcessGate;
+  readonly gate: ProcessEventQueue;
   readonly #networks: SimulatedNetworks;
   readonly #acceptors = new Map<number, (connection: Connection) => void>();
   readonly #connections = new Set<SimulatedConnection>();
   #isHalted = false;
 
-  constructor(networks: SimulatedNetworks, name: string, gate: ProcessGate) {
+  constructor(networks: SimulatedNetworks, name: string, gate: ProcessEventQueue) {
     this.gate = gate;
     this.#networks = networks;
     this.name = name;

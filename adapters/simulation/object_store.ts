@@ -1,7 +1,7 @@
 /** An object store in virtual time. A request takes its time there and back, and may fail on either way. */
 import { PlatformError } from "../../src/base/errors.ts";
 import { crc32c } from "../../src/bytes/crc32c.ts";
-import type { Bucket, ObjectPage } from "../../src/platform/object_store.ts";
+import type { ObjectPage, ObjectStore } from "../../src/platform/object_store.ts";
 import type { Clock } from "../../src/platform/clock.ts";
 import type { DiskFile } from "../../src/platform/disk.ts";
 import type { Scheduler } from "./scheduler.ts";
@@ -11,7 +11,7 @@ const PAGE_OBJECTS = 10;
 export type BucketOperation = "get" | "getRange" | "put" | "swap" | "remove" | "list";
 
 /** What becomes of one request; times count from when it is sent. */
-export interface RequestFate {
+export interface RequestOutcome {
   /** When the store does it, also for a sender that has died or given up. Null: never. */
   readonly doneMs: number | null;
   /** When the sender hears of it: of an error, if it is not done by then. */
@@ -19,13 +19,13 @@ export interface RequestFate {
   readonly isAnswerLost?: boolean;
 }
 
-export const SERVED: RequestFate = { doneMs: 1, answerMs: 2 };
-export const REFUSED: RequestFate = { doneMs: null, answerMs: 2 };
+export const SERVED: RequestOutcome = { doneMs: 1, answerMs: 2 };
+export const REFUSED: RequestOutcome = { doneMs: null, answerMs: 2 };
 
 export class SimulatedStore {
   readonly scheduler: Scheduler;
   readonly objects = new Map<string, { readonly bytes: Uint8Array; readonly writtenMs: number }>();
-  fateOf: (operation: BucketOperation, key: string) => RequestFate = () => SERVED;
+  fateOf: (operation: BucketOperation, key: string) => RequestOutcome = () => SERVED;
   /** Makes all objects older. */
   clockOffsetMs = 0;
 
@@ -43,7 +43,7 @@ export class SimulatedStore {
 }
 
 /** One process's way to the store. Answers come by its clock: a process that is stopped or dead hears none. */
-export class SimulatedBucket implements Bucket {
+export class SimulatedObjectStore implements ObjectStore {
   readonly name = "s3://simulated";
   readonly #store: SimulatedStore;
   readonly #clock: Clock;
@@ -55,7 +55,7 @@ export class SimulatedBucket implements Bucket {
     this.#clock = clock;
   }
 
-  get(key: string): ReturnType<Bucket["get"]> {
+  get(key: string): ReturnType<ObjectStore["get"]> {
     return this.#ask("get", key, (bytes) => bytes && { bytes: bytes.slice(), etag: etagOf(bytes) });
   }
 

@@ -8,9 +8,9 @@ import { simulatedCompression } from "./compression.ts";
 import { type DiskEffect, SimulatedDisk } from "./disk.ts";
 import type { SimulatedHost, SimulatedNetworks } from "./network.ts";
 import { simulatedPbkdf2 } from "./pbkdf2.ts";
-import { ProcessGate } from "./process_events.ts";
+import { ProcessEventQueue } from "./process_events.ts";
 import type { SimulatedRandom } from "./random.ts";
-import type { ScheduledPace } from "./disk_latency.ts";
+import type { ScheduledLatency } from "./disk_latency.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { Volume } from "./volume.ts";
 
@@ -36,7 +36,7 @@ export interface ProcessParts {
   readonly networks: SimulatedNetworks;
   readonly hostName: string;
   readonly volume: Volume;
-  readonly pace: ScheduledPace;
+  readonly pace: ScheduledLatency;
   readonly random: SimulatedRandom;
   readonly pieceBytesMax: number;
   readonly onEffect: (effect: DiskEffect) => void;
@@ -48,7 +48,7 @@ export interface SimulatedProcess {
   readonly clock: SimulatedClock;
   readonly host: SimulatedHost;
   /** Stops and goes on with what the process hears. */
-  readonly gate: ProcessGate;
+  readonly gate: ProcessEventQueue;
   /** The end of the process: what it waits for never comes, what it holds is free. */
   halt(noticeUs: number): void;
 }
@@ -56,7 +56,7 @@ export interface SimulatedProcess {
 /** A process that starts now. */
 export function startProcess(parts: ProcessParts): SimulatedProcess {
   const { scheduler, networks, pace, pieceBytesMax, onEffect } = parts;
-  const gate = new ProcessGate(scheduler);
+  const gate = new ProcessEventQueue(scheduler);
   const disk = new SimulatedDisk(parts.volume, { pace, pieceBytesMax, onEffect, gate });
   const clock = new SimulatedClock(scheduler, gate);
   const host = networks.host(parts.hostName, gate);

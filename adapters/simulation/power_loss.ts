@@ -2,7 +2,7 @@
  * What a power loss leaves of a volume: the durable part and some of the pending changes. The choices are FoundationDB's
  * (AsyncFileNonDurable) and those that an exhaustive run needs; every one of them is what some real disk may do.
  */
-import { Content } from "./file_content.ts";
+import { FileContent } from "./file_content.ts";
 import type { SimulatedRandom } from "./random.ts";
 import { applyEntry, applyFileChange, DirectoryNode, FileNode, Volume } from "./volume.ts";
 import type { EntryChange, FileChange, TreeNode } from "./volume.ts";
@@ -111,7 +111,7 @@ function fileAfter(file: FileNode, loss: PowerLoss, lost: number | undefined): F
   return after;
 }
 
-function applySome(content: Content, change: FileChange, random: SimulatedRandom): void {
+function applySome(content: FileContent, change: FileChange, random: SimulatedRandom): void {
   const fate = random.below(3);
   if (fate === 0) return;
   if (fate === 1 || change.kind === "truncate") {
@@ -136,7 +136,7 @@ function applySome(content: Content, change: FileChange, random: SimulatedRandom
  * grows inside a sector, and a start writes its kept tail once more in its place. Both rely on a device that does not lose
  * what it is given unchanged (SQLite's "powersafe overwrite").
  */
-function applySector(content: Content, position: number, bytes: Uint8Array, random: SimulatedRandom): void {
+function applySector(content: FileContent, position: number, bytes: Uint8Array, random: SimulatedRandom): void {
   switch (random.below(4)) {
     case 0:
       return;

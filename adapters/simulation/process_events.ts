@@ -4,7 +4,7 @@
  */
 import type { Scheduler } from "./scheduler.ts";
 
-export class ProcessGate {
+export class ProcessEventQueue {
   readonly #scheduler: Scheduler;
   /** Callbacks that wait until the process resumes; null while it runs. */
   #held: (() => void)[] | null = null;

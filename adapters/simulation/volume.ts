@@ -9,7 +9,7 @@
  * see `power_loss.ts`.
  */
 import { crc32c } from "../../src/bytes/crc32c.ts";
-import { Content } from "./file_content.ts";
+import { FileContent } from "./file_content.ts";
 
 /** The unit in which room is taken, as in most file systems. */
 export const BLOCK_BYTES = 4096;
@@ -33,8 +33,8 @@ export interface EntryOfChange {
 
 export class FileNode {
   readonly kind = "file";
-  visible = new Content();
-  durable = new Content();
+  visible = new FileContent();
+  durable = new FileContent();
   pending: FileChange[] = [];
   /** Names and open files; the last of them frees the room. */
   references = 0;
@@ -48,7 +48,7 @@ export class DirectoryNode {
 
 export type TreeNode = FileNode | DirectoryNode;
 
-export function applyFileChange(content: Content, change: FileChange): void {
+export function applyFileChange(content: FileContent, change: FileChange): void {
   if (change.kind === "write") content.write(change.position, change.bytes);
   else content.resize(change.sizeBytes);
 }

@@ -1,8 +1,8 @@
 /** What every runtime with `fetch` has: browsers, Workers, Deno, Bun, Node.js. */
-import type { ClientWorld } from "../../src/client/http/transport.ts";
+import type { ClientPlatform } from "../../src/client/http/transport.ts";
 
 /** The globals are looked up at each call: Workers refuse a `fetch` that has lost its global, and tests replace them. */
-export const webWorld: ClientWorld = {
+export const webWorld: ClientPlatform = {
   fetch: (url, init) => fetch(url, init),
   clock: {
     nowMs: () => Date.now(),

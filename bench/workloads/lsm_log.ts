@@ -9,9 +9,9 @@ import { TailCacheBudget } from "../../src/storage/tail_cache.ts";
 import type { LsmStore } from "../../src/storage/lsm/lsm_store.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { ProducerBudget } from "../../src/storage/producer_states.ts";
-import { openTreeLog } from "../../src/storage/lsm_log/lsm_log_storage.ts";
+import { openLsmLog } from "../../src/storage/lsm_log/lsm_log_storage.ts";
 import { own } from "../../test/storage/log_fixture.ts";
-import { LOG_SETTINGS, makeLog, openLog } from "../bench_log.ts";
+import { createLogger, LOG_SETTINGS, makeLog } from "../bench_log.ts";
 import { openTree } from "../bench_lsm.ts";
 import type { Figure } from "../measurement.ts";
 import { makeBatch } from "../payloads.ts";
@@ -112,7 +112,7 @@ async function segments({ platform }: BenchContext, path: string, count: number)
   for (let partition = 0; partition < count; partition++) {
     const directory = `${path}/log-${partition}`;
     const isThere = await platform.disk.status(directory) !== null;
-    logs.push(isThere ? (await openLog(platform, directory)).log : await makeLog(platform, directory));
+    logs.push(isThere ? (await createLogger(platform, directory)).log : await makeLog(platform, directory));
   }
   return { logs, close: () => closeAll(logs) };
 }
@@ -126,7 +126,7 @@ async function tree(context: BenchContext, path: string, count: number): Promise
   for (let partition = 0; partition < count; partition++) {
     const { clock } = context.platform;
     const place = { store, clock, name: `log-${partition}`, topicId: new Uint8Array(16), partition };
-    logs.push(own(await openTreeLog(place, LOG_SETTINGS, budgets)));
+    logs.push(own(await openLsmLog(place, LOG_SETTINGS, budgets)));
   }
   const close = async (): Promise<void> => {
     await closeAll(logs);

@@ -1,12 +1,13 @@
+/** Concurrency primitives built on promises: locks, bounded parallelism, cancellation and timeouts. */
 import { SentinelError } from "./errors.ts";
 
-/** Runs one piece of work at a time, in the order of asking. */
+/** Runs tasks one at a time, in FIFO order. */
 export class Mutex {
   #last: Promise<unknown> = Promise.resolve();
 
   run<Result>(work: () => Promise<Result>): Promise<Result> {
     const result = this.#last.then(work);
-    // The next one runs whatever became of this one; its own caller hears of a failure.
+    // The next task runs even if this one fails. The failure is reported to this task's caller.
     this.#last = result.then(ignore, ignore);
     return result;
   }
@@ -14,25 +15,25 @@ export class Mutex {
 
 function ignore(): void {}
 
-/** Runs a few pieces of work at a time, in the order of asking. The caller must bound the queue. */
+/** Limits the number of concurrent tasks. Waiters are served in FIFO order. The caller must bound the queue. */
 export class Semaphore {
-  /** The longest waiting first. */
+  /** In arrival order. */
   readonly #waiting = new Set<() => void>();
-  #freePlaces: number;
+  #freePermits: number;
 
-  constructor(places: number) {
-    this.#freePlaces = places;
+  constructor(permits: number) {
+    this.#freePermits = permits;
   }
 
   async run<Result>(work: () => Promise<Result>): Promise<Result> {
-    if (this.#freePlaces > 0) this.#freePlaces -= 1;
+    if (this.#freePermits > 0) this.#freePermits -= 1;
     else await new Promise<void>((resolve) => this.#waiting.add(resolve));
     try {
       return await work();
     } finally {
-      // The place goes straight to the longest waiting: nobody can slip in between.
+      // Pass the permit directly to the oldest waiter, so that a new caller cannot overtake it.
       const [next] = this.#waiting;
-      if (next === undefined) this.#freePlaces += 1;
+      if (next === undefined) this.#freePermits += 1;
       else {
         this.#waiting.delete(next);
         next();
@@ -41,29 +42,29 @@ export class Semaphore {
   }
 }
 
-/** Work on things that have names: for each name one piece after another. */
-export class Turns {
+/** A mutex per key: tasks with the same key run one at a time, in FIFO order. */
+export class KeyedMutex {
   readonly #last = new Map<string, Promise<void>>();
 
-  /** Runs `work` when all that was asked for before under this name has ended. `work` must not fail. */
-  take(name: string, work: () => Promise<void>): void {
-    const mine = (this.#last.get(name) ?? Promise.resolve()).then(work).then(() => {
-      if (this.#last.get(name) === mine) this.#last.delete(name);
+  /** Queues `work` after the earlier tasks for this key. `work` must not reject. */
+  enqueue(name: string, work: () => Promise<void>): void {
+    const tail = (this.#last.get(name) ?? Promise.resolve()).then(work).then(() => {
+      if (this.#last.get(name) === tail) this.#last.delete(name);
     });
-    this.#last.set(name, mine);
+    this.#last.set(name, tail);
   }
 
-  /** The same for work whose caller hears what became of it. */
+  /** Like `enqueue`, but returns the task's result or error to the caller. */
   run<Result>(name: string, work: () => Promise<Result>): Promise<Result> {
-    return new Promise((resolve, reject) => this.take(name, () => work().then(resolve, reject)));
+    return new Promise((resolve, reject) => this.enqueue(name, () => work().then(resolve, reject)));
   }
 
-  /** Whether nothing is under way. */
+  /** True if no task is running or queued. */
   get isIdle(): boolean {
     return this.#last.size === 0;
   }
 
-  /** Resolves when all that was asked for under this name has ended. */
+  /** Resolves when all tasks queued so far for this key have finished. */
   async whenDone(name: string): Promise<void> {
     await this.#last.get(name);
   }
@@ -73,10 +74,13 @@ export class Turns {
   }
 }
 
-/** More would only queue for the disk. */
+/** The concurrency of `inParallel`. Additional workers would only queue for the disk. */
 export const DISK_WORKERS = 8;
 
-/** Runs `work` for 0 … count − 1, a few at a time; after a failure nothing is begun, and it fails when all under way has ended. */
+/**
+ * Runs `work` for each index from 0 to `count` − 1, at most `DISK_WORKERS` at a time. After a failure no new task
+ * starts, and the first error is thrown once the tasks in flight have finished.
+ */
 export async function inParallel(count: number, work: (at: number) => Promise<void>): Promise<void> {
   let next = 0;
   const failures: unknown[] = [];
@@ -95,40 +99,40 @@ export async function inParallel(count: number, work: (at: number) => Promise<vo
   if (failures.length > 0) throw failures[0];
 }
 
-/** Waiting for the next step of somebody else's work, whatever it brought. */
+/** A condition variable. Waiters must check their condition again after waking up. */
 export class Condition {
   #waiting: (() => void)[] = [];
 
-  /** Resolves at the next `note`; the caller then checks again. */
+  /** Resolves at the next `notifyAll`. */
   wait(): Promise<void> {
     return new Promise((resolve) => void this.#waiting.push(resolve));
   }
 
-  note(): void {
+  notifyAll(): void {
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const resolve of waiting) resolve();
   }
 }
 
-/** Something that waits, and answers with what there is when it is told to. */
+/** A wait that can be ended early. */
 export interface Cancelable {
   cancel(): void;
 }
 
-/** Where waits are kept, so that the end of a connection or a stop of the broker ends them. */
-export interface WaitKeeper {
+/** Tracks waits so that they can be canceled when their connection closes or the broker shuts down. */
+export interface WaitTracker {
   track(wait: Cancelable): void;
   untrack(wait: Cancelable): void;
 }
 
 /**
- * The answer that `work` comes to, or `ended` when the connection ends or the broker stops before. The request itself
- * goes on: a group waits for its members as long as it has promised, whatever becomes of their connections.
+ * Resolves with the result of `work`, or with `fallback` if the wait is canceled first. Canceling does not stop `work`:
+ * for example, a rebalance keeps waiting for a member after the member's connection has closed.
  */
-export function untilEnd<Answer>(work: Promise<Answer>, ended: Answer, waits: WaitKeeper): Promise<Answer> {
+export function withCancel<Result>(work: Promise<Result>, fallback: Result, waits: WaitTracker): Promise<Result> {
   return new Promise((resolve, reject) => {
-    const wait: Cancelable = { cancel: () => resolve(ended) };
+    const wait: Cancelable = { cancel: () => resolve(fallback) };
     const settled = () => waits.untrack(wait);
     work.then(resolve, reject).then(settled, settled);
     waits.track(wait);
@@ -136,20 +140,19 @@ export function untilEnd<Answer>(work: Promise<Answer>, ended: Answer, waits: Wa
 }
 
 /**
- * Kafka's administrative requests say how long they wait for what they begin. When the time is over the answer is
- * `timed_out`, and the work goes on: a client that asks again finds out how it ended. With no time at all, the work is
- * not started.
+ * Runs `start` and rejects with `timed_out` if it takes longer than `timeoutMs`. As with Kafka's admin APIs, the
+ * operation continues after the timeout, and it is not started at all if `timeoutMs` is 0 or negative.
  */
-export function withinTimeout<Result>(
+export function withTimeout<Result>(
   clock: { after(delayMs: number, callback: () => void): () => void },
   timeoutMs: number,
-  begin: () => Result | Promise<Result>,
+  start: () => Result | Promise<Result>,
 ): Promise<Result> {
   return new Promise((resolve, reject) => {
-    const timedOut = (): void => reject(new SentinelError("timed_out", `It was not done within ${timeoutMs} ms`));
+    const timedOut = (): void => reject(new SentinelError("timed_out", `Request timed out after ${timeoutMs} ms`));
     if (timeoutMs <= 0) return timedOut();
     const cancel = clock.after(timeoutMs, timedOut);
-    Promise.resolve().then(begin).then((result) => {
+    Promise.resolve().then(start).then((result) => {
       cancel();
       resolve(result);
     }, (thrown: unknown) => {

@@ -94,7 +94,7 @@ export const ERRORS = {
 export type ErrorCode = keyof typeof ERRORS;
 
 /** One fault inside a request: where (a JSON pointer, RFC 6901) and what. */
-export interface FieldFault {
+export interface FieldError {
   readonly pointer: string;
   readonly detail: string;
 }
@@ -102,7 +102,7 @@ export interface FieldFault {
 /** What an error carries besides its code and its text. */
 export interface ErrorExtras {
   /** Faults inside the request, one for each bad place. */
-  readonly errors?: readonly FieldFault[];
+  readonly errors?: readonly FieldError[];
   /** Facts that help the caller to go on, sent as members of the problem (`tail`, `earliest`, `limit`). */
   readonly facts?: Readonly<Record<string, number | string>>;
   readonly cause?: unknown;
@@ -115,7 +115,7 @@ export interface ErrorExtras {
 export class SentinelError extends Error {
   override readonly name = "SentinelError";
   readonly code: ErrorCode;
-  readonly errors: readonly FieldFault[];
+  readonly errors: readonly FieldError[];
   readonly facts: Readonly<Record<string, number | string>>;
 
   constructor(code: ErrorCode, detail: string, extras: ErrorExtras = {}) {

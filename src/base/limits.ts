@@ -28,7 +28,7 @@ export const LIMITS = {
   /** Before credentials are checked: Kafka's sasl.server.max.receive.size. */
   frameBytesBeforeHelloMax: 512 * KIB,
   /** Requests of one connection that are in work at once; more are not read from the socket. */
-  connectionRequestsInWorkMax: 64,
+  connectionRequestsInFlightMax: 64,
   /** Bytes of requests and unsent replies that one connection may hold; above it, its socket is not read. One frame is always taken. */
   connectionBytesMax: 16 * MIB,
   /** One read of a socket. Frames that fit into it are not copied. This memory is not counted in any budget. */
@@ -41,7 +41,7 @@ export const LIMITS = {
    * The part of it that answers may take, over HTTP too, until their clients have taken them: requests have the rest. Until
    * the runtime has collected them, answers take two to three times their size.
    */
-  answerBytesMax: 144 * MIB,
+  responseBytesMax: 144 * MIB,
   /** A read or a write up to this size has a reserve of memory, and does not wait behind large ones. */
   smallRequestBytesMax: 64 * KIB,
   /** Reads that have waited for memory go one after another. A slow one holds up the next for so long. */
@@ -53,7 +53,7 @@ export const LIMITS = {
   /** A peer that takes nothing of its reply for this long is cut: its bytes are memory that others need. */
   connectionWriteStallMsMax: 30_000,
   /** The same while others wait for the memory of answers. */
-  answerStallMsMax: 10_000,
+  responseStallMsMax: 10_000,
   /** A connection that sends nothing and waits for nothing: Kafka's connections.max.idle.ms. */
   connectionIdleMsMax: 600_000,
   /** From accept until both sides have agreed on keys: a peer that says nothing is a descriptor that others need. */
@@ -67,13 +67,13 @@ export const LIMITS = {
   /** From the first byte of a frame to its last: a peer that drips holds its buffer no longer than this. */
   frameReadMsMax: 30_000,
   /** What a connection may send (gRPC: hold) before it has signed in: Kafka's sasl.server.max.receive.size. */
-  signInBytesMax: 512 * 1024,
+  authBytesMax: 512 * 1024,
   /** The same while a quarter of `binaryBytesMax` is in use: else a thousand strangers would take all of it. */
-  crowdedSignInBytesMax: 8 * 1024,
+  authBytesUnderLoadMax: 8 * 1024,
   /** Time to sign in, from the connection's first moment. */
-  signInMsMax: 10_000,
+  authMsMax: 10_000,
   /** How long a refused sign-in waits for its answer, to slow down guessing: Kafka's connection.failed.authentication.delay.ms. */
-  signInFailureDelayMs: 100,
+  authFailureDelayMs: 100,
   /** Binary ports beside the first. Each has connections of its own, and its address is in all news of a node. */
   namedListenersMax: 8,
   /** Rounds with which a SCRAM password is hashed (RFC 7677 asks for 4,096 at least); Kafka's bounds. */
@@ -102,7 +102,7 @@ export const LIMITS = {
   /** A throttled client's requests are accepted until it is this far ahead. Later ones are refused. */
   quotaExcessMs: 10_000,
   /** The longest pause that a client is told: below the 30 s after which Kafka's clients give an answer up. */
-  quotaPauseMsMax: 20_000,
+  throttleTimeMsMax: 20_000,
 
   /** gRPC: calls of one connection that are open or still worked on; its client holds the next ones back. */
   grpcCallsMax: 256,
@@ -144,13 +144,13 @@ export const LIMITS = {
    * A batch that expands to no more is opened at once, on the event loop: 0.2 ms at the most. To hand a block to a thread
    * and back costs as much (measured on Bun and on Deno).
    */
-  decompressedAtOnceBytesMax: 64 * KIB,
+  syncDecompressBytesMax: 64 * KIB,
   /** Records of an opened batch that are checked in one go, before others get the event loop: some milliseconds. */
-  checkedAtOnceRecordsMax: 100_000,
+  validationSliceRecordsMax: 100_000,
   /** Refused records of one batch that its producer is told of, about 120 bytes each: a compressed batch may hold millions. */
-  refusedRecordsMax: 10_000,
+  recordErrorsMax: 10_000,
   /** The same of all batches of one Kafka request. */
-  refusedRecordsOfRequestMax: 100_000,
+  recordErrorsOfRequestMax: 100_000,
 
   /** Array items of one Kafka message: an item may be one byte long, and is an object of dozens once it is read. */
   schemaItemsMax: 1_000_000,
@@ -179,13 +179,13 @@ export const LIMITS = {
   /** HTTP: connections. Each is a descriptor and some 20 KiB; every waiting long poll and stream (`httpWaitsMax`) has one. */
   httpConnectionsMax: 10_000,
   /** HTTP: requests in work at once; beyond it 429. Long polls and streams have a bound of their own. */
-  httpRequestsInWorkMax: 4_096,
+  httpRequestsInFlightMax: 4_096,
   /** HTTP: bytes of bodies in work at once. */
   httpBodiesBytesMax: 256 * MIB,
-  /** HTTP: bytes of large answers that callers have not taken yet. They count in `answerBytesMax`, too. */
-  httpAnswersBytesMax: 144 * MIB,
+  /** HTTP: bytes of large answers that callers have not taken yet. They count in `responseBytesMax`, too. */
+  httpResponsesBytesMax: 144 * MIB,
   /** HTTP: while there is no room for a record, answers are cut of which nothing was taken for so long. */
-  httpAnswerStallMsMax: 10_000,
+  httpResponseStallMsMax: 10_000,
   /** HTTP: long polls and streams that wait at once. */
   httpWaitsMax: 10_000,
   /** HTTP: the longest long-poll; below the 30 s at which most gateways cut. */
@@ -376,7 +376,7 @@ export const LIMITS = {
   /** Damaged places that a scrub reports for one file. */
   scrubFaultsOfFileMax: 16,
   /** Places that the scrub knows to have told; beyond, the oldest may be told again. */
-  scrubToldMax: 10_000,
+  scrubReportsMax: 10_000,
   /** Partitions whose index of keys takes a step at once: each holds what one read gives, opened. */
   keyIndexFeedsMax: 4,
   /** Bytes of log that one step reads, before others get the event loop: some milliseconds. */
@@ -437,8 +437,8 @@ export const LIMITS = {
   /** Tables of level 0 at which writers slow down, so that they need not stop: half of those at which they would. */
   lsmLevel0SlowTables: 6,
   /** The longest delay of one paced write, and the steps in which the work before level 0 is estimated. */
-  lsmPaceMsMax: 250,
-  lsmPaceStepsMax: 1_000,
+  lsmThrottleMsMax: 250,
+  lsmThrottleStepsMax: 1_000,
   /** Bytes of the write-ahead log that are not written; beyond it writers wait. A record may be larger. */
   lsmLogPendingBytesMax: 1 * MIB,
   /** Bytes that mode `batch` may have written and not synced; beyond it writers wait for the sync. */
@@ -462,22 +462,22 @@ export const LIMITS = {
    * The node's tree, beside everything else that a broker holds: a memtable, of which up to two more may wait for their
    * table, and blocks of tables. Both are filled by what is written and read: an idle node has them empty.
    */
-  nodeTreeMemtableBytes: 16 * MIB,
-  nodeTreeBlockCacheBytes: 16 * MIB,
+  sharedLsmMemtableBytes: 16 * MIB,
+  sharedLsmBlockCacheBytes: 16 * MIB,
 
   /** Raft: without a word of the leader for this long, up to twice as long by chance, a follower asks for votes. */
   raftElectionMs: 1_000,
   /** Four heartbeats fit into an election timeout: one lost or late heartbeat starts no election. */
   raftHeartbeatMs: 250,
   /** A group whose log has not grown for so long is quiet, and has fewer heartbeats. */
-  raftQuietAfterMs: 4_000,
-  raftQuietHeartbeatMs: 750,
+  raftIdleAfterMs: 4_000,
+  raftIdleHeartbeatMs: 750,
   /** Raft: how often each group looks at the time. */
   raftTickMs: 50,
   /** Raft: messages of one group that wait while a vote is stored; more are dropped, as a network may do. */
   raftWaitingMessagesMax: 256,
   /** When the leader's process is known to have ended, voters ask one after another, this far apart. */
-  raftTurnMs: 20,
+  raftElectionStaggerMs: 20,
   /** The same voters ask again after this long, up to twice as long by chance; a vote takes two syncs. */
   raftRetryMs: 50,
   /** Records of one append: one read of the log for one follower. */
@@ -504,13 +504,13 @@ export const LIMITS = {
   /** A new topic is answered when its partitions have leaders, or after this long without. */
   topicLeadersMsMax: 5_000,
   /** A node whose disk has refused a new replica tries again after so long. */
-  makeReplicaAgainMs: 2_000,
+  replicaRetryMs: 2_000,
   /** How often a leader looks whether the replicas of its partition are where they belong. */
   membersCheckMs: 1_000,
   /** A node gets back what it should lead when it has been there for so long: one that fails again and again gets nothing. */
   preferredLeaderMs: 10_000,
   /** Partitions that a node hands back at a time: each takes no records for a moment. */
-  preferredLeadersAtOnce: 10,
+  leaderTransfersConcurrentMax: 10,
 
   /** A replica that goes on without its lost majority skips so many epochs: clients may know some that it has missed. */
   recoveryEpochs: 1_000,
@@ -520,7 +520,7 @@ export const LIMITS = {
   statusAskMsMax: 2_000,
 
   /** Nodes that found a cluster together: each votes on every change of the metadata. */
-  foundersMax: 9,
+  initialVotersMax: 9,
   /** Unsent bytes of one connection to another node; above it nothing more is read for it. One frame may go beyond. */
   peerUnsentBytesMax: 32 * MIB,
   /** Bytes of one write to another node, so that room becomes free in small steps. */
@@ -532,11 +532,11 @@ export const LIMITS = {
   peerHelloMsMax: 5_000,
   peerHelloBytesMax: 64 * KIB,
   /** Connections to the peer port that have not said who they are. A node greets at once. */
-  peerStrangersMax: 100,
+  unauthenticatedPeersMax: 100,
   /** A connection between nodes that was silent for so long is asked for a sign of life. */
   peerPingMs: 1_000,
   /** How often nodes tell each other their wall clocks: so soon a clock that was set right counts. */
-  clockTellMs: 10_000,
+  clockSyncIntervalMs: 10_000,
   /** A wall clock that is further from the middle one of its cluster is wrong. No delay of a frame comes near it. */
   clockSkewMsMax: 60_000,
   /** A node of which nothing came for so long counts as down. Only lists and placement go by it. */
@@ -549,7 +549,7 @@ export const LIMITS = {
   /** Items of a question or an answer between nodes: the largest request of a client, with what says how to read it. */
   callItemsMax: 4_000_000,
   /** A request that is forwarded to another node is retried for this long. */
-  passedOnMsMax: 30_000,
+  forwardTimeoutMs: 30_000,
   /** A replica that has not caught up for so long is shown as out of sync: Kafka's replica.lag.time.max.ms. */
   replicaLagMsMax: 30_000,
   /** Between two tries, while a leader is elected. */
@@ -557,11 +557,11 @@ export const LIMITS = {
   /** How long a node waits for a change of the metadata that another one knows already. */
   metadataLagMsMax: 1_000,
   /** How often a node without a cluster asks the others whether they are there. */
-  foundingAskMs: 200,
+  bootstrapProbeMs: 200,
   /** A node that starts asks whether the others are of its cluster. One that is silent holds it up for so long. */
-  strangerAskMsMax: 500,
+  foreignClusterProbeMsMax: 500,
   /** How often it says for whom it waits when that has not changed. */
-  foundingTellMs: 10_000,
+  bootstrapLogMs: 10_000,
 
   /** Records of the metadata log after which a snapshot takes their place: at a start, and in a cluster while it runs. */
   metadataRecordsBeforeSnapshot: 2_000,
@@ -569,11 +569,11 @@ export const LIMITS = {
 
 assert(2 * LIMITS.frameBytesMax <= LIMITS.binaryBytesMax, "The largest request and its answer must fit beside others");
 assert(
-  2 * LIMITS.frameBytesMax <= LIMITS.binaryBytesMax - LIMITS.answerBytesMax,
+  2 * LIMITS.frameBytesMax <= LIMITS.binaryBytesMax - LIMITS.responseBytesMax,
   "Answers must leave room for large requests",
 );
 assert(
-  2 * LIMITS.batchBytesMax <= LIMITS.httpAnswersBytesMax && LIMITS.httpAnswersBytesMax <= LIMITS.answerBytesMax,
+  2 * LIMITS.batchBytesMax <= LIMITS.httpResponsesBytesMax && LIMITS.httpResponsesBytesMax <= LIMITS.responseBytesMax,
   "The largest record must fit into half of an empty room",
 );
 assert(

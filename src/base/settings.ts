@@ -42,7 +42,7 @@ function listFault(value: string, addresses: readonly (Address | null)[]): strin
   const portMax = 65_535 - PEER_PORT_DISTANCE;
   const wrong = addresses.findIndex((address) => address === null || address.port < 1 || address.port > portMax);
   if (wrong >= 0) return `${value.split(",")[wrong]} is not host:port with a port from 1 to ${portMax}`;
-  if (addresses.length > LIMITS.foundersMax) return `has more than ${LIMITS.foundersMax} nodes`;
+  if (addresses.length > LIMITS.initialVotersMax) return `has more than ${LIMITS.initialVotersMax} nodes`;
   const names = addresses.map((address) => formatAddress(address!));
   const twin = names.find((name, place) => names.indexOf(name) !== place);
   return twin === undefined ? null : `names ${twin} twice`;
@@ -261,7 +261,7 @@ export const SETTINGS = z.object({
   /** The smallest `segment.bytes` that a topic may have. */
   segmentBytesMin: flag(integer(1, INT32_MAX).default(LIMITS.segmentBytesMin), {}),
   /** Memory of the node's tree before it writes a table. */
-  treeMemtableBytes: flag(integer(1, INT32_MAX).default(LIMITS.nodeTreeMemtableBytes), {}),
+  treeMemtableBytes: flag(integer(1, INT32_MAX).default(LIMITS.sharedLsmMemtableBytes), {}),
 });
 
 /** Everything that a broker can be told, checked and complete. */

@@ -20,8 +20,8 @@ import {
   type ScramMechanism,
 } from "../sasl/scram.ts";
 import { ADMIN } from "../sasl/secret_file.ts";
-import { allRights, describePrincipal, noRights, type Rights, rightsBy } from "../security/authorizer.ts";
-import type { Access } from "../security/security_store.ts";
+import { aclAuthorizer, allowAll, type Authorizer, denyAll, describePrincipal } from "../security/authorizer.ts";
+import type { SecurityStore } from "../security/security_store.ts";
 import type { TokenEntry, UserEntry } from "../security/security_table.ts";
 import { AuthorizedBroker } from "./authorized_broker.ts";
 import type { BrokerApi } from "./broker_api.ts";
@@ -29,7 +29,7 @@ import type { BrokerApi } from "./broker_api.ts";
 const SALT_BYTES = 16;
 
 /** For protocols whose requests each say who sends them. */
-export interface RequestGate {
+export interface RequestAuthenticator {
   /** As callers without credentials may use it. */
   readonly broker: BrokerApi;
   /** The broker for one request. Fails with `unauthenticated`. Absent when no credentials are needed. */
@@ -45,9 +45,9 @@ export interface RequestCaller {
   readonly peer: string;
 }
 
-export interface GateOptions {
+export interface AuthenticatorOptions {
   readonly broker: BrokerApi;
-  readonly access: Access;
+  readonly access: SecurityStore;
   readonly platform: Pick<Platform, "clock" | "random" | "pbkdf2">;
   /** The administrator's passwords, the one to use first; empty when no credentials are needed. */
   readonly adminPasswords: readonly string[];
@@ -55,12 +55,12 @@ export interface GateOptions {
   readonly onDone?: (line: string) => void;
 }
 
-export class Gate {
+export class Authenticator {
   /** Whether callers need credentials. */
   readonly asks: boolean;
   /** The broker for a caller that has shown none. */
   readonly anonymous: AuthorizedBroker;
-  readonly #options: GateOptions;
+  readonly #options: AuthenticatorOptions;
   readonly #admin: AuthorizedBroker;
   /** Views of tokens: one for each entry, made when it is first used. */
   readonly #views = new WeakMap<TokenEntry, AuthorizedBroker>();
@@ -72,7 +72,7 @@ export class Gate {
   readonly #pending = new PendingRecords();
 
   private constructor(
-    options: GateOptions,
+    options: AuthenticatorOptions,
     adminCredentials: ReadonlyMap<ScramMechanism, ScramCredential>,
     key: Uint8Array,
   ) {
@@ -82,13 +82,13 @@ export class Gate {
     this.#key = key;
     this.asks = adminPasswords.length > 0;
     const reason = new SentinelError("unauthenticated", "This broker asks for credentials, and none were given");
-    const rights = this.asks ? noRights(reason) : allRights({ kind: "anonymous" });
+    const rights = this.asks ? denyAll(reason) : allowAll({ kind: "anonymous" });
     this.anonymous = this.#viewOf(rights, access);
     // It has no quota, so it cannot be locked out.
-    this.#admin = this.#viewOf(allRights({ kind: "user", name: ADMIN }));
+    this.#admin = this.#viewOf(allowAll({ kind: "user", name: ADMIN }));
   }
 
-  static async open(options: GateOptions): Promise<Gate> {
+  static async open(options: AuthenticatorOptions): Promise<Authenticator> {
     const { adminPasswords, platform } = options;
     const salt = new Uint8Array(SALT_BYTES);
     platform.random.fill(salt);
@@ -103,12 +103,12 @@ export class Gate {
     });
     const key = new Uint8Array(32);
     platform.random.fill(key);
-    return new Gate(options, new Map(await Promise.all(credentials)), key);
+    return new Authenticator(options, new Map(await Promise.all(credentials)), key);
   }
 
   /** The same entrance to another face of the same broker. */
-  to(broker: BrokerApi): Gate {
-    return new Gate({ ...this.#options, broker }, this.#adminCredentials, this.#key);
+  to(broker: BrokerApi): Authenticator {
+    return new Authenticator({ ...this.#options, broker }, this.#adminCredentials, this.#key);
   }
 
   /** The broker for the owner of a token. Fails with `unauthenticated`, or with `Access.doubt`. */
@@ -121,7 +121,7 @@ export class Gate {
     const known = this.#views.get(entry);
     if (known !== undefined) return known;
     const principal = { kind: "token", id: entry.id, name: entry.name } as const;
-    const rights = rightsBy(() => entry.rules, principal, () => access.tokenFault(entry));
+    const rights = aclAuthorizer(() => entry.rules, principal, () => access.tokenFault(entry));
     const view = this.#viewOf(rights, access);
     this.#views.set(entry, view);
     return view;
@@ -156,7 +156,7 @@ export class Gate {
    */
   byCertificate(name: string, address: string): AuthorizedBroker {
     const { access } = this.#options;
-    return this.#viewOf(this.#userRights(name, address, () => access.doubt), access);
+    return this.#viewOf(this.#userRights(name, address, () => access.notReadyError), access);
   }
 
   /**
@@ -187,14 +187,14 @@ export class Gate {
     return isRight;
   }
 
-  #viewOf(rights: Rights, quotas?: Access): AuthorizedBroker {
+  #viewOf(rights: Authorizer, quotas?: SecurityStore): AuthorizedBroker {
     const { broker, onDone } = this.#options;
-    const noteDone = (what: string): void => onDone?.(`${describePrincipal(rights.principal)} ${what}`);
-    return new AuthorizedBroker(broker, { ...rights, noteDone }, quotas, this.#pending);
+    const audit = (what: string): void => onDone?.(`${describePrincipal(rights.principal)} ${what}`);
+    return new AuthorizedBroker(broker, { ...rights, audit }, quotas, this.#pending);
   }
 
   /** By the ACLs that there are at each call: they are looked up again when one has changed. */
-  #userRights(name: string, address: string, end: () => SentinelError | null): Rights {
+  #userRights(name: string, address: string, end: () => SentinelError | null): Authorizer {
     const { access } = this.#options;
     let version = access.rulesVersion;
     let rules = access.rulesOf(name, address);
@@ -205,7 +205,7 @@ export class Gate {
       }
       return rules;
     };
-    return rightsBy(current, { kind: "user", name }, end);
+    return aclAuthorizer(current, { kind: "user", name }, end);
   }
 
   #mac(text: string): Uint8Array {

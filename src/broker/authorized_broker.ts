@@ -10,7 +10,7 @@ import { recordBytes } from "../records/build_batch.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { StoreStats } from "../storage/key_value_store.ts";
 import type { BrokerApi } from "./broker_api.ts";
-import type { LatencyHistogram, StepTimes } from "../partitions/counters.ts";
+import type { LatencyHistogram, ProduceStageLatencies } from "../partitions/counters.ts";
 import type { GroupsApi } from "../coordinator/group/groups_api.ts";
 import type { KeyIndexProgress, KeyLookup, KeyLookupRequest, KeysApi } from "../partitions/key_index/types.ts";
 import type { PlacementApi } from "../metadata/cluster_status.ts";
@@ -25,7 +25,7 @@ import type {
   FetchedPartition,
   FetchPartition,
   FetchRequest,
-  KeyedOutcome,
+  IdempotentResult,
   ListedOffset,
   LogDirectoryDescription,
   OffsetAndTimestamp,
@@ -36,35 +36,35 @@ import type {
   ProduceOptions,
   ProduceOutcome,
   ProducerDescription,
-  RoutedRecord,
+  ProducerRecord,
   TopicChange,
   TopicDescription,
   TopicPlan,
-  WholeTopic,
+  TopicWithState,
 } from "../partitions/types.ts";
 import { CLUSTER, type Operation } from "../base/acl_rule.ts";
 import { PendingRecords } from "../partitions/produce/pending_records.ts";
-import type { AccessApi } from "../security/types.ts";
+import type { SecurityApi } from "../security/types.ts";
 import { AuthorizedGroups } from "./authorized_groups.ts";
 import { notedChanges } from "./noted_changes.ts";
-import { type Allowance, metered, NO_QUOTAS, quotaRefusal, type Quotas, sum } from "../security/quotas.ts";
-import { refusal, type Rights, userOf } from "../security/authorizer.ts";
+import { type ClientQuota, metered, NO_QUOTAS, quotaError, type Quotas, sum } from "../security/quotas.ts";
+import { authorizationError, type Authorizer, userOf } from "../security/authorizer.ts";
 
 export class AuthorizedBroker implements BrokerApi {
   readonly groups: GroupsApi;
   readonly keys: KeysApi;
-  readonly access: AccessApi;
+  readonly access: SecurityApi;
   readonly placement: PlacementApi;
-  readonly rights: Rights;
+  readonly rights: Authorizer;
   readonly #broker: BrokerApi;
   readonly #quotas: Pick<Quotas, "allowanceOf">;
   readonly #pending: PendingRecords;
-  readonly #allowance: Allowance;
+  readonly #allowance: ClientQuota;
 
   /** `pending`: of all callers together. `clientId`: as the caller calls itself, if it does. */
   constructor(
     broker: BrokerApi,
-    rights: Rights,
+    rights: Authorizer,
     quotas: Pick<Quotas, "allowanceOf"> = NO_QUOTAS,
     pending = new PendingRecords(),
     clientId = "",
@@ -114,7 +114,7 @@ export class AuthorizedBroker implements BrokerApi {
 
   produceRecords(
     topic: string,
-    records: readonly RoutedRecord[],
+    records: readonly ProducerRecord[],
     options: ProduceOptions,
   ): Promise<ProduceOutcome[]> {
     const refused = this.#produceRefusal(topic, () => bytesOf(records));
@@ -125,9 +125,9 @@ export class AuthorizedBroker implements BrokerApi {
   produceOnce(
     topic: string,
     key: string,
-    records: readonly RoutedRecord[],
+    records: readonly ProducerRecord[],
     options: ProduceOptions,
-  ): Promise<KeyedOutcome> {
+  ): Promise<IdempotentResult> {
     const refused = this.#produceRefusal(topic, () => bytesOf(records));
     if (refused !== null) return Promise.reject(refused);
     return this.#pending.hold(records, () => this.#broker.produceOnce(topic, key, records, options));
@@ -205,7 +205,7 @@ export class AuthorizedBroker implements BrokerApi {
 
   // -- Topics -------------------------------------------------------------------------------------------------------
 
-  async createTopic(name: string, options?: CreateTopicOptions): Promise<WholeTopic> {
+  async createTopic(name: string, options?: CreateTopicOptions): Promise<TopicWithState> {
     this.#needCreate(name);
     return await this.#broker.createTopic(name, options);
   }
@@ -219,10 +219,10 @@ export class AuthorizedBroker implements BrokerApi {
     this.#needTopic("delete", name);
     await this.#broker.deleteTopic(name, topicId);
     // Its protocol tells from which address, which is all that is known of a caller without credentials.
-    if (this.rights.principal.kind !== "anonymous") this.rights.noteDone?.(`deleted topic ${name}`);
+    if (this.rights.principal.kind !== "anonymous") this.rights.audit?.(`deleted topic ${name}`);
   }
 
-  async alterTopic(name: string, change: TopicChange): Promise<WholeTopic> {
+  async alterTopic(name: string, change: TopicChange): Promise<TopicWithState> {
     this.#needChange(name, change);
     return await this.#broker.alterTopic(name, change);
   }
@@ -334,7 +334,7 @@ export class AuthorizedBroker implements BrokerApi {
     return this.#broker.fetchLatency;
   }
 
-  get stepTimes(): StepTimes {
+  get stepTimes(): ProduceStageLatencies {
     this.#needCluster("describe");
     return this.#broker.stepTimes;
   }
@@ -363,16 +363,18 @@ export class AuthorizedBroker implements BrokerApi {
 
   #needCluster(operation: Operation): void {
     if (!this.rights.allows(operation, "cluster", CLUSTER)) {
-      throw refusal(this.rights, operation, "cluster", CLUSTER);
+      throw authorizationError(this.rights, operation, "cluster", CLUSTER);
     }
   }
 
   #needTopic(operation: Operation, topic: string): void {
-    if (!this.rights.allows(operation, "topic", topic)) throw refusal(this.rights, operation, "topic", topic);
+    if (!this.rights.allows(operation, "topic", topic)) {
+      throw authorizationError(this.rights, operation, "topic", topic);
+    }
   }
 
   #needCreate(topic: string): void {
-    if (!this.#mayCreate(topic)) throw refusal(this.rights, "create", "topic", topic);
+    if (!this.#mayCreate(topic)) throw authorizationError(this.rights, "create", "topic", topic);
   }
 
   #needChange(topic: string, { partitions, config, replacesConfig }: TopicChange): void {
@@ -388,9 +390,9 @@ export class AuthorizedBroker implements BrokerApi {
 
   /** Returns why the caller may not produce to the topic, or null. Producing to a missing topic creates it. */
   #authorizeProduce(topic: string): SentinelError | null {
-    if (!this.rights.allows("write", "topic", topic)) return refusal(this.rights, "write", "topic", topic);
+    if (!this.rights.allows("write", "topic", topic)) return authorizationError(this.rights, "write", "topic", topic);
     const isNew = this.#broker.partitionCount(topic) === null;
-    return isNew && !this.#mayCreate(topic) ? refusal(this.rights, "create", "topic", topic) : null;
+    return isNew && !this.#mayCreate(topic) ? authorizationError(this.rights, "create", "topic", topic) : null;
   }
 
   /** Null: the caller may send this now, and it counts. Records may make their topic. */
@@ -398,7 +400,7 @@ export class AuthorizedBroker implements BrokerApi {
     const denied = this.#authorizeProduce(topic);
     if (denied !== null) return denied;
     if (!this.#allowance.isLimited("producer_byte_rate")) return null;
-    const refused = quotaRefusal(this.#allowance, "producer_byte_rate");
+    const refused = quotaError(this.#allowance, "producer_byte_rate");
     if (refused === null) this.#allowance.use("producer_byte_rate", bytes());
     return refused;
   }
@@ -411,8 +413,8 @@ export class AuthorizedBroker implements BrokerApi {
   }
 
   /** A caller that can make users or tokens can give itself every right. */
-  #accessOf(access: AccessApi): AccessApi {
-    const noted = notedChanges(access, (what) => this.rights.noteDone?.(what));
+  #accessOf(access: SecurityApi): SecurityApi {
+    const noted = notedChanges(access, (what) => this.rights.audit?.(what));
     return {
       allowed: (operations, resource, name) =>
         operations.filter((operation) => this.rights.allows(operation, resource, name)),
@@ -469,13 +471,13 @@ export class AuthorizedBroker implements BrokerApi {
   }
 }
 
-function bytesOf(records: readonly RoutedRecord[]): number {
+function bytesOf(records: readonly ProducerRecord[]): number {
   return sum(records.map(({ record }) => recordBytes(record, 0, 0)));
 }
 
 const NOTHING_FETCHED: PendingFetch = { result: Promise.resolve([]), cancel: () => {} };
 
-function refusedPartition({ topic, partition }: FetchPartition, rights: Rights): FetchedPartition {
-  const error = refusal(rights, "read", "topic", topic);
+function refusedPartition({ topic, partition }: FetchPartition, rights: Authorizer): FetchedPartition {
+  const error = authorizationError(rights, "read", "topic", topic);
   return { topic, partition, offset: -1, batches: [], highWatermark: -1, lastStable: -1, logStart: -1, error };
 }

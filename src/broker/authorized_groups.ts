@@ -13,23 +13,23 @@ import type {
 } from "../coordinator/group/groups_api.ts";
 import {
   type GroupDescription,
-  type JoinAnswer,
   joinFailure,
+  type JoinResult,
   type LeaveOutcome,
   type LeavingMember,
-  type MemberClaim,
-  type SyncAnswer,
+  type MemberIdentity,
   syncFailure,
   type SyncRequest,
+  type SyncResult,
   type TopicPartition,
 } from "../coordinator/group/types.ts";
 import { deadLetterTopic } from "../coordinator/group/lease/dead_letters.ts";
-import type { LeasesApi, QuotaOwner, TakenLease } from "../coordinator/group/lease/leases_api.ts";
+import type { AcquiredLease, LeasesApi, QuotaOwner } from "../coordinator/group/lease/leases_api.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Operation } from "../base/acl_rule.ts";
 import { recordBytes } from "../records/build_batch.ts";
-import { type Allowance, metered, sum } from "../security/quotas.ts";
-import { refusal, type Rights } from "../security/authorizer.ts";
+import { type ClientQuota, metered, sum } from "../security/quotas.ts";
+import { authorizationError, type Authorizer } from "../security/authorizer.ts";
 
 /** The caller as a producer: moving dead letters produces records on its behalf. */
 export interface ProducerAccess {
@@ -42,10 +42,10 @@ export interface ProducerAccess {
 /** Each method has its rule here; see `AuthorizedBroker`. */
 export class AuthorizedGroups implements GroupsApi {
   readonly #groups: GroupsApi;
-  readonly #rights: Rights;
+  readonly #rights: Authorizer;
   readonly leases: LeasesApi;
 
-  constructor(groups: GroupsApi, rights: Rights, allowance: Allowance, producer: ProducerAccess) {
+  constructor(groups: GroupsApi, rights: Authorizer, allowance: ClientQuota, producer: ProducerAccess) {
     this.#groups = groups;
     this.#rights = rights;
     const { quotaOwner } = producer;
@@ -62,7 +62,7 @@ export class AuthorizedGroups implements GroupsApi {
         const writable = topics.map((topic) => deadLetterTopic(topic, groupId))
           .filter((topic) => this.#mayUse("write", topic));
         const caller = { writable, creatable: writable.filter(producer.mayCreate), quotaOwner };
-        const bytesOf = (leases: readonly TakenLease[]): number =>
+        const bytesOf = (leases: readonly AcquiredLease[]): number =>
           sum(leases.flatMap(({ records }) => records.map((record) => recordBytes(record, 0, 0))));
         return metered(allowance, () => groups.leases.take(groupId, { ...request, caller }), bytesOf);
       },
@@ -90,26 +90,26 @@ export class AuthorizedGroups implements GroupsApi {
   }
 
   coordinatorOf(groupId: string): NodeId | null {
-    if (this.#fault("describe", groupId) !== null) throw refusal(this.#rights, "describe", "group", groupId);
+    if (this.#fault("describe", groupId) !== null) throw authorizationError(this.#rights, "describe", "group", groupId);
     return this.#groups.coordinatorOf(groupId);
   }
 
   async whenLoaded(groupId: string): Promise<void> {
-    if (this.#fault("describe", groupId) !== null) throw refusal(this.#rights, "describe", "group", groupId);
+    if (this.#fault("describe", groupId) !== null) throw authorizationError(this.#rights, "describe", "group", groupId);
     await this.#groups.whenLoaded(groupId);
   }
 
-  join(groupId: string, request: JoinGroupRequest): Promise<JoinAnswer> {
+  join(groupId: string, request: JoinGroupRequest): Promise<JoinResult> {
     const fault = this.#fault("read", groupId);
     return fault === null ? this.#groups.join(groupId, request) : Promise.resolve(joinFailure(fault, request.memberId));
   }
 
-  sync(groupId: string, request: SyncRequest): Promise<SyncAnswer> {
+  sync(groupId: string, request: SyncRequest): Promise<SyncResult> {
     const fault = this.#fault("read", groupId);
     return fault === null ? this.#groups.sync(groupId, request) : Promise.resolve(syncFailure(fault));
   }
 
-  async heartbeat(groupId: string, claim: MemberClaim): Promise<ErrorCode | null> {
+  async heartbeat(groupId: string, claim: MemberIdentity): Promise<ErrorCode | null> {
     return this.#fault("read", groupId) ?? await this.#groups.heartbeat(groupId, claim);
   }
 
@@ -120,7 +120,7 @@ export class AuthorizedGroups implements GroupsApi {
 
   async commitOffsets(
     groupId: string,
-    claim: MemberClaim,
+    claim: MemberIdentity,
     partitions: readonly CommitPartition[],
     options?: CommitOptions,
   ): Promise<PartitionOutcome[]> {
@@ -198,9 +198,11 @@ export class AuthorizedGroups implements GroupsApi {
 
   /** Workers need what members need: to read the group, and to use its topics. */
   #leasesRefusal(groupId: string, operation: Operation, topics: readonly string[]): SentinelError | null {
-    if (!this.#rights.allows("read", "group", groupId)) return refusal(this.#rights, "read", "group", groupId);
+    if (!this.#rights.allows("read", "group", groupId)) {
+      return authorizationError(this.#rights, "read", "group", groupId);
+    }
     const refused = topics.find((topic) => !this.#mayUse(operation, topic));
-    return refused === undefined ? null : refusal(this.#rights, operation, "topic", refused);
+    return refused === undefined ? null : authorizationError(this.#rights, operation, "topic", refused);
   }
 
   #fault(operation: Operation, groupId: string): ErrorCode | null {

@@ -16,18 +16,18 @@ import type { Replica } from "../cluster/replica.ts";
 import type { Address } from "../platform/network.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
-import type { Access } from "../security/security_store.ts";
-import type { AccessApi } from "../security/types.ts";
+import type { SecurityStore } from "../security/security_store.ts";
+import type { SecurityApi } from "../security/types.ts";
 import { type DataDirectory, openDataDirectory } from "../storage/data_directory.ts";
 import type { ProducerState } from "../storage/producer_states.ts";
 import type { StoreStats } from "../storage/key_value_store.ts";
 import type { BrokerApi } from "./broker_api.ts";
 import type { ConfigEntry } from "../metadata/config_entry.ts";
 import { describeBrokerConfig, describeTopicConfig } from "../metadata/describe_config.ts";
-import { describeReplicas, describeTopic, wholeTopic } from "../partitions/describe_topic.ts";
+import { describeReplicas, describeTopic, withPartitionStates } from "../partitions/describe_topic.ts";
 import { type BrokerConfigChange, DYNAMIC_BROKER_CONFIGS } from "../metadata/dynamic_broker_configs.ts";
-import { Fetching } from "../partitions/fetch/fetch_service.ts";
-import { Groups } from "../coordinator/group/group_service.ts";
+import { FetchService } from "../partitions/fetch/fetch_service.ts";
+import { GroupService } from "../coordinator/group/group_service.ts";
 import type { GroupsApi } from "../coordinator/group/groups_api.ts";
 import {
   assertNotInternal,
@@ -37,27 +37,27 @@ import {
   OFFSETS_TOPIC,
   OFFSETS_TOPIC_CONFIG,
 } from "../metadata/internal_topics.ts";
-import { committedProducer, type Leaders } from "../coordinator/runtime/partition_client.ts";
-import { KeyedProducing } from "../coordinator/idempotency/idempotency_coordinator.ts";
+import { committedProducer, type PartitionClient } from "../coordinator/runtime/partition_client.ts";
+import { IdempotencyCoordinator } from "../coordinator/idempotency/idempotency_coordinator.ts";
 import { KeyIndexes } from "../partitions/key_index/key_indexes.ts";
 import type { KeysApi } from "../partitions/key_index/types.ts";
-import { LatencyHistogram, noCounts, StepTimes } from "../partitions/counters.ts";
+import { emptyCounters, LatencyHistogram, ProduceStageLatencies } from "../partitions/counters.ts";
 import { Maintenance } from "../partitions/maintenance/maintenance.ts";
 import { checkEpoch, deleteRecordsBefore, lookUpEpochEnd, lookUpOffset } from "../partitions/fetch/offset_lookup.ts";
-import { MetadataChanges } from "./forwarding/controller_client.ts";
-import { NodeCalls } from "./forwarding/forwarder.ts";
+import { ControllerClient } from "./forwarding/controller_client.ts";
+import { Forwarder } from "./forwarding/forwarder.ts";
 import { NodeService } from "./node_service.ts";
 import { RoutedBroker } from "./routed_broker.ts";
 import { becomeFirstNode, closeBelowTopics, type OpenStorage, openStorage } from "./open_storage.ts";
-import type { ClusterNodes } from "../metadata/node_registry.ts";
-import { MemberKeeper } from "../partitions/reassignment_reconciler.ts";
-import { NodeKeeper } from "../partitions/controller/node_controller.ts";
+import type { NodeRegistry } from "../metadata/node_registry.ts";
+import { ReassignmentReconciler } from "../partitions/reassignment_reconciler.ts";
+import { NodeController } from "../partitions/controller/node_controller.ts";
 import { Placement } from "./placement.ts";
 import type { PlacementApi } from "../metadata/cluster_status.ts";
-import type { ProducerIds } from "../metadata/producer_ids.ts";
-import { Producing } from "../partitions/produce/produce_service.ts";
+import type { ProducerIdAllocator } from "../metadata/producer_ids.ts";
+import { ProduceService } from "../partitions/produce/produce_service.ts";
 import type { TopicConfig } from "../metadata/topic_config.ts";
-import { mustGet, type OpenReport, replicaOf, type Topic, type Topics } from "../partitions/topic_registry.ts";
+import { mustGet, type OpenReport, replicaOf, type Topic, type TopicRegistry } from "../partitions/topic_registry.ts";
 import type {
   BrokerCounters,
   BrokerHooks,
@@ -65,7 +65,7 @@ import type {
   CreateTopicOptions,
   EpochEnd,
   FetchRequest,
-  KeyedOutcome,
+  IdempotentResult,
   ListedOffset,
   LogDirectoryDescription,
   NodeDescription,
@@ -77,11 +77,11 @@ import type {
   ProduceOptions,
   ProduceOutcome,
   ProducerDescription,
-  RoutedRecord,
+  ProducerRecord,
   TopicChange,
   TopicDescription,
   TopicPlan,
-  WholeTopic,
+  TopicWithState,
 } from "../partitions/types.ts";
 
 const RAISE_MESSAGE_LIMIT = `set max.message.bytes above ${LIMITS.batchBytesMax}`;
@@ -92,19 +92,19 @@ function exceedsOldLimit(config: Readonly<Record<string, unknown>> | undefined):
 }
 
 export class Broker implements BrokerApi {
-  readonly counters: BrokerCounters = noCounts();
+  readonly counters: BrokerCounters = emptyCounters();
   readonly produceLatency = new LatencyHistogram();
   readonly fetchLatency = new LatencyHistogram();
-  readonly stepTimes = new StepTimes();
+  readonly stepTimes = new ProduceStageLatencies();
   readonly startedMonotonicMs: number;
-  readonly access: AccessApi;
+  readonly access: SecurityApi;
   readonly placement: PlacementApi;
   /** Users and tokens, as this node knows them. */
-  readonly accounts: Access;
+  readonly accounts: SecurityStore;
   /** The same broker for callers that know no other node. */
   readonly routed: BrokerApi;
   /** Whom this node's coordinators ask. By itself a broker reaches only the partitions that it leads. */
-  leaders: Leaders;
+  leaders: PartitionClient;
   /** For frames that arrive, and for batches that the broker builds. */
   readonly buffers: BufferPool;
   readonly #platform: Platform;
@@ -114,19 +114,19 @@ export class Broker implements BrokerApi {
   readonly #storage: OpenStorage;
   readonly #member: ClusterMember | null;
   readonly #metadata: MetadataLog;
-  readonly #topics: Topics;
-  readonly #producerIds: ProducerIds;
-  readonly #producing: Producing;
-  readonly #keyed: KeyedProducing;
-  readonly #fetching: Fetching;
-  readonly #groups: Groups;
+  readonly #topics: TopicRegistry;
+  readonly #producerIds: ProducerIdAllocator;
+  readonly #producing: ProduceService;
+  readonly #keyed: IdempotencyCoordinator;
+  readonly #fetching: FetchService;
+  readonly #groups: GroupService;
   readonly #keyIndexes: KeyIndexes;
   readonly #maintenance: Maintenance;
-  readonly #calls: NodeCalls;
-  readonly #changes: MetadataChanges;
-  readonly #memberKeeper: MemberKeeper;
-  readonly #nodeKeeper: NodeKeeper | null;
-  readonly #nodes: ClusterNodes | null;
+  readonly #calls: Forwarder;
+  readonly #changes: ControllerClient;
+  readonly #memberKeeper: ReassignmentReconciler;
+  readonly #nodeKeeper: NodeController | null;
+  readonly #nodes: NodeRegistry | null;
   #node: NodeDescription;
   /** Where the binary port listens. */
   #listens: Address | null = null;
@@ -159,7 +159,7 @@ export class Broker implements BrokerApi {
     const onError = (error: SentinelError): void => this.#onError(error);
     const shared = { topics, clock, compression, counters };
     const buffers = this.buffers = new BufferPool({ spoils: platform.network.spoilsMemory ?? false });
-    const producing = new Producing({ ...shared, buffers, autoCreate, inMemory, partitioner, stepTimes });
+    const producing = new ProduceService({ ...shared, buffers, autoCreate, inMemory, partitioner, stepTimes });
     this.#producing = producing;
     this.leaders = {
       allocateProducerId: () => producerIds.next(),
@@ -171,26 +171,34 @@ export class Broker implements BrokerApi {
     };
     const leaders = () => this.leaders;
     const aging = { clock: member?.clusterClock ?? clock };
-    this.#keyed = new KeyedProducing({ ...shared, ...aging, producing, buffers, leaders, onError });
-    this.#fetching = new Fetching({ topics, clock, counters, latency: this.fetchLatency });
-    this.#groups = new Groups({ ...shared, ...aging, random: platform.random, settings, leaders, access, onError });
+    this.#keyed = new IdempotencyCoordinator({ ...shared, ...aging, producing, buffers, leaders, onError });
+    this.#fetching = new FetchService({ topics, clock, counters, latency: this.fetchLatency });
+    this.#groups = new GroupService({
+      ...shared,
+      ...aging,
+      random: platform.random,
+      settings,
+      leaders,
+      access,
+      onError,
+    });
     this.#keyIndexes = new KeyIndexes(platform, { topics, tree, partitioner, counters, onError });
     this.#maintenance = new Maintenance({ ...platform, ...aging }, { topics, tree, counters, settings, onError });
     this.#node = { id: settings.nodeId, host: "localhost", port: 0, http: null };
-    const memberKeeper = this.#memberKeeper = new MemberKeeper({
+    const memberKeeper = this.#memberKeeper = new ReassignmentReconciler({
       ...{ topics, view: member?.view, clock, settings },
       finish: (topic, moves) => this.#changes.change("finishMoves", [topic, moves], true),
     });
     this.#nodes = nodes;
     const reassign: PlacementApi["reassign"] = (topic, wanted) => this.placement.reassign(topic, wanted);
-    const nodeKeeper = member && nodes && new NodeKeeper({ topics, nodes, member, metadata, clock, reassign });
+    const nodeKeeper = member && nodes && new NodeController({ topics, nodes, member, metadata, clock, reassign });
     this.#nodeKeeper = nodeKeeper;
     const keepers = { memberKeeper, nodeKeeper };
     const service = new NodeService({ broker: this, topics, producerIds, access, nodes, metadata, ...keepers });
     const peers = member?.peers ?? null;
-    this.#calls = new NodeCalls({ node: settings.nodeId, peers, view: member?.view, metadata, clock, service });
+    this.#calls = new Forwarder({ node: settings.nodeId, peers, view: member?.view, metadata, clock, service });
     const calls = this.#calls;
-    this.#changes = new MetadataChanges({ calls, metadata });
+    this.#changes = new ControllerClient({ calls, metadata });
     this.access = this.#changes.accessOf(access);
     this.placement = new Placement({ topics, calls, changes: this.#changes, nodeKeeper });
     const parts = { broker: this, calls, topics, producing: this.#producing, keyIndexes: this.#keyIndexes, clock };
@@ -245,7 +253,7 @@ export class Broker implements BrokerApi {
    */
   get isReady(): boolean {
     this.#isCurrent ||= this.#metadata.controller !== null && this.#topics.isSettled &&
-      this.accounts.doubt === null && (this.#member?.hasCaughtUp ?? true);
+      this.accounts.notReadyError === null && (this.#member?.hasCaughtUp ?? true);
     return this.#isReady && this.#isCurrent && (this.#member === null || this.#metadata.failure === null);
   }
 
@@ -267,8 +275,8 @@ export class Broker implements BrokerApi {
   }
 
   /** Resolves when the partitions of a topic that was just made have leaders, or after some time without. */
-  whenLed(topic: string): Promise<void> {
-    return this.#topics.whenLed(topic);
+  waitForLeaders(topic: string): Promise<void> {
+    return this.#topics.waitForLeaders(topic);
   }
 
   /** How clients reach this node, once its listeners have their ports. */
@@ -280,7 +288,7 @@ export class Broker implements BrokerApi {
 
   produceRecords(
     topic: string,
-    records: readonly RoutedRecord[],
+    records: readonly ProducerRecord[],
     options: ProduceOptions,
   ): Promise<ProduceOutcome[]> {
     return this.#produce(() => this.#producing.produceRecords(topic, records, options));
@@ -289,9 +297,9 @@ export class Broker implements BrokerApi {
   produceOnce(
     topic: string,
     key: string,
-    records: readonly RoutedRecord[],
+    records: readonly ProducerRecord[],
     options: ProduceOptions,
-  ): Promise<KeyedOutcome> {
+  ): Promise<IdempotentResult> {
     return this.#produce(() => this.#keyed.produce(topic, key, records, options));
   }
 
@@ -377,7 +385,7 @@ export class Broker implements BrokerApi {
     return await deleteRecordsBefore(replica, offset);
   }
 
-  async createTopic(name: string, options: CreateTopicOptions = {}): Promise<WholeTopic> {
+  async createTopic(name: string, options: CreateTopicOptions = {}): Promise<TopicWithState> {
     this.#assertRunning();
     assertNotInternal(name);
     if (exceedsOldLimit(options.config)) await this.#changes.assertUpgraded(RAISE_MESSAGE_LIMIT);
@@ -400,7 +408,7 @@ export class Broker implements BrokerApi {
     this.#topics.changes.changed(mustGet(this.#topics, name).entry, change);
   }
 
-  async alterTopic(name: string, change: TopicChange): Promise<WholeTopic> {
+  async alterTopic(name: string, change: TopicChange): Promise<TopicWithState> {
     this.#assertRunning();
     // With other partitions, groups would be looked for where they are not.
     if (change.partitions !== undefined) assertNotInternal(name);
@@ -422,7 +430,7 @@ export class Broker implements BrokerApi {
   learnTopics(names: readonly string[]): Promise<void> | null {
     return this.#member === null || names.every((name) => this.#topics.get(name) !== undefined)
       ? null
-      : this.#changes.learn();
+      : this.#changes.refresh();
   }
 
   waitForFirstLeaders(topic: string): Promise<void> | null {
@@ -514,8 +522,8 @@ export class Broker implements BrokerApi {
   }
 
   /** Before a stop: other nodes lead then what this one led, if there are any. Resolves after `msMax` at the latest. */
-  async handOver(msMax: number): Promise<void> {
-    await this.#member?.handOver(msMax);
+  async transferLeadership(msMax: number): Promise<void> {
+    await this.#member?.transferLeadership(msMax);
   }
 
   /** Ends the waits of readers, at the beginning of a stop. Produce goes on until `close`. */
@@ -564,11 +572,11 @@ export class Broker implements BrokerApi {
     }
   }
 
-  async #changedTopic(name: string, hasNewPartitions: boolean): Promise<WholeTopic> {
-    await this.#topics.whenLed(name);
+  async #changedTopic(name: string, hasNewPartitions: boolean): Promise<TopicWithState> {
+    await this.#topics.waitForLeaders(name);
     // The client may send its next Metadata request to any node. A slow node must not fail a committed change.
     if (hasNewPartitions) await this.#calls.callOthers("waitForLeaders", [name]);
-    return await wholeTopic(this, this.#described(mustGet(this.#topics, name)));
+    return await withPartitionStates(this, this.#described(mustGet(this.#topics, name)));
   }
 
   #assertRunning(): void {
@@ -609,10 +617,10 @@ export class Broker implements BrokerApi {
     this.#topics.local.askLeader = (leader, ...partition) =>
       this.#calls.call(leader, "hasReleased", [...partition, this.#calls.node], LIMITS.metadataLagMsMax).result;
     this.#member.begin({
-      onCall: (_, request) => this.#calls.answer(request),
+      onCall: (_, request) => this.#calls.handleRpc(request),
       onJoin: (newcomer) => this.#changes.admit(newcomer),
     });
-    this.accounts.doubtUntil(() => this.#changes.catchUp());
+    this.accounts.rejectUntil(() => this.#changes.catchUp());
     this.#memberKeeper.start();
     this.#nodeKeeper?.start();
     make();

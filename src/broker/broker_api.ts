@@ -10,8 +10,8 @@ import type { StoreStats } from "../storage/key_value_store.ts";
 import type { ConfigEntry } from "../metadata/config_entry.ts";
 import type { GroupsApi } from "../coordinator/group/groups_api.ts";
 import type { KeysApi } from "../partitions/key_index/types.ts";
-import type { AccessApi } from "../security/types.ts";
-import type { LatencyHistogram, StepTimes } from "../partitions/counters.ts";
+import type { SecurityApi } from "../security/types.ts";
+import type { LatencyHistogram, ProduceStageLatencies } from "../partitions/counters.ts";
 import type { PlacementApi } from "../metadata/cluster_status.ts";
 import type { BrokerConfigChange } from "../metadata/dynamic_broker_configs.ts";
 import type { TopicConfig } from "../metadata/topic_config.ts";
@@ -21,7 +21,7 @@ import type {
   CreateTopicOptions,
   EpochEnd,
   FetchRequest,
-  KeyedOutcome,
+  IdempotentResult,
   ListedOffset,
   LogDirectoryDescription,
   OffsetAndTimestamp,
@@ -32,11 +32,11 @@ import type {
   ProduceOptions,
   ProduceOutcome,
   ProducerDescription,
-  RoutedRecord,
+  ProducerRecord,
   TopicChange,
   TopicDescription,
   TopicPlan,
-  WholeTopic,
+  TopicWithState,
 } from "../partitions/types.ts";
 
 export interface BrokerApi extends RecordsApi, TopicsApi, NodeApi {
@@ -45,7 +45,7 @@ export interface BrokerApi extends RecordsApi, TopicsApi, NodeApi {
   /** The newest records of keys. */
   readonly keys: KeysApi;
   /** Users, and tokens. */
-  readonly access: AccessApi;
+  readonly access: SecurityApi;
   readonly placement: PlacementApi;
   describeCluster(): ClusterDescription;
 }
@@ -62,7 +62,7 @@ export interface RecordsApi {
    * With acks `none` it resolves as soon as the records are in the queue. A topic that is missing is made when
    * auto-create is on, else `unknown_topic`.
    */
-  produceRecords(topic: string, records: readonly RoutedRecord[], options: ProduceOptions): Promise<ProduceOutcome[]>;
+  produceRecords(topic: string, records: readonly ProducerRecord[], options: ProduceOptions): Promise<ProduceOutcome[]>;
 
   /**
    * As `produceRecords`, but once for each key of 1 to 255 visible ASCII characters, in this incarnation of the topic,
@@ -74,9 +74,9 @@ export interface RecordsApi {
   produceOnce(
     topic: string,
     key: string,
-    records: readonly RoutedRecord[],
+    records: readonly ProducerRecord[],
     options: ProduceOptions,
-  ): Promise<KeyedOutcome>;
+  ): Promise<IdempotentResult>;
 
   /**
    * Appends one of Kafka's batches as it is. One with a producer id is appended once: a retry is answered as the original
@@ -135,12 +135,12 @@ export interface RecordsApi {
 /** What the metadata know is answered at once. What needs the controller or a leader is a promise. */
 export interface TopicsApi {
   /** Durable when it resolves. `topic_exists`, `invalid_topic`, `invalid_config`, `invalid_partitions`, `invalid_replication_factor`. */
-  createTopic(name: string, options?: CreateTopicOptions): Promise<WholeTopic>;
+  createTopic(name: string, options?: CreateTopicOptions): Promise<TopicWithState>;
   /** Everything that `createTopic` checks, and nothing made. What it would be, with an id of its own. */
   checkNewTopic(name: string, options?: CreateTopicOptions): TopicPlan;
   /** `unknown_topic`, also when the topic of this name has another id. The data is gone and a new topic of the same name starts empty. */
   deleteTopic(name: string, topicId?: string): Promise<void>;
-  alterTopic(name: string, change: TopicChange): Promise<WholeTopic>;
+  alterTopic(name: string, change: TopicChange): Promise<TopicWithState>;
   /** Everything that `alterTopic` checks, and nothing changed. */
   checkTopicChange(name: string, change: TopicChange): void;
   /** The topic, made with the defaults when it is missing; `unknown_topic` when auto-create is off. Two at once get the same. */
@@ -190,7 +190,7 @@ export interface NodeApi {
   readonly counters: BrokerCounters;
   readonly produceLatency: LatencyHistogram;
   readonly fetchLatency: LatencyHistogram;
-  readonly stepTimes: StepTimes;
+  readonly stepTimes: ProduceStageLatencies;
   /** Of the node's tree; null where there is none. */
   treeStats(): StoreStats | null;
   readonly startedMonotonicMs: number;

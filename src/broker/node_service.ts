@@ -4,33 +4,33 @@ import { SentinelError } from "../base/errors.ts";
 import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from "../base/ids.ts";
 import type { QuotaChange } from "../base/quota.ts";
 import type { MetadataLog } from "../metadata/metadata_log.ts";
-import type { Newcomer } from "../cluster/peers.ts";
+import type { JoiningNode } from "../cluster/peers.ts";
 import type { WantedMove } from "../metadata/topic_table.ts";
 import type { RecordInput } from "../records/record.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { ProducerState } from "../storage/producer_states.ts";
-import type { AccessApi, NewToken, SaltedPassword } from "../security/types.ts";
+import type { NewToken, SaltedPassword, SecurityApi } from "../security/types.ts";
 import type { BrokerApi } from "./broker_api.ts";
-import type { Leaders } from "../coordinator/runtime/partition_client.ts";
+import type { PartitionClient } from "../coordinator/runtime/partition_client.ts";
 import { groupError } from "../coordinator/group/types.ts";
 import type { GroupLag, GroupList, GroupsApi } from "../coordinator/group/groups_api.ts";
 import type { ChangeOutcome } from "../coordinator/group/lease/group_leases.ts";
 import type { LeaseChange } from "../coordinator/group/lease/types.ts";
 import type { PendingLeases, QuotaOwner, TakeRequest } from "../coordinator/group/lease/leases_api.ts";
 import type { KeyLookup, KeyLookupRequest } from "../partitions/key_index/types.ts";
-import type { Admission, ClusterNodes } from "../metadata/node_registry.ts";
-import type { MemberKeeper } from "../partitions/reassignment_reconciler.ts";
-import type { NodeKeeper } from "../partitions/controller/node_controller.ts";
-import type { PreferredElection, ReplicaTrouble } from "../metadata/cluster_status.ts";
-import type { ProducerIds } from "../metadata/producer_ids.ts";
-import { describeTrouble, describeTroubles } from "../partitions/describe_topic.ts";
+import type { NodeRegistration, NodeRegistry } from "../metadata/node_registry.ts";
+import type { ReassignmentReconciler } from "../partitions/reassignment_reconciler.ts";
+import type { NodeController } from "../partitions/controller/node_controller.ts";
+import type { PreferredElection, ReplicaProblem } from "../metadata/cluster_status.ts";
+import type { ProducerIdAllocator } from "../metadata/producer_ids.ts";
+import { describeProblems, describeTrouble } from "../partitions/describe_topic.ts";
 import type { BrokerConfigChange } from "../metadata/dynamic_broker_configs.ts";
-import { mustGet, type Topics } from "../partitions/topic_registry.ts";
+import { mustGet, type TopicRegistry } from "../partitions/topic_registry.ts";
 import type {
   CreateTopicOptions,
   EpochEnd,
   FetchRequest,
-  KeyedOutcome,
+  IdempotentResult,
   ListedOffset,
   OffsetAndTimestamp,
   OffsetSpec,
@@ -39,11 +39,11 @@ import type {
   ProduceAck,
   ProduceOptions,
   ProducerDescription,
-  RoutedRecord,
+  ProducerRecord,
   TopicChange,
 } from "../partitions/types.ts";
 
-type NewTokenAnswer = Awaited<ReturnType<AccessApi["createToken"]>>;
+type NewTokenAnswer = Awaited<ReturnType<SecurityApi["createToken"]>>;
 
 const GROUP_METHODS = [
   "join",
@@ -62,15 +62,15 @@ export type GroupMethod = typeof GROUP_METHODS[number];
 
 export interface NodeServiceOptions {
   /** This node's own: it passes nothing on but changes of the metadata. */
-  readonly broker: BrokerApi & Pick<Leaders, "committedProducer">;
-  readonly topics: Topics;
-  readonly producerIds: ProducerIds;
-  readonly access: AccessApi;
+  readonly broker: BrokerApi & Pick<PartitionClient, "committedProducer">;
+  readonly topics: TopicRegistry;
+  readonly producerIds: ProducerIdAllocator;
+  readonly access: SecurityApi;
   readonly metadata: Pick<MetadataLog, "appendBarrier" | "confirmController" | "whenCurrent" | "replica" | "members">;
-  readonly memberKeeper: MemberKeeper;
+  readonly memberKeeper: ReassignmentReconciler;
   /** Null: the broker is alone. */
-  readonly nodes: ClusterNodes | null;
-  readonly nodeKeeper: NodeKeeper | null;
+  readonly nodes: NodeRegistry | null;
+  readonly nodeKeeper: NodeController | null;
 }
 
 export class NodeService {
@@ -168,7 +168,7 @@ export class NodeService {
     return topics.map((topic) => this.#options.broker.ownPartitions(topic));
   }
 
-  async ownTroubles(node: NodeId): Promise<readonly ReplicaTrouble[]> {
+  async ownTroubles(node: NodeId): Promise<readonly ReplicaProblem[]> {
     const { broker, topics, metadata } = this.#options;
     const down = broker.describeCluster().down.map(({ id }) => id);
     const { replica, members } = metadata;
@@ -177,7 +177,7 @@ export class NodeService {
     const isObserver = replica.handicap === "no_voter" && replica.failure === null;
     return [
       ...isObserver ? [] : describeTrouble(replica, node, missing),
-      ...[...topics.values()].flatMap((topic) => describeTroubles(topic, node, down)),
+      ...[...topics.values()].flatMap((topic) => describeProblems(topic, node, down)),
     ];
   }
 
@@ -186,9 +186,9 @@ export class NodeService {
   produceOnce(
     topic: string,
     key: string,
-    records: readonly RoutedRecord[],
+    records: readonly ProducerRecord[],
     options: ProduceOptions,
-  ): Promise<KeyedOutcome> {
+  ): Promise<IdempotentResult> {
     return this.#options.broker.produceOnce(topic, key, records, options);
   }
 
@@ -229,7 +229,7 @@ export class NodeService {
 
   /** Resolves when this node knows a leader for every partition of the topic, or after a timeout. */
   async waitForLeaders(topic: string): Promise<void> {
-    await this.#options.topics.whenLed(topic);
+    await this.#options.topics.waitForLeaders(topic);
   }
 
   /** Does nothing. A node of version 0.2.0 lacks this method and responds with `unsupported_version`. */
@@ -272,8 +272,8 @@ export class NodeService {
     await this.#options.topics.controller.reassign(topic, wanted);
   }
 
-  async admitNode(newcomer: Newcomer): Promise<Admission> {
-    return await this.#options.nodes!.admit(newcomer);
+  async admitNode(newcomer: JoiningNode): Promise<NodeRegistration> {
+    return await this.#options.nodes!.register(newcomer);
   }
 
   async removeNode(node: NodeId): Promise<void> {
@@ -300,7 +300,7 @@ export class NodeService {
     return await this.#options.access.setPasswords(user, passwords);
   }
 
-  async removePasswords(...args: Parameters<AccessApi["removePasswords"]>): Promise<void> {
+  async removePasswords(...args: Parameters<SecurityApi["removePasswords"]>): Promise<void> {
     return await this.#options.access.removePasswords(...args);
   }
 

@@ -1,9 +1,9 @@
-import type { AccessApi } from "../security/types.ts";
+import type { SecurityApi } from "../security/types.ts";
 
-type Changes = Omit<AccessApi, "allowed" | "tokens" | "users" | "acls" | "allowance" | "quotas">;
+type Changes = Omit<SecurityApi, "allowed" | "tokens" | "users" | "acls" | "allowance" | "quotas">;
 
 /** Every change of rights, with words for the log once it is durable. They hold no token and nothing of a password. */
-export function notedChanges(access: AccessApi, note: (what: string) => void): Changes {
+export function notedChanges(access: SecurityApi, note: (what: string) => void): Changes {
   return {
     async createToken(asked) {
       const made = await access.createToken(asked);

@@ -7,7 +7,7 @@ import type { Settings } from "../base/settings.ts";
 import { ClusterMember } from "../cluster/cluster_member.ts";
 import { OfflineReplica } from "../cluster/offline_replica.ts";
 import { METADATA_GROUP, PartitionStore } from "../cluster/partition_store.ts";
-import { NodeTree } from "../cluster/shared_lsm_store.ts";
+import { SharedLsmStore } from "../cluster/shared_lsm_store.ts";
 import { DynamicBrokerConfigs } from "../metadata/dynamic_broker_configs.ts";
 import {
   METADATA_LOG_SETTINGS,
@@ -15,34 +15,34 @@ import {
   type MetadataRecord,
   type MetadataState,
 } from "../metadata/metadata_log.ts";
-import { ClusterNodes } from "../metadata/node_registry.ts";
-import { ProducerIds } from "../metadata/producer_ids.ts";
+import { NodeRegistry } from "../metadata/node_registry.ts";
+import { ProducerIdAllocator } from "../metadata/producer_ids.ts";
 import { isInBucket } from "../metadata/topic_config.ts";
 import { TopicTable } from "../metadata/topic_table.ts";
-import { TopicChanges } from "../partitions/controller/topic_change_validator.ts";
+import { TopicChangeValidator } from "../partitions/controller/topic_change_validator.ts";
 import { TopicController } from "../partitions/controller/topic_controller.ts";
-import { LocalPartitions } from "../partitions/replica_reconciler.ts";
-import { type OpenReport, Topics } from "../partitions/topic_registry.ts";
+import { ReplicaReconciler } from "../partitions/replica_reconciler.ts";
+import { type OpenReport, TopicRegistry } from "../partitions/topic_registry.ts";
 import type { BrokerHooks } from "../partitions/types.ts";
 import type { Platform } from "../platform/platform.ts";
 import { failClosed, type Fallback } from "../security/fail_closed.ts";
-import { Access } from "../security/security_store.ts";
+import { SecurityStore } from "../security/security_store.ts";
 import { type DataDirectory, raiseFormat, storeIdentity } from "../storage/data_directory.ts";
-import { takeOldVotes } from "../storage/migrate_v1_votes.ts";
+import { migrateV1Votes } from "../storage/migrate_v1_votes.ts";
 import { NODE_STATE_FILE, NodeState } from "../storage/node_state.ts";
 
 const METADATA_REPLICA_SETTINGS = { durability: "fsync", log: METADATA_LOG_SETTINGS } as const;
 
 export interface OpenStorage {
-  readonly topics: Topics;
+  readonly topics: TopicRegistry;
   readonly metadata: MetadataLog;
-  readonly producerIds: ProducerIds;
-  readonly access: Access;
+  readonly producerIds: ProducerIdAllocator;
+  readonly access: SecurityStore;
   /** These two are null where the broker is alone. */
   readonly member: ClusterMember | null;
-  readonly nodes: ClusterNodes | null;
+  readonly nodes: NodeRegistry | null;
   /** Closed by the broker, behind everything that uses it. */
-  readonly tree: NodeTree;
+  readonly tree: SharedLsmStore;
   readonly state: NodeState;
   readonly report: OpenReport;
 }
@@ -56,7 +56,7 @@ export async function openStorage(
 ): Promise<OpenStorage> {
   const { data: path, flushIntervalMs, partitions: partitionsDefault, durability, segmentBytesMin } = settings;
   const { directoryId } = directory;
-  const wasOld = !directory.isNew && await raiseFormat(disk, path, () => takeOldVotes(disk, random, directory));
+  const wasOld = !directory.isNew && await raiseFormat(disk, path, () => migrateV1Votes(disk, random, directory));
   const state = await NodeState.open(disk, random, directory);
   if (state.wasLost && !wasOld) {
     onError?.(new SentinelError("storage_error", `${path}/${NODE_STATE_FILE} is missing or damaged, and is made anew`));
@@ -64,17 +64,24 @@ export async function openStorage(
   const member = cluster === undefined ? null : new ClusterMember(cluster, state, { clock, random, onError, log });
   const node = { node: settings.nodeId, clock, random, state, member };
   const told = onError === undefined ? {} : { onError };
-  const tree = new NodeTree({ disk, clock, path, directoryId, memtableBytes: settings.treeMemtableBytes, ...told });
+  const tree = new SharedLsmStore({
+    disk,
+    clock,
+    path,
+    directoryId,
+    memtableBytes: settings.treeMemtableBytes,
+    ...told,
+  });
   const replicated = { member, pastOf: tier?.pastOf, ...(ruleOf === undefined ? {} : { ruleOf }) };
   const store = new PartitionStore({ ...node, disk, path, flushIntervalMs, tree, log, ...replicated });
-  let topics: Topics | null = null;
+  let topics: TopicRegistry | null = null;
   try {
     await store.openLsmStore();
     const metadataReplica = await store.openMetadataLog(directory.isNew, METADATA_REPLICA_SETTINGS);
     if (directory.isNew) await storeIdentity(disk, path, directory);
     const metadata = new MetadataLog(metadataReplica, clock);
-    const producerIds = new ProducerIds(metadata, clock.nowMs());
-    const access = new Access({
+    const producerIds = new ProducerIdAllocator(metadata, clock.nowMs());
+    const access = new SecurityStore({
       metadata,
       clock,
       random,
@@ -87,13 +94,13 @@ export async function openStorage(
       segmentBytesMin,
       hasBucket: tier !== undefined,
     };
-    const nodes = member === null ? null : new ClusterNodes({ member, metadata });
+    const nodes = member === null ? null : new NodeRegistry({ member, metadata });
     const table = new TopicTable(member?.founders[0]?.id);
     const brokerConfigs = new DynamicBrokerConfigs(settings.nodeId);
     const parts = { ...node, ...told, store, table, metadata, partitionsDefault, configDefaults, brokerConfigs };
-    const [local, changes] = [new LocalPartitions(parts), new TopicChanges(parts)];
+    const [local, changes] = [new ReplicaReconciler(parts), new TopicChangeValidator(parts)];
     const controller = new TopicController({ metadata, local, changes, isAlone: member === null });
-    topics = new Topics({ ...parts, local, changes, controller });
+    topics = new TopicRegistry({ ...parts, local, changes, controller });
     if (member !== null) repairFromPeers({ member, store, tree, metadata, local });
     const tables = new MetadataTables({ table, producerIds, access, nodes, brokerConfigs, ...told });
     metadata.validate = (record) => tables.validate(record);
@@ -120,9 +127,9 @@ export async function openStorage(
 function repairFromPeers({ member, store, tree, metadata, local }: {
   readonly member: ClusterMember;
   readonly store: PartitionStore;
-  readonly tree: NodeTree;
+  readonly tree: SharedLsmStore;
   readonly metadata: MetadataLog;
-  readonly local: LocalPartitions;
+  readonly local: ReplicaReconciler;
 }): void {
   tree.onCorruption = () => {
     if (tree.failure === null) local.salvageLsmStore();
@@ -175,11 +182,11 @@ export async function closeBelowTopics(
 
 interface Tables {
   readonly table: TopicTable;
-  readonly producerIds: ProducerIds;
-  readonly access: Access;
+  readonly producerIds: ProducerIdAllocator;
+  readonly access: SecurityStore;
   readonly brokerConfigs: DynamicBrokerConfigs;
   /** Null: the broker is alone. */
-  readonly nodes: ClusterNodes | null;
+  readonly nodes: NodeRegistry | null;
   /** Reports an invalid committed record. */
   readonly onError?: (error: SentinelError) => void;
 }

@@ -3,18 +3,23 @@ import { type NodeId, type PartitionId, partitionName } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { METADATA_TOPIC } from "../cluster/partition_store.ts";
 import type { WantedMove } from "../metadata/topic_table.ts";
-import type { MetadataChanges } from "./forwarding/controller_client.ts";
-import type { NodeCalls } from "./forwarding/forwarder.ts";
-import { mustGet, replicaOf, type Topics } from "../partitions/topic_registry.ts";
-import type { NodeKeeper } from "../partitions/controller/node_controller.ts";
-import type { ClusterStatus, PartitionOnItsWay, PlacementApi, PreferredElection } from "../metadata/cluster_status.ts";
+import type { ControllerClient } from "./forwarding/controller_client.ts";
+import type { Forwarder } from "./forwarding/forwarder.ts";
+import { mustGet, replicaOf, type TopicRegistry } from "../partitions/topic_registry.ts";
+import type { NodeController } from "../partitions/controller/node_controller.ts";
+import type {
+  ClusterStatus,
+  OngoingReassignment,
+  PlacementApi,
+  PreferredElection,
+} from "../metadata/cluster_status.ts";
 
 export interface PlacementOptions {
-  readonly topics: Topics;
-  readonly calls: NodeCalls;
-  readonly changes: MetadataChanges;
+  readonly topics: TopicRegistry;
+  readonly calls: Forwarder;
+  readonly changes: ControllerClient;
   /** Null: the broker is alone. */
-  readonly nodeKeeper: NodeKeeper | null;
+  readonly nodeKeeper: NodeController | null;
 }
 
 /** `PlacementApi` on any node: leaders do what is asked. */
@@ -30,7 +35,7 @@ export class Placement implements PlacementApi {
     const leader = () => replicaOf(mustGet(topics, topic), partition).leader;
     if (leader() === null) return "not_available";
     const owner = { of: partitionName(topic, partition), node: leader };
-    return await calls.ask(owner, "electPreferred", [topic, partition], { isRepeatable: true });
+    return await calls.forward(owner, "electPreferred", [topic, partition], { idempotent: true });
   }
 
   async reassign(topic: string, wanted: readonly WantedMove[]): Promise<void> {
@@ -45,9 +50,9 @@ export class Placement implements PlacementApi {
     await changes.change("removeNode", [node], true);
   }
 
-  async balance(isDryRun: boolean): Promise<readonly PartitionOnItsWay[]> {
+  async balance(isDryRun: boolean): Promise<readonly OngoingReassignment[]> {
     const { nodeKeeper, changes } = this.#options;
-    await changes.learn();
+    await changes.refresh();
     return await nodeKeeper?.balance(isDryRun) ?? [];
   }
 
@@ -65,7 +70,7 @@ export class Placement implements PlacementApi {
     return { ...seen, moves: this.moves(), troubles: troubles.flat() };
   }
 
-  moves(): readonly PartitionOnItsWay[] {
+  moves(): readonly OngoingReassignment[] {
     return [...this.#options.topics.values()].flatMap(({ entry: { name: topic, assignment, moves } }) =>
       [...moves].flatMap(([partition, before]) =>
         before === null ? [] : [{ topic, partition, nodes: assignment![partition]!, before }]

@@ -17,29 +17,29 @@ import type { Clock } from "../platform/clock.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { ProducerState } from "../storage/producer_states.ts";
 import type { StoreStats } from "../storage/key_value_store.ts";
-import type { AccessApi } from "../security/types.ts";
+import type { SecurityApi } from "../security/types.ts";
 import type { Broker } from "./broker.ts";
 import type { BrokerApi } from "./broker_api.ts";
 import { OFFSETS_TOPIC } from "../metadata/internal_topics.ts";
-import type { Leaders } from "../coordinator/runtime/partition_client.ts";
+import type { PartitionClient } from "../coordinator/runtime/partition_client.ts";
 import type { GroupsApi } from "../coordinator/group/groups_api.ts";
 import type { KeyIndexes } from "../partitions/key_index/key_indexes.ts";
 import type { KeyLookup, KeyLookupRequest, KeysApi } from "../partitions/key_index/types.ts";
 import type { PlacementApi } from "../metadata/cluster_status.ts";
-import { FirstBatches } from "../partitions/produce/first_sequence_guard.ts";
-import { TopicTurns } from "../partitions/produce/ordering.ts";
-import { isOffsetMismatch, type Producing } from "../partitions/produce/produce_service.ts";
+import { FirstSequenceGuard } from "../partitions/produce/first_sequence_guard.ts";
+import { TopicCreationQueue } from "../partitions/produce/ordering.ts";
+import { isOffsetMismatch, type ProduceService } from "../partitions/produce/produce_service.ts";
 import type { ConfigEntry } from "../metadata/config_entry.ts";
 import type { BrokerConfigChange } from "../metadata/dynamic_broker_configs.ts";
 import type { TopicConfig } from "../metadata/topic_config.ts";
-import type { Topic, Topics } from "../partitions/topic_registry.ts";
-import { wholeTopic } from "../partitions/describe_topic.ts";
+import type { Topic, TopicRegistry } from "../partitions/topic_registry.ts";
+import { withPartitionStates } from "../partitions/describe_topic.ts";
 import type {
   ClusterDescription,
   CreateTopicOptions,
   EpochEnd,
   FetchRequest,
-  KeyedOutcome,
+  IdempotentResult,
   ListedOffset,
   LogDirectoryDescription,
   OffsetAndTimestamp,
@@ -50,50 +50,50 @@ import type {
   ProduceOptions,
   ProduceOutcome,
   ProducerDescription,
-  RoutedRecord,
+  ProducerRecord,
   TopicChange,
   TopicDescription,
   TopicPlan,
-  WholeTopic,
+  TopicWithState,
 } from "../partitions/types.ts";
-import type { Answer, Arguments, MethodName, NodeCalls, Owner } from "./forwarding/forwarder.ts";
+import type { Answer, Arguments, Forwarder, MethodName, RouteTarget } from "./forwarding/forwarder.ts";
 import { RoutedGroups } from "./routed_groups.ts";
-import { RoutedFetch } from "./forwarding/scatter_fetch.ts";
+import { ScatterFetch } from "./forwarding/scatter_fetch.ts";
 
 export interface RoutedBrokerOptions {
   /** This node's own. */
   readonly broker: Broker;
-  readonly calls: NodeCalls;
+  readonly calls: Forwarder;
   readonly view: Pick<ClusterView, "leaderOf">;
-  readonly topics: Topics;
-  readonly producing: Producing;
+  readonly topics: TopicRegistry;
+  readonly producing: ProduceService;
   readonly keyIndexes: KeyIndexes;
   readonly clock: Clock;
 }
 
-const REPEATABLE = { isRepeatable: true };
+const REPEATABLE = { idempotent: true };
 
-export class RoutedBroker implements BrokerApi, Leaders {
+export class RoutedBroker implements BrokerApi, PartitionClient {
   readonly counters: BrokerApi["counters"];
   readonly produceLatency: BrokerApi["produceLatency"];
   readonly fetchLatency: BrokerApi["fetchLatency"];
   readonly stepTimes: BrokerApi["stepTimes"];
   readonly startedMonotonicMs: number;
-  readonly access: AccessApi;
+  readonly access: SecurityApi;
   readonly placement: PlacementApi;
   readonly groups: GroupsApi;
   readonly keys: KeysApi;
   readonly #options: RoutedBrokerOptions;
   readonly #broker: Broker;
-  readonly #firstBatches: FirstBatches;
-  readonly #turns: TopicTurns;
+  readonly #firstBatches: FirstSequenceGuard;
+  readonly #turns: TopicCreationQueue;
 
   constructor(options: RoutedBrokerOptions) {
     const { broker } = options;
     this.#options = options;
-    this.#firstBatches = new FirstBatches(options.clock);
+    this.#firstBatches = new FirstSequenceGuard(options.clock);
     this.#broker = broker;
-    this.#turns = new TopicTurns(options.topics);
+    this.#turns = new TopicCreationQueue(options.topics);
     this.counters = broker.counters;
     this.produceLatency = broker.produceLatency;
     this.fetchLatency = broker.fetchLatency;
@@ -116,7 +116,7 @@ export class RoutedBroker implements BrokerApi, Leaders {
 
   async produceRecords(
     topic: string,
-    records: readonly RoutedRecord[],
+    records: readonly ProducerRecord[],
     options: ProduceOptions,
   ): Promise<ProduceOutcome[]> {
     await this.learnTopics([topic]);
@@ -127,13 +127,13 @@ export class RoutedBroker implements BrokerApi, Leaders {
   async produceOnce(
     topic: string,
     key: string,
-    records: readonly RoutedRecord[],
+    records: readonly ProducerRecord[],
     options: ProduceOptions,
-  ): Promise<KeyedOutcome> {
+  ): Promise<IdempotentResult> {
     await this.learnTopics([topic]);
     const { calls } = this.#options;
     const owner = { of: "The topic of idempotency keys", node: () => this.#broker.coordinatorOfKey(key) };
-    return await calls.ask(owner, "produceOnce", [topic, key, records, options], REPEATABLE);
+    return await calls.forward(owner, "produceOnce", [topic, key, records, options], REPEATABLE);
   }
 
   async produceBatch(
@@ -148,7 +148,7 @@ export class RoutedBroker implements BrokerApi, Leaders {
       await this.#broker.getOrCreateTopic(topic);
     }
     const chosen = partition ?? this.#options.producing.nextPartition(this.#broker.partitionCount(topic) ?? 1);
-    const asking = { isRepeatable: batch.hasProducerId, keepsArguments: true };
+    const asking = { idempotent: batch.hasProducerId, keepsArguments: true };
     const append = (guarded: ProduceOptions) =>
       this.#atLeader(topic, chosen, "appendBatch", [topic, chosen, batch, guarded], asking);
     return await this.#firstBatches.guard({ topic, partition: chosen }, batch, options, append);
@@ -172,7 +172,7 @@ export class RoutedBroker implements BrokerApi, Leaders {
       // This node itself reports a partition that does not exist.
       this.#replica(topic, partition) === undefined ? calls.node : this.#leaderOf(topic, partition);
     if (request.partitions.every((each) => leaderOf(each) === calls.node)) return this.#broker.fetch(request);
-    const fetch = new RoutedFetch(request, { calls, clock, leaderOf });
+    const fetch = new ScatterFetch(request, { calls, clock, leaderOf });
     return { result: fetch.run(), cancel: () => fetch.cancel() };
   }
 
@@ -239,16 +239,16 @@ export class RoutedBroker implements BrokerApi, Leaders {
     return this.#broker.learnTopics(names);
   }
 
-  async createTopic(name: string, options?: CreateTopicOptions): Promise<WholeTopic> {
-    return await wholeTopic(this, await this.#broker.createTopic(name, options));
+  async createTopic(name: string, options?: CreateTopicOptions): Promise<TopicWithState> {
+    return await withPartitionStates(this, await this.#broker.createTopic(name, options));
   }
 
   async deleteTopic(name: string, topicId?: string): Promise<void> {
     await this.#broker.deleteTopic(name, topicId);
   }
 
-  async alterTopic(name: string, change: TopicChange): Promise<WholeTopic> {
-    return await wholeTopic(this, await this.#broker.alterTopic(name, change));
+  async alterTopic(name: string, change: TopicChange): Promise<TopicWithState> {
+    return await withPartitionStates(this, await this.#broker.alterTopic(name, change));
   }
 
   getOrCreateTopic(name: string): Promise<TopicDescription> {
@@ -349,7 +349,7 @@ export class RoutedBroker implements BrokerApi, Leaders {
 
   async #appendRecords(
     known: Topic,
-    records: readonly RoutedRecord[],
+    records: readonly ProducerRecord[],
     options: ProduceOptions,
   ): Promise<ProduceOutcome[]> {
     const runs = this.#options.producing.checkedRuns(known, records);
@@ -359,7 +359,7 @@ export class RoutedBroker implements BrokerApi, Leaders {
         try {
           const { producer } = options;
           const append = (guarded: ProduceOptions) =>
-            this.#atLeader(topic, partition, "append", [topic, partition, run, guarded], { isRepeatable: !!producer });
+            this.#atLeader(topic, partition, "append", [topic, partition, run, guarded], { idempotent: !!producer });
           const batch = producer && { ...producer, baseSequence: producer.sequences.get(partition) ?? 0 };
           const ack =
             await (batch ? this.#firstBatches.guard({ topic, partition }, batch, options, append) : append(options));
@@ -379,11 +379,11 @@ export class RoutedBroker implements BrokerApi, Leaders {
     partition: PartitionId,
     method: Method,
     args: Arguments<Method>,
-    options: { readonly isRepeatable: boolean },
+    options: { readonly idempotent: boolean },
   ): Promise<Answer<Method>> {
     await this.learnTopics([topic]);
     const { calls } = this.#options;
-    const owner: Owner = {
+    const owner: RouteTarget = {
       of: partitionName(topic, partition),
       node: () => {
         // This node says what is wrong with one that does not exist, or that has failed here and is led nowhere.
@@ -391,7 +391,7 @@ export class RoutedBroker implements BrokerApi, Leaders {
         return this.#leaderOf(topic, partition) ?? (isSound ? null : calls.node);
       },
     };
-    return await calls.ask(owner, method, args, options);
+    return await calls.forward(owner, method, args, options);
   }
 
   async #lookUpKey(request: KeyLookupRequest): Promise<KeyLookup> {

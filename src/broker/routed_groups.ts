@@ -5,12 +5,12 @@ import type { BrokerApi } from "./broker_api.ts";
 import type {
   GroupDescription,
   GroupListing,
-  JoinAnswer,
+  JoinResult,
   LeaveOutcome,
   LeavingMember,
-  MemberClaim,
-  SyncAnswer,
+  MemberIdentity,
   SyncRequest,
+  SyncResult,
   TopicPartition,
 } from "../coordinator/group/types.ts";
 import type {
@@ -24,23 +24,23 @@ import type {
   JoinGroupRequest,
   PartitionOutcome,
 } from "../coordinator/group/groups_api.ts";
-import { lagsAtLeaders } from "../coordinator/group/lag.ts";
+import { withLeaderEndOffsets } from "../coordinator/group/lag.ts";
 import type { LeasesApi, PendingLeases, TakeRequest } from "../coordinator/group/lease/leases_api.ts";
-import type { Answer, Arguments, AskOptions, MethodName, NodeCalls, Owner } from "./forwarding/forwarder.ts";
+import type { Answer, Arguments, AskOptions, Forwarder, MethodName, RouteTarget } from "./forwarding/forwarder.ts";
 import type { GroupMethod } from "./node_service.ts";
 
 export interface RoutedGroupsOptions {
   /** This node's own. */
   readonly groups: GroupsApi;
-  readonly calls: NodeCalls;
+  readonly calls: Forwarder;
   readonly broker: Pick<BrokerApi, "partitionStates">;
   /** The nodes that coordinate groups now; null in place of one that is not known. */
   readonly coordinators: () => ReadonlySet<NodeId | null>;
   readonly leaderOf: (partition: TopicPartition) => NodeId | null;
 }
 
-const REPEATABLE = { isRepeatable: true };
-const ONCE = { isRepeatable: false };
+const REPEATABLE = { idempotent: true };
+const ONCE = { idempotent: false };
 /** Members wait for each other. A node that is gone ends the wait sooner. */
 const FOR_OTHERS = { ...REPEATABLE, waitMs: LIMITS.groupSessionTimeoutMsMax };
 
@@ -73,15 +73,15 @@ export class RoutedGroups implements GroupsApi {
   /** Each call waits by itself. */
   async whenLoaded(): Promise<void> {}
 
-  join(groupId: string, request: JoinGroupRequest): Promise<JoinAnswer> {
+  join(groupId: string, request: JoinGroupRequest): Promise<JoinResult> {
     return this.#askGroup("join", [groupId, request], FOR_OTHERS);
   }
 
-  sync(groupId: string, request: SyncRequest): Promise<SyncAnswer> {
+  sync(groupId: string, request: SyncRequest): Promise<SyncResult> {
     return this.#askGroup("sync", [groupId, request], FOR_OTHERS);
   }
 
-  heartbeat(groupId: string, claim: MemberClaim): Promise<ErrorCode | null> {
+  heartbeat(groupId: string, claim: MemberIdentity): Promise<ErrorCode | null> {
     return this.#askGroup("heartbeat", [groupId, claim], REPEATABLE);
   }
 
@@ -91,7 +91,7 @@ export class RoutedGroups implements GroupsApi {
 
   commitOffsets(
     groupId: string,
-    claim: MemberClaim,
+    claim: MemberIdentity,
     partitions: readonly CommitPartition[],
     options?: CommitOptions,
   ): Promise<PartitionOutcome[]> {
@@ -132,7 +132,7 @@ export class RoutedGroups implements GroupsApi {
   }
 
   async lags(groupId: string): Promise<readonly GroupLag[]> {
-    return await lagsAtLeaders(this.#options.broker, await this.#askGroup("lags", [groupId], REPEATABLE));
+    return await withLeaderEndOffsets(this.#options.broker, await this.#askGroup("lags", [groupId], REPEATABLE));
   }
 
   ownLags(): IterableIterator<GroupLag> {
@@ -176,10 +176,10 @@ export class RoutedGroups implements GroupsApi {
     args: Arguments<Method>,
     options: AskOptions,
   ): Promise<Answer<Method>> {
-    return this.#options.calls.ask(this.#coordinatorOf(groupId), method, args, options);
+    return this.#options.calls.forward(this.#coordinatorOf(groupId), method, args, options);
   }
 
-  #coordinatorOf(groupId: string): Owner {
+  #coordinatorOf(groupId: string): RouteTarget {
     const { groups } = this.#options;
     return { of: `Group ${JSON.stringify(groupId.slice(0, 100))}`, node: () => groups.coordinatorOf(groupId) };
   }

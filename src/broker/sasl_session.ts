@@ -8,13 +8,13 @@ import type { Clock } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
 import { SCRAM_MECHANISMS, type ScramMechanism, ScramServer } from "../sasl/scram.ts";
 import type { AuthorizedBroker } from "./authorized_broker.ts";
-import type { Gate } from "./authenticator.ts";
+import type { Authenticator } from "./authenticator.ts";
 
 const NONCE_BYTES = 18;
 
 /** What the sign-ins of all connections share. */
 export interface SignInServices {
-  readonly gate: Gate;
+  readonly gate: Authenticator;
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -25,7 +25,7 @@ interface Exchange {
 }
 
 /** What a listener knows of a connection before it has sent anything. */
-export interface Arrival {
+export interface ConnectionInfo {
   /** `host:port` of the client. */
   readonly peer: string;
   /** It is encrypted, or does not leave this machine. */
@@ -34,7 +34,7 @@ export interface Arrival {
   readonly certificateName: string | null;
 }
 
-export class SignIn {
+export class SaslSession {
   /** Passwords in plain text are taken only where nobody can read them on the way. */
   readonly mechanisms: readonly string[];
   readonly #services: SignInServices;
@@ -44,7 +44,7 @@ export class SignIn {
   #isDone = false;
   #hasSignedIn = false;
 
-  constructor(services: SignInServices, { peer, isPrivate, certificateName }: Arrival) {
+  constructor(services: SignInServices, { peer, isPrivate, certificateName }: ConnectionInfo) {
     this.#services = services;
     this.#address = addressOfPeer(peer);
     const { gate } = services;
@@ -83,7 +83,7 @@ export class SignIn {
     this.#exchange = null;
     const answer = exchange === null ? null : await exchange.take(message);
     if (answer === null) {
-      await this.#pause(LIMITS.signInFailureDelayMs);
+      await this.#pause(LIMITS.authFailureDelayMs);
       throw new SentinelError("unauthenticated", "The user or the password is wrong");
     }
     if (answer.user === null) {
@@ -101,7 +101,7 @@ export class SignIn {
       this.#broker = this.#services.gate.byToken(token);
       this.#isDone = this.#hasSignedIn = true;
     } catch (thrown) {
-      await this.#pause(LIMITS.signInFailureDelayMs);
+      await this.#pause(LIMITS.authFailureDelayMs);
       throw thrown;
     }
   }

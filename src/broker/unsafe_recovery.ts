@@ -6,8 +6,8 @@ import { SentinelError } from "../base/errors.ts";
 import type { NodeId, Offset, PartitionId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
-import { CallFailed, type ClusterNode, type Peers } from "../cluster/peers.ts";
-import { RemoteReplica } from "../cluster/offline_replica.ts";
+import { type ClusterNode, type Peers, RpcError } from "../cluster/peers.ts";
+import { NonLocalReplica } from "../cluster/offline_replica.ts";
 import { METADATA_GROUP } from "../cluster/partition_store.ts";
 import type { Replica } from "../cluster/replica.ts";
 import type { Platform } from "../platform/platform.ts";
@@ -41,7 +41,7 @@ export interface RecoveryOptions {
 const NO_PEERS: Peers = {
   hasRoom: () => false,
   send: () => {},
-  call: () => ({ result: Promise.reject(new CallFailed("A recovery asks no other node", false)), cancel: () => {} }),
+  call: () => ({ result: Promise.reject(new RpcError("A recovery asks no other node", false)), cancel: () => {} }),
   isUp: () => false,
 };
 
@@ -132,7 +132,7 @@ function planOf(
 }
 
 function keptOf(replica: Replica): Offset | "no_replica" | "damaged" {
-  return replica instanceof RemoteReplica ? "no_replica" : replica.failure === null ? replica.endOffset : "damaged";
+  return replica instanceof NonLocalReplica ? "no_replica" : replica.failure === null ? replica.endOffset : "damaged";
 }
 
 function votersOf({ members }: Pick<Replica, "members">): NodeId[] {

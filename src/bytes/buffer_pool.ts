@@ -1,5 +1,5 @@
 import { LIMITS } from "../base/limits.ts";
-import { Lease } from "./ref_count.ts";
+import { RefCount } from "./ref_count.ts";
 
 /**
  * Sizes of buffers. Between them a frame wastes at most half; the largest has room for a batch of Kafka's default
@@ -16,7 +16,7 @@ export interface PooledBuffer {
   /** At least as large as was asked for; its content is what somebody left there. */
   readonly bytes: Uint8Array<ArrayBuffer>;
   /** Held once, for whoever took it. */
-  readonly lease: Lease;
+  readonly lease: RefCount;
 }
 
 /** Buffers that are used again when their lease has ended. Free buffers are bounded. Buffers in use are not counted. */
@@ -45,7 +45,7 @@ export class BufferPool {
     if (wantedBytes < POOLED_BYTES_MIN || wantedBytes > LARGEST) return null;
     const bytes = this.#takeFree(sizeIndexFor(wantedBytes)) ?? this.#takeFree(sizeIndexFor(neededBytes)) ??
       new Uint8Array(SIZES[sizeIndexFor(neededBytes)]!);
-    return { bytes, lease: new Lease(() => this.#put(bytes)) };
+    return { bytes, lease: new RefCount(() => this.#put(bytes)) };
   }
 
   #takeFree(sizeIndex: number): Uint8Array<ArrayBuffer> | null {

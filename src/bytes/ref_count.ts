@@ -31,7 +31,7 @@
  */
 import { assert } from "../base/assert.ts";
 
-export class Lease {
+export class RefCount {
   #holds = 1;
   readonly #reuse: () => void;
 

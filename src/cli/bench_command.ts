@@ -18,7 +18,7 @@ const benchFlags = () =>
       valueName: "N",
       help: "records of one request",
     }),
-    inFlight: flag(integer(1, LIMITS.connectionRequestsInWorkMax).default(8), {
+    inFlight: flag(integer(1, LIMITS.connectionRequestsInFlightMax).default(8), {
       valueName: "N",
       help: "requests under way at once",
     }),

@@ -9,14 +9,14 @@ import { type ClientFlags, readClientTls, readCredentials } from "./client_flags
 import { describeFlags, readArguments, settleFlags } from "./flags.ts";
 import { EXIT_DONE, EXIT_FAILED, EXIT_WRONG_USAGE } from "./exit_codes.ts";
 import type { Output } from "./output.ts";
-import type { StopSignals } from "./shutdown_signals.ts";
+import type { ShutdownSignals } from "./shutdown_signals.ts";
 
 /** What every command gets. */
 export interface CommandContext {
   readonly platform: Platform;
   readonly terminal: Terminal;
   readonly output: Output;
-  readonly stops: StopSignals;
+  readonly stops: ShutdownSignals;
 }
 
 export { EXIT_DONE, EXIT_FAILED, EXIT_WRONG_USAGE };

@@ -18,7 +18,7 @@ import {
   readFlags,
   refuse,
 } from "./command.ts";
-import { ConsumedRecords } from "./record_printer.ts";
+import { RecordPrinter } from "./record_printer.ts";
 import { flag, integer, text, trueOrFalse } from "./flags.ts";
 
 const consumeFlags = () =>
@@ -94,9 +94,9 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
   }
 }
 
-function recordsOf(context: CommandContext, values: ConsumeFlags): ConsumedRecords {
+function recordsOf(context: CommandContext, values: ConsumeFlags): RecordPrinter {
   const isUnbounded = values.follow || values.json || values.raw;
-  return new ConsumedRecords(context, {
+  return new RecordPrinter(context, {
     form: values.json ? "json" : values.raw ? "raw" : "lines",
     messagesMax: values.maxMessages ?? (isUnbounded ? Infinity : MESSAGES_DEFAULT),
   });
@@ -105,7 +105,7 @@ function recordsOf(context: CommandContext, values: ConsumeFlags): ConsumedRecor
 interface ConsumptionOptions {
   readonly values: ConsumeFlags;
   readonly start: Start;
-  readonly records: ConsumedRecords;
+  readonly records: RecordPrinter;
 }
 
 /** Reads the topic; with -follow from its beginning when the broker has come back without its data. */
@@ -175,7 +175,7 @@ class Consumption {
   readonly #client: NativeClient;
   readonly #values: ConsumeFlags;
   readonly #start: Start;
-  readonly #records: ConsumedRecords;
+  readonly #records: RecordPrinter;
   #isStopped = false;
   #endPause: () => void = () => {};
 

@@ -2,8 +2,8 @@ import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import { concatBytes } from "../bytes/concat.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
-import { findValueText } from "../records/raw_json.ts";
-import { type FormedRecord, isFieldFault, recordFromJson } from "../records/record_encoding.ts";
+import { findRawValue } from "../records/raw_json.ts";
+import { type DecodedRecord, isFieldFault, recordFromJson } from "../records/record_encoding.ts";
 
 const LF = 0x0a;
 
@@ -91,7 +91,7 @@ const OPENING = /[[{]/g;
  * One line of `produce --json`: a record as the HTTP API has it. Null for a blank line; a byte order mark before the first
  * line is left out. Fails with `invalid_record`, which names the line.
  */
-export function readJsonLine(line: Uint8Array, lineNumber: number): FormedRecord | null {
+export function readJsonLine(line: Uint8Array, lineNumber: number): DecodedRecord | null {
   const decoded = decodeUtf8(line);
   if (decoded === null) throw wrongLine(lineNumber, "it is not UTF-8");
   const text = lineNumber === 1 && decoded.startsWith(BYTE_ORDER_MARK) ? decoded.slice(1) : decoded;
@@ -106,7 +106,7 @@ export function readJsonLine(line: Uint8Array, lineNumber: number): FormedRecord
   } catch {
     throw wrongLine(lineNumber, "it is not JSON");
   }
-  const formed = recordFromJson(value, "", () => findValueText(line));
+  const formed = recordFromJson(value, "", () => findRawValue(line));
   if (isFieldFault(formed)) {
     throw wrongLine(lineNumber, formed.pointer === "" ? formed.detail : `${formed.pointer}: ${formed.detail}`);
   }

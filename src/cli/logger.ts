@@ -10,7 +10,7 @@ export type Log = (level: LogLevel, message: string) => void;
  * loses the newest ones, and is told how many: a log must not hold up the broker or fill its memory. Nor may it end the
  * broker: lines that cannot be written (the log's disk is full) are lost and counted, too.
  */
-export function openLog(terminal: Terminal, clock: Clock, format: "text" | "json"): Log {
+export function createLogger(terminal: Terminal, clock: Clock, format: "text" | "json"): Log {
   const encoder = new TextEncoder();
   let waiting: string[] = [];
   let lost = 0;

@@ -24,7 +24,7 @@ import { produceCommand } from "./produce_command.ts";
 import { quotasCommand } from "./quotas_command.ts";
 import { secretCommand } from "./secret_command.ts";
 import { restoreCommand, serveCommand, type StartServer } from "./serve_command.ts";
-import { StopSignals } from "./shutdown_signals.ts";
+import { ShutdownSignals } from "./shutdown_signals.ts";
 import { tokensCommand } from "./tokens_command.ts";
 import { topicsCommand } from "./topics_command.ts";
 import { usersCommand } from "./users_command.ts";
@@ -38,7 +38,7 @@ export interface CliParts {
 /** Runs the command that `terminal.args` name; the exit code: 0 done, 1 failed, 2 wrong usage. Never fails. */
 export async function runCli(platform: Platform, terminal: Terminal, parts: CliParts): Promise<number> {
   const output = new Output(terminal);
-  const context: CommandContext = { platform, terminal, output, stops: new StopSignals(terminal) };
+  const context: CommandContext = { platform, terminal, output, stops: new ShutdownSignals(terminal) };
   const serve = serveCommand(parts.startServer);
   const commands = [
     produceCommand,

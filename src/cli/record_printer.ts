@@ -7,7 +7,7 @@ import { type Output, ProgressLine } from "./output.ts";
 const RULE = "-".repeat(60);
 
 /** What `consume` prints: heading, records, footer, and how many are still wanted. */
-export class ConsumedRecords {
+export class RecordPrinter {
   readonly #context: CommandContext;
   readonly #form: RecordForm;
   readonly #messagesMax: number;

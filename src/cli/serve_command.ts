@@ -5,15 +5,15 @@ import type { Platform } from "../platform/platform.ts";
 import {
   assertMayAdvertise,
   assertMayCluster,
-  assertMayListen,
-  assertTlsIsWhole,
   namesOtherMachines,
+  validateListener,
+  validateTlsConfig,
 } from "../server/listener_validation.ts";
 import { plannedListeners } from "../server/listeners.ts";
 import { type Command, type CommandContext, describeError, EXIT_DONE, EXIT_FAILED, refuseUsage } from "./command.ts";
 import { readSmallFile } from "./file_chunks.ts";
 import { describeFlags, readArguments, settleFlags } from "./flags.ts";
-import { type Log, openLog } from "./logger.ts";
+import { createLogger, type Log } from "./logger.ts";
 import type { Output } from "./output.ts";
 
 /** Where a node of a cluster on several machines listens unless it is told otherwise. */
@@ -84,7 +84,7 @@ async function run(
   let server: RunningServer | null = null;
   try {
     if (settings.readyFile !== undefined) await removeFile(platform, settings.readyFile);
-    const log = openLog(terminal, platform.clock, settings.logFormat);
+    const log = createLogger(terminal, platform.clock, settings.logFormat);
     server = await startServer(platform, settings, {
       ...startHooks(output, log, where, () => isRecovered = true),
       stopAsked: stop.asked,
@@ -157,9 +157,9 @@ async function readSettings(
   const { advertise, cluster, host, port } = values;
   const checks: readonly (readonly [string, () => void])[] = [
     ["-cluster: ", () => assertMayCluster(values)],
-    ["-host: ", () => assertMayListen(values)],
+    ["-host: ", () => validateListener(values)],
     ["-listeners: ", () => plannedListeners(values)],
-    ["", () => assertTlsIsWhole(values)],
+    ["", () => validateTlsConfig(values)],
     [
       `-${advertise === undefined ? "host" : "advertise"}: `,
       () => assertMayAdvertise(host, port, advertise ?? cluster?.[0]),

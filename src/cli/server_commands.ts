@@ -9,7 +9,7 @@ import type { Platform } from "../platform/platform.ts";
 import { MetadataPush } from "../server/metadata_push.ts";
 import { type ServerHooks, startServer, type StartStep } from "../server/server.ts";
 import { dumpSegment } from "../storage/segments/dump_segment.ts";
-import { verifyNodeTree } from "../cluster/shared_lsm_store.ts";
+import { verifySharedLsmStore } from "../cluster/shared_lsm_store.ts";
 import type { Finding } from "../storage/scrub.ts";
 import { verifyDataDirectory } from "../storage/segments/verify_data_directory.ts";
 import type { LogTools } from "./log_command.ts";
@@ -17,7 +17,7 @@ import type { CliParts } from "./main.ts";
 import type { RunningServer, StartHooks } from "./serve_command.ts";
 
 /** The parts that a real program runs with. `makeMemoryDisk` is what `--memory` puts in the place of files. */
-export function brokerParts(makeMemoryDisk: () => Disk, startNode: typeof startServer = startServer): CliParts {
+export function serverCommands(makeMemoryDisk: () => Disk, startNode: typeof startServer = startServer): CliParts {
   return {
     startServer: (platform, settings, hooks) => start(platform, settings, hooks, { makeMemoryDisk, startNode }),
     logTools,
@@ -92,7 +92,7 @@ const logTools: LogTools = {
     const tell = ({ severity, path: file, position, detail }: Finding): void =>
       onFinding(`${severity}: ${file} at ${position}: ${detail}`);
     const summary = await verifyDataDirectory(disk, path, { onProgress, onFinding: tell });
-    const tree = await verifyNodeTree(disk, path, {
+    const tree = await verifySharedLsmStore(disk, path, {
       onProgress: (bytes) => onProgress(summary.bytes + bytes),
       onFinding: tell,
     });

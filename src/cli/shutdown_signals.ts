@@ -13,7 +13,7 @@ export function exitCodeOf(signal: StopSignal): number {
  * SIGINT and SIGTERM. A command that has something to finish takes them over; a second one ends the process at once. Every
  * other command ends by the system's default, which process 1 of a container does not have: it gets one here.
  */
-export class StopSignals {
+export class ShutdownSignals {
   readonly #terminal: Terminal;
   #takenOver = 0;
 

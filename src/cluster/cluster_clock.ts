@@ -48,7 +48,7 @@ export class ClusterClock implements Clock {
 
   /** Tells the others this node's time again and again, until `stop`. */
   start(): void {
-    this.#cancel = this.after(LIMITS.clockTellMs, () => {
+    this.#cancel = this.after(LIMITS.clockSyncIntervalMs, () => {
       for (const node of this.#others) this.tell(node);
       this.start();
     });

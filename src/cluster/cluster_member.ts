@@ -4,18 +4,18 @@ import { type NodeId, type Offset, type PartitionId, partitionName } from "../ba
 import { LIMITS } from "../base/limits.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
-import type { Founder } from "../storage/data_directory.ts";
+import type { InitialVoter } from "../storage/data_directory.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import { ClusterClock } from "./cluster_clock.ts";
 import type { ClusterNode, PeerAddress, PeerEvents, Peers } from "./peers.ts";
 import { ClusterView } from "./cluster_view.ts";
-import type { CommitRule } from "./commit_policy.ts";
-import { GroupDriver, type GroupDriverOptions } from "./raft_driver.ts";
+import type { CommitPolicy } from "./commit_policy.ts";
+import { RaftDriver, type RaftDriverOptions } from "./raft_driver.ts";
 import type { VoteStore } from "./vote_store.ts";
 import type { Replica } from "./replica.ts";
 import { ReplicatedLog } from "./replicated_log.ts";
 
-export interface ClusterMemberOptions extends Pick<GroupDriverOptions, "onError" | "log"> {
+export interface ClusterMemberOptions extends Pick<RaftDriverOptions, "onError" | "log"> {
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -29,21 +29,21 @@ export interface ReplicatedPartition {
 }
 
 export class ClusterMember {
-  /** Called when a corrupt replica can be rebuilt, with `<topic id>-<partition>`. See `GroupDriver.markCorrupt`. */
+  /** Called when a corrupt replica can be rebuilt, with `<topic id>-<partition>`. See `RaftDriver.markCorrupt`. */
   onRebuild: (group: string) => void = () => {};
   readonly node: NodeId;
-  readonly founders: readonly Founder[];
+  readonly founders: readonly InitialVoter[];
   readonly view: ClusterView;
   readonly clusterClock: ClusterClock;
   readonly peers: Peers;
   readonly #cluster: ClusterNode;
-  readonly #driver: GroupDriver;
+  readonly #driver: RaftDriver;
   readonly #clock: Clock;
   readonly #votes: VoteStore;
   #nodes: readonly NodeId[];
   /** Nodes that are being removed from the cluster, or have been. */
   #removed: readonly NodeId[] = [];
-  #metadata: CommitRule | null = null;
+  #metadata: CommitPolicy | null = null;
 
   constructor(cluster: ClusterNode, votes: VoteStore, options: ClusterMemberOptions) {
     const { clock } = options;
@@ -63,7 +63,7 @@ export class ClusterMember {
     const onRebuild = (group: string): void => this.onRebuild(group);
     const isAbandoned = (node: NodeId): boolean => this.#removed.includes(node) && !peers.isUp(node);
     const hooks = { knowsMembers, onRebuild, isAbandoned };
-    this.#driver = new GroupDriver({ ...options, ...hooks, node: this.node, votes, peers });
+    this.#driver = new RaftDriver({ ...options, ...hooks, node: this.node, votes, peers });
   }
 
   /** The nodes that take new replicas: all of the cluster but those that leave it. */
@@ -110,20 +110,20 @@ export class ClusterMember {
     return this.#cluster.isRecovering === true;
   }
 
-  /** See `GroupDriver.markCorrupt`. */
+  /** See `RaftDriver.markCorrupt`. */
   markCorrupt(group: string, committedOffset: Offset): void {
     this.#driver.markCorrupt(group, committedOffset);
   }
 
   /**
    * Makes an open log a replica of its group. Null: it is the only replica, and always was. `began`: see
-   * `GroupDriver.join`.
+   * `RaftDriver.join`.
    */
   join(
     { topic, topicId, partition, nodes }: ReplicatedPartition,
     log: PartitionLog,
     began: readonly NodeId[] = nodes,
-  ): CommitRule | null {
+  ): CommitPolicy | null {
     const group = { id: partitionName(topicId, partition), name: partitionName(topic, partition) };
     const { epoch = 0, voters = null } = this.#votes.get(group.id) ?? {};
     const isAlone = nodes.length === 1 && nodes[0] === this.node && (voters ?? began).length === 1;
@@ -165,15 +165,15 @@ export class ClusterMember {
     if (replica.isLeader) tell();
   }
 
-  /** See `GroupDriver.hasCaughtUp`. */
+  /** See `RaftDriver.hasCaughtUp`. */
   get hasCaughtUp(): boolean {
     return this.#driver.hasCaughtUp;
   }
 
-  /** See `GroupDriver.handOver`. */
-  handOver(msMax: number): Promise<void> {
+  /** See `RaftDriver.transferLeadership`. */
+  transferLeadership(msMax: number): Promise<void> {
     this.view.leave();
-    return this.#driver.handOver(msMax);
+    return this.#driver.transferLeadership(msMax);
   }
 
   /** Ends all connections. */

@@ -17,14 +17,14 @@ export interface PartitionMembers {
  * Decides when a partition's records are committed, which node may append, and what happens to records that cannot be
  * stored.
  */
-export interface CommitRule {
+export interface CommitPolicy {
   /** Of what is appended now. */
   readonly epoch: Epoch;
   /** See `Replica`. */
   readonly leader: NodeId | null;
   readonly isLeader: boolean;
   /** Whether records may be appended now: a leader that hands over takes none. */
-  readonly takesRecords: boolean;
+  readonly acceptsAppends: boolean;
   /** Readers see nothing below it: it was trimmed elsewhere. Absent: the whole log can be read. */
   readonly readableFrom?: Offset;
   /** Trims all replicas, this one when a majority is sure to begin there. Left out: the log is trimmed alone. */
@@ -65,12 +65,12 @@ export interface CommitRule {
 }
 
 /** A partition with one replica: a record that has reached its durability level here is committed. */
-export class DurableHere implements CommitRule {
+export class LocalCommit implements CommitPolicy {
   /** The only epoch of a partition that never had another leader. */
   readonly epoch: Epoch = 0;
   readonly leader: NodeId;
   readonly isLeader = true;
-  readonly takesRecords = true;
+  readonly acceptsAppends = true;
   onRole = null;
   onLeadershipLost = null;
   readonly #log: PartitionLog;

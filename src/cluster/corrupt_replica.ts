@@ -1,6 +1,6 @@
 import { PlatformError } from "../base/errors.ts";
 import { isSameReplica, type Offset, type ReplicaId } from "../base/ids.ts";
-import { isLeaders, type RaftMessage, type RequestVote } from "../raft/messages.ts";
+import { isFromLeader, type RaftMessage, type RequestVote } from "../raft/messages.ts";
 import type { StoredReplica } from "../storage/node_state.ts";
 import type { VoteStore } from "./vote_store.ts";
 
@@ -39,11 +39,11 @@ export class CorruptReplica {
     if (message.kind === "RequestVote") {
       if (toIncarnation === stored.incarnation) this.#vote(from, message, stored);
       else send(from, stored.incarnation, { kind: "Present" });
-    } else if (isLeaders(message) && message.epoch < stored.epoch) {
+    } else if (isFromLeader(message) && message.epoch < stored.epoch) {
       // The reply's epoch makes the leader step down. Its successor can then repair this replica.
       const reply = { kind: "AppendReply", epoch: stored.epoch, ...EMPTY_REPLY } as const;
       this.#store(stored, () => send(from, stored.incarnation, reply));
-    } else if (isLeaders(message) && !this.#hasLeader) {
+    } else if (isFromLeader(message) && !this.#hasLeader) {
       this.#hasLeader = true;
       const commitOffset = message.kind === "AppendEntries" ? message.commitOffset : message.snapshot.startOffset;
       this.#store({ ...stored, minEndOffset: Math.max(stored.minEndOffset, commitOffset) }, () => {});

@@ -1,6 +1,6 @@
 import type { Epoch, Offset } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
-import { batchOfNothing } from "../records/rebuild_batch.ts";
+import { gapBatch } from "../records/rebuild_batch.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import type { KnownBatch } from "../storage/producer_states.ts";
@@ -60,7 +60,7 @@ function fill(
       const endOffset = Math.min(untilOffset, ends.find((end) => end > baseOffset)!);
       const leaderEpoch = epochAt(log, baseOffset);
       const set = baseOffset === endOffset - 1 ? voterSets.find((each) => each.endOffset === endOffset) : undefined;
-      if (set === undefined) into.push(batchOfNothing({ baseOffset, endOffset, leaderEpoch }, maxTimestamp));
+      if (set === undefined) into.push(gapBatch({ baseOffset, endOffset, leaderEpoch }, maxTimestamp));
       else {
         const batch = buildVotersBatch(set.voters, maxTimestamp, leaderEpoch);
         batch.stamp(baseOffset, leaderEpoch);
@@ -71,7 +71,7 @@ function fill(
     if (producer === null) return;
     const endOffset = producer.lastOffset + 1;
     const place = { baseOffset, endOffset, leaderEpoch: epochAt(log, baseOffset) };
-    into.push(batchOfNothing(place, producer.timestamp, producer));
+    into.push(gapBatch(place, producer.timestamp, producer));
     baseOffset = endOffset;
   }
 }

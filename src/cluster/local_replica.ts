@@ -9,14 +9,14 @@ import { LIMITS } from "../base/limits.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import { isCorruption } from "../storage/corruption.ts";
-import type { LogOwner } from "../storage/log_listener.ts";
+import type { LogListener } from "../storage/log_listener.ts";
 import type { RetentionSettings } from "../storage/retention_point.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import type { ProducerBatch, ProducerState } from "../storage/producer_states.ts";
 import type { Scrubbing } from "../storage/scrub.ts";
 import type { CompactionBounds } from "../storage/log_compaction.ts";
-import { type CommitRule, DurableHere, type PartitionMembers } from "./commit_policy.ts";
-import type { LogPast } from "./remote_log.ts";
+import { type CommitPolicy, LocalCommit, type PartitionMembers } from "./commit_policy.ts";
+import type { RemoteLog } from "./remote_log.ts";
 import {
   type AppendOptions,
   type FollowerState,
@@ -45,27 +45,27 @@ export interface LocalReplicaOptions {
   /** For durability `interval`: how long appended records may stay unsynced. */
   readonly flushIntervalMs: number;
   /** Default: a partition with one replica. */
-  readonly rule?: CommitRule;
+  readonly rule?: CommitPolicy;
   /** Makes the log a replica of a group with these nodes; null: there is no other. Left out: there never is. */
-  readonly join?: (nodes: readonly NodeId[]) => CommitRule | null;
+  readonly join?: (nodes: readonly NodeId[]) => CommitPolicy | null;
   /** Null or left out: this node has no bucket. */
-  readonly pastOf?: ((replica: LocalReplica) => LogPast) | null;
+  readonly pastOf?: ((replica: LocalReplica) => RemoteLog) | null;
 }
 
-export class LocalReplica implements Replica, LogOwner {
+export class LocalReplica implements Replica, LogListener {
   readonly topic: string;
   readonly partition: PartitionId;
   readonly onAdvance = new Set<() => void>();
   readonly onRole = new Set<() => void>();
   readonly compaction: ReplicaCompaction | null;
   readonly scrubbing: Scrubbing | null;
-  past: LogPast | null = null;
+  past: RemoteLog | null = null;
   readonly #pastOf: LocalReplicaOptions["pastOf"];
   readonly #log: PartitionLog;
   readonly #clock: Clock;
   readonly #flushIntervalMs: number;
   readonly #join: NonNullable<LocalReplicaOptions["join"]>;
-  #rule: CommitRule;
+  #rule: CommitPolicy;
   #settings: ReplicaSettings;
   /** Unacknowledged appends in offset order; the first ones are settled first. */
   #waiters: Waiter[] = [];
@@ -84,7 +84,7 @@ export class LocalReplica implements Replica, LogOwner {
     this.#settings = options.settings;
     log.owner = this;
     this.#join = options.join ?? (() => null);
-    this.#rule = options.rule ?? new DurableHere(options.node, log, () => this.#settings.durability);
+    this.#rule = options.rule ?? new LocalCommit(options.node, log, () => this.#settings.durability);
     this.#hearRule();
     this.scrubbing = log.scrubbing;
     const { compaction } = log;
@@ -177,8 +177,8 @@ export class LocalReplica implements Replica, LogOwner {
 
   append(batches: readonly RecordBatch[], { epoch: expected }: AppendOptions = {}): ReplicaAppend {
     if (this.#closed !== null) throw this.#closed;
-    const { takesRecords, epoch } = this.#rule;
-    if (!takesRecords) throw notLeader(this);
+    const { acceptsAppends, epoch } = this.#rule;
+    if (!acceptsAppends) throw notLeader(this);
     if (expected !== undefined && expected !== epoch) {
       const detail = `${this.topic}-${this.partition} is in epoch ${epoch}; the append is of epoch ${expected}`;
       throw new SentinelError("not_leader", detail);
@@ -379,7 +379,7 @@ export class LocalReplica implements Replica, LogOwner {
     }
   }
 
-  #mustHavePast(): LogPast {
+  #mustHavePast(): RemoteLog {
     if (this.past !== null) return this.past;
     throw new SentinelError("storage_error", `${this.topic} has its past in a bucket, and this node has no --bucket`);
   }

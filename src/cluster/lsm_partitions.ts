@@ -7,7 +7,7 @@ import { formatUuid, parseUuid, type PartitionId, partitionName } from "../base/
 import type { Clock } from "../platform/clock.ts";
 import type { KeyValueStore } from "../storage/key_value_store.ts";
 import type { LogSettings, PartitionLog } from "../storage/partition_log.ts";
-import { openTreeLog, type TreeLogBudgets, type TreeLogPlace } from "../storage/lsm_log/lsm_log_storage.ts";
+import { openLsmLog, type TreeLogBudgets, type TreeLogPlace } from "../storage/lsm_log/lsm_log_storage.ts";
 import {
   hasBatches,
   hasPartition,
@@ -15,7 +15,7 @@ import {
   removePartitions,
   storedPartitions,
 } from "../storage/lsm_log/partitions.ts";
-import { type NodeTree, TREE_DIRECTORY } from "./shared_lsm_store.ts";
+import { type SharedLsmStore, TREE_DIRECTORY } from "./shared_lsm_store.ts";
 
 interface LsmPartition {
   readonly topic: string;
@@ -27,10 +27,10 @@ interface LsmPartition {
 export type Standing = "known" | "deleted" | "unknown";
 
 export class LsmPartitions {
-  readonly #tree: NodeTree;
+  readonly #tree: SharedLsmStore;
   readonly #clock: Clock;
 
-  constructor(tree: NodeTree, clock: Clock) {
+  constructor(tree: SharedLsmStore, clock: Clock) {
     this.#tree = tree;
     this.#clock = clock;
   }
@@ -59,7 +59,7 @@ export class LsmPartitions {
     if (!await hasPartition(store, place)) {
       throw new SentinelError("storage_error", `The tree has nothing of ${name} with the topic id ${topicId}`);
     }
-    return await openTreeLog(place, settings, budgets);
+    return await openLsmLog(place, settings, budgets);
   }
 
   /** Removes what the tree has of partitions `from` and up, to before `to`, of whichever engine: also what was derived from them. */

@@ -95,7 +95,7 @@ export class OfflineReplica extends ReplicaWithoutLog {
 }
 
 /** A partition whose replicas are on other nodes, or that is just being made on this one. */
-export class RemoteReplica extends ReplicaWithoutLog {
+export class NonLocalReplica extends ReplicaWithoutLog {
   readonly failure = null;
   readonly #leader: () => LeaderHint | null;
 

@@ -15,19 +15,19 @@ import type { NodeState, StoredReplica } from "../storage/node_state.ts";
 import { NEW_LOG } from "../storage/log_snapshot.ts";
 import { loadPartitionMetadata, storePartitionMetadata } from "../storage/partition_metadata.ts";
 import { type RecoveryReport } from "../storage/segments/recover_segments.ts";
-import { createLog, type LogLocation } from "../storage/segments/create_log.ts";
+import { createWal, type LogLocation } from "../storage/segments/create_log.ts";
 import { openSegmentLog, type SegmentStorage } from "../storage/segments/segment_storage.ts";
 import { copyPartition } from "../storage/lsm_log/partitions.ts";
 import { TailCacheBudget } from "../storage/tail_cache.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
 import { ProducerBudget } from "../storage/producer_states.ts";
 import type { ClusterMember } from "./cluster_member.ts";
-import type { CommitRule } from "./commit_policy.ts";
+import type { CommitPolicy } from "./commit_policy.ts";
 import { LocalReplica } from "./local_replica.ts";
 import { firstReplica, isSoleVoter, markSuspect, newReplica, recoveryGuardOf } from "./vote_store.ts";
-import type { LogPast, LogPresent } from "./remote_log.ts";
+import type { LocalLog, RemoteLog } from "./remote_log.ts";
 import { LsmPartitions, type Standing } from "./lsm_partitions.ts";
-import type { NodeTree } from "./shared_lsm_store.ts";
+import type { SharedLsmStore } from "./shared_lsm_store.ts";
 import { OfflineReplica } from "./offline_replica.ts";
 import type { Replica, ReplicaSettings } from "./replica.ts";
 
@@ -50,7 +50,7 @@ export interface PartitionStoreOptions {
   readonly path: string;
   readonly flushIntervalMs: number;
   readonly random: Random;
-  readonly tree: NodeTree;
+  readonly tree: SharedLsmStore;
   readonly state: NodeState;
   /** Null: the node is alone. */
   readonly member: ClusterMember | null;
@@ -58,11 +58,11 @@ export interface PartitionStoreOptions {
   /** For the broker's log. */
   readonly log?: ((level: "warn", message: string) => void) | undefined;
   /** Left out: the node has no bucket. */
-  readonly pastOf?: ((present: LogPresent) => LogPast) | undefined;
+  readonly pastOf?: ((present: LocalLog) => RemoteLog) | undefined;
 }
 
 /** For tests: the commit rule of a partition, in place of the one that it would have; null: that one. */
-export type RuleOf = (topic: string, partition: PartitionId, log: PartitionLog) => CommitRule | null;
+export type RuleOf = (topic: string, partition: PartitionId, log: PartitionLog) => CommitPolicy | null;
 
 /** How a topic's partitions are stored, from its making to its end. */
 export type StorageEngine = "log" | "lsm";
@@ -133,12 +133,12 @@ export class PartitionStore {
     }
     const location = this.#locate(key);
     await this.#makeWay(location.directory);
-    await createLog(location, { ...NEW_LOG, startOffset: key.firstOffset ?? 0 });
+    await createWal(location, { ...NEW_LOG, startOffset: key.firstOffset ?? 0 });
     await storePartitionMetadata(this.#options.disk, location.directory, key.topicId);
   }
 
   /**
-   * Moves the readable partitions into a new LSM store; see `NodeTree.salvage`. The others are missing afterwards.
+   * Moves the readable partitions into a new LSM store; see `SharedLsmStore.salvage`. The others are missing afterwards.
    * `closeReplicas` must close every log in the store. `onStep` may throw to abort.
    */
   async salvageLsmStore(closeReplicas: () => Promise<void>, onStep: () => void): Promise<void> {
@@ -164,7 +164,7 @@ export class PartitionStore {
   async onlyVoterOf(key: PartitionKey, settings: ReplicaSettings): Promise<StoredReplica | null> {
     const { node, member } = this.#options;
     // Its errors are reported when it is opened.
-    const opened = member === null ? null : await this.#openLog(key, settings).catch(() => null);
+    const opened = member === null ? null : await this.#createLogger(key, settings).catch(() => null);
     await opened?.log.close();
     return opened === null ? firstReplica([node]) : this.#onlyVoterIn(opened.log, [node]);
   }
@@ -184,11 +184,11 @@ export class PartitionStore {
 
   /**
    * Opens a partition. One that is corrupt or missing comes back offline with the reason. In a cluster it then waits for
-   * a leader, see `GroupDriver.markCorrupt`.
+   * a leader, see `RaftDriver.markCorrupt`.
    */
   async open(key: PartitionKey, settings: ReplicaSettings): Promise<OpenedPartition> {
     try {
-      const { log, storage, report } = await this.#openLog(key, settings);
+      const { log, storage, report } = await this.#createLogger(key, settings);
       return { replica: this.#replicaOf(key, log, settings, storage), report };
     } catch (thrown) {
       if (thrown instanceof Error && thrown.name === "AssertionError") throw thrown;
@@ -266,7 +266,7 @@ export class PartitionStore {
    * A log that is marked corrupt is read completely. If that succeeds, the operator has restored its files or a rebuild
    * was interrupted, and the replica continues as a suspect.
    */
-  async #openLog(key: PartitionKey, settings: ReplicaSettings): Promise<OpenedLog> {
+  async #createLogger(key: PartitionKey, settings: ReplicaSettings): Promise<OpenedLog> {
     const { state, member } = this.#options;
     const group = partitionName(key.topicId, key.partition);
     const opened = await this.#openFiles(key, settings);
@@ -395,14 +395,14 @@ export class PartitionStore {
     const row = { group: METADATA_GROUP, since: 0, isRemoved: false };
     if (isNew) {
       await removeTree(disk, location.directory);
-      await createLog(location);
+      await createWal(location);
       await storePartitionMetadata(disk, location.directory, METADATA_TOPIC_ID);
       await disk.syncDirectory(path);
       await state.putRows([{ ...row, ...member?.hasJoined === true ? newReplica(random) : firstReplica(founders) }]);
     }
     let log: PartitionLog;
     try {
-      ({ log } = await this.#openLog(key, settings));
+      ({ log } = await this.#createLogger(key, settings));
     } catch (thrown) {
       const stored = member === null || member.isRecovering ? null : state.get(METADATA_GROUP);
       if (stored === null || isSoleVoter(stored, node) || !isCorruptOrMissing(thrown)) throw thrown;
@@ -419,7 +419,7 @@ export class PartitionStore {
   async rebuildMetadataLog(settings: ReplicaSettings): Promise<Replica> {
     const key = { ...METADATA_KEY, nodes: [] };
     await this.rebuild(key);
-    return this.#replicaOf(key, (await this.#openLog(key, settings)).log, settings);
+    return this.#replicaOf(key, (await this.#createLogger(key, settings)).log, settings);
   }
 
   #locate(key: Pick<PartitionPlace, "topic" | "topicId" | "partition">): LogLocation {

@@ -1,13 +1,13 @@
 /** The other nodes of the cluster, as the parts of a broker reach them. */
 import type { Address } from "../base/address.ts";
 import type { NodeId } from "../base/ids.ts";
-import type { Lease } from "../bytes/ref_count.ts";
-import type { DataDirectory, Founder } from "../storage/data_directory.ts";
+import type { RefCount } from "../bytes/ref_count.ts";
+import type { DataDirectory, InitialVoter } from "../storage/data_directory.ts";
 
 /** A question to another node. */
 export interface PendingCall {
   /**
-   * The answer. Fails with `CallFailed` when there is none. A refusal by the other node is an answer too. The caller
+   * The answer. Fails with `RpcError` when there is none. A refusal by the other node is an answer too. The caller
    * decodes it.
    */
   readonly result: Promise<Uint8Array>;
@@ -26,7 +26,7 @@ export interface Peers {
 }
 
 /** An empty node that wants to be in the cluster. */
-export interface Newcomer {
+export interface JoiningNode {
   readonly directoryId: string;
   /** Where other nodes reach it. */
   readonly address: Address;
@@ -35,9 +35,9 @@ export interface Newcomer {
 /** What comes from other nodes. */
 export interface PeerEvents {
   /** Makes a newcomer a node of the cluster; says which one, and who is there. Fails with a `SentinelError`. */
-  onJoin(newcomer: Newcomer): Promise<{ readonly nodeId: NodeId; readonly nodes: readonly Founder[] }>;
+  onJoin(newcomer: JoiningNode): Promise<{ readonly nodeId: NodeId; readonly nodes: readonly InitialVoter[] }>;
   /** With a lease, the frame's memory is used again after the call, unless somebody holds it. */
-  onFrame(from: NodeId, frame: Uint8Array, lease?: Lease | null): void;
+  onFrame(from: NodeId, frame: Uint8Array, lease?: RefCount | null): void;
   /** Answers a question. `cancel` is called when the other node waits no longer. Never fails. */
   onCall(from: NodeId, request: Uint8Array): PendingCall;
   /** The node can be reached now. */
@@ -47,8 +47,8 @@ export interface PeerEvents {
 }
 
 /** No answer has come from the other node. */
-export class CallFailed extends Error {
-  override readonly name = "CallFailed";
+export class RpcError extends Error {
+  override readonly name = "RpcError";
   /** The call may have arrived: it may be done already, or be done later. */
   readonly wasSent: boolean;
 
@@ -72,7 +72,7 @@ export interface ClusterNode {
    * The nodes that founded the cluster: the first voters of the metadata log. Of a node that came later, those that were in
    * it then, this one too.
    */
-  readonly founders: readonly Founder[];
+  readonly founders: readonly InitialVoter[];
   readonly peers: Peers;
   /** Set by `sentinel cluster recover`, which opens the directory without peers. */
   readonly isRecovering?: boolean;

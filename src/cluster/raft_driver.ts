@@ -6,18 +6,18 @@ import { AssertionError } from "../base/assert.ts";
 import { PlatformError, SentinelError } from "../base/errors.ts";
 import { type Epoch, isSameReplica, type NodeId, type Offset, type ReplicaId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
-import type { Lease } from "../bytes/ref_count.ts";
+import type { RefCount } from "../bytes/ref_count.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
-import { nextVoters } from "../raft/membership_change.ts";
-import { type AppendEntries, changesLog, isLeaders, type RaftMessage, type StoredVote } from "../raft/messages.ts";
+import { nextVoterSet } from "../raft/membership_change.ts";
+import { type AppendEntries, changesLog, isFromLeader, type RaftMessage, type StoredVote } from "../raft/messages.ts";
 import type { AppendRange, Progress } from "../raft/progress.ts";
 import { isIn, isMajority } from "../raft/quorum.ts";
 import { RaftGroup } from "../raft/raft_group.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { StoredReplica } from "../storage/node_state.ts";
 import type { PartitionLog } from "../storage/partition_log.ts";
-import type { CommitRule, PartitionMembers } from "./commit_policy.ts";
+import type { CommitPolicy, PartitionMembers } from "./commit_policy.ts";
 import { CorruptReplica } from "./corrupt_replica.ts";
 import { fillGaps } from "./fill_gaps.ts";
 import type { Peers } from "./peers.ts";
@@ -26,13 +26,13 @@ import { ReplicatedLog } from "./replicated_log.ts";
 import { firstReplica, isSoleVoter, newReplica, type VoteStore } from "./vote_store.ts";
 
 /** A group: for other nodes, and for people. */
-export interface GroupName {
+export interface RaftGroupId {
   /** Never given twice: a topic that was deleted and made again has other groups. */
   readonly id: string;
   readonly name: string;
 }
 
-export interface GroupDriverOptions {
+export interface RaftDriverOptions {
   readonly node: NodeId;
   readonly clock: Clock;
   readonly random: Random;
@@ -51,11 +51,11 @@ export interface GroupDriverOptions {
 }
 
 /** What the members of all groups have in common. */
-interface MemberOptions extends GroupDriverOptions {
+interface MemberOptions extends RaftDriverOptions {
   readonly outbox: RaftOutbox;
 }
 
-export class GroupDriver {
+export class RaftDriver {
   readonly #options: MemberOptions;
   readonly #members = new Map<string, GroupMember>();
   /** Groups whose log this node has lost, and the time by which a leader should have made contact. */
@@ -63,7 +63,7 @@ export class GroupDriver {
   #timer: Cancel | null = null;
   #commitsStoredMs = 0;
 
-  constructor(options: GroupDriverOptions) {
+  constructor(options: RaftDriverOptions) {
     this.#options = { ...options, outbox: new RaftOutbox(options.peers) };
   }
 
@@ -71,7 +71,7 @@ export class GroupDriver {
    * Makes the log a replica of its group, which these nodes should have. The first one of a new group begins an election at
    * once. `began`: those with which the group began, if nothing is stored of the replica.
    */
-  join(group: GroupName, log: PartitionLog, nodes: readonly NodeId[], began = nodes): CommitRule {
+  join(group: RaftGroupId, log: PartitionLog, nodes: readonly NodeId[], began = nodes): CommitPolicy {
     const stored = this.#options.votes.get(group.id) ?? firstReplica(began);
     const onClose = (): void => void this.#members.delete(group.id);
     const onCorrupt = (): void => this.markCorrupt(group.id, log.committedOffset);
@@ -94,9 +94,9 @@ export class GroupDriver {
   }
 
   /** What another node has sent. Bytes that are no message are passed over, as if they were lost. */
-  receive(from: NodeId, bytes: Uint8Array, lease: Lease | null = null): void {
+  receive(from: NodeId, bytes: Uint8Array, lease: RefCount | null = null): void {
     for (const { group, fromIncarnation, toIncarnation, message } of decodeRaftFrame(bytes)) {
-      for (const batch of batchesOf(message)) batch.lieIn(lease);
+      for (const batch of batchesOf(message)) batch.setRefCount(lease);
       const replica = this.#members.get(group) ?? this.#corrupt.get(group)?.replica;
       replica?.receive({ node: from, incarnation: fromIncarnation }, toIncarnation, message);
     }
@@ -126,14 +126,14 @@ export class GroupDriver {
    * Hands everything that this node leads to others, before it stops. Resolves when it knows the new leaders, when no
    * possible leader is connected, or after `msMax`.
    */
-  async handOver(msMax: number): Promise<void> {
+  async transferLeadership(msMax: number): Promise<void> {
     const { clock } = this.#options;
     const untilMs = clock.monotonicMs() + msMax;
     const led = new Set<GroupMember>();
     while (true) {
       // Another node may have handed something over to this one before it knew that it stops.
       for (const member of this.#members.values()) if (member.leader === this.#options.node) led.add(member);
-      for (const member of led) if (!member.handOver()) led.delete(member);
+      for (const member of led) if (!member.transferLeadership()) led.delete(member);
       if (led.size === 0 || clock.monotonicMs() >= untilMs) return;
       await new Promise<void>((resolve) => void clock.after(LIMITS.raftTickMs, resolve));
     }
@@ -164,7 +164,7 @@ interface JoiningReplica {
 }
 
 /** The commit rule of a partition with several replicas. */
-class GroupMember implements CommitRule {
+class GroupMember implements CommitPolicy {
   onRole: (() => void) | null = null;
   onLeadershipLost: ((error: SentinelError) => void) | null = null;
   leaderMessages = 0;
@@ -201,17 +201,17 @@ class GroupMember implements CommitRule {
   #hasCaughtUp = false;
   /** A follower that needs more than its connection has room for. */
   #heldUpBy: NodeId | null = null;
-  readonly #trims = new MajorityWaits();
-  readonly #confirmations = new MajorityWaits();
+  readonly #trims = new QuorumWaiters();
+  readonly #confirmations = new QuorumWaiters();
   /** What `onRole` told last. */
-  #told: Pick<CommitRule, "epoch" | "leader" | "isLeader"> = { epoch: 0, leader: null, isLeader: false };
+  #told: Pick<CommitPolicy, "epoch" | "leader" | "isLeader"> = { epoch: 0, leader: null, isLeader: false };
   /** The leader epoch in which the log was last seen empty; see `#mayMissTombstones`. */
   #emptyInEpoch: Epoch = -1;
   #isClosed = false;
   /** Closed because of corruption or a violated invariant. */
   #isOffline = false;
 
-  constructor({ id, name }: GroupName, joining: JoiningReplica, options: MemberOptions) {
+  constructor({ id, name }: RaftGroupId, joining: JoiningReplica, options: MemberOptions) {
     const { log, nodes, stored, onClose, onCorrupt } = joining;
     const { node, clock } = options;
     this.#id = id;
@@ -252,8 +252,8 @@ class GroupMember implements CommitRule {
     return this.#isOffline ? null : this.#group.leader?.node ?? null;
   }
 
-  get takesRecords(): boolean {
-    return !this.#isOffline && this.#group.takesRecords;
+  get acceptsAppends(): boolean {
+    return !this.#isOffline && this.#group.acceptsAppends;
   }
 
   get isSuspect(): boolean {
@@ -280,9 +280,9 @@ class GroupMember implements CommitRule {
   }
 
   beginCompaction(): Offset {
-    const { everywhereOffset } = this.#group;
-    this.#raftLog.noteDropped(everywhereOffset);
-    return everywhereOffset;
+    const { minMatchOffset } = this.#group;
+    this.#raftLog.noteDropped(minMatchOffset);
+    return minMatchOffset;
   }
 
   get followers(): readonly Progress[] {
@@ -318,7 +318,7 @@ class GroupMember implements CommitRule {
   }
 
   /** Begins a round of heartbeats, and waits for what their answers should say. */
-  async #askMajority(waits: MajorityWaits, isAnswered: (round: number) => boolean): Promise<void> {
+  async #askMajority(waits: QuorumWaiters, isAnswered: (round: number) => boolean): Promise<void> {
     if (this.#isClosed || !this.isLeader) throw new SentinelError("not_leader", `${this.#name} is not led here`);
     const round = this.#group.confirmLeadership(this.#options.clock.monotonicMs());
     const answered = waits.until(() => isAnswered(round));
@@ -390,7 +390,7 @@ class GroupMember implements CommitRule {
     }
     const stateOf = (replica: ReplicaId): Progress | undefined =>
       group.followers.find((follower) => isSameReplica(follower.replica, replica));
-    const next = nextVoters({
+    const next = nextVoterSet({
       ...{ me: this.#me, voters, wanted },
       hasCaughtUp: (replica) => stateOf(replica)?.hasCaughtUp ?? false,
       isGone: (replica) =>
@@ -399,7 +399,7 @@ class GroupMember implements CommitRule {
     });
     if (next === null) return;
     // A leader that is to be removed hands over first, so that every waiting append gets an answer.
-    if (!isIn(next, this.#me)) group.handOver(nowMs);
+    if (!isIn(next, this.#me)) group.transferLeadership(nowMs);
     else group.changeVoters(next);
   }
 
@@ -418,12 +418,12 @@ class GroupMember implements CommitRule {
   }
 
   #take(from: ReplicaId, message: RaftMessage): void {
-    if (isLeaders(message)) this.leaderMessages += 1;
+    if (isFromLeader(message)) this.leaderMessages += 1;
     // A log that has failed cannot follow. Heartbeats tell the leader so.
     if (this.#log.failure !== null && changesLog(message)) return;
     if (message.kind === "AppendEntries" && this.#mayMissTombstones(message)) this.#discardLog();
     // First: the new leader's message may commit other records at the offsets that producers wait for here.
-    if (isLeaders(message) && message.epoch > this.epoch) this.#endLeadership();
+    if (isFromLeader(message) && message.epoch > this.epoch) this.#endLeadership();
     this.#group.receive(from, message, this.#options.clock.monotonicMs());
     if (message.kind !== "AppendEntries" || message.epoch < this.epoch) return;
     // A replica that was made again is there when it votes.
@@ -495,13 +495,13 @@ class GroupMember implements CommitRule {
   }
 
   /** False: another node leads, or no other node could. */
-  handOver(): boolean {
+  transferLeadership(): boolean {
     const { node } = this.#me;
     const isHeard = this.#raftLog.voters.some((voter) =>
       voter.node !== node && this.#options.peers.hasRoom(voter.node)
     );
     if (this.#isClosed || !isHeard) return false;
-    this.#input(() => this.#group.handOver(this.#options.clock.monotonicMs()));
+    this.#input(() => this.#group.transferLeadership(this.#options.clock.monotonicMs()));
     return this.leader === null || this.leader === node;
   }
 
@@ -760,7 +760,7 @@ interface Wait {
 }
 
 /** Who waits at a leader for a majority's word: that it still leads, or that a trim is durable. */
-class MajorityWaits {
+class QuorumWaiters {
   readonly #waits: Wait[] = [];
 
   get isEmpty(): boolean {

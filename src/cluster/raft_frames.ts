@@ -155,8 +155,8 @@ function withBody(message: RaftMessage, body: Uint8Array): RaftMessage | null {
 function numbersOf(message: RaftMessage): number[] {
   switch (message.kind) {
     case "AppendEntries": {
-      const { epoch, prevOffset, prevEpoch, commitOffset, startOffset, everywhereOffset, round } = message;
-      return [epoch, prevOffset, prevEpoch, commitOffset, startOffset, everywhereOffset, round];
+      const { epoch, prevOffset, prevEpoch, commitOffset, startOffset, minMatchOffset, round } = message;
+      return [epoch, prevOffset, prevEpoch, commitOffset, startOffset, minMatchOffset, round];
     }
     case "AppendReply": {
       const { epoch, matchOffset, endOffset, startOffset, round, isFull, diverging } = message;
@@ -191,8 +191,8 @@ function readMessage(kind: RaftMessage["kind"], next: () => number): RaftMessage
   switch (kind) {
     case "AppendEntries": {
       const [epoch, prevOffset, prevEpoch, commitOffset] = [next(), next(), next(), next()];
-      const [startOffset, everywhereOffset, round] = [next(), next(), next()];
-      return { kind, epoch, prevOffset, prevEpoch, commitOffset, startOffset, everywhereOffset, round, batches: [] };
+      const [startOffset, minMatchOffset, round] = [next(), next(), next()];
+      return { kind, epoch, prevOffset, prevEpoch, commitOffset, startOffset, minMatchOffset, round, batches: [] };
     }
     case "AppendReply": {
       const [epoch, matchOffset, endOffset, startOffset, round] = [next(), next(), next(), next(), next()];

@@ -6,7 +6,7 @@ import type { SegmentStorage } from "../storage/segments/segment_storage.ts";
 import type { LocalReplica } from "./local_replica.ts";
 
 /** Only a leader knows its past. What needs the bucket fails with `storage_error` when it does not answer. */
-export interface LogPast {
+export interface RemoteLog {
   /** Where the whole log begins; 0 while that is not known. */
   readonly startOffset: Offset;
   /** The disks need nothing below it; 0 while that is not known. */
@@ -30,7 +30,7 @@ export interface LogPast {
 }
 
 /** A partition's part on this node. */
-export interface LogPresent {
+export interface LocalLog {
   readonly topicId: string;
   readonly replica: LocalReplica;
   readonly log: PartitionLog;

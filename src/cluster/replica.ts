@@ -14,7 +14,7 @@ import type { RecordBatch } from "../records/record_batch.ts";
 import type { CompactionNeed, CompactionResult, CompactionTools } from "../storage/log_compaction.ts";
 import type { LogSettings } from "../storage/partition_log.ts";
 import type { RetentionSettings } from "../storage/retention_point.ts";
-import type { LogPast } from "./remote_log.ts";
+import type { RemoteLog } from "./remote_log.ts";
 import type { Scrubbing } from "../storage/scrub.ts";
 import type { ProducerBatch, ProducerState } from "../storage/producer_states.ts";
 
@@ -115,7 +115,7 @@ export interface Replica {
   /** Left out or null where the partition has no files of its own. */
   readonly scrubbing?: Scrubbing | null;
   /** Left out or null where nothing is in a bucket. */
-  readonly past?: LogPast | null;
+  readonly past?: RemoteLog | null;
   configure(settings: ReplicaSettings): void;
   /**
    * Resolves when a majority has said that this replica still leads: then it knows all that was committed before the call

@@ -26,8 +26,8 @@ import { readIdentity } from "../storage/data_directory.ts";
 import type { KeyValueStore } from "../storage/key_value_store.ts";
 import { lockTree } from "../storage/lsm/directory.ts";
 import { LsmStore } from "../storage/lsm/lsm_store.ts";
-import type { TreeSettings } from "../storage/lsm/options.ts";
-import { type TreeSummary, verifyTree } from "../storage/lsm/verify.ts";
+import type { LsmOptions } from "../storage/lsm/options.ts";
+import { type TreeSummary, verifyLsm } from "../storage/lsm/verify.ts";
 import type { RecoveryGuard } from "../storage/recovery_guard.ts";
 import type { Scrubbing, VerifyOptions } from "../storage/scrub.ts";
 
@@ -35,33 +35,33 @@ export const TREE_DIRECTORY = "tree";
 const SALVAGE_SUFFIX = ".salvage";
 
 /** A caller that must wait for the disk asks for a sync; the others do not wait. */
-function settings(memtableBytes: number): Partial<TreeSettings> {
+function settings(memtableBytes: number): Partial<LsmOptions> {
   return {
     syncMode: "written",
     memtableBytes,
-    blockCacheBytes: LIMITS.nodeTreeBlockCacheBytes,
+    blockCacheBytes: LIMITS.sharedLsmBlockCacheBytes,
     levelBytesBase: 4 * memtableBytes,
   };
 }
 
-export interface NodeTreeOptions {
+export interface SharedLsmStoreOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   /** The data directory, and the id that it has. */
   readonly path: string;
   readonly directoryId: string;
-  /** Default `nodeTreeMemtableBytes`; less only in tests. */
+  /** Default `sharedLsmMemtableBytes`; less only in tests. */
   readonly memtableBytes?: number;
   /** Told when what the tree does in the background has begun to fail. */
   readonly onError?: (error: SentinelError) => void;
 }
 
-export class NodeTree {
+export class SharedLsmStore {
   /** Called when a read, a compaction or the scrubber finds a corrupt table. A cluster node then runs `salvage`. */
   onCorruption: () => void = () => {};
   /** How often the store was replaced. Whatever was read from an earlier one is stale. */
   generation = 0;
-  readonly #options: NodeTreeOptions;
+  readonly #options: SharedLsmStoreOptions;
   readonly #directory: string;
   #store: LsmStore | null = null;
   #opening: Promise<LsmStore> | null = null;
@@ -69,7 +69,7 @@ export class NodeTree {
   #replacing: Promise<void> | null = null;
   #isClosed = false;
 
-  constructor(options: NodeTreeOptions) {
+  constructor(options: SharedLsmStoreOptions) {
     this.#options = options;
     this.#directory = `${options.path}/${TREE_DIRECTORY}`;
   }
@@ -202,7 +202,7 @@ export class NodeTree {
   }
 
   #openAt(directory: string, guard?: RecoveryGuard): Promise<LsmStore> {
-    const { disk, clock, directoryId, memtableBytes = LIMITS.nodeTreeMemtableBytes, onError } = this.#options;
+    const { disk, clock, directoryId, memtableBytes = LIMITS.sharedLsmMemtableBytes, onError } = this.#options;
     const identity = parseUuid(directoryId) ?? new Uint8Array(16);
     const onBackgroundError = (error: SentinelError): void => {
       onError?.(error);
@@ -223,7 +223,7 @@ function failureOf(thrown: unknown, directory: string): SentinelError {
  * Checks the tree of a data directory that no broker has open; null: it has none. Fails with `storage_error` when a broker
  * has it, or when the directory does not say whose it is, since a tree's checksums begin with that.
  */
-export async function verifyNodeTree(
+export async function verifySharedLsmStore(
   disk: Disk,
   dataPath: string,
   options: VerifyOptions,
@@ -238,7 +238,7 @@ export async function verifyNodeTree(
   }
   const lock = await lockTree({ disk, directory });
   try {
-    return await verifyTree({ disk, directory, identity }, options);
+    return await verifyLsm({ disk, directory, identity }, options);
   } finally {
     await lock.release();
   }

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { type Acl, aclFilterSchema, aclSchema, aclsSchema } from "../base/acl_rule.ts";
 import { SentinelError } from "../base/errors.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
-import { answer, commonHeaders, type Exchange } from "./exchange.ts";
+import { commonHeaders, type Exchange, respond } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import { queryReader } from "./query.ts";
 import { readChecked } from "./request_body.ts";
@@ -39,7 +39,7 @@ export async function createAcls(app: HttpAppContext, exchange: Exchange): Promi
 
 export function listAcls(app: HttpAppContext, exchange: Exchange): Response {
   const { acls, usersNeedAcls } = app.broker.access.acls(readFilter(exchange.request.url));
-  return answer(exchange, 200, { acls: acls.map(aclForm), usersNeedAcls });
+  return respond(exchange, 200, { acls: acls.map(aclForm), usersNeedAcls });
 }
 
 export async function deleteAcls(app: HttpAppContext, exchange: Exchange): Promise<Response> {
@@ -48,7 +48,7 @@ export async function deleteAcls(app: HttpAppContext, exchange: Exchange): Promi
     throw new SentinelError("invalid_parameter", "Say which ACLs to remove, for example ?principal=User:app");
   }
   const [removed = []] = await app.broker.access.deleteAcls([filter]);
-  return answer(exchange, 200, { acls: removed.map(aclForm) });
+  return respond(exchange, 200, { acls: removed.map(aclForm) });
 }
 
 function aclForm(acl: Acl): Record<string, CborInput> {

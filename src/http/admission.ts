@@ -3,7 +3,7 @@ import { SentinelError } from "../base/errors.ts";
 import type { HttpLimits } from "./http_options.ts";
 
 /** What one request holds of the common room. */
-export interface Holding {
+export interface Reservation {
   /** An ordinary request, or a long poll or stream, which have a bound of their own. */
   kind: "work" | "wait" | "left";
   bodyBytes: number;
@@ -11,9 +11,9 @@ export interface Holding {
   cancelWait: (() => void) | null;
 }
 
-export class Admission {
+export class AdmissionControl {
   readonly #limits: HttpLimits;
-  readonly #waiting: Set<Holding> = new Set();
+  readonly #waiting: Set<Reservation> = new Set();
   #inWork = 0;
   #bodiesBytes = 0;
   #searches = 0;
@@ -41,16 +41,16 @@ export class Admission {
   }
 
   /** Takes a request in; `overloaded` when there is no room. */
-  enter(): Holding {
-    if (this.#inWork >= this.#limits.httpRequestsInWorkMax) {
-      throw overloaded(`${this.#inWork} requests are in work`, this.#limits.httpRequestsInWorkMax);
+  enter(): Reservation {
+    if (this.#inWork >= this.#limits.httpRequestsInFlightMax) {
+      throw overloaded(`${this.#inWork} requests are in work`, this.#limits.httpRequestsInFlightMax);
     }
     this.#inWork += 1;
     return { kind: "work", bodyBytes: 0, cancelWait: null };
   }
 
   /** Room for `bytes` more of a body, kept until the request leaves. */
-  reserveBody(holding: Holding, bytes: number): void {
+  reserveBody(holding: Reservation, bytes: number): void {
     if (this.#bodiesBytes + bytes > this.#limits.httpBodiesBytesMax) {
       throw overloaded(`${this.#bodiesBytes} bytes of bodies are in work`, this.#limits.httpBodiesBytesMax);
     }
@@ -59,7 +59,7 @@ export class Admission {
   }
 
   /** From now on the request waits for data. */
-  beginWait(holding: Holding, cancelWait: () => void): void {
+  beginWait(holding: Reservation, cancelWait: () => void): void {
     if (this.#waiting.size >= this.#limits.httpWaitsMax) {
       throw overloaded(`${this.#waiting.size} requests wait`, this.#limits.httpWaitsMax);
     }
@@ -82,7 +82,7 @@ export class Admission {
   }
 
   /** Gives back what the request held. Idempotent: a stream may be ended from both sides. */
-  leave(holding: Holding): void {
+  leave(holding: Reservation): void {
     if (holding.kind === "work") this.#inWork -= 1;
     else this.#waiting.delete(holding);
     holding.kind = "left";

@@ -4,16 +4,16 @@ import { RegExpRouter } from "hono/router/reg-exp-router";
 import { asSentinelError, SentinelError } from "../base/errors.ts";
 import { workWithin } from "../security/quotas.ts";
 import type { RequestContext } from "../platform/http_server.ts";
-import { Admission } from "./admission.ts";
+import { AdmissionControl } from "./admission.ts";
 import { answerMemory } from "./response_memory.ts";
-import { compressAnswer, mayCompress } from "./content_encoding.ts";
-import { answerJson, asBody, commonHeaders, Exchange } from "./exchange.ts";
+import { compressResponse, mayCompress } from "./content_encoding.ts";
+import { asBody, commonHeaders, Exchange, respondJson } from "./exchange.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
 import { type HttpAppOptions, httpLimits } from "./http_options.ts";
 import { acceptedFormat, documentFormat } from "./media_types.ts";
 import { openApiText } from "./openapi.ts";
-import { OriginRules } from "./cors.ts";
-import { paceAnswer } from "./streaming_body.ts";
+import { CorsPolicy } from "./cors.ts";
+import { withBackpressure } from "./streaming_body.ts";
 import { problemResponse } from "./problem.ts";
 import { type Route, ROUTES } from "./routes.ts";
 
@@ -51,7 +51,7 @@ function withRoutes(method: string): Hono<Bindings> {
       return answerRoute(contextFor(app, route, exchange), route, exchange, c.req.param());
     });
   }
-  if (method === "GET") hono.get("/openapi.json", (c) => answerJson(c.env.exchange, 200, openApiText()));
+  if (method === "GET") hono.get("/openapi.json", (c) => respondJson(c.env.exchange, 200, openApiText()));
   // Errors are answered in one place, below: Hono's own answers are not problem documents (RFC 9457).
   hono.onError((error) => {
     throw error;
@@ -64,8 +64,8 @@ function withRoutes(method: string): Hono<Bindings> {
 export function createHttpApp(options: HttpAppOptions): HttpApp {
   const limits = httpLimits(options.limits);
   const memory = answerMemory(options, limits);
-  const app: HttpAppContext = { ...options, limits, admission: new Admission(limits), memory };
-  const rules = new OriginRules(options);
+  const app: HttpAppContext = { ...options, limits, admission: new AdmissionControl(limits), memory };
+  const rules = new CorsPolicy(options);
   const nextRequestId = requestIds(options);
 
   function handle(request: Request, context: RequestContext): Promise<Response> {
@@ -96,8 +96,8 @@ export function createHttpApp(options: HttpAppOptions): HttpApp {
       const whole = exchange.isHead && exchange.body !== null
         ? new Response(asBody(exchange.body), response)
         : response;
-      const sent = mayCompress(exchange) ? await compressAnswer(exchange, whole, options.compression) : whole;
-      return paceAnswer(exchange, sent, memory);
+      const sent = mayCompress(exchange) ? await compressResponse(exchange, whole, options.compression) : whole;
+      return withBackpressure(exchange, sent, memory);
     } catch (thrown) {
       const error = asSentinelError(thrown);
       if (error.code === "internal") options.onInternalError?.(id, thrown);

@@ -6,7 +6,7 @@ import type { BrokerApi } from "../broker/broker_api.ts";
 import type { NodeMetrics } from "../metrics/node_metrics.ts";
 import { readGroupLags } from "../metrics/partition_metrics.ts";
 import { type Collector, COLLECTORS, type MetricsExtra, renderMetrics } from "../metrics/render_metrics.ts";
-import { answer, commonHeaders, type Exchange } from "./exchange.ts";
+import { commonHeaders, type Exchange, respond } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import type { NodeStatus } from "./http_options.ts";
 import { queryReader } from "./query.ts";
@@ -19,7 +19,7 @@ const readMetricsQuery = queryReader(metricsQuerySchema);
 export function showLimits(app: HttpAppContext, exchange: Exchange): Response {
   readNoQuery(exchange.request.url);
   const { limits } = app;
-  return answer(exchange, 200, {
+  return respond(exchange, 200, {
     recordsMax: limits.httpRecordsMax,
     bodyBytesMax: limits.httpBodyBytesMax,
     bodyDepthMax: limits.bodyDepthMax,
@@ -33,7 +33,7 @@ export function showLimits(app: HttpAppContext, exchange: Exchange): Response {
     keyBytesMax: limits.httpKeyBytesMax,
     waitSecondsMax: limits.httpWaitSecondsMax,
     waitsMax: limits.httpWaitsMax,
-    requestsInWorkMax: limits.httpRequestsInWorkMax,
+    requestsInWorkMax: limits.httpRequestsInFlightMax,
     pageTopicsMax: limits.httpPageTopicsMax,
     pageGroupsMax: limits.httpPageGroupsMax,
     searchBytesMax: limits.httpSearchBytesMax,
@@ -56,7 +56,7 @@ export function showCluster(app: HttpAppContext, exchange: Exchange): Response {
     if (description === null) continue;
     leaders.push({ topic, leaders: description.partitions.map(({ leader }) => leader ?? -1) });
   }
-  return answer(exchange, 200, {
+  return respond(exchange, 200, {
     clusterId,
     controller,
     nodes: nodes.map(({ id, host, port, http }) => ({ id, host, port, http })),
@@ -68,12 +68,12 @@ export function showCluster(app: HttpAppContext, exchange: Exchange): Response {
 
 /** The process answers. */
 export function showLife(_app: HttpAppContext, exchange: Exchange): Response {
-  return answer(exchange, 200, { status: "ok" });
+  return respond(exchange, 200, { status: "ok" });
 }
 
 /** The broker takes work. */
 export function showReadiness(app: HttpAppContext, exchange: Exchange): Response {
-  if (app.broker.isReady && !app.admission.isStopping) return answer(exchange, 200, { status: "ok" });
+  if (app.broker.isReady && !app.admission.isStopping) return respond(exchange, 200, { status: "ok" });
   throw new SentinelError("shutting_down", "The broker is not ready: recovery is not done yet, or it is stopping");
 }
 

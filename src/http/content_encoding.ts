@@ -15,7 +15,7 @@ export function mayCompress(exchange: Exchange): boolean {
 }
 
 /** The answer, compressed if the caller takes that. */
-export async function compressAnswer(
+export async function compressResponse(
   exchange: Exchange,
   response: Response,
   compression: Compression,

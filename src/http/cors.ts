@@ -20,7 +20,7 @@ const ALLOWED_METHODS = "GET, HEAD, POST, PUT, PATCH, DELETE";
 const PREFLIGHT_SECONDS = "600";
 const HEADER_NAMES = /^[A-Za-z0-9!#$%&'*+.^_`|~, -]{1,1000}$/;
 
-export class OriginRules {
+export class CorsPolicy {
   readonly #origins: ReadonlySet<string>;
   readonly #allowsAny: boolean;
   readonly #isLoopback: boolean;

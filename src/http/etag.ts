@@ -3,7 +3,7 @@ import type { Offset, PartitionId } from "../base/ids.ts";
 import { crc32c } from "../bytes/crc32c.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
 import { type CborInput, encodeCbor } from "../cbor/encode_cbor.ts";
-import type { DurabilityReached, TopicDescription } from "../partitions/types.ts";
+import type { AckDurability, TopicDescription } from "../partitions/types.ts";
 import { asBody, commonHeaders, type Exchange } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import { documentFormat } from "./media_types.ts";
@@ -15,7 +15,7 @@ export interface TaggedContent {
 }
 
 /** 200 with the content, or 304 when the caller has it. What may differ at the same content belongs into `headers`. */
-export function taggedAnswer(
+export function etagResponse(
   exchange: Exchange,
   { name, body }: TaggedContent,
   headers: Readonly<Record<string, string>>,
@@ -56,9 +56,9 @@ export interface ClosedRange {
 
 const IMMUTABLE = "max-age=31536000, immutable";
 /** What survives the loss of power: only then is an offset never given to another record. */
-const LASTING: ReadonlySet<string> = new Set<DurabilityReached>(["fsync", "quorum-fsync"]);
+const LASTING: ReadonlySet<string> = new Set<AckDurability>(["fsync", "quorum-fsync"]);
 
-export function closedRangeAnswer(app: HttpAppContext, exchange: Exchange, closed: ClosedRange): Response {
+export function immutableRangeResponse(app: HttpAppContext, exchange: Exchange, closed: ClosedRange): Response {
   const { partition, from, to } = closed.range;
   const headers: Record<string, string> = { "log-tail": String(closed.tail) };
   if (closed.isPinned && isLasting(app, closed.description)) {
@@ -66,7 +66,7 @@ export function closedRangeAnswer(app: HttpAppContext, exchange: Exchange, close
     headers["cache-control"] = `${app.brokerFor === undefined ? "public" : "private"}, ${IMMUTABLE}`;
   }
   const name = `${closed.description.topicId}-${partition}-${from}-${to}`;
-  return taggedAnswer(exchange, { name, body: closed.body }, headers);
+  return etagResponse(exchange, { name, body: closed.body }, headers);
 }
 
 function isLasting(app: HttpAppContext, description: TopicDescription): boolean {

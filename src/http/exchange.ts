@@ -1,7 +1,7 @@
 /** One request on its way through the app, and the answers that it can get. */
 import type { RequestContext } from "../platform/http_server.ts";
 import { type CborInput, encodeCbor } from "../cbor/encode_cbor.ts";
-import type { Holding } from "./admission.ts";
+import type { Reservation } from "./admission.ts";
 import { acceptedFormat, type AnswerFormat, documentFormat } from "./media_types.ts";
 
 export class Exchange {
@@ -9,14 +9,14 @@ export class Exchange {
   readonly id: string;
   readonly request: Request;
   readonly context: RequestContext;
-  readonly holding: Holding;
+  readonly holding: Reservation;
   /** Set when the answer is a stream: the request leaves when that ends, not when the answer starts. */
   isStreaming = false;
   /** The answer's body where it is whole, so that it can be compressed. */
   body: string | Uint8Array | null = null;
   #accepted: AnswerFormat | null = null;
 
-  constructor(id: string, request: Request, context: RequestContext, holding: Holding) {
+  constructor(id: string, request: Request, context: RequestContext, holding: Reservation) {
     this.id = id;
     this.request = request;
     this.context = context;
@@ -35,13 +35,15 @@ export class Exchange {
 }
 
 /** An answer of one document, in the form that the caller asked for. */
-export function answer(
+export function respond(
   exchange: Exchange,
   status: number,
   value: CborInput,
   headers?: Readonly<Record<string, string>>,
 ): Response {
-  if (documentFormat(exchange.accepted) === "json") return answerJson(exchange, status, JSON.stringify(value), headers);
+  if (documentFormat(exchange.accepted) === "json") {
+    return respondJson(exchange, status, JSON.stringify(value), headers);
+  }
   const bytes = encodeCbor(value);
   exchange.body = bytes;
   return new Response(asBody(bytes), {
@@ -51,7 +53,7 @@ export function answer(
 }
 
 /** An answer whose JSON text is there already: the short way of produce and read. */
-export function answerJson(
+export function respondJson(
   exchange: Exchange,
   status: number,
   text: string,

@@ -2,7 +2,7 @@
 import { SentinelError } from "../base/errors.ts";
 import { type Offset, type PartitionId, partitionName } from "../base/ids.ts";
 import type { FetchedPartition } from "../partitions/types.ts";
-import { openBatch } from "../records/compressed_batch.ts";
+import { decompressRecords } from "../records/compressed_batch.ts";
 import { isRecordsFault, readRecords } from "../records/read_records.ts";
 import type { StoredRecord } from "../records/record.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
@@ -72,7 +72,7 @@ export class FetchedRecords {
   async #records(batch: RecordBatch, recordsMax: number): Promise<readonly StoredRecord[]> {
     if (batch.isControl) return [];
     if (batch.codec !== "none") {
-      this.#plain ??= await openBatch(batch, this.#app.compression, this.#app.limits.decompressedBytesMax);
+      this.#plain ??= await decompressRecords(batch, this.#app.compression, this.#app.limits.decompressedBytesMax);
     }
     const options = { from: this.position, recordsMax };
     const records = readRecords(batch, this.#plain === null ? options : { ...options, plain: this.#plain });

@@ -1,13 +1,13 @@
 /** Committed offsets of a group: the store that Kafka's clients see. */
 import { z } from "zod";
-import { type FieldFault, SentinelError } from "../base/errors.ts";
+import { type FieldError, SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import { decodeBase64Url, encodeBase64Url } from "../bytes/base64.ts";
 import { decodeUtf8, encodeUtf8, utf8Bytes } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import type { CommitPartition, GroupLag, GroupsApi } from "../coordinator/group/groups_api.ts";
 import { assertNoGroupError, type GroupDescription, groupError } from "../coordinator/group/types.ts";
-import { answer, type Exchange } from "./exchange.ts";
+import { type Exchange, respond } from "./exchange.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
 import { queryReader } from "./query.ts";
 import { readChecked } from "./request_body.ts";
@@ -175,7 +175,7 @@ async function answerOffsets(
       ...(behind === undefined || behind.lagMs === null ? {} : { lagMs: behind.lagMs }),
     };
   });
-  return answer(exchange, 200, { group, state: description.state, offsets });
+  return respond(exchange, 200, { group, state: description.state, offsets });
 }
 
 function inUse({ groupId, members, leases }: GroupDescription): SentinelError {
@@ -186,7 +186,7 @@ function inUse({ groupId, members, leases }: GroupDescription): SentinelError {
 
 /** Before anything is stored: what the topics do not have, and what is too large. */
 function assertStorable(app: HttpAppContext, offsets: readonly CommitPartition[]): void {
-  const faults: FieldFault[] = [];
+  const faults: FieldError[] = [];
   let code: "unknown_partition" | "offset_metadata_too_large" = "unknown_partition";
   offsets.forEach(({ topic, partition, metadata }, at) => {
     const count = app.broker.partitionCount(topic);
@@ -232,7 +232,7 @@ export async function listGroups(app: HttpAppContext, exchange: Exchange): Promi
   );
   const last = rest.length > limit ? rest[limit - 1] : undefined;
   const next = last === undefined ? {} : { nextPageToken: encodeBase64Url(encodeUtf8(last.groupId.toWellFormed())!) };
-  return answer(exchange, 200, { groups: rows, ...next });
+  return respond(exchange, 200, { groups: rows, ...next });
 }
 
 async function sumOf(groups: GroupsApi, groupId: string): Promise<{ readonly [key: string]: CborInput }> {
@@ -272,7 +272,7 @@ export async function showGroup(app: HttpAppContext, exchange: Exchange, path: P
     };
   });
   const leases = description.leases.map((lease) => ({ ...lease }));
-  return answer(exchange, 200, { group, state, generation, protocolType, protocol, leader, members, leases });
+  return respond(exchange, 200, { group, state, generation, protocolType, protocol, leader, members, leases });
 }
 
 function lastAdvance(lags: readonly GroupLag[]): { readonly advancedAt?: number } {

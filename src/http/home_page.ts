@@ -5,7 +5,7 @@ import { decodeBase64 } from "../bytes/base64.ts";
 import { acceptsCodec } from "./content_encoding.ts";
 import { DOCUMENT, SCRIPT_SHA256, STYLE_SHA256 } from "./dashboard.generated.ts";
 import { matches } from "./etag.ts";
-import { answer, asBody, commonHeaders, type Exchange } from "./exchange.ts";
+import { asBody, commonHeaders, type Exchange, respond } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import { queryReader } from "./query.ts";
 import { noQuerySchema } from "./schemas.ts";
@@ -18,7 +18,7 @@ export async function showHome(app: HttpAppContext, exchange: Exchange): Promise
   const { url, headers } = exchange.request;
   if (/\btext\/html\b/i.test(headers.get("accept") ?? "")) return await dashboard(app, exchange);
   readNoQuery(url);
-  return answer(exchange, 200, await summaryOf(app, exchange.request), VARIES);
+  return respond(exchange, 200, await summaryOf(app, exchange.request), VARIES);
 }
 
 const VARIES = { vary: "accept" };

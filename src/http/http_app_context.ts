@@ -1,14 +1,14 @@
 /** What every route of the app shares. */
 import { SentinelError } from "../base/errors.ts";
-import type { Admission } from "./admission.ts";
-import type { AnswerMemory } from "./response_memory.ts";
+import type { AdmissionControl } from "./admission.ts";
+import type { ResponseMemory } from "./response_memory.ts";
 import type { Exchange } from "./exchange.ts";
 import type { HttpAppOptions, HttpLimits } from "./http_options.ts";
 import { TOPIC_NAME } from "./schemas.ts";
 
 export interface HttpAppContext extends HttpAppOptions {
-  readonly admission: Admission;
-  readonly memory: AnswerMemory;
+  readonly admission: AdmissionControl;
+  readonly memory: ResponseMemory;
   /** All of them, with the options' changes. */
   readonly limits: HttpLimits;
 }

@@ -2,11 +2,11 @@
 import { assert } from "../base/assert.ts";
 import type { TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
-import type { RequestGate } from "../broker/authenticator.ts";
-import type { RequestTimes } from "../metrics/request_latencies.ts";
-import type { DurabilityReached } from "../partitions/types.ts";
+import type { RequestAuthenticator } from "../broker/authenticator.ts";
+import type { RequestLatencies } from "../metrics/request_latencies.ts";
+import type { AckDurability } from "../partitions/types.ts";
 import type { EventLoopDelay } from "../metrics/event_loop_delay.ts";
-import type { DiskTimes } from "../metrics/instrumented_disk.ts";
+import type { DiskLatencies } from "../metrics/instrumented_disk.ts";
 import type { NodeHistory } from "../metrics/node_history.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Compression } from "../platform/compression.ts";
@@ -18,10 +18,10 @@ export interface HttpLimits {
   readonly httpRecordsMax: number;
   readonly httpBodyBytesMax: number;
   readonly bodyDepthMax: number;
-  readonly httpRequestsInWorkMax: number;
+  readonly httpRequestsInFlightMax: number;
   readonly httpBodiesBytesMax: number;
-  readonly httpAnswersBytesMax: number;
-  readonly httpAnswerStallMsMax: number;
+  readonly httpResponsesBytesMax: number;
+  readonly httpResponseStallMsMax: number;
   readonly httpWaitsMax: number;
   readonly httpWaitSecondsMax: number;
   readonly httpReadRecordsMax: number;
@@ -55,12 +55,12 @@ export interface NodeStatus {
   readonly startedAtMs: TimestampMs;
   readonly history: Pick<NodeHistory, "since" | "recentDelayMs">;
   readonly eventLoop: EventLoopDelay;
-  readonly requestTimes: RequestTimes;
-  readonly diskTimes: DiskTimes;
+  readonly requestTimes: RequestLatencies;
+  readonly diskTimes: DiskLatencies;
   readonly usage?: () => ProcessUsage;
 }
 
-export interface HttpAppOptions extends RequestGate {
+export interface HttpAppOptions extends RequestAuthenticator {
   readonly clock: Clock;
   readonly random: Random;
   readonly compression: Compression;
@@ -77,7 +77,7 @@ export interface HttpAppOptions extends RequestGate {
   /** Whether the listener is bound to a loopback address: then a foreign `Host` is refused, which stops DNS rebinding. */
   readonly isLoopback?: boolean;
   /** The broker's own durability, for topics that set none: below `fsync` an answer is never marked immutable. */
-  readonly durability?: DurabilityReached;
+  readonly durability?: AckDurability;
   /** Connections that are open now, on all listeners; `/metrics` shows it. */
   readonly activeConnections?: () => number;
   /** What `/v1/node` tells of this process. Absent: the app runs outside of a server. */

@@ -3,12 +3,12 @@ import { SentinelError } from "../base/errors.ts";
 import type { KeyLookup } from "../partitions/key_index/types.ts";
 import { decodeBase64Url } from "../bytes/base64.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
-import { taggedAnswer } from "./etag.ts";
+import { etagResponse } from "./etag.ts";
 import type { Exchange } from "./exchange.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
 import { contentBytes } from "./fetched_records.ts";
 import { documentFormat } from "./media_types.ts";
-import { recordForm } from "./page_encoding.ts";
+import { recordEncoding } from "./page_encoding.ts";
 import { problemResponse } from "./problem.ts";
 import { queryReader } from "./query.ts";
 import { lookUpQuerySchema } from "./schemas.ts";
@@ -44,7 +44,7 @@ export async function lookUpKey(app: HttpAppContext, exchange: Exchange, path: P
   // To be asked for again each time, and to be kept meanwhile: most answers are a 304.
   const cached = { ...headers, "cache-control": "no-cache" };
   if (exchange.accepted === "value") return taggedValueAnswer(exchange, record, name, cached);
-  return taggedAnswer(exchange, { name, body: recordForm(record, exchange) }, cached);
+  return etagResponse(exchange, { name, body: recordEncoding(record, exchange) }, cached);
 }
 
 /** A caller that has gone waits for nothing. */

@@ -4,12 +4,12 @@ import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import type { ChangeOutcome } from "../coordinator/group/lease/group_leases.ts";
-import type { TakenLease, TakeRequest } from "../coordinator/group/lease/leases_api.ts";
+import type { AcquiredLease, TakeRequest } from "../coordinator/group/lease/leases_api.ts";
 import { type LeaseChange, parseLeaseToken } from "../coordinator/group/lease/types.ts";
-import { answer, type Exchange } from "./exchange.ts";
+import { type Exchange, respond } from "./exchange.ts";
 import { groupOf } from "./group_routes.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
-import { recordForm } from "./page_encoding.ts";
+import { recordEncoding } from "./page_encoding.ts";
 import { problemOf } from "./problem.ts";
 import { readChecked } from "./request_body.ts";
 import { problemSchema, storedRecordSchema, topicNameSchema } from "./schemas.ts";
@@ -107,7 +107,7 @@ export async function takeLeases(app: HttpAppContext, exchange: Exchange, path: 
     memory: app.memory,
   };
   const leases = await takeOrWait(app, exchange, group, request, body.wait * 1_000);
-  return answer(exchange, 200, { leases: leases.map((lease) => leaseForm(lease, exchange)) });
+  return respond(exchange, 200, { leases: leases.map((lease) => leaseForm(lease, exchange)) });
 }
 
 export async function changeLeases(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
@@ -130,7 +130,7 @@ export async function changeLeases(app: HttpAppContext, exchange: Exchange, path
     ...extensions.map(({ lease, ms }) => ({ kind: "extend" as const, claim: parseLeaseToken(lease), ms })),
   ];
   const outcomes = changes.length === 0 ? [] : await app.broker.groups.leases.change(group, changes);
-  return answer(exchange, 200, { results: outcomes.map((outcome) => outcomeForm(outcome, exchange)) });
+  return respond(exchange, 200, { results: outcomes.map((outcome) => outcomeForm(outcome, exchange)) });
 }
 
 /** Only where there is nothing yet, and the caller is willing to, it waits. */
@@ -140,7 +140,7 @@ async function takeOrWait(
   group: string,
   request: TakeRequest,
   waitMs: number,
-): Promise<readonly TakenLease[]> {
+): Promise<readonly AcquiredLease[]> {
   const { leases } = app.broker.groups;
   const taken = await leases.take(group, request).result;
   if (taken.length > 0 || waitMs === 0 || app.admission.isStopping) return taken;
@@ -160,7 +160,7 @@ async function takeOrWait(
 }
 
 function leaseForm(
-  { token, topic, partition, attempt, expiresMs, records }: TakenLease,
+  { token, topic, partition, attempt, expiresMs, records }: AcquiredLease,
   exchange: Exchange,
 ): { readonly [name: string]: CborInput } {
   return {
@@ -169,7 +169,7 @@ function leaseForm(
     partition,
     attempt,
     expiresAt: expiresMs,
-    records: records.map((record) => recordForm({ record, partition }, exchange)),
+    records: records.map((record) => recordEncoding({ record, partition }, exchange)),
   };
 }
 

@@ -1,6 +1,6 @@
 /** `GET /v1/node`: the node that answers, and what it did in the last hour. */
 import { z } from "zod";
-import { answer, type Exchange } from "./exchange.ts";
+import { type Exchange, respond } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import { queryReader } from "./query.ts";
 import { integerText } from "./schemas.ts";
@@ -46,7 +46,7 @@ export async function showNode(app: HttpAppContext, exchange: Exchange): Promise
   const { broker, node } = app;
   const { path, totalBytes, usableBytes } = await broker.describeLogDirectory();
   const steps = node?.history.since(after) ?? [];
-  return answer(exchange, 200, {
+  return respond(exchange, 200, {
     id: broker.describeCluster().nodes[0]!.id,
     version: node?.version ?? "",
     runtime: node?.runtime ?? "",

@@ -7,11 +7,11 @@ import type { PageRecord } from "./fetched_records.ts";
 import type { Page } from "./topic_reader.ts";
 
 /** One record: an object for JSON, or one with byte strings for CBOR. */
-export function recordForm({ record, partition }: PageRecord, exchange: Exchange): CborInput {
+export function recordEncoding({ record, partition }: PageRecord, exchange: Exchange): CborInput {
   if (documentFormat(exchange.accepted) === "cbor") return recordToCbor(record, partition);
   return recordToJson(record, partition) as unknown as CborInput;
 }
 
 export function pageRecords(page: Page, exchange: Exchange): { readonly records: readonly CborInput[] } {
-  return { records: page.records.map((record) => recordForm(record, exchange)) };
+  return { records: page.records.map((record) => recordEncoding(record, exchange)) };
 }

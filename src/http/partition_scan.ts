@@ -4,7 +4,7 @@
  */
 import { SentinelError } from "../base/errors.ts";
 import { type Offset, type PartitionId, partitionName } from "../base/ids.ts";
-import { openBatch } from "../records/compressed_batch.ts";
+import { decompressRecords } from "../records/compressed_batch.ts";
 import { isRecordsFault, readRecords } from "../records/read_records.ts";
 import type { StoredRecord } from "../records/record.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
@@ -157,7 +157,7 @@ export class PartitionScan {
     try {
       const { compression, limits } = this.#app;
       const isPlain = batch.codec === "none";
-      const plain = await openBatch(batch, compression, limits.decompressedBytesMax);
+      const plain = await decompressRecords(batch, compression, limits.decompressedBytesMax);
       if (!this.#filter.mayBeIn(plain)) return;
       const records = readRecords(batch, isPlain ? { from } : { from, plain });
       if (isRecordsFault(records)) throw new SentinelError("corrupt_batch", records.fault);

@@ -1,7 +1,7 @@
 /** The records in the body of a produce request: in JSON, CBOR or NDJSON, each in the record form or as a plain value. */
-import { type FieldFault, SentinelError } from "../base/errors.ts";
-import { findValueText, findValueTexts, type TextPlace } from "../records/raw_json.ts";
-import { type FormedRecord, isFieldFault, recordFromCbor, recordFromJson } from "../records/record_encoding.ts";
+import { type FieldError, SentinelError } from "../base/errors.ts";
+import { findRawValue, findValueTexts, type TextPlace } from "../records/raw_json.ts";
+import { type DecodedRecord, isFieldFault, recordFromCbor, recordFromJson } from "../records/record_encoding.ts";
 import type { Exchange } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import { isLines } from "./media_types.ts";
@@ -14,7 +14,7 @@ export interface BodyRecords {
   readonly count: number;
   /** Where a record stands in the body, for the pointers of faults. */
   pointerTo(index: number): string;
-  form(index: number): FormedRecord | FieldFault;
+  form(index: number): DecodedRecord | FieldError;
 }
 
 /** Decoded items, and how one becomes a record. */
@@ -49,7 +49,7 @@ export async function readBodyRecords(
 function bodyRecords(
   { items, pointerTo }: ItemList,
   areValues: boolean,
-  form: (item: unknown, pointer: string, index: number) => FormedRecord | FieldFault,
+  form: (item: unknown, pointer: string, index: number) => DecodedRecord | FieldError,
 ): BodyRecords {
   return {
     count: items.length,
@@ -82,7 +82,7 @@ function linesOf(app: HttpAppContext, body: Uint8Array, areValues: boolean): Bod
     if (items.length > app.limits.httpRecordsMax) break;
   }
   const textOf = (line: Uint8Array): Uint8Array | null =>
-    areValues ? findValueTexts(line, { records: "document", value: "record" })[0]! : findValueText(line);
+    areValues ? findValueTexts(line, { records: "document", value: "record" })[0]! : findRawValue(line);
   const list: ItemList = { items, pointerTo: (index) => `/${index}`, place: "document" };
   return bodyRecords(
     list,

@@ -1,13 +1,13 @@
 /** `POST /v1/topics/{topic}/records` and `/raw`: appends records. */
-import { asSentinelError, type FieldFault, SentinelError } from "../base/errors.ts";
+import { asSentinelError, type FieldError, SentinelError } from "../base/errors.ts";
 import type { Offset, PartitionId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
-import type { DurabilityReached, ProduceOptions, ProduceOutcome, RoutedRecord } from "../partitions/types.ts";
+import type { AckDurability, ProduceOptions, ProduceOutcome, ProducerRecord } from "../partitions/types.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import type { RecordHeader } from "../records/record.ts";
 import { isFieldFault } from "../records/record_encoding.ts";
-import { answer, type Exchange } from "./exchange.ts";
+import { type Exchange, respond } from "./exchange.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
 import { problemOf } from "./problem.ts";
 import { queryReader } from "./query.ts";
@@ -19,7 +19,7 @@ const readProduceQuery = queryReader(produceQuerySchema, PRODUCE_DEFAULTS);
 const readRawQuery = queryReader(rawQuerySchema);
 
 /** From the weakest on: an answer about several partitions names what all of them reached. */
-const DURABILITIES: readonly DurabilityReached[] = ["memory", "os", "interval", "fsync", "quorum-fsync"];
+const DURABILITIES: readonly AckDurability[] = ["memory", "os", "interval", "fsync", "quorum-fsync"];
 const LOG_HEADER = "log-header-";
 /** A token (RFC 9110 §5.6.2). */
 const HEADER_NAME = /^[a-z0-9!#$%&'*+.^_`|~-]+$/;
@@ -56,7 +56,7 @@ export async function produceRaw(app: HttpAppContext, exchange: Exchange, path: 
   const value = await readBody(app, exchange, rawBound(app, topic));
   const key = query.key === undefined ? null : encodeUtf8(query.key);
   const record = { key, value, headers: rawHeaders(exchange.request.headers, names) };
-  const routed: RoutedRecord = query.partition === undefined ? { record } : { record, partition: query.partition };
+  const routed: ProducerRecord = query.partition === undefined ? { record } : { record, partition: query.partition };
   return await produce(app, exchange, topic, [routed], produceOptions(query.acks, expectedOffset));
 }
 
@@ -64,7 +64,7 @@ async function produce(
   app: HttpAppContext,
   exchange: Exchange,
   topic: string,
-  records: readonly RoutedRecord[],
+  records: readonly ProducerRecord[],
   options: ProduceOptions,
 ): Promise<Response> {
   const key = idempotencyKeyOf(exchange);
@@ -87,17 +87,17 @@ function answerOutcomes(
   const failed = outcomes.find((outcome) => !outcome.ok);
   if (failed !== undefined) {
     if (outcomes.every((outcome) => !outcome.ok)) throw asSentinelError(failed.error);
-    return answer(exchange, 207, { results: partialResults(outcomes, recordCount, exchange.id) });
+    return respond(exchange, 207, { results: partialResults(outcomes, recordCount, exchange.id) });
   }
-  if (options.acks === "none") return answer(exchange, 202, {});
-  return answer(exchange, 200, acknowledgement(outcomes, recordCount), headers);
+  if (options.acks === "none") return respond(exchange, 202, {});
+  return respond(exchange, 200, acknowledgement(outcomes, recordCount), headers);
 }
 
 function produceOptions(acks: ProduceOptions["acks"], expectedOffset: Offset | undefined): ProduceOptions {
   return expectedOffset === undefined ? { acks } : { acks, expectedOffset };
 }
 
-function formRecords(app: HttpAppContext, list: BodyRecords, partition: PartitionId | undefined): RoutedRecord[] {
+function formRecords(app: HttpAppContext, list: BodyRecords, partition: PartitionId | undefined): ProducerRecord[] {
   if (list.count === 0) throw new SentinelError("invalid_record", "There are no records");
   if (list.count > app.limits.httpRecordsMax) {
     throw new SentinelError(
@@ -106,8 +106,8 @@ function formRecords(app: HttpAppContext, list: BodyRecords, partition: Partitio
       { facts: { limit: app.limits.httpRecordsMax } },
     );
   }
-  const records: RoutedRecord[] = [];
-  const faults: FieldFault[] = [];
+  const records: ProducerRecord[] = [];
+  const faults: FieldError[] = [];
   for (let index = 0; index < list.count; index++) {
     const formed = list.form(index);
     if (isFieldFault(formed)) faults.push(formed);
@@ -126,7 +126,7 @@ function formRecords(app: HttpAppContext, list: BodyRecords, partition: Partitio
 /** With If-Match all records go to the partition whose next offset was named. */
 function refuseOtherPartitions(
   pointerTo: BodyRecords["pointerTo"],
-  records: readonly RoutedRecord[],
+  records: readonly ProducerRecord[],
   partition: PartitionId | undefined,
 ): void {
   const other = records.findIndex((routed) => routed.partition !== partition);

@@ -7,7 +7,7 @@ import { matches } from "./etag.ts";
 import { asBody, commonHeaders, type Exchange } from "./exchange.ts";
 import type { PageRecord } from "./fetched_records.ts";
 
-export function valueAnswer(
+export function rawValueResponse(
   exchange: Exchange,
   found: PageRecord | undefined,
   extraHeaders: Readonly<Record<string, string>>,
@@ -36,6 +36,6 @@ export function taggedValueAnswer(
   const checksum = crc32c(found.record.value ?? new Uint8Array(0)).toString(16).padStart(8, "0");
   const etag = `"${name}-v${checksum}"`;
   const tagged = { ...headers, etag };
-  if (!matches(exchange.request.headers.get("if-none-match"), etag)) return valueAnswer(exchange, found, tagged);
+  if (!matches(exchange.request.headers.get("if-none-match"), etag)) return rawValueResponse(exchange, found, tagged);
   return new Response(null, { status: 304, headers: { ...commonHeaders(exchange), vary: "accept", ...tagged } });
 }

@@ -4,8 +4,8 @@ import { type Offset, OFFSET_MAX, type PartitionId } from "../base/ids.ts";
 import { assertTopicId } from "../partitions/topic_registry.ts";
 import type { StartOffset, TopicDescription } from "../partitions/types.ts";
 import { type Cursor, decodeCursor, encodeCursor } from "./cursor.ts";
-import { answer, commonHeaders, type Exchange } from "./exchange.ts";
-import { closedRangeAnswer } from "./etag.ts";
+import { commonHeaders, type Exchange, respond } from "./exchange.ts";
+import { immutableRangeResponse } from "./etag.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
 import { pageRecords } from "./page_encoding.ts";
 import { problemOf } from "./problem.ts";
@@ -13,7 +13,7 @@ import { queryReader } from "./query.ts";
 import { streamRecords } from "./record_stream.ts";
 import { partitionPathSchema, readAllQuerySchema, readPartitionQuerySchema } from "./schemas.ts";
 import { assertReadable, type Page, TopicReader } from "./topic_reader.ts";
-import { valueAnswer } from "./raw_value.ts";
+import { rawValueResponse } from "./raw_value.ts";
 
 const readPartitionQuery = queryReader(readPartitionQuerySchema);
 const readAllQuery = queryReader(readAllQuerySchema);
@@ -61,11 +61,11 @@ export async function readPartition(
     return await streamRecords(app, exchange, reader, { ...streamOptions(query), page: options, formPage, cursorText });
   }
   const page = await readOnce(app, exchange, reader, options, query);
-  if (exchange.accepted === "value") return valueAnswer(exchange, page.records[0], { "log-cursor": cursorText() });
+  if (exchange.accepted === "value") return rawValueResponse(exchange, page.records[0], { "log-cursor": cursorText() });
   const range = typeof from === "number" && query.to !== undefined ? { partition, from, to: query.to } : null;
   const tail = page.tails.get(partition) ?? 0;
   if (range !== null && range.to <= tail && range.from < range.to && reader.position(partition) >= range.to) {
-    return closedRangeAnswer(app, exchange, {
+    return immutableRangeResponse(app, exchange, {
       description,
       range,
       tail,
@@ -73,7 +73,7 @@ export async function readPartition(
       body: { ...pageRecords(page, exchange), cursor: cursorText(), next: reader.position(partition) },
     });
   }
-  return answer(exchange, 200, formPage(page));
+  return respond(exchange, 200, formPage(page));
 }
 
 export async function readTopic(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
@@ -112,8 +112,8 @@ export async function readTopic(app: HttpAppContext, exchange: Exchange, path: P
     return await streamRecords(app, exchange, reader, { ...streamOptions(query), page: options, formPage, cursorText });
   }
   const page = await readOnce(app, exchange, reader, options, query);
-  if (exchange.accepted === "value") return valueAnswer(exchange, page.records[0], { "log-cursor": cursorText() });
-  return answer(exchange, 200, formPage(page));
+  if (exchange.accepted === "value") return rawValueResponse(exchange, page.records[0], { "log-cursor": cursorText() });
+  return respond(exchange, 200, formPage(page));
 }
 
 /** One page. Only where there is nothing yet, and the caller is willing to, it waits. */

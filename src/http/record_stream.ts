@@ -6,11 +6,11 @@ import { asSentinelError } from "../base/errors.ts";
 import { type Exchange, streamHeaders } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
 import { STREAM_CONTENT_TYPES } from "./media_types.ts";
-import { type BodySource, pacedBody } from "./streaming_body.ts";
-import { type EndReason, StreamForm, type StreamFormOptions } from "./stream_encoder.ts";
+import { type BodySource, streamingBody } from "./streaming_body.ts";
+import { type EndReason, StreamEncoder, type StreamEncoderOptions } from "./stream_encoder.ts";
 import type { Page, PageOptions, TopicReader } from "./topic_reader.ts";
 
-export interface StreamOptions extends StreamFormOptions {
+export interface StreamOptions extends StreamEncoderOptions {
   readonly page: PageOptions;
   /** Records after which the stream ends. */
   readonly recordsMax: number;
@@ -35,11 +35,11 @@ export async function streamRecords(
   app.admission.beginWait(exchange.holding, () => reader.cancel());
   exchange.context.keepOpen();
   exchange.isStreaming = true;
-  return new Response(pacedBody(app.memory, stream), { status: 200, headers });
+  return new Response(streamingBody(app.memory, stream), { status: 200, headers });
 }
 
 class RecordStream implements BodySource {
-  readonly form: StreamForm;
+  readonly form: StreamEncoder;
   readonly #app: HttpAppContext;
   readonly #exchange: Exchange;
   readonly #reader: TopicReader;
@@ -55,7 +55,7 @@ class RecordStream implements BodySource {
   #isEnded = false;
 
   constructor(app: HttpAppContext, exchange: Exchange, reader: TopicReader, options: StreamOptions) {
-    this.form = new StreamForm(exchange, options);
+    this.form = new StreamEncoder(exchange, options);
     this.#app = app;
     this.#exchange = exchange;
     this.#reader = reader;

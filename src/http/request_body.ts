@@ -5,7 +5,7 @@ import type { BrokerApi } from "../broker/broker_api.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import { decodeCbor } from "../cbor/decode_cbor.ts";
 import type { Compression, OpenedCodec } from "../platform/compression.ts";
-import type { Admission } from "./admission.ts";
+import type { AdmissionControl } from "./admission.ts";
 import type { Exchange } from "./exchange.ts";
 import type { HttpLimits } from "./http_options.ts";
 import { bodyFormat, type DocumentFormat } from "./media_types.ts";
@@ -13,7 +13,7 @@ import { bodyFormat, type DocumentFormat } from "./media_types.ts";
 /** What reading a body needs besides the request. */
 export interface BodyReader {
   readonly broker: Pick<BrokerApi, "access">;
-  readonly admission: Admission;
+  readonly admission: AdmissionControl;
   readonly compression: Compression;
   readonly limits: HttpLimits;
 }

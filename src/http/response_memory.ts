@@ -5,18 +5,18 @@
  */
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
-import { ReadQueue } from "../partitions/fetch/memory_wait_queue.ts";
-import type { PendingRoom, ReadMemory } from "../partitions/types.ts";
+import { MemoryWaitQueue } from "../partitions/fetch/memory_wait_queue.ts";
+import type { MemoryReservation, ReadMemory } from "../partitions/types.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { HttpAppOptions, HttpLimits, SharedMemory } from "./http_options.ts";
 
 /** An answer that its caller is taking. */
-export interface UnsentAnswer {
+export interface UnsentResponse {
   /** Gives its memory back and ends its connection. */
   cut(): void;
 }
 
-export interface AnswerMemoryOptions {
+export interface ResponseMemoryOptions {
   readonly clock: Clock;
   readonly bytesMax: number;
   /** An answer of which nothing was taken for so long may be cut for others. */
@@ -32,17 +32,17 @@ const GRANT_BYTES_MIN = 32 * 1024;
 /** Of reads that are in work at once. Each makes several times its size in texts, which only the collector takes back. */
 const READING_BYTES_MAX = 16 * ORDINARY_BYTES;
 
-export class AnswerMemory implements ReadMemory {
-  readonly #options: AnswerMemoryOptions;
+export class ResponseMemory implements ReadMemory {
+  readonly #options: ResponseMemoryOptions;
   /** When something was last taken of each; the one that is stalled for longest comes first. */
-  readonly #unsent = new Map<UnsentAnswer, number>();
-  readonly #waiting: ReadQueue;
+  readonly #unsent = new Map<UnsentResponse, number>();
+  readonly #waiting: MemoryWaitQueue;
   #heldBytes = 0;
   #readingBytes = 0;
 
-  constructor(options: AnswerMemoryOptions) {
+  constructor(options: ResponseMemoryOptions) {
     this.#options = options;
-    this.#waiting = new ReadQueue(options.clock, (bytes) => this.take(bytes));
+    this.#waiting = new MemoryWaitQueue(options.clock, (bytes) => this.take(bytes));
   }
 
   get heldBytes(): number {
@@ -59,7 +59,7 @@ export class AnswerMemory implements ReadMemory {
   }
 
   /** A batch is read whole, however little is granted. So while much is held or being read, large reads take turns. */
-  awaitRoom(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): PendingRoom | null {
+  awaitRoom(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): MemoryReservation | null {
     const isCalm = this.#leftForLargeBytes > 0 && this.#readingBytes < READING_BYTES_MAX && this.#waiting.isEmpty;
     return isCalm || hasAtMost?.(LIMITS.smallRequestBytesMax) ? null : this.#waiting.join(wantedBytes);
   }
@@ -77,13 +77,13 @@ export class AnswerMemory implements ReadMemory {
   }
 
   /** The caller has taken a piece of the answer, or its first piece is ready. */
-  noteTaken(answer: UnsentAnswer): void {
+  noteTaken(answer: UnsentResponse): void {
     this.#unsent.delete(answer);
     this.#unsent.set(answer, this.#options.clock.monotonicMs());
   }
 
   /** Nothing of the answer is held any more. */
-  noteSent(answer: UnsentAnswer): void {
+  noteSent(answer: UnsentResponse): void {
     this.#unsent.delete(answer);
   }
 
@@ -119,11 +119,11 @@ export class AnswerMemory implements ReadMemory {
 }
 
 /** Of one app. */
-export function answerMemory({ clock, sharedMemory }: HttpAppOptions, limits: HttpLimits): AnswerMemory {
-  return new AnswerMemory({
+export function answerMemory({ clock, sharedMemory }: HttpAppOptions, limits: HttpLimits): ResponseMemory {
+  return new ResponseMemory({
     clock,
-    bytesMax: limits.httpAnswersBytesMax,
-    stallMsMax: limits.httpAnswerStallMsMax,
+    bytesMax: limits.httpResponsesBytesMax,
+    stallMsMax: limits.httpResponseStallMsMax,
     shared: sharedMemory ?? { leftBytes: Infinity, change: () => {} },
   });
 }

@@ -7,9 +7,9 @@ import type { CborInput } from "../cbor/encode_cbor.ts";
 import { assertTopicId } from "../partitions/topic_registry.ts";
 import type { PartitionState, StartOffset, TopicDescription } from "../partitions/types.ts";
 import { decodeCursor, encodeCursor } from "./cursor.ts";
-import { answer, type Exchange } from "./exchange.ts";
+import { type Exchange, respond } from "./exchange.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
-import { recordForm } from "./page_encoding.ts";
+import { recordEncoding } from "./page_encoding.ts";
 import { type FoundRecord, PartitionScan } from "./partition_scan.ts";
 import { problemOf } from "./problem.ts";
 import { queryReader } from "./query.ts";
@@ -115,7 +115,7 @@ async function search(app: HttpAppContext, exchange: Exchange, search: Search): 
   for (const { problem } of scans) if (problem !== null) problems.push(problem);
   if (records.length === 0 && problems.length === searched.length && problems.length > 0) throw problems[0]!;
   const ends = new Map(searched.map(({ partition, highWatermark }) => [partition, highWatermark]));
-  return answer(exchange, 200, {
+  return respond(exchange, 200, {
     records: records.map((found) => foundForm(found, exchange)),
     ...(hasMore ? { before: cursorText(description, query, positions) } : {}),
     after: cursorText(description, query, ends),
@@ -128,7 +128,7 @@ async function search(app: HttpAppContext, exchange: Exchange, search: Search): 
 }
 
 function foundForm(found: FoundRecord, exchange: Exchange): CborInput {
-  const form = recordForm(found, exchange) as { readonly [key: string]: CborInput };
+  const form = recordEncoding(found, exchange) as { readonly [key: string]: CborInput };
   const isCut = found.valueBytes > (found.record.value?.length ?? 0);
   return isCut ? { ...form, valueBytes: found.valueBytes } : form;
 }

@@ -8,14 +8,14 @@ import { encodeUtf8 } from "../bytes/utf8.ts";
 import { type CborInput, encodeCbor } from "../cbor/encode_cbor.ts";
 import type { Exchange } from "./exchange.ts";
 import type { StreamFormat } from "./media_types.ts";
-import { recordForm } from "./page_encoding.ts";
+import { recordEncoding } from "./page_encoding.ts";
 import { problemOf } from "./problem.ts";
 import type { Page } from "./topic_reader.ts";
 
 /** Why a stream ended by itself. */
 export type EndReason = "complete" | "idle" | "stopping";
 
-export interface StreamFormOptions {
+export interface StreamEncoderOptions {
   /** What is shown of a page, the same as an answer of one page. */
   readonly formPage: (page: Page) => { readonly [key: string]: CborInput };
   /** Where a reader goes on after what was sent. */
@@ -24,12 +24,12 @@ export interface StreamFormOptions {
   readonly hasCursors: boolean;
 }
 
-export class StreamForm {
+export class StreamEncoder {
   readonly format: StreamFormat;
   readonly #exchange: Exchange;
-  readonly #options: StreamFormOptions;
+  readonly #options: StreamEncoderOptions;
 
-  constructor(exchange: Exchange, options: StreamFormOptions) {
+  constructor(exchange: Exchange, options: StreamEncoderOptions) {
     this.format = exchange.accepted as StreamFormat;
     this.#exchange = exchange;
     this.#options = options;
@@ -37,7 +37,7 @@ export class StreamForm {
 
   records(page: Page): Uint8Array {
     if (this.format === "events") return this.#event("records", this.#options.formPage(page));
-    const items = page.records.map((record) => recordForm(record, this.#exchange));
+    const items = page.records.map((record) => recordEncoding(record, this.#exchange));
     if (this.#options.hasCursors) items.push(this.#place(page));
     return this.#items(items);
   }

@@ -1,6 +1,6 @@
 /** Answers that are handed over piece by piece, as their callers take them; until then they count as held. */
 import { encodeUtf8 } from "../bytes/utf8.ts";
-import type { AnswerMemory } from "./response_memory.ts";
+import type { ResponseMemory } from "./response_memory.ts";
 import { SentinelError } from "../base/errors.ts";
 import type { Exchange } from "./exchange.ts";
 
@@ -17,7 +17,7 @@ const PIECE_BYTES_MAX = 128 * 1024;
 const NOTHING = new Uint8Array(0);
 
 /** The answer itself, or the same with a paced body when it is whole and large. */
-export function paceAnswer(exchange: Exchange, response: Response, memory: AnswerMemory): Response {
+export function withBackpressure(exchange: Exchange, response: Response, memory: ResponseMemory): Response {
   const { body } = exchange;
   // Not by `response.body`: to ask for it makes a copy.
   if (body === null || body.length <= SENT_AT_ONCE_BYTES_MAX || exchange.isHead || response.status === 304) {
@@ -33,10 +33,10 @@ export function paceAnswer(exchange: Exchange, response: Response, memory: Answe
     unsent = null;
     return whole;
   };
-  return new Response(pacedBody(memory, { next, end: () => {} }), { status, headers });
+  return new Response(streamingBody(memory, { next, end: () => {} }), { status, headers });
 }
 
-export function pacedBody(memory: AnswerMemory, source: BodySource): ReadableStream<Uint8Array<ArrayBuffer>> {
+export function streamingBody(memory: ResponseMemory, source: BodySource): ReadableStream<Uint8Array<ArrayBuffer>> {
   let part: Uint8Array = NOTHING;
   let at = 0;
   let isEnded = false;

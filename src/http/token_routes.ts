@@ -4,7 +4,7 @@ import { aclRuleSchema, aclRulesSchema } from "../base/acl_rule.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import type { TokenDescription } from "../security/types.ts";
-import { answer, commonHeaders, type Exchange } from "./exchange.ts";
+import { commonHeaders, type Exchange, respond } from "./exchange.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
 import { queryReader } from "./query.ts";
 import { readChecked } from "./request_body.ts";
@@ -45,12 +45,12 @@ export async function createToken(app: HttpAppContext, exchange: Exchange): Prom
   readNoQuery(exchange.request.url);
   const { name, rules, expiresAt } = await readChecked(app, exchange, createTokenBodySchema);
   const { token, description } = await app.broker.access.createToken({ name, rules, expiresMs: expiresAt });
-  return answer(exchange, 201, { ...tokenForm(description), token });
+  return respond(exchange, 201, { ...tokenForm(description), token });
 }
 
 export function listTokens(app: HttpAppContext, exchange: Exchange): Response {
   readNoQuery(exchange.request.url);
-  return answer(exchange, 200, { tokens: app.broker.access.tokens().map(tokenForm) });
+  return respond(exchange, 200, { tokens: app.broker.access.tokens().map(tokenForm) });
 }
 
 export async function revokeToken(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {

@@ -5,9 +5,9 @@ import { decodeBase64, encodeBase64Url } from "../bytes/base64.ts";
 import { decodeUtf8, encodeUtf8 } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import { isInBucket, normalizeTopicConfig, REMOTE_STORAGE } from "../metadata/topic_config.ts";
-import { wholeTopic, wholeTopics } from "../partitions/describe_topic.ts";
-import type { CreateTopicOptions, TopicDescription, WholeTopic } from "../partitions/types.ts";
-import { answer, commonHeaders, type Exchange } from "./exchange.ts";
+import { wholeTopics, withPartitionStates } from "../partitions/describe_topic.ts";
+import type { CreateTopicOptions, TopicDescription, TopicWithState } from "../partitions/types.ts";
+import { commonHeaders, type Exchange, respond } from "./exchange.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
 import { queryReader } from "./query.ts";
 import { readDocument } from "./request_body.ts";
@@ -35,7 +35,7 @@ export function topicPage(
 
 export async function listTopics(app: HttpAppContext, exchange: Exchange): Promise<Response> {
   const { names, next } = topicPage(app, exchange.request.url);
-  return answer(exchange, 200, { topics: await topicRows(app, names), ...next });
+  return respond(exchange, 200, { topics: await topicRows(app, names), ...next });
 }
 
 /** Without those that do not exist any more. */
@@ -49,7 +49,7 @@ export async function showTopic(app: HttpAppContext, exchange: Exchange, path: P
   readNoQuery(exchange.request.url);
   const description = app.broker.describeTopic(topic);
   if (description === null) throw new SentinelError("unknown_topic", `Topic ${topic} does not exist`);
-  return answer(exchange, 200, topicForm(await wholeTopic(app.broker, description)));
+  return respond(exchange, 200, topicForm(await withPartitionStates(app.broker, description)));
 }
 
 /** Every setting that the topic has, also those that it leaves at their defaults. */
@@ -59,7 +59,7 @@ export function showTopicConfig(app: HttpAppContext, exchange: Exchange, path: P
   const entries = app.broker.describeTopicConfig(topic);
   if (entries === null) throw new SentinelError("unknown_topic", `Topic ${topic} does not exist`);
   const settings = entries.map(({ name, value, source, documentation }) => ({ name, value, source, documentation }));
-  return answer(exchange, 200, { settings });
+  return respond(exchange, 200, { settings });
 }
 
 /** 201 for a new topic, 200 when there is one and it is what was asked for, else `topic_exists`. */
@@ -70,7 +70,7 @@ export async function putTopic(app: HttpAppContext, exchange: Exchange, path: Pa
   const options: CreateTopicOptions = withoutUndefined(wanted);
   try {
     const made = await app.broker.createTopic(topic, options);
-    return answer(exchange, 201, topicForm(made), { location: `/v1/topics/${topic}` });
+    return respond(exchange, 201, topicForm(made), { location: `/v1/topics/${topic}` });
   } catch (thrown) {
     if (!(thrown instanceof SentinelError) || thrown.code !== "topic_exists") throw thrown;
     await app.broker.learnTopics([topic]);
@@ -79,7 +79,7 @@ export async function putTopic(app: HttpAppContext, exchange: Exchange, path: Pa
       throw new SentinelError("not_leader", `Topic ${topic} was just made or deleted by another request; ask again`);
     }
     const difference = differenceBetween(app, existing, options);
-    if (difference === null) return answer(exchange, 200, topicForm(await wholeTopic(app.broker, existing)));
+    if (difference === null) return respond(exchange, 200, topicForm(await withPartitionStates(app.broker, existing)));
     throw new SentinelError("topic_exists", `Topic ${topic} exists and is another: ${difference}`);
   }
 }
@@ -88,7 +88,7 @@ export async function patchTopic(app: HttpAppContext, exchange: Exchange, path: 
   const topic = topicOf(path);
   readNoQuery(exchange.request.url);
   const change = await readTopicBody(app, exchange, alterTopicBodySchema);
-  return answer(exchange, 200, topicForm(await app.broker.alterTopic(topic, withoutUndefined(change))));
+  return respond(exchange, 200, topicForm(await app.broker.alterTopic(topic, withoutUndefined(change))));
 }
 
 export async function deleteTopic(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
@@ -158,7 +158,7 @@ function differenceBetween(app: HttpAppContext, existing: TopicDescription, want
   return null;
 }
 
-function topicForm({ name, topicId, config, partitions }: WholeTopic): CborInput {
+function topicForm({ name, topicId, config, partitions }: TopicWithState): CborInput {
   return {
     name,
     topicId,
@@ -208,7 +208,7 @@ export interface TopicRow {
   readonly underReplicated: number;
 }
 
-function topicRow({ name, topicId, partitions }: WholeTopic): TopicRow {
+function topicRow({ name, topicId, partitions }: TopicWithState): TopicRow {
   let records = 0;
   let bytes = 0;
   let end = 0;

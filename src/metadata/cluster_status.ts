@@ -15,14 +15,14 @@ export interface PlacementApi {
    */
   reassign(topic: string, wanted: readonly WantedMove[]): Promise<void>;
   /** What is on its way, by topic. */
-  moves(): readonly PartitionOnItsWay[];
+  moves(): readonly OngoingReassignment[];
   /**
    * Has a node leave the cluster. When it resolves, its replicas are about to move; then it is refused for ever.
    * `invalid_parameter` with the reason when they could not.
    */
   removeNode(node: NodeId): Promise<void>;
   /** The moves that spread partitions evenly. They are on their way when it resolves, unless it is a dry run. */
-  balance(isDryRun: boolean): Promise<readonly PartitionOnItsWay[]>;
+  balance(isDryRun: boolean): Promise<readonly OngoingReassignment[]>;
   /** Asks all nodes that are up. */
   status(): Promise<ClusterStatus>;
 }
@@ -32,12 +32,12 @@ export interface ClusterStatus {
   readonly nodes: readonly { readonly id: NodeId; readonly downMs: number | null; readonly isLeaving: boolean }[];
   /** For how long the node that answers has heard no controller; 0: it hears one. */
   readonly viewAgeMs: number;
-  readonly moves: readonly PartitionOnItsWay[];
-  readonly troubles: readonly ReplicaTrouble[];
+  readonly moves: readonly OngoingReassignment[];
+  readonly troubles: readonly ReplicaProblem[];
 }
 
 /** A replica on a node that is up, on which its partition cannot count. */
-export interface ReplicaTrouble {
+export interface ReplicaProblem {
   readonly topic: string;
   readonly partition: PartitionId;
   readonly node: NodeId;
@@ -45,7 +45,7 @@ export interface ReplicaTrouble {
   readonly detail: string;
 }
 
-export interface PartitionOnItsWay {
+export interface OngoingReassignment {
   readonly topic: string;
   readonly partition: PartitionId;
   /** Where it belongs, and where it was. */

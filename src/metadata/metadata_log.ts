@@ -116,7 +116,7 @@ export class MetadataLog {
       this.#awaitsRebuild = false;
     } catch (thrown) {
       if (!(thrown instanceof PlatformError || thrown instanceof SentinelError)) throw thrown;
-      this.#clock.after(LIMITS.makeReplicaAgainMs, () => this.rebuild(create));
+      this.#clock.after(LIMITS.replicaRetryMs, () => this.rebuild(create));
     }
     this.#rebuilding = null;
   }

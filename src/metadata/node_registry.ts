@@ -8,24 +8,24 @@ import type { NodeId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { ClusterMember } from "../cluster/cluster_member.ts";
 import type { MetadataLog, MetadataRecord } from "./metadata_log.ts";
-import type { Newcomer } from "../cluster/peers.ts";
-import type { Founder } from "../storage/data_directory.ts";
+import type { JoiningNode } from "../cluster/peers.ts";
+import type { InitialVoter } from "../storage/data_directory.ts";
 import { Mutex } from "../base/async.ts";
 
-export interface ClusterNodesOptions {
+export interface NodeRegistryOptions {
   readonly member: ClusterMember;
   readonly metadata: MetadataLog;
 }
 
 /** A newcomer's id, and all nodes that there are now. */
-export interface Admission {
+export interface NodeRegistration {
   readonly nodeId: NodeId;
-  readonly nodes: readonly Founder[];
+  readonly nodes: readonly InitialVoter[];
 }
 
-export class ClusterNodes {
-  readonly #options: ClusterNodesOptions;
-  readonly #nodes: Map<NodeId, Founder>;
+export class NodeRegistry {
+  readonly #options: NodeRegistryOptions;
+  readonly #nodes: Map<NodeId, InitialVoter>;
   /** Ids of nodes that were removed: they are never reused. */
   readonly #gone = new Set<NodeId>();
   /** Those that are removed as soon as nothing needs them. */
@@ -35,7 +35,7 @@ export class ClusterNodes {
   #isAnew = false;
   #isChanged = false;
 
-  constructor(options: ClusterNodesOptions) {
+  constructor(options: NodeRegistryOptions) {
     this.#options = options;
     this.#nodes = new Map(options.member.founders.map((founder) => [founder.id, founder]));
   }
@@ -141,14 +141,14 @@ export class ClusterNodes {
   }
 
   /** Gives an empty node its id. One that asks again, since it did not hear the answer, gets the same. */
-  admit({ directoryId, address }: Newcomer): Promise<Admission> {
+  register({ directoryId, address }: JoiningNode): Promise<NodeRegistration> {
     return this.#mutex.run(async () => {
       const { metadata } = this.#options;
       await metadata.whenCurrent();
       const known = [...this.#nodes.values()].find((node) => node.directoryId === directoryId);
       const nodeId = known?.id ?? 1 + Math.max(...this.#nodes.keys(), ...this.#gone);
       if (known === undefined) {
-        if (this.#nodes.size >= LIMITS.foundersMax) {
+        if (this.#nodes.size >= LIMITS.initialVotersMax) {
           const detail = `The cluster has ${this.#nodes.size} nodes, which is the limit: ${
             formatAddress(address)
           } cannot join`;
@@ -161,7 +161,7 @@ export class ClusterNodes {
   }
 }
 
-function nodeRecord({ id, address, directoryId }: Founder): MetadataRecord {
+function nodeRecord({ id, address, directoryId }: InitialVoter): MetadataRecord {
   return { type: "node", id, address: formatAddress(address), directoryId };
 }
 
@@ -171,7 +171,7 @@ function idOf(record: MetadataRecord): NodeId {
   return id;
 }
 
-function nodeOf(record: MetadataRecord): Founder {
+function nodeOf(record: MetadataRecord): InitialVoter {
   const { address: text, directoryId } = record;
   const address = typeof text === "string" ? parseAddress(text) : null;
   if (address === null || typeof directoryId !== "string") throw damaged(record);

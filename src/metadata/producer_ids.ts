@@ -10,7 +10,7 @@ import type { MetadataLog, MetadataRecord } from "./metadata_log.ts";
 /** More than any broker gives out, and few enough that the numbers stay exact for 280,000 years. */
 const IDS_A_MILLISECOND = 1_000;
 
-export class ProducerIds {
+export class ProducerIdAllocator {
   readonly #metadata: Pick<MetadataLog, "append" | "whenCurrent">;
   readonly #openedMs: TimestampMs;
   /** This node gives out the ids from `next` on, below `end`. */

@@ -13,7 +13,7 @@ export function safeReplicas(nodes: number): number {
  * How many replicas a new topic gets on so many nodes; `wanted` −1: as many as make it safe, at most three. Fails with
  * `invalid_replication_factor` and `invalid_config`.
  */
-export function replicaCount(name: string, wanted: number, nodes: number, settings: TopicSettings): number {
+export function replicationFactor(name: string, wanted: number, nodes: number, settings: TopicSettings): number {
   const isSynced = settings.replica.durability === "fsync";
   if (wanted === -1) return isSynced ? Math.min(REPLICAS_DEFAULT, safeReplicas(nodes)) : 1;
   if (wanted < 1 || wanted > nodes) {

@@ -13,11 +13,11 @@ import type { Codec } from "../platform/compression.ts";
 import type { LogSettings } from "../storage/partition_log.ts";
 import type { ConfigType } from "./config_entry.ts";
 import {
+  type ConfigDefinition,
   INT32_MAX,
   INT32_MIN,
   INT64_MAX,
   INT64_MIN,
-  type SettingRow,
   type SettingType,
   TOPIC_SETTINGS,
   type TopicSettingName,
@@ -48,7 +48,7 @@ export interface DescribedSetting {
 
 /** Every setting that a topic has, sorted by name. */
 export function describedSettings(defaults: TopicConfigDefaults): DescribedSetting[] {
-  return Object.entries<SettingRow>(TOPIC_SETTINGS).map(([name, row]): DescribedSetting => ({
+  return Object.entries<ConfigDefinition>(TOPIC_SETTINGS).map(([name, row]): DescribedSetting => ({
     name,
     type: settingType(row),
     default: defaultOf(name as TopicSettingName, defaults),
@@ -57,7 +57,7 @@ export function describedSettings(defaults: TopicConfigDefaults): DescribedSetti
   })).sort((left, right) => (left.name < right.name ? -1 : left.name > right.name ? 1 : 0));
 }
 
-function settingType({ type }: SettingRow): ConfigType {
+function settingType({ type }: ConfigDefinition): ConfigType {
   switch (type.kind) {
     case "boolean":
       return "boolean";

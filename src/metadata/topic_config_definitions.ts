@@ -34,7 +34,7 @@ export type SettingType =
   | { readonly kind: "replicas" }
   | { readonly kind: "choice"; readonly values: readonly string[] };
 
-export interface SettingRow {
+export interface ConfigDefinition {
   readonly type: SettingType;
   readonly default: string;
   /** The broker's setting that gives the default, by Kafka's name. */
@@ -275,11 +275,11 @@ export const TOPIC_SETTINGS = {
     documentation: "Whether a replica that lacks acknowledged records may lead: none does, whatever this says",
     isKept: true,
   },
-} as const satisfies Readonly<Record<string, SettingRow>>;
+} as const satisfies Readonly<Record<string, ConfigDefinition>>;
 
 export type TopicSettingName = keyof typeof TOPIC_SETTINGS;
 
 /** What a setting is, or undefined. */
-export function topicSettingRow(name: string): SettingRow | undefined {
+export function topicSettingRow(name: string): ConfigDefinition | undefined {
   return Object.hasOwn(TOPIC_SETTINGS, name) ? TOPIC_SETTINGS[name as TopicSettingName] : undefined;
 }

@@ -6,7 +6,7 @@ import { LatencyHistogram } from "../partitions/counters.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Disk, DiskFile } from "../platform/disk.ts";
 
-export class DiskTimes {
+export class DiskLatencies {
   readonly write = new LatencyHistogram();
   readonly sync = new LatencyHistogram();
 }
@@ -20,7 +20,7 @@ export interface DiskOutcomes {
 /** Segments and the tree's write-ahead logs; indexes and checkpoints delay no request. */
 const LOG_ENDING = ".log";
 
-export function measuredDisk(disk: Disk, clock: Clock, times: DiskTimes, outcomes: DiskOutcomes): Disk {
+export function instrumentDisk(disk: Disk, clock: Clock, times: DiskLatencies, outcomes: DiskOutcomes): Disk {
   return {
     open: async (path, mode) => {
       if (!path.endsWith(LOG_ENDING)) return await disk.open(path, mode);
@@ -42,7 +42,7 @@ export function measuredDisk(disk: Disk, clock: Clock, times: DiskTimes, outcome
   };
 }
 
-function measuredFile(file: DiskFile, clock: Clock, times: DiskTimes, outcomes: DiskOutcomes): DiskFile {
+function measuredFile(file: DiskFile, clock: Clock, times: DiskLatencies, outcomes: DiskOutcomes): DiskFile {
   const measure = async (latency: LatencyHistogram, work: Promise<void>): Promise<void> => {
     const startedMs = clock.monotonicMs();
     try {

@@ -1,24 +1,24 @@
 /** Metrics of the process and of what lies under it. Their number does not depend on what is stored. */
 import type { BrokerApi } from "../broker/broker_api.ts";
-import type { LatencyHistogram, StepTimes } from "../partitions/counters.ts";
-import type { RequestTimes } from "./request_latencies.ts";
+import type { LatencyHistogram, ProduceStageLatencies } from "../partitions/counters.ts";
+import type { RequestLatencies } from "./request_latencies.ts";
 import type { LogDirectoryDescription } from "../partitions/types.ts";
 import type { ProcessUsage } from "../platform/platform.ts";
 import { counter, family, gauge, gauges, histograms } from "./prometheus_format.ts";
-import type { DiskTimes } from "./instrumented_disk.ts";
+import type { DiskLatencies } from "./instrumented_disk.ts";
 
 export interface NodeMetrics {
   readonly version: string;
   readonly runtime: string;
   readonly startedAtMs: number;
   readonly eventLoopDelay: LatencyHistogram;
-  readonly requestTimes: RequestTimes;
-  readonly diskTimes: DiskTimes;
+  readonly requestTimes: RequestLatencies;
+  readonly diskTimes: DiskLatencies;
   readonly usage?: ProcessUsage;
   readonly disk?: LogDirectoryDescription;
 }
 
-export function nodeFamilies(node: NodeMetrics, stepTimes: StepTimes): string {
+export function nodeFamilies(node: NodeMetrics, stepTimes: ProduceStageLatencies): string {
   const { version, runtime, startedAtMs, eventLoopDelay, requestTimes, diskTimes, usage, disk } = node;
   return gauges("sentinel_build_info", "Version of the program and of what runs it", [[{ version, runtime }, 1]]) +
     histograms(
@@ -67,7 +67,7 @@ function diskFamilies(disk: LogDirectoryDescription | undefined): string {
 }
 
 /** Of the node's tree; nothing where there is none. */
-export function treeFamilies(stats: ReturnType<BrokerApi["treeStats"]>): string {
+export function lsmFamilies(stats: ReturnType<BrokerApi["treeStats"]>): string {
   if (stats === null) return "";
   const levels = stats.levels.map((level, index) => [{ level: index }, level] as const);
   return gauge("sentinel_tree_memtable_bytes", "Accounted bytes of the tree's newest memtable", stats.memtableBytes) +

@@ -2,7 +2,7 @@
 import { LIMITS } from "../base/limits.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
 import type { GroupLag } from "../coordinator/group/groups_api.ts";
-import { lagsAtLeaders } from "../coordinator/group/lag.ts";
+import { withLeaderEndOffsets } from "../coordinator/group/lag.ts";
 import { gauge, gauges, type Labels } from "./prometheus_format.ts";
 
 /** Series of partitions that one answer shows, for each family: a scrape of more is slower than its interval. */
@@ -68,7 +68,7 @@ export async function readGroupLags(broker: BrokerApi): Promise<GroupLags> {
     }
     own.push(lag);
   }
-  const rows = await lagsAtLeaders(broker, own);
+  const rows = await withLeaderEndOffsets(broker, own);
   return { rows, lagsMs: await groups.lagsMs(rows), left };
 }
 

@@ -8,7 +8,7 @@ import type { BrokerApi } from "../broker/broker_api.ts";
 import type { LatencyHistogram } from "../partitions/counters.ts";
 import type { BrokerCounters } from "../partitions/types.ts";
 import { counter, family, gauge, histograms } from "./prometheus_format.ts";
-import { nodeFamilies, type NodeMetrics, treeFamilies } from "./node_metrics.ts";
+import { lsmFamilies, nodeFamilies, type NodeMetrics } from "./node_metrics.ts";
 import { groupFamilies, type GroupLags, keyIndexFamilies, partitionFamilies } from "./partition_metrics.ts";
 import { clusterFamilies, raftFamilies } from "./raft_metrics.ts";
 
@@ -65,7 +65,7 @@ function brokerFamilies(broker: BrokerApi, extra: MetricsExtra): string {
       counters.idempotencyReplays,
     ) +
     compactionFamilies(counters) + scrubFamilies(counters) + bucketFamilies(counters) + keyFamilies(counters) +
-    treeFamilies(broker.treeStats());
+    lsmFamilies(broker.treeStats());
 }
 
 function httpFamilies({ httpRequestsInWork, httpWaits, httpAnswerBytes }: MetricsExtra): string {

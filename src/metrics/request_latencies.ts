@@ -13,7 +13,7 @@ export interface RequestTime {
  * How long requests took from their last byte to their answer, by the face that they came through and by what they asked.
  * Waits that the caller asked for are in it. `request` is a name of our own tables, never a caller's text.
  */
-export class RequestTimes {
+export class RequestLatencies {
   readonly #byFace = new Map<Face, Map<string, LatencyHistogram>>();
 
   record(face: Face, request: string, durationMs: number): void {

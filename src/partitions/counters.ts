@@ -1,7 +1,7 @@
 import type { BrokerCounters } from "./types.ts";
 
 /** The counters of a broker that has done nothing yet. */
-export function noCounts(): BrokerCounters {
+export function emptyCounters(): BrokerCounters {
   return {
     recordsProduced: 0,
     recordsConsumed: 0,
@@ -56,7 +56,7 @@ export class LatencyHistogram {
 }
 
 /** The steps of an append that the disk does not see. */
-export class StepTimes {
+export class ProduceStageLatencies {
   /** Until there was room in its partition's queue. */
   readonly queue = new LatencyHistogram();
   /** From then until a majority had it on the disk, where there are several replicas. */

@@ -1,14 +1,14 @@
 import type { NodeId } from "../base/ids.ts";
 import type { ClusterView } from "../cluster/cluster_view.ts";
 import type { Replica } from "../cluster/replica.ts";
-import type { ReplicaTrouble } from "../metadata/cluster_status.ts";
+import type { ReplicaProblem } from "../metadata/cluster_status.ts";
 import type { Topic } from "./topic_registry.ts";
 import type {
   PartitionDescription,
   PartitionState,
   PartitionStateSource,
   TopicDescription,
-  WholeTopic,
+  TopicWithState,
 } from "./types.ts";
 
 /**
@@ -48,13 +48,13 @@ export function describeReplicas(topic: Topic): PartitionState[] {
     highWatermark: replica.visibleHighWatermark,
     bytes: replica.sizeBytes,
     ...offlineOf(replica),
-    ...damageOf(replica),
+    ...corruptionOf(replica),
     ...followersOf(replica),
   }));
 }
 
 /** What is wrong with the replicas of a topic that belong on `node`, which is this one. `down`: nodes it cannot reach. */
-export function describeTroubles({ entry, replicas }: Topic, node: NodeId, down: readonly NodeId[]): ReplicaTrouble[] {
+export function describeProblems({ entry, replicas }: Topic, node: NodeId, down: readonly NodeId[]): ReplicaProblem[] {
   return replicas.flatMap((replica) => {
     const assigned = entry.assignment?.[replica.partition] ?? [node];
     return assigned.includes(node) ? describeTrouble(replica, node, assigned.filter((id) => down.includes(id))) : [];
@@ -62,9 +62,9 @@ export function describeTroubles({ entry, replicas }: Topic, node: NodeId, down:
 }
 
 /** The same for one replica. `missing`: nodes that should have a replica of its partition and are down. */
-export function describeTrouble(replica: Replica, node: NodeId, missing: readonly NodeId[]): ReplicaTrouble[] {
+export function describeTrouble(replica: Replica, node: NodeId, missing: readonly NodeId[]): ReplicaProblem[] {
   const { topic, partition, failure, isSuspect = false, leader } = replica;
-  const problem = failure?.message ?? damageOf(replica).damaged ?? handicapOf(replica);
+  const problem = failure?.message ?? corruptionOf(replica).damaged ?? handicapOf(replica);
   if (problem === null) return [];
   const isWaiting = (isSuspect || failure !== null) && leader === null && missing.length > 0;
   const nodes = `${missing.length === 1 ? "node" : "nodes"} ${missing.join(", ")}`;
@@ -86,7 +86,7 @@ function followersOf({ followers = [] }: Replica): Pick<PartitionState, "followe
   return followers.length === 0 ? {} : { followers };
 }
 
-function damageOf({ scrubbing }: Replica): Pick<PartitionState, "damaged"> {
+function corruptionOf({ scrubbing }: Replica): Pick<PartitionState, "damaged"> {
   const [first, ...others] = scrubbing?.damage ?? [];
   if (first === undefined) return {};
   const more = others.length === 0 ? "" : `, and ${others.length} places more`;
@@ -97,7 +97,7 @@ function damageOf({ scrubbing }: Replica): Pick<PartitionState, "damaged"> {
 export async function wholeTopics(
   broker: PartitionStateSource,
   topics: readonly TopicDescription[],
-): Promise<readonly WholeTopic[]> {
+): Promise<readonly TopicWithState[]> {
   const states = await broker.partitionStates(topics.map(({ name }) => name));
   return topics.map((topic, at) => ({
     ...topic,
@@ -113,10 +113,10 @@ export function inSync(up: readonly NodeId[], followers: PartitionState["followe
   return up.filter((node) => followers.every((follower) => follower.node !== node || follower.isInSync));
 }
 
-export async function wholeTopic(
+export async function withPartitionStates(
   broker: PartitionStateSource,
   topic: TopicDescription,
-): Promise<WholeTopic> {
+): Promise<TopicWithState> {
   return (await wholeTopics(broker, [topic]))[0]!;
 }
 

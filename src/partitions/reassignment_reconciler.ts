@@ -10,7 +10,7 @@ import type { Cancel, Clock } from "../platform/clock.ts";
 import { replicaOf, type Topic } from "./topic_registry.ts";
 import type { PreferredElection } from "../metadata/cluster_status.ts";
 
-export interface MemberKeeperOptions {
+export interface ReassignmentReconcilerOptions {
   readonly topics: { values(): Iterable<Topic> };
   /** Undefined: this node is alone. */
   readonly view: Pick<ClusterView, "isStaying"> | undefined;
@@ -21,13 +21,13 @@ export interface MemberKeeperOptions {
   readonly finish: (topic: string, moves: readonly WantedMove[]) => Promise<void>;
 }
 
-export class MemberKeeper {
-  readonly #options: MemberKeeperOptions;
+export class ReassignmentReconciler {
+  readonly #options: ReassignmentReconcilerOptions;
   /** Since when each node has been there, as far as somebody wants to know. */
   readonly #thereSinceMs = new Map<NodeId, number>();
   #cancel: Cancel = () => {};
 
-  constructor(options: MemberKeeperOptions) {
+  constructor(options: ReassignmentReconcilerOptions) {
     this.#options = options;
   }
 
@@ -45,7 +45,7 @@ export class MemberKeeper {
 
   /** Hands some partitions to their preferred leaders, if these have been there for a while. */
   #handBack(): void {
-    let left: number = LIMITS.preferredLeadersAtOnce;
+    let left: number = LIMITS.leaderTransfersConcurrentMax;
     const steady = new Map<NodeId, boolean>();
     for (const topic of this.#options.topics.values()) {
       for (const replica of topic.replicas) {

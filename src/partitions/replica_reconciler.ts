@@ -9,18 +9,18 @@
 import { asSentinelError, SentinelError } from "../base/errors.ts";
 import { type NodeId, type PartitionId, partitionName } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
-import { OfflineReplica, RemoteReplica } from "../cluster/offline_replica.ts";
+import { NonLocalReplica, OfflineReplica } from "../cluster/offline_replica.ts";
 import type { Replica } from "../cluster/replica.ts";
 import { isSoleVoter } from "../cluster/vote_store.ts";
 import type { Clock } from "../platform/clock.ts";
-import { inParallel, Turns } from "../base/async.ts";
+import { inParallel, KeyedMutex } from "../base/async.ts";
 import { isDone, partitionsOf, ReplicaFiles, type ReplicaFilesOptions, storageError } from "./replica_files.ts";
 import type { DynamicBrokerConfigs } from "../metadata/dynamic_broker_configs.ts";
 import { shownConfig, type TopicConfigDefaults, type TopicSettings, topicSettings } from "../metadata/topic_config.ts";
 import type { TopicEntry } from "../metadata/topic_table.ts";
 import type { OpenReport, Topic } from "./topic_registry.ts";
 
-export interface LocalPartitionsOptions extends ReplicaFilesOptions {
+export interface ReplicaReconcilerOptions extends ReplicaFilesOptions {
   readonly clock: Clock;
   readonly configDefaults: TopicConfigDefaults;
   readonly brokerConfigs: DynamicBrokerConfigs;
@@ -36,12 +36,12 @@ type Plan = "open" | "make" | "rebuild" | "leave" | "remove" | "none";
 
 const SALVAGING = "The replica is offline while the LSM store is salvaged";
 
-export class LocalPartitions {
+export class ReplicaReconciler {
   /** See `Topics.onChange`. */
   readonly onChange = new Set<(name: string) => void>();
   /** Asks a partition's leader whether it has let this node go; see `NodeService.hasReleased`. Set when nodes can be asked. */
   askLeader: ((leader: NodeId, topicId: string, partition: PartitionId) => Promise<boolean>) | null = null;
-  readonly #options: LocalPartitionsOptions;
+  readonly #options: ReplicaReconcilerOptions;
   readonly #files: ReplicaFiles;
   readonly #topics = new Map<string, Topic>();
   /** The ids of these, and of those whose files are still being removed. */
@@ -49,7 +49,7 @@ export class LocalPartitions {
   /** See `partitionsAddedMs`. */
   readonly #partitionsAddedMs = new Map<string, number>();
   /** Work on the files of a topic's name, one piece after another. */
-  readonly #turns = new Turns();
+  readonly #turns = new KeyedMutex();
   /** Partitions that were made and opened before the record that announces them, by the topic's name. */
   readonly #prepared = new Map<string, readonly Replica[]>();
   /** Replicas whose files are damaged or missing, and whose leaders have spoken since. */
@@ -60,7 +60,7 @@ export class LocalPartitions {
   #isOpen = false;
   #nextSalvageMs = -Infinity;
 
-  constructor(options: LocalPartitionsOptions) {
+  constructor(options: ReplicaReconcilerOptions) {
     this.#options = options;
     this.#files = new ReplicaFiles(options);
   }
@@ -178,7 +178,7 @@ export class LocalPartitions {
     };
     const salvaged = store.salvageLsmStore(closeReplicas, abortIfStopped);
     // No topic has this name.
-    this.#turns.take("", async () => {
+    this.#turns.enqueue("", async () => {
       const delayMs = await salvaged.then(() => 0, (thrown: unknown) => {
         onError?.(asSentinelError(storageError(thrown, "The LSM store could not be salvaged")));
         return LIMITS.lsmSalvageRetryMs;
@@ -199,7 +199,7 @@ export class LocalPartitions {
       this.#turns.run(entry.name, async () => {
         const topic = this.#current(entry);
         if (topic === null) return;
-        const local = topic.replicas.filter((replica) => !(replica instanceof RemoteReplica));
+        const local = topic.replicas.filter((replica) => !(replica instanceof NonLocalReplica));
         await closeAll(local, new SentinelError("storage_error", SALVAGING));
         for (const { partition } of local) this.#options.member?.view.lead(entry.topicId, partition, null);
         this.#put(entry, new Map(local.map(({ partition }) => [partition, replacement(topic, partition)])));
@@ -239,7 +239,7 @@ export class LocalPartitions {
     if (prepared.length > 0) {
       // Nobody has to wait for these rows: the record says as much, and a start makes up for them.
       const partitions = prepared.map(({ partition }) => partition);
-      this.#turns.take(name, async () => void await isDone(() => this.#files.putRows(entry, partitions)));
+      this.#turns.enqueue(name, async () => void await isDone(() => this.#files.putRows(entry, partitions)));
     } else this.#settleLater(name);
     this.#tell(name);
   }
@@ -249,7 +249,7 @@ export class LocalPartitions {
     const { name, topicId, partitions } = entry;
     this.#topics.delete(name);
     this.#partitionsAddedMs.delete(name);
-    this.#turns.take(name, async () => {
+    this.#turns.enqueue(name, async () => {
       const gone = new SentinelError("unknown_topic", `The topic ${name} was deleted`);
       await Promise.all(replicas.map((replica) => isDone(() => replica.close(gone))));
       this.#options.member?.view.forget(topicId, partitions);
@@ -289,7 +289,7 @@ export class LocalPartitions {
   }
 
   #remote({ name, topicId }: TopicEntry, partition: PartitionId): Replica {
-    return new RemoteReplica(name, partition, () => this.#options.member?.view.leaderOf(topicId, partition) ?? null);
+    return new NonLocalReplica(name, partition, () => this.#options.member?.view.leaderOf(topicId, partition) ?? null);
   }
 
   #settingsOf({ name, config }: TopicEntry): TopicSettings {
@@ -318,15 +318,15 @@ export class LocalPartitions {
     if (topic === undefined || this.#files.stopped !== null) return;
     const isSettled = topic.replicas.every((replica, partition) => {
       const plan = this.#planOf(topic.entry, partition);
-      return plan === "none" || (plan === "open" && !(replica instanceof RemoteReplica));
+      return plan === "none" || (plan === "open" && !(replica instanceof NonLocalReplica));
     });
     if (isSettled) return;
-    this.#turns.take(name, async () => {
+    this.#turns.enqueue(name, async () => {
       await this.#swept;
       const current = this.#current(topic.entry);
       if (current === null || await this.#settle(current) || this.#files.stopped !== null) return;
       // There may be room on the disk later, or a leader.
-      this.#options.clock.after(LIMITS.makeReplicaAgainMs, () => this.#settleLater(name));
+      this.#options.clock.after(LIMITS.replicaRetryMs, () => this.#settleLater(name));
     });
   }
 
@@ -334,7 +334,7 @@ export class LocalPartitions {
   async #settle(topic: Topic): Promise<boolean> {
     const { entry, replicas, settings } = topic;
     let isWhole = await this.#leave(topic, this.#planned(entry, "leave", "remove"));
-    const closed = this.#planned(entry, "open").filter((partition) => replicas[partition] instanceof RemoteReplica);
+    const closed = this.#planned(entry, "open").filter((partition) => replicas[partition] instanceof NonLocalReplica);
     const missing = this.#planned(entry, "make");
     const failure = await this.#make(entry, missing);
     for (const partition of this.#planned(entry, "rebuild")) {
@@ -436,13 +436,15 @@ export class LocalPartitions {
     await Promise.race([metadata.whenApplied(state.metadataOffset).catch(() => stop), stop]);
     if (this.#files.stopped !== null) return;
     await isDone(async () => {
-      for (const name of await this.#sweep()) onError?.(new SentinelError("storage_error", setAsideText(name)));
+      for (const name of await this.#sweep()) {
+        onError?.(new SentinelError("storage_error", strayDirectoryMessage(name)));
+      }
     });
   }
 }
 
 /** For the broker's log. */
-export function setAsideText(name: string): string {
+export function strayDirectoryMessage(name: string): string {
   return `Set aside the directory ${name}: it belongs to no topic of this broker`;
 }
 

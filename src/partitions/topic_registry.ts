@@ -12,9 +12,9 @@ import type { DynamicBrokerConfigs } from "../metadata/dynamic_broker_configs.ts
 import type { TopicConfig, TopicConfigDefaults, TopicSettings } from "../metadata/topic_config.ts";
 import type { TopicEntry } from "../metadata/topic_table.ts";
 import type { Clock } from "../platform/clock.ts";
-import type { TopicChanges, TopicChangesOptions } from "./controller/topic_change_validator.ts";
+import type { TopicChangeValidator, TopicChangeValidatorOptions } from "./controller/topic_change_validator.ts";
 import type { TopicController } from "./controller/topic_controller.ts";
-import type { LocalPartitions, LocalPartitionsOptions } from "./replica_reconciler.ts";
+import type { ReplicaReconciler, ReplicaReconcilerOptions } from "./replica_reconciler.ts";
 import type { CreateTopicOptions } from "./types.ts";
 
 /** A topic that is there, with its replicas. */
@@ -26,10 +26,10 @@ export interface Topic {
   readonly replicas: readonly Replica[];
 }
 
-export interface TopicsOptions
-  extends TopicChangesOptions, Pick<LocalPartitionsOptions, "metadata" | "clock" | "brokerConfigs"> {
-  readonly local: LocalPartitions;
-  readonly changes: TopicChanges;
+export interface TopicRegistryOptions
+  extends TopicChangeValidatorOptions, Pick<ReplicaReconcilerOptions, "metadata" | "clock" | "brokerConfigs"> {
+  readonly local: ReplicaReconciler;
+  readonly changes: TopicChangeValidator;
   readonly controller: TopicController;
 }
 
@@ -51,18 +51,18 @@ export interface OpenReport {
   readonly offline: SentinelError[];
 }
 
-export class Topics {
+export class TopicRegistry {
   /** Called with the name of a topic that has come, has changed, or is gone. Must not throw. */
   readonly onChange: Set<(name: string) => void>;
-  readonly changes: TopicChanges;
+  readonly changes: TopicChangeValidator;
   readonly controller: TopicController;
-  readonly local: Pick<LocalPartitions, "askLeader">;
+  readonly local: Pick<ReplicaReconciler, "askLeader">;
   /** Set in a cluster. */
   calls: ControllerCalls | null = null;
-  readonly #options: TopicsOptions;
+  readonly #options: TopicRegistryOptions;
   readonly #open: ReadonlyMap<string, Topic>;
 
-  constructor(options: TopicsOptions) {
+  constructor(options: TopicRegistryOptions) {
     this.#options = options;
     this.#open = options.local.topics;
     this.onChange = options.local.onChange;
@@ -116,7 +116,7 @@ export class Topics {
   async getInTurn(name: string, options: CreateTopicOptions = {}): Promise<Topic> {
     if (this.calls === null) return await this.controller.getOrCreate(name, options);
     await this.calls.getOrCreateTopic(name, options);
-    await this.whenLed(name);
+    await this.waitForLeaders(name);
     return mustGet(this, name);
   }
 
@@ -139,10 +139,10 @@ export class Topics {
   }
 
   /** Resolves when the partitions of a new topic have leaders, or after some time without. */
-  async whenLed(name: string): Promise<void> {
+  async waitForLeaders(name: string): Promise<void> {
     const { member, clock } = this.#options;
     await this.#options.local.whenSettled(name);
-    if (member !== null) await whenAllLed(this.#open.get(name)?.replicas ?? [], member.view, clock);
+    if (member !== null) await waitForAllLeaders(this.#open.get(name)?.replicas ?? [], member.view, clock);
   }
 
   /** See `BrokerApi.waitForFirstLeaders`. */
@@ -152,7 +152,7 @@ export class Topics {
     if (member === null || remainingMs <= 0) return null;
     const electing =
       this.#open.get(name)?.replicas.filter(({ leader, failure }) => leader === null && failure === null) ?? [];
-    return electing.length === 0 ? null : whenAllLed(electing, member.view, clock, remainingMs);
+    return electing.length === 0 ? null : waitForAllLeaders(electing, member.view, clock, remainingMs);
   }
 
   /** Closes every log, whatever becomes of the others; later appends fail with `reason`. Fails with the first failure. */
@@ -169,7 +169,7 @@ export class Topics {
 }
 
 /** The topic of this name; `unknown_topic` if there is none. */
-export function mustGet(topics: Pick<Topics, "get">, name: string): Topic {
+export function mustGet(topics: Pick<TopicRegistry, "get">, name: string): Topic {
   const topic = topics.get(name);
   if (topic === undefined) throw new SentinelError("unknown_topic", `The topic ${name} does not exist`);
   return topic;
@@ -187,7 +187,7 @@ export function replicaOf(topic: Topic, partition: PartitionId): Replica {
 }
 
 /** Resolves when each partition has a leader that is known here, or after `timeoutMs` without. */
-async function whenAllLed(
+async function waitForAllLeaders(
   replicas: readonly Replica[],
   view: ClusterView,
   clock: Clock,

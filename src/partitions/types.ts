@@ -4,9 +4,9 @@ import type { Epoch, NodeId, Offset, PartitionId, ProducerId, TimestampMs } from
 import type { SentinelError } from "../base/errors.ts";
 import type { ClusterNode } from "../cluster/peers.ts";
 import type { NodeDescription } from "../cluster/cluster_view.ts";
-import type { LogPast, LogPresent } from "../cluster/remote_log.ts";
+import type { LocalLog, RemoteLog } from "../cluster/remote_log.ts";
 import type { RecordInput } from "../records/record.ts";
-import type { Topics } from "./topic_registry.ts";
+import type { TopicRegistry } from "./topic_registry.ts";
 import type { RuleOf } from "../cluster/partition_store.ts";
 import type { FollowerState } from "../cluster/replica.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
@@ -19,7 +19,7 @@ export type Acks = "none" | "leader" | "all";
  * What an acknowledgement stands on. `memory`: this process (`--memory`); `os`: the page cache, survives the process;
  * `interval`: synced within the flush interval; `fsync`: survives power loss here; `quorum-fsync`: on a majority of nodes.
  */
-export type DurabilityReached = "memory" | "os" | "interval" | "fsync" | "quorum-fsync";
+export type AckDurability = "memory" | "os" | "interval" | "fsync" | "quorum-fsync";
 
 export interface ProduceOptions {
   /** The producer is new, and this is not its first batch: `out_of_order_sequence` unless the partition knows it. */
@@ -49,7 +49,7 @@ export interface ProduceAck {
   /** The broker's append time for `message.timestamp.type=LogAppendTime`, else −1. */
   readonly logAppendTimeMs: TimestampMs;
   readonly logStart: Offset;
-  readonly durability: DurabilityReached;
+  readonly durability: AckDurability;
   /** Set when the topic's `compression.type` has made the batch larger: by so many bytes. */
   readonly grownBytes?: number;
 }
@@ -110,11 +110,11 @@ export interface ReadMemory {
    * A wait until there is room; null: `take` finds some now. Absent: reads never wait. `hasAtMost` says whether all that
    * there is to read has so many bytes at most: a small read need not wait behind large ones.
    */
-  awaitRoom?(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): PendingRoom | null;
+  awaitRoom?(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): MemoryReservation | null;
 }
 
 /** A read that waits for memory. Resolves with the bytes reserved, or 0 if it was canceled first. */
-export type PendingRoom = Pending<number>;
+export type MemoryReservation = Pending<number>;
 
 /** One partition's part of a fetch: whole batches, the first of which contains `offset` (unless at the end). */
 export interface FetchedPartition {
@@ -203,7 +203,7 @@ export interface TopicDescription {
 export type WholePartition = PartitionDescription & PartitionState;
 
 /** A topic with what the leaders of its partitions know. */
-export interface WholeTopic extends TopicDescription {
+export interface TopicWithState extends TopicDescription {
   readonly partitions: readonly WholePartition[];
 }
 
@@ -328,16 +328,16 @@ export interface BrokerHooks {
 }
 
 export interface BucketHooks {
-  readonly pastOf: (present: LogPresent) => LogPast;
+  readonly pastOf: (present: LocalLog) => RemoteLog;
   /** Set by the broker. */
-  topics: Topics;
+  topics: TopicRegistry;
 }
 
 /** The first offset on the disk, the last one in the bucket, and the one behind that (KIP-405, 1005, 1023). */
 export type BucketPlace = "earliest-local" | "latest-uploaded" | "earliest-pending";
 
 /** A record and the partition that its producer chose, if it did. */
-export interface RoutedRecord {
+export interface ProducerRecord {
   readonly record: RecordInput;
   readonly partition?: PartitionId;
 }
@@ -353,7 +353,7 @@ export type ProduceOutcome =
   };
 
 /** What became of a request with an idempotency key. */
-export interface KeyedOutcome {
+export interface IdempotentResult {
   /** Nothing was appended now: an earlier request with the key has stored everything, and this is its answer. */
   readonly replayed: boolean;
   /** One for each run of offsets; a partition has several where a crash came between. */

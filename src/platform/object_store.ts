@@ -4,7 +4,7 @@
  */
 import type { DiskFile } from "./disk.ts";
 
-export interface Bucket {
+export interface ObjectStore {
   /** For people: `s3://NAME/PREFIX`. */
   readonly name: string;
   /** A whole object; null when there is none. */

@@ -1,15 +1,15 @@
-import type { Bucket } from "./object_store.ts";
+import type { ObjectStore } from "./object_store.ts";
 
 /** Servers elsewhere: what the broker tells them, and the signature by which they know who tells it. */
-export interface Outbound {
+export interface OutboundHttp {
   /** Sends a body by PUT. Fails with a `PlatformError` when there is no answer within `timeoutMs`. */
-  put(url: string, body: Uint8Array, options: PutOptions): Promise<PutAnswer>;
+  put(url: string, body: Uint8Array, options: PutOptions): Promise<PutResponse>;
   /** The Ed25519 signature (RFC 8032) of a message, 64 bytes. Any 32 bytes are a private key. */
   sign(privateKey: Uint8Array, message: Uint8Array): Promise<Uint8Array>;
   /** What checks these signatures: 32 bytes in base64url. */
   publicKeyOf(privateKey: Uint8Array): Promise<string>;
   /** `s3://NAME/PREFIX`. Sends nothing yet. Fails with `invalid_config` when this process has no keys. */
-  openBucket(url: string): Promise<Bucket>;
+  openBucket(url: string): Promise<ObjectStore>;
 }
 
 export interface PutOptions {
@@ -17,7 +17,7 @@ export interface PutOptions {
   readonly timeoutMs: number;
 }
 
-export interface PutAnswer {
+export interface PutResponse {
   readonly status: number;
   /** The beginning of its body. */
   readonly text: string;

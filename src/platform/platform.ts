@@ -3,7 +3,7 @@ import type { Compression } from "./compression.ts";
 import type { Disk } from "./disk.ts";
 import type { HttpServer } from "./http_server.ts";
 import type { Network } from "./network.ts";
-import type { Outbound } from "./outbound_http.ts";
+import type { OutboundHttp } from "./outbound_http.ts";
 import type { Pbkdf2 } from "./pbkdf2.ts";
 import type { Random } from "./random.ts";
 import type { ClusterTls, Tls } from "./tls.ts";
@@ -29,7 +29,7 @@ export interface Platform {
   readonly httpServer: HttpServer;
   readonly network: Network;
   /** Absent in a simulated world. */
-  readonly outbound?: Outbound;
+  readonly outbound?: OutboundHttp;
   readonly pbkdf2: Pbkdf2;
   readonly random: Random;
   /** Left out where there is no process. */

@@ -15,13 +15,13 @@ export class Heartbeats {
 
   /** What is added to an election timeout. */
   get graceMs(): number {
-    return this.#isQuiet ? LIMITS.raftQuietHeartbeatMs - LIMITS.raftHeartbeatMs : 0;
+    return this.#isQuiet ? LIMITS.raftIdleHeartbeatMs - LIMITS.raftHeartbeatMs : 0;
   }
 
   /** Where the log ends, with each heartbeat that is sent and each append that is taken. */
   noteEnd(endOffset: Offset, nowMs: number): void {
     if (endOffset !== this.#endOffset) [this.#endOffset, this.#grewMs] = [endOffset, nowMs];
-    this.#isQuiet = nowMs - this.#grewMs >= LIMITS.raftQuietAfterMs;
+    this.#isQuiet = nowMs - this.#grewMs >= LIMITS.raftIdleAfterMs;
   }
 
   /** The leader sends one now. */
@@ -32,7 +32,7 @@ export class Heartbeats {
   /** `settledOffset`: the log's end, if every replica has it and has answered the last heartbeat. */
   dueMs(settledOffset: Offset | null): number {
     const isQuiet = this.#isQuiet && settledOffset === this.#endOffset;
-    const everyMs = isQuiet ? LIMITS.raftQuietHeartbeatMs : LIMITS.raftHeartbeatMs;
+    const everyMs = isQuiet ? LIMITS.raftIdleHeartbeatMs : LIMITS.raftHeartbeatMs;
     return (Math.floor(this.#lastMs / everyMs) + 1) * everyMs;
   }
 }

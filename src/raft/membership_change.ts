@@ -19,7 +19,7 @@ export interface MembersChange {
  * One voter comes or goes at a time, so that each two sets have a majority in common. When a new voter is ready, a dead
  * voter is removed before it is added, and a live voter after. So no step makes the group weaker.
  */
-export function nextVoters(change: MembersChange): VoterSet | null {
+export function nextVoterSet(change: MembersChange): VoterSet | null {
   const next = nextStep(change);
   const living = next?.filter((voter) => isSameReplica(voter, change.me) || !change.isGone(voter)) ?? [];
   return next !== null && isMajority(living.length, next.length) ? next : null;

@@ -9,7 +9,7 @@ export type RaftMessage =
   | RequestVote
   | VoteReply
   | TimeoutNow
-  | Present
+  | ReplicaReplaced
   | SuspectVote
   | RepairRequest
   | RepairReply;
@@ -26,7 +26,7 @@ export interface AppendEntries {
   /** Followers trim up to here. */
   readonly startOffset: Offset;
   /** Every replica has its log durably up to here; tombstones may only go below it. */
-  readonly everywhereOffset: Offset;
+  readonly minMatchOffset: Offset;
   /** Counts up. Once a majority has answered a round, no other replica led when that round began. */
   readonly round: number;
 }
@@ -82,7 +82,7 @@ export interface TimeoutNow {
 }
 
 /** Answer to a message for an earlier incarnation: the replica that you mean is gone for good, I am in its place. */
-export interface Present {
+export interface ReplicaReplaced {
   readonly kind: "Present";
 }
 
@@ -114,12 +114,12 @@ export interface RepairReply {
   readonly endOffset: Offset;
 }
 
-export interface Addressed {
+export interface Envelope {
   readonly to: ReplicaId;
   readonly message: RaftMessage;
 }
 
-export function isLeaders(message: RaftMessage): message is AppendEntries | InstallSnapshot {
+export function isFromLeader(message: RaftMessage): message is AppendEntries | InstallSnapshot {
   return message.kind === "AppendEntries" || message.kind === "InstallSnapshot";
 }
 
@@ -152,5 +152,5 @@ export interface StoredLoss {
 export interface RaftOutput {
   /** To be stored before any of the messages leaves; null: nothing has changed. */
   readonly vote: StoredVote | null;
-  readonly messages: readonly Addressed[];
+  readonly messages: readonly Envelope[];
 }

@@ -17,9 +17,9 @@ import { type Epoch, isSameReplica, type NodeId, type Offset, type ReplicaId } f
 import { LIMITS } from "../base/limits.ts";
 import { Heartbeats } from "./heartbeats.ts";
 import type {
-  Addressed,
   AppendEntries,
   AppendReply,
+  Envelope,
   InstallSnapshot,
   RaftMessage,
   RaftOutput,
@@ -59,7 +59,7 @@ export class RaftGroup {
   /** When the last vote was given, and how long it took to store the one before it. */
   #votedMs = 0;
   #storeMs = 0;
-  #messages: Addressed[] = [];
+  #messages: Envelope[] = [];
 
   /** Follower: when it begins an election, if it hears no leader before. */
   #electionMs = 0;
@@ -88,7 +88,7 @@ export class RaftGroup {
   /** Leader: the newest heartbeat's number. Follower: the newest that it has heard of. */
   #round = 0;
   #everywhere: Offset = 0;
-  /** The highest `everywhereOffset` of any leader since this process started. */
+  /** The highest `minMatchOffset` of any leader since this process started. */
   #everywhereMax: Offset = 0;
 
   /** Leader: every other voter and learner. Empty in other roles. */
@@ -115,7 +115,7 @@ export class RaftGroup {
     this.#matched = log.committedOffset;
     this.#minEndOffset = vote.minEndOffset ?? 0;
     if (vote.integrity !== undefined || log.endOffset < this.#minEndOffset) this.#suspectLoss();
-    this.#postponeElection();
+    this.#resetElectionTimer();
   }
 
   get role(): Role {
@@ -159,7 +159,7 @@ export class RaftGroup {
   }
 
   /** Whether the partition may append records now. */
-  get takesRecords(): boolean {
+  get acceptsAppends(): boolean {
     return this.isReady && this.#transfer === null;
   }
 
@@ -174,7 +174,7 @@ export class RaftGroup {
   }
 
   /** Every replica has its log durably up to here. Zero until a new leader has heard of all. */
-  get everywhereOffset(): Offset {
+  get minMatchOffset(): Offset {
     if (this.#role !== "leader") return this.#everywhere;
     return this.followers.reduce((least, { matchOffset }) => Math.min(least, matchOffset), this.#log.durableOffset);
   }
@@ -216,8 +216,8 @@ export class RaftGroup {
   tick(nowMs: number): void {
     this.#nowMs = nowMs;
     if (this.#isStoring) return;
-    if (this.#role === "leader") this.#keepLeading();
-    else if (nowMs >= this.#electionMs) this.#askWhoWouldVote();
+    if (this.#role === "leader") this.#tickLeader();
+    else if (nowMs >= this.#electionMs) this.#becomePreCandidate();
   }
 
   /** The log's `durableOffset` has risen. */
@@ -236,7 +236,7 @@ export class RaftGroup {
     this.#storeMs = nowMs - this.#votedMs;
     // The others need as long to store theirs: a candidate that asks again before that ends an election that is being
     // won.
-    if (this.#isHurried && this.#votedFor !== null) this.#postponeElection();
+    if (this.#inFastElection && this.#votedFor !== null) this.#resetElectionTimer();
     if (this.#role === "candidate") this.#countVote(this.#me, this.isSuspect);
     this.logProgressed();
   }
@@ -244,7 +244,7 @@ export class RaftGroup {
   /** Begins an election without waiting; for a new partition, whose first replica need not wait for a silent leader. */
   campaign(nowMs: number): void {
     this.#nowMs = nowMs;
-    if (this.#role !== "leader" && !this.#isStoring) this.#askWhoWouldVote();
+    if (this.#role !== "leader" && !this.#isStoring) this.#becomePreCandidate();
   }
 
   /**
@@ -258,15 +258,15 @@ export class RaftGroup {
     this.#heardMs = -Infinity;
     this.#hurryUntilMs = nowMs + LIMITS.raftElectionMs;
     const turn = this.#log.voters.filter((voter) => voter.node !== node).findIndex((voter) => this.#isMe(voter));
-    this.#electionMs = nowMs + turn * LIMITS.raftTurnMs;
-    if (turn === 0 && !this.#isStoring) this.#askWhoWouldVote();
+    this.#electionMs = nowMs + turn * LIMITS.raftElectionStaggerMs;
+    if (turn === 0 && !this.#isStoring) this.#becomePreCandidate();
   }
 
   // ---- Elections ----
 
   /** Pre-vote: changes nothing, so that a replica that cannot win does not disturb those that work. */
-  #askWhoWouldVote(): void {
-    this.#postponeElection();
+  #becomePreCandidate(): void {
+    this.#resetElectionTimer();
     if (!this.#mayCampaign) return;
     this.#role = "prospective";
     this.#leader = null;
@@ -292,8 +292,8 @@ export class RaftGroup {
   }
 
   /** The epoch and our own vote are stored before anybody hears of them. Our vote counts from then on. */
-  #standForElection(isTransfer: boolean): void {
-    this.#postponeElection();
+  #becomeCandidate(isTransfer: boolean): void {
+    this.#resetElectionTimer();
     this.#role = "candidate";
     this.#leader = null;
     this.#enterEpoch(this.#epoch + 1, this.#me);
@@ -322,9 +322,9 @@ export class RaftGroup {
     let isGranted = isUpToDate && !hasLeader && request.epoch > this.#epoch;
     // Two that ask at the same time would each vote for itself. If their logs are equal, only the first of the voters stands.
     const isEqual = request.lastEpoch === lastEpoch && request.endOffset === endOffset;
-    if (this.#isHurried && this.#role === "prospective" && isEqual && this.#comesBefore(from)) isGranted = false;
+    if (this.#inFastElection && this.#role === "prospective" && isEqual && this.#comesBefore(from)) isGranted = false;
     if (!request.isPreVote) {
-      if (request.epoch > this.#epoch && !hasLeader) this.#follow(request.epoch, null);
+      if (request.epoch > this.#epoch && !hasLeader) this.#becomeFollower(request.epoch, null);
       isGranted = isUpToDate && request.epoch === this.#epoch &&
         (this.#votedFor === null || isSameReplica(this.#votedFor, from));
       if (isGranted) this.#voteFor(from);
@@ -340,7 +340,7 @@ export class RaftGroup {
   }
 
   #voteFor(candidate: ReplicaId): void {
-    this.#postponeElection();
+    this.#resetElectionTimer();
     if (this.#votedFor !== null) return;
     this.#votedFor = candidate;
     this.#hasNewVote = true;
@@ -349,7 +349,7 @@ export class RaftGroup {
   #onVoteReply(from: ReplicaId, { epoch, isPreVote, isGranted }: VoteReply, isSuspect: boolean): void {
     if ((this.#role !== "prospective" && this.#role !== "candidate") || !this.#isVoter(from)) return;
     if (!isGranted) {
-      if (epoch > this.#epoch) this.#follow(epoch, null);
+      if (epoch > this.#epoch) this.#becomeFollower(epoch, null);
       return;
     }
     const isForThisElection = this.#role === "prospective"
@@ -386,25 +386,25 @@ export class RaftGroup {
       isIn(this.#votes, voter) || isIn(this.#replacedVoters, voter) || this.isAbandoned(voter.node)
     );
     if (!isUnanimous && !isMajority(this.#votes.length - this.#suspectVotes.length, voters.length)) return;
-    if (this.#role === "prospective") this.#standForElection(false);
-    else if (this.#log.health !== "failed") this.#lead();
+    if (this.#role === "prospective") this.#becomeCandidate(false);
+    else if (this.#log.health !== "failed") this.#becomeLeader();
   }
 
   #onTimeoutNow(from: ReplicaId, { epoch }: TimeoutNow): void {
-    const isLeaders = epoch === this.#epoch && this.#leader !== null && isSameReplica(this.#leader, from);
+    const isFromLeader = epoch === this.#epoch && this.#leader !== null && isSameReplica(this.#leader, from);
     if (this.isSuspect) return;
-    if (isLeaders && this.#isVoter(this.#me) && this.#log.health === "good") this.#standForElection(true);
+    if (isFromLeader && this.#isVoter(this.#me) && this.#log.health === "good") this.#becomeCandidate(true);
   }
 
   /** Another random wait each time, so that two candidates do not meet again and again. */
-  #postponeElection(): void {
+  #resetElectionTimer(): void {
     // A replica with damaged records leads only if no other replica does.
     const patientMs = LIMITS.raftElectionMs * (this.#log.health === "good" ? 1 : 5);
-    const waitMs = this.#isHurried ? Math.max(LIMITS.raftRetryMs, 2 * this.#storeMs) : patientMs;
+    const waitMs = this.#inFastElection ? Math.max(LIMITS.raftRetryMs, 2 * this.#storeMs) : patientMs;
     this.#electionMs = this.#nowMs + waitMs + this.#random.uint32() % waitMs;
   }
 
-  get #isHurried(): boolean {
+  get #inFastElection(): boolean {
     return this.#nowMs < this.#hurryUntilMs;
   }
 
@@ -421,10 +421,10 @@ export class RaftGroup {
   }
 
   /** Follows `leader`, or waits for one, in an epoch that is not below ours. */
-  #follow(epoch: Epoch, leader: ReplicaId | null): void {
+  #becomeFollower(epoch: Epoch, leader: ReplicaId | null): void {
     if (epoch > this.#epoch) this.#enterEpoch(epoch, null);
     if (this.#role === "leader") {
-      this.#postponeElection();
+      this.#resetElectionTimer();
       this.followers = [];
       this.#transfer = null;
       this.#present.clear();
@@ -447,11 +447,11 @@ export class RaftGroup {
       epoch > this.#epoch || this.#leader === null || isSameReplica(this.#leader, from),
       () => `Nodes ${this.#leader?.node} and ${from.node} both lead epoch ${epoch}`,
     );
-    this.#follow(epoch, from);
+    this.#becomeFollower(epoch, from);
     this.#rejectedStaleCandidate = false;
     this.#heardMs = this.#nowMs;
     this.#hurryUntilMs = -Infinity;
-    this.#postponeElection();
+    this.#resetElectionTimer();
     return true;
   }
 
@@ -459,11 +459,11 @@ export class RaftGroup {
     if (!this.#hear(from, message.epoch)) return;
     const { prevOffset, prevEpoch, batches, commitOffset, startOffset } = message;
     this.#round = Math.max(this.#round, message.round);
-    this.#everywhere = message.everywhereOffset;
+    this.#everywhere = message.minMatchOffset;
     this.#everywhereMax = Math.max(this.#everywhereMax, this.#everywhere);
     assert(prevEpoch <= message.epoch, () => `The leader of epoch ${message.epoch} has records of epoch ${prevEpoch}`);
     // We acknowledged more than we have: our files were replaced by an older copy.
-    if (message.everywhereOffset > this.#log.endOffset) this.#suspectLoss();
+    if (message.minMatchOffset > this.#log.endOffset) this.#suspectLoss();
     this.#findRepairTarget(from, prevOffset);
     if (message.epoch !== this.#epoch) return;
     const diverging = this.#divergenceFrom(prevOffset, prevEpoch);
@@ -590,7 +590,7 @@ export class RaftGroup {
     if (repair === null || repair.target !== null) return;
     if (this.#epoch > repair.epoch) repair.target = firstOffset;
     // Our next reply makes the leader step down, and the next leader has a later epoch.
-    else if (repair.isIgnored) this.#follow(this.#epoch + 1, null);
+    else if (repair.isIgnored) this.#becomeFollower(this.#epoch + 1, null);
     else if (repair.shouldRequest(this.#nowMs)) {
       this.#send(leader, { kind: "RepairRequest", epoch: this.#epoch, id: repair.id });
     }
@@ -615,7 +615,7 @@ export class RaftGroup {
 
   // ---- The leader's side ----
 
-  #lead(): void {
+  #becomeLeader(): void {
     const log = this.#log;
     assert(
       this.#votedFor !== null && this.#isMe(this.#votedFor) && log.epochBefore(log.endOffset) < this.#epoch,
@@ -641,11 +641,13 @@ export class RaftGroup {
     );
   }
 
-  #keepLeading(): void {
+  #tickLeader(): void {
     const heardMs = this.#reached((follower) => follower.heardMs, this.#nowMs);
-    if (this.#nowMs - heardMs >= LIMITS.raftElectionMs + this.#beats.graceMs) return this.#follow(this.#epoch, null);
+    if (this.#nowMs - heardMs >= LIMITS.raftElectionMs + this.#beats.graceMs) {
+      return this.#becomeFollower(this.#epoch, null);
+    }
     if (this.#transfer !== null && this.#nowMs >= this.#transfer.untilMs) this.#transfer = null;
-    if (this.#log.health !== "good") this.handOver(this.#nowMs);
+    if (this.#log.health !== "good") this.transferLeadership(this.#nowMs);
     // With a failed log we say nothing more, so that the others elect a leader.
     if (this.#nowMs >= this.dueMs && this.#log.health !== "failed") this.#beginRound();
   }
@@ -678,8 +680,8 @@ export class RaftGroup {
 
   #entriesFor({ replica, nextOffset, hasAnswered }: Progress, batches: readonly LogBatch[]): AppendEntries {
     const { committedOffset, trimsTo } = this.#log;
-    const { everywhereOffset } = this;
-    this.#everywhereMax = Math.max(this.#everywhereMax, everywhereOffset);
+    const { minMatchOffset } = this;
+    this.#everywhereMax = Math.max(this.#everywhereMax, minMatchOffset);
     // Lets a voter notice that it was restored from an old copy, also if an earlier leader saw it last.
     const isFirstContact = !hasAnswered && this.#isVoter(replica);
     return {
@@ -690,7 +692,7 @@ export class RaftGroup {
       batches,
       commitOffset: committedOffset,
       startOffset: trimsTo,
-      everywhereOffset: isFirstContact ? this.#everywhereMax : everywhereOffset,
+      minMatchOffset: isFirstContact ? this.#everywhereMax : minMatchOffset,
       round: this.#round,
     };
   }
@@ -720,7 +722,7 @@ export class RaftGroup {
   #onAppendReply(from: ReplicaId, reply: AppendReply): void {
     const follower = this.#followerOf(from);
     if (follower === null || reply.epoch < this.#epoch) return;
-    if (reply.epoch > this.#epoch) return this.#follow(reply.epoch, null);
+    if (reply.epoch > this.#epoch) return this.#becomeFollower(reply.epoch, null);
     follower.heardMs = this.#nowMs;
     follower.round = Math.max(follower.round, reply.round);
     if (!follower.isCurrent(reply)) return;
@@ -783,8 +785,8 @@ export class RaftGroup {
       this.#awaitStart(log.trimsTo);
     }
     if (this.#isVoter(this.#me) || log.votersOffset > offset) return;
-    this.handOver(this.#nowMs);
-    this.#follow(this.#epoch, null);
+    this.transferLeadership(this.#nowMs);
+    this.#becomeFollower(this.#epoch, null);
   }
 
   /** Clients may see a log start only when a majority has it: else the next leader could show the records again. */
@@ -836,7 +838,7 @@ export class RaftGroup {
   }
 
   /** Hands leadership to the voter that has most, of equals to the one heard last. To be called until we lead no longer. */
-  handOver(nowMs: number): void {
+  transferLeadership(nowMs: number): void {
     this.#nowMs = nowMs;
     if (this.#role !== "leader" || this.#transfer !== null) return;
     const [best] = this.followers.filter(({ replica }) => this.#isVoter(replica))

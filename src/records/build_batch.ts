@@ -72,7 +72,7 @@ export function buildRecordBatch(records: readonly RecordInput[], options: Build
   assert(at === sizeBytes, () => `A batch of ${at} bytes was computed to have ${sizeBytes}`);
   writeHeader(bytes, options, records.length, baseTimestamp, maxTimestamp);
   const batch = new RecordBatch(bytes);
-  batch.lieIn(pooled?.lease ?? null);
+  batch.setRefCount(pooled?.lease ?? null);
   return batch;
 }
 

@@ -25,7 +25,7 @@ export async function compressBatch(
  * The records' plain bytes. Fails with `corrupt_batch` when the block is damaged or its codec unknown, and with
  * `too_large` when it would pass `outputBytesMax`.
  */
-export async function openBatch(
+export async function decompressRecords(
   batch: RecordBatch,
   compression: Compression,
   outputBytesMax: number,
@@ -35,8 +35,8 @@ export async function openBatch(
   return await compression.decompress(codec, batch.payload, outputBytesMax);
 }
 
-/** As `openBatch`, at once; null where the records may take more than `outputBytesMax`. */
-export function openSmallBatch(
+/** As `decompressRecords`, at once; null where the records may take more than `outputBytesMax`. */
+export function decompressRecordsSync(
   batch: RecordBatch,
   compression: Compression,
   outputBytesMax: number,
@@ -51,7 +51,7 @@ function knownCodec(batch: RecordBatch): Codec | "none" {
   return codec;
 }
 
-/** The batch as it was before it was compressed; `plain` is what `openBatch` gave. */
+/** The batch as it was before it was compressed; `plain` is what `decompressRecords` gave. */
 export function decompressedBatch(batch: RecordBatch, plain: Uint8Array): RecordBatch {
   return withPayload(batch, plain, 0);
 }

@@ -22,7 +22,7 @@ export interface TextPlace {
 }
 
 /** The compact text of the value in a document that is one record; null where it has none. */
-export function findValueText(record: Uint8Array): Uint8Array | null {
+export function findRawValue(record: Uint8Array): Uint8Array | null {
   return memberValue(new TextReader(record));
 }
 

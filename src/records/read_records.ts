@@ -10,7 +10,7 @@ import { endRecord, makeRecordFront, readRecordFront, skipRecordBody } from "./w
 const NO_HEADERS: readonly RecordHeader[] = [];
 
 export interface ReadRecordsOptions {
-  /** The opened records of a compressed batch (`openBatch`); needed for those. */
+  /** The opened records of a compressed batch (`decompressRecords`); needed for those. */
   readonly plain?: Uint8Array;
   /** Records below it are left out: a fetch may start in the middle of a batch. */
   readonly from?: Offset;

@@ -64,7 +64,7 @@ export interface BatchProducer {
 }
 
 /** A batch without records, for offsets of which nothing is left. */
-export function batchOfNothing(
+export function gapBatch(
   place: { readonly baseOffset: Offset; readonly endOffset: Offset; readonly leaderEpoch: Epoch },
   maxTimestamp: TimestampMs,
   producer: BatchProducer | null = null,

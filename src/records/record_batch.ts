@@ -21,7 +21,7 @@
  */
 import type { Epoch, Offset, TimestampMs } from "../base/ids.ts";
 import { crc32c } from "../bytes/crc32c.ts";
-import type { Lease } from "../bytes/ref_count.ts";
+import type { RefCount } from "../bytes/ref_count.ts";
 import { bigInt64At, byteAt, int16At, int32At, int64At, putInt16, putInt32, putInt64 } from "../bytes/big_endian.ts";
 import type { Codec } from "../platform/compression.ts";
 
@@ -51,7 +51,7 @@ export type BatchFault =
  */
 export class RecordBatch {
   readonly bytes: Uint8Array;
-  #lease: Lease | null = null;
+  #lease: RefCount | null = null;
 
   /** `bytes`: exactly one batch, whose length field agrees. */
   constructor(bytes: Uint8Array) {
@@ -67,12 +67,12 @@ export class RecordBatch {
    * to the log that it is appended to, which releases it when it is written. A log that knows nothing of leases never
    * does, so that the memory stays as it is.
    */
-  get lease(): Lease | null {
+  get lease(): RefCount | null {
     return this.#lease;
   }
 
   /** Its bytes lie in memory that is used again after the last release. Before it is handed to anybody. */
-  lieIn(lease: Lease | null): void {
+  setRefCount(lease: RefCount | null): void {
     lease?.hold();
     this.#lease = lease;
   }

@@ -1,8 +1,8 @@
 /** The record form (record_form.ts) in CBOR: what `decodeCbor` gives, and what `encodeCbor` takes. */
-import type { FieldFault } from "../base/errors.ts";
+import type { FieldError } from "../base/errors.ts";
 import type { Offset, PartitionId, TimestampMs } from "../base/ids.ts";
 import type { StoredRecord } from "./record.ts";
-import { fieldFault, type FormedRecord, formMembers, formRecord, isFieldFault, textBytes } from "./record_fields.ts";
+import { type DecodedRecord, fieldFault, formMembers, formRecord, isFieldFault, textBytes } from "./record_fields.ts";
 
 /** A record on its way out. A type and not an interface, so that it counts as an object with any text for a key. */
 export type CborRecord = {
@@ -17,7 +17,7 @@ export type CborRecord = {
 };
 
 /** The record in a decoded CBOR value at `pointer` of its body, or its first fault. Byte strings stay views. */
-export function recordFromCbor(value: unknown, pointer: string): FormedRecord | FieldFault {
+export function recordFromCbor(value: unknown, pointer: string): DecodedRecord | FieldError {
   const members = formMembers(value);
   if (members === null) return fieldFault(pointer, "A record is a map");
   const key = members["key"] === undefined ? null : bytesFromCbor(members["key"], `${pointer}/key`);
@@ -39,7 +39,7 @@ export function recordToCbor(record: StoredRecord, partition?: PartitionId): Cbo
   return form;
 }
 
-function bytesFromCbor(value: unknown, pointer: string): Uint8Array | null | FieldFault {
+function bytesFromCbor(value: unknown, pointer: string): Uint8Array | null | FieldError {
   if (value === null || value instanceof Uint8Array) return value;
   if (typeof value === "string") return textBytes(value, pointer);
   return fieldFault(pointer, "Neither a byte string nor a text string nor null");

@@ -10,6 +10,6 @@
  * JSON: a text stands for its UTF-8 bytes; other bytes go into `keyB64`, `valueB64` and `{"b64": …}` for a header. CBOR:
  * a byte string stands for itself and a text string for its UTF-8 bytes; out go byte strings only.
  */
-export { type FormedRecord, isFieldFault } from "./record_fields.ts";
+export { type DecodedRecord, isFieldFault } from "./record_fields.ts";
 export { type CborRecord, recordFromCbor, recordToCbor } from "./record_cbor.ts";
 export { type JsonHeaderValue, type JsonRecord, recordFromJson, recordToJson } from "./record_json.ts";

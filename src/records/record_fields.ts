@@ -1,12 +1,12 @@
 /** What the two record forms (record_form.ts) share: headers, timestamp, partition, and how faults are named. */
-import type { FieldFault } from "../base/errors.ts";
+import type { FieldError } from "../base/errors.ts";
 import type { PartitionId, TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
 import type { RecordHeader, RecordInput } from "./record.ts";
 
 /** A record that was read from a body, and the partition that it names, if it does. */
-export interface FormedRecord {
+export interface DecodedRecord {
   readonly record: RecordInput;
   readonly partition?: PartitionId;
 }
@@ -22,17 +22,17 @@ export function formMembers(value: unknown): Readonly<Record<string, unknown>> |
 }
 
 /** Whether reading a part of the form gave a fault in place of a value. */
-export function isFieldFault(read: object | string | null): read is FieldFault {
+export function isFieldFault(read: object | string | null): read is FieldError {
   return typeof read === "object" && read !== null && "pointer" in read;
 }
 
 /** The fault `detail` at `pointer` (RFC 6901). */
-export function fieldFault(pointer: string, detail: string): FieldFault {
+export function fieldFault(pointer: string, detail: string): FieldError {
   return { pointer, detail };
 }
 
 /** A text's UTF-8 bytes, or the fault that it has a lone surrogate. */
-export function textBytes(text: string, pointer: string): Uint8Array | FieldFault {
+export function textBytes(text: string, pointer: string): Uint8Array | FieldError {
   return encodeUtf8(text) ?? fieldFault(pointer, "The text has a lone surrogate, which UTF-8 cannot say");
 }
 
@@ -43,9 +43,9 @@ export function formRecord(
   parts: {
     readonly key: Uint8Array | null;
     readonly value: Uint8Array | null;
-    readonly headerValue: (value: unknown, pointer: string) => Uint8Array | null | FieldFault;
+    readonly headerValue: (value: unknown, pointer: string) => Uint8Array | null | FieldError;
   },
-): FormedRecord | FieldFault {
+): DecodedRecord | FieldError {
   const headers = readHeaders(members["headers"], `${pointer}/headers`, parts.headerValue);
   if (isFieldFault(headers)) return headers;
   const timestamp = members["timestamp"];
@@ -71,8 +71,8 @@ const NO_HEADERS: readonly RecordHeader[] = [];
 function readHeaders(
   value: unknown,
   pointer: string,
-  headerValue: (value: unknown, pointer: string) => Uint8Array | null | FieldFault,
-): readonly RecordHeader[] | FieldFault {
+  headerValue: (value: unknown, pointer: string) => Uint8Array | null | FieldError,
+): readonly RecordHeader[] | FieldError {
   if (value === undefined) return NO_HEADERS;
   if (!Array.isArray(value)) return fieldFault(pointer, "Headers are a list of [name, value] pairs");
   if (value.length > LIMITS.recordHeadersMax) {

@@ -1,12 +1,12 @@
 /** The record form (record_form.ts) in JSON: what `JSON.parse` gives, and what `JSON.stringify` takes. */
 import { assert } from "../base/assert.ts";
-import type { FieldFault } from "../base/errors.ts";
+import type { FieldError } from "../base/errors.ts";
 import type { Offset, PartitionId, TimestampMs } from "../base/ids.ts";
 import { decodeBase64, encodeBase64 } from "../bytes/base64.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import { hasLoneSurrogate } from "./raw_json.ts";
 import type { StoredRecord } from "./record.ts";
-import { fieldFault, type FormedRecord, formMembers, formRecord, isFieldFault, textBytes } from "./record_fields.ts";
+import { type DecodedRecord, fieldFault, formMembers, formRecord, isFieldFault, textBytes } from "./record_fields.ts";
 
 /** A header's value on its way out. */
 export type JsonHeaderValue = string | null | { readonly b64: string };
@@ -35,7 +35,7 @@ export function recordFromJson(
   value: unknown,
   pointer: string,
   valueText: () => Uint8Array | null,
-): FormedRecord | FieldFault {
+): DecodedRecord | FieldError {
   const members = formMembers(value);
   if (members === null) return fieldFault(pointer, "A record is an object");
   const key = readKey(members, pointer);
@@ -65,7 +65,7 @@ export function recordToJson(record: StoredRecord, partition?: PartitionId): Jso
   return form;
 }
 
-function readKey(members: Readonly<Record<string, unknown>>, pointer: string): Uint8Array | null | FieldFault {
+function readKey(members: Readonly<Record<string, unknown>>, pointer: string): Uint8Array | null | FieldError {
   const { key, keyB64 } = members;
   if (keyB64 !== undefined) {
     if (key !== undefined) return fieldFault(pointer, "Both key and keyB64");
@@ -82,7 +82,7 @@ function readValue(
   members: Readonly<Record<string, unknown>>,
   pointer: string,
   valueText: () => Uint8Array | null,
-): Uint8Array | null | FieldFault {
+): Uint8Array | null | FieldError {
   const { value, valueB64 } = members;
   if (valueB64 !== undefined) {
     if (value !== undefined) return fieldFault(pointer, "Both value and valueB64");
@@ -99,12 +99,12 @@ function readValue(
   return fieldFault(`${pointer}/value${place}`, "A text in it has a lone surrogate, which UTF-8 cannot say");
 }
 
-function bytesFromBase64(text: unknown, pointer: string): Uint8Array | FieldFault {
+function bytesFromBase64(text: unknown, pointer: string): Uint8Array | FieldError {
   if (typeof text !== "string") return fieldFault(pointer, "Base64 is a text");
   return decodeBase64(text) ?? fieldFault(pointer, "The text is not base64");
 }
 
-function headerFromJson(value: unknown, pointer: string): Uint8Array | null | FieldFault {
+function headerFromJson(value: unknown, pointer: string): Uint8Array | null | FieldError {
   if (value === null) return null;
   if (typeof value === "string") return textBytes(value, pointer);
   const b64 = formMembers(value)?.["b64"];

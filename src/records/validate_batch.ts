@@ -46,28 +46,28 @@ export interface ProducedBatch {
 }
 
 /** A record that may not be appended, in a batch whose other records may. */
-export interface RefusedRecord {
+export interface RecordError {
   readonly index: number;
   readonly detail: string;
 }
 
 /** Why a batch may not be appended. */
-export interface BatchRefusal {
+export interface BatchValidationError {
   readonly code: ErrorCode;
   readonly detail: string;
   /**
-   * The records at fault, by which clients tell the good ones apart; at most `LIMITS.refusedRecordsMax`. None where the
+   * The records at fault, by which clients tell the good ones apart; at most `LIMITS.recordErrorsMax`. None where the
    * whole batch is wrong.
    */
-  readonly records: readonly RefusedRecord[];
+  readonly records: readonly RecordError[];
 }
 
 /** Whether a batch may not be appended. */
-export function isBatchRefusal(answer: ProducedBatch | BatchRefusal): answer is BatchRefusal {
+export function isBatchRefusal(answer: ProducedBatch | BatchValidationError): answer is BatchValidationError {
   return "code" in answer;
 }
 
-function invalid(detail: string): BatchRefusal {
+function invalid(detail: string): BatchValidationError {
   return { code: "invalid_record", detail, records: [] };
 }
 
@@ -75,7 +75,7 @@ function invalid(detail: string): BatchRefusal {
  * What can be refused without opening the batch; null: nothing. In the order in which Kafka looks, so that a batch with
  * two faults gets Kafka's answer. The header's timestamps are not checked here: that needs the records.
  */
-export function refuseHeader(batch: RecordBatch, options: ValidateBatchOptions): BatchRefusal | null {
+export function refuseHeader(batch: RecordBatch, options: ValidateBatchOptions): BatchValidationError | null {
   if (batch.baseOffset !== 0) return invalid(`The base offset is ${batch.baseOffset}, not 0`);
   if (batch.sizeBytes > options.batchBytesMax) {
     const detail = `The batch has ${batch.sizeBytes} bytes; max.message.bytes is ${options.batchBytesMax}`;
@@ -107,11 +107,11 @@ export function refuseHeader(batch: RecordBatch, options: ValidateBatchOptions):
  * Walks the records of a batch and allocates nothing for one that is as it should be. In steps, since a compressed batch
  * may hold millions of records.
  */
-export class RecordsCheck {
+export class RecordValidator {
   readonly #batch: RecordBatch;
   readonly #options: ValidateBatchOptions;
   readonly #reader: ByteReader;
-  readonly #refused: RefusedRecord[] = [];
+  readonly #refused: RecordError[] = [];
   #hasBadTimestamp = false;
   #index = 0;
   #maxTimestamp = -Infinity;
@@ -124,7 +124,7 @@ export class RecordsCheck {
   }
 
   /** Checks up to `recordsMax` more records. Null: there are more. */
-  next(recordsMax: number): ProducedBatch | BatchRefusal | null {
+  next(recordsMax: number): ProducedBatch | BatchValidationError | null {
     const { recordCount, baseTimestamp } = this.#batch;
     const { timestampType, nowMs, timestampAfterMsMax, timestampBeforeMsMax, requireKeys } = this.#options;
     const reader = this.#reader;
@@ -168,7 +168,7 @@ export class RecordsCheck {
     return until < recordCount ? null : this.#end();
   }
 
-  #end(): ProducedBatch | BatchRefusal {
+  #end(): ProducedBatch | BatchValidationError {
     const reader = this.#reader;
     reader.finish();
     if (reader.fault !== null) return invalid(reader.fault);
@@ -192,6 +192,6 @@ export class RecordsCheck {
   }
 
   #refuse(index: number, detail: string): void {
-    if (this.#refused.length < LIMITS.refusedRecordsMax) this.#refused.push({ index, detail });
+    if (this.#refused.length < LIMITS.recordErrorsMax) this.#refused.push({ index, detail });
   }
 }

@@ -14,32 +14,32 @@ export function userOf(principal: Principal): string {
 }
 
 /** What a caller may do now: asked at each call, since credentials can end while a connection is open. */
-export interface Rights {
+export interface Authorizer {
   readonly principal: Principal;
   /** Why the caller may do nothing, or null: it has shown no credentials, or they have ended. */
   end(): SentinelError | null;
   /** `name` null: on at least one resource of this type. */
   allows(operation: Operation, resource: Resource, name: string | null): boolean;
   /** Is told what the caller has done that must be found in the log, as "deleted topic orders". */
-  readonly noteDone?: (what: string) => void;
+  readonly audit?: (what: string) => void;
 }
 
 /** Everything is allowed: to anonymous callers of a broker without a secret, and to the administrator. */
-export function allRights(principal: Principal): Rights {
+export function allowAll(principal: Principal): Authorizer {
   return { principal, end: () => null, allows: () => true };
 }
 
 /** Nothing is allowed, for the reason given. */
-export function noRights(reason: SentinelError): Rights {
+export function denyAll(reason: SentinelError): Authorizer {
   return { principal: { kind: "anonymous" }, end: () => reason, allows: () => false };
 }
 
 /** What the rules of that moment allow, until `end` says why no longer. */
-export function rightsBy(
+export function aclAuthorizer(
   rules: () => readonly (AclRule | Acl)[],
   principal: Principal,
   end: () => SentinelError | null,
-): Rights {
+): Authorizer {
   return {
     principal,
     end,
@@ -50,8 +50,8 @@ export function rightsBy(
 const FORBIDDEN = { topic: "forbidden_topic", group: "forbidden_group", cluster: "forbidden_cluster" } as const;
 
 /** Why a call was refused: it names the operation and the resource that are missing. */
-export function refusal(
-  rights: Rights,
+export function authorizationError(
+  rights: Authorizer,
   operation: Operation,
   resource: Resource,
   name: string | null,

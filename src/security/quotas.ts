@@ -11,11 +11,11 @@ import type { Clock } from "../platform/clock.ts";
 import { readMetadata } from "./security_table.ts";
 
 /** What one caller may still send and fetch. */
-export interface Allowance {
+export interface ClientQuota {
   /** Whether there is a quota for it. */
   isLimited(key: QuotaKey): boolean;
   /** How long it is to pause, in ms, since it has used up its quota of this kind; 0: not at all. */
-  pauseMs(key: QuotaKey): number;
+  throttleTimeMs(key: QuotaKey): number;
   /** It sends or has fetched so many bytes. */
   use(key: "producer_byte_rate" | "consumer_byte_rate", bytes: number): void;
   /** Works on a request of it, and counts how long that keeps the event loop: waits do not count. */
@@ -23,9 +23,9 @@ export interface Allowance {
 }
 
 /** Where there are no quotas. */
-export const UNLIMITED: Allowance = {
+export const UNLIMITED: ClientQuota = {
   isLimited: () => false,
-  pauseMs: () => 0,
+  throttleTimeMs: () => 0,
   use: () => {},
   work: (task) => task(),
 };
@@ -41,28 +41,28 @@ const DONE: Readonly<Record<QuotaKey, string>> = {
  * Null: the caller may go on. A throttled client's requests in flight are still accepted. A client that ignores the
  * throttle, or uses many connections, is refused.
  */
-export function quotaRefusal(allowance: Allowance, key: QuotaKey): SentinelError | null {
-  const retryAfterMs = allowance.pauseMs(key) - LIMITS.quotaExcessMs;
+export function quotaError(allowance: ClientQuota, key: QuotaKey): SentinelError | null {
+  const retryAfterMs = allowance.throttleTimeMs(key) - LIMITS.quotaExcessMs;
   if (retryAfterMs <= 0) return null;
   const detail = `${DONE[key]} than the quota ${key} allows; go on in ${Math.ceil(retryAfterMs / 1_000)} s`;
   return new SentinelError("overloaded", detail, { facts: { retryAfterMs } });
 }
 
 /** Works on a request unless the caller is far ahead of its quota: then it fails with `overloaded`. */
-export function workWithin<Result>(allowance: Allowance, task: () => Result): Result {
-  const refused = quotaRefusal(allowance, "request_percentage");
+export function workWithin<Result>(allowance: ClientQuota, task: () => Result): Result {
+  const refused = quotaError(allowance, "request_percentage");
   if (refused !== null) throw refused;
   return allowance.work(task);
 }
 
 /** Reads for a caller, and counts what that has brought. */
 export function metered<Result>(
-  allowance: Allowance,
+  allowance: ClientQuota,
   read: () => Pending<Result>,
   bytesOf: (result: Result) => number,
 ): Pending<Result> {
   if (!allowance.isLimited("consumer_byte_rate")) return read();
-  const refused = quotaRefusal(allowance, "consumer_byte_rate");
+  const refused = quotaError(allowance, "consumer_byte_rate");
   if (refused !== null) return { result: Promise.reject(refused), cancel: () => {} };
   const pending = read();
   const counted = async (): Promise<Result> => {
@@ -150,7 +150,7 @@ export class Quotas {
   }
 
   /** `clientId`: as the client calls itself; empty when it does not. */
-  allowanceOf(user: string, clientId: string): Allowance {
+  allowanceOf(user: string, clientId: string): ClientQuota {
     let version = -1;
     const limits = new Map<QuotaKey, Limit | null>();
     const limitOf = (key: QuotaKey): Limit | null => {
@@ -166,7 +166,7 @@ export class Quotas {
     };
     return {
       isLimited: (key) => limitOf(key) !== null,
-      pauseMs: (key) => {
+      throttleTimeMs: (key) => {
         const limit = limitOf(key);
         if (limit === null) return 0;
         return Math.max(0, Math.ceil(this.#meterOf(limit).paidMs - this.#clock.monotonicMs() - LIMITS.quotaWindowMs));

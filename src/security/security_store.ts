@@ -21,10 +21,17 @@ import type { Random } from "../platform/random.ts";
 import { type ScramCredential, scramKeys, type ScramMechanism } from "../sasl/scram.ts";
 import { ADMIN } from "../sasl/secret_file.ts";
 import { Mutex } from "../base/async.ts";
-import type { AccessApi, AclListing, NewToken, SaltedPassword, TokenDescription, UserDescription } from "./types.ts";
-import { AccessTable, aclRecord, type TokenEntry, tokenRecord, type UserEntry, userRecord } from "./security_table.ts";
+import type { AclListing, NewToken, SaltedPassword, SecurityApi, TokenDescription, UserDescription } from "./types.ts";
+import {
+  aclRecord,
+  SecurityTable,
+  type TokenEntry,
+  tokenRecord,
+  type UserEntry,
+  userRecord,
+} from "./security_table.ts";
 import { matchesFilter } from "./authorizer.ts";
-import { type Allowance, quotaRecord, Quotas, UNLIMITED } from "./quotas.ts";
+import { type ClientQuota, quotaRecord, Quotas, UNLIMITED } from "./quotas.ts";
 
 /** So that a token that somebody published is found, by people and by scanners. */
 const TOKEN_PREFIX = "sentinel_token_";
@@ -55,7 +62,7 @@ const RULES_WITHOUT_ACLS: readonly AclRule[] = [
   ruleFor("deny", "alter_configs", "cluster", CLUSTER),
 ];
 
-export interface AccessOptions {
+export interface SecurityStoreOptions {
   readonly metadata: Pick<MetadataLog, "append" | "whenCurrent">;
   readonly clock: Clock;
   readonly random: Random;
@@ -65,17 +72,17 @@ export interface AccessOptions {
   readonly onFirstAcl?: () => void;
 }
 
-export class Access implements AccessApi {
-  readonly #options: AccessOptions;
-  readonly #table = new AccessTable();
+export class SecurityStore implements SecurityApi {
+  readonly #options: SecurityStoreOptions;
+  readonly #table = new SecurityTable();
   readonly #quotas: Quotas;
   /** Protocols never call the broker directly. */
-  readonly allowance: Allowance = UNLIMITED;
+  readonly allowance: ClientQuota = UNLIMITED;
   /** Changes run one at a time: each looks at what the ones before have made. */
   readonly #mutex = new Mutex();
-  #doubt: SentinelError | null = null;
+  #notReadyError: SentinelError | null = null;
 
-  constructor(options: AccessOptions) {
+  constructor(options: SecurityStoreOptions) {
     this.#options = options;
     this.#quotas = new Quotas(options.clock);
   }
@@ -84,7 +91,7 @@ export class Access implements AccessApi {
     return this.#table.users.size + this.#table.tokens.size + this.#table.aclCount + this.#quotas.size;
   }
 
-  /** See `AccessTable`. */
+  /** See `SecurityTable`. */
   apply(record: MetadataRecord): boolean {
     if (record.type === "snapshot") this.#quotas.clear();
     if (record.type !== "quota") return this.#table.apply(record);
@@ -95,7 +102,7 @@ export class Access implements AccessApi {
   /** Throws if `apply` would, without changing anything. Returns false for records of other tables. */
   validate(record: MetadataRecord): boolean {
     // Whether these records are valid does not depend on the current state.
-    return new Access(this.#options).apply(record);
+    return new SecurityStore(this.#options).apply(record);
   }
 
   snapshot(): MetadataRecord[] {
@@ -105,25 +112,28 @@ export class Access implements AccessApi {
   // -- Signing in ---------------------------------------------------------------------------------------------------
 
   /** Why users and tokens can be neither let in nor turned away for good now, or null. Clients retry after it. */
-  get doubt(): SentinelError | null {
-    return this.#doubt;
+  get notReadyError(): SentinelError | null {
+    return this.#notReadyError;
   }
 
   /**
    * A node of a cluster starts with what it knows to be committed. That may lack a deny rule, a removal or a new user, also
    * one that it knew before a crash. So its tables count only when `catchUp` has said true.
    */
-  doubtUntil(catchUp: () => Promise<boolean>): void {
+  rejectUntil(catchUp: () => Promise<boolean>): void {
     if (!this.#options.asks) return;
-    this.#doubt = new SentinelError("not_leader", "This node has not yet heard from the controller who may do what");
+    this.#notReadyError = new SentinelError(
+      "not_leader",
+      "This node has not yet heard from the controller who may do what",
+    );
     void catchUp().then((hasCaughtUp) => {
-      if (hasCaughtUp) this.#doubt = null;
+      if (hasCaughtUp) this.#notReadyError = null;
     });
   }
 
   /** The entry of a token as a caller sent it, also when it has expired. Fails with `doubt`. */
   tokenOf(text: string): TokenEntry | undefined {
-    if (this.#doubt !== null) throw this.#doubt;
+    if (this.#notReadyError !== null) throw this.#notReadyError;
     return TOKEN.test(text) ? this.#table.tokenByHash(hashOf(text)) : undefined;
   }
 
@@ -139,7 +149,7 @@ export class Access implements AccessApi {
 
   /** Fails with `doubt`. */
   userOf(name: string): UserEntry | undefined {
-    if (this.#doubt !== null) throw this.#doubt;
+    if (this.#notReadyError !== null) throw this.#notReadyError;
     return this.#table.users.get(name);
   }
 
@@ -157,7 +167,7 @@ export class Access implements AccessApi {
   }
 
   /** What quotas leave to a user, on this node; `clientId` is empty when the client does not name itself. */
-  allowanceOf(user: string, clientId: string): Allowance {
+  allowanceOf(user: string, clientId: string): ClientQuota {
     return this.#quotas.allowanceOf(user, clientId);
   }
 

@@ -83,7 +83,7 @@ function keyOf(acl: Readonly<Record<keyof Acl, unknown>>): string {
 
 const NO_ACLS: ReadonlyMap<string, Acl> = new Map();
 
-export class AccessTable {
+export class SecurityTable {
   readonly #tokens = new Map<string, TokenEntry>();
   readonly #tokensByHash = new Map<string, TokenEntry>();
   readonly #users = new Map<string, UserEntry>();

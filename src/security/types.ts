@@ -6,7 +6,7 @@ import type { Acl, AclFilter, AclRule, Operation, Resource } from "../base/acl_r
 import type { TimestampMs } from "../base/ids.ts";
 import type { Quota, QuotaChange } from "../base/quota.ts";
 import type { ScramMechanism } from "../sasl/scram.ts";
-import type { Allowance } from "./quotas.ts";
+import type { ClientQuota } from "./quotas.ts";
 
 /** A bearer token for HTTP and native frames; only its owner knows the token itself. */
 export interface TokenDescription {
@@ -44,7 +44,7 @@ export interface AclListing {
   readonly usersNeedAcls: boolean;
 }
 
-export interface AccessApi {
+export interface SecurityApi {
   /** What the caller may do with one resource, of the operations that are asked about. */
   allowed(operations: readonly Operation[], resource: Resource, name: string): readonly Operation[];
 
@@ -70,7 +70,7 @@ export interface AccessApi {
   deleteAcls(filters: readonly AclFilter[]): Promise<readonly (readonly Acl[])[]>;
 
   /** What quotas leave to the caller on this node. */
-  readonly allowance: Allowance;
+  readonly allowance: ClientQuota;
   /** In the order in which they were made. Also without a secret: client ids and the user ANONYMOUS can have quotas. */
   quotas(): readonly Quota[];
   /** Makes all of these changes, or none. An entity that has no limit left has no quota. `overloaded`. */

@@ -1,12 +1,12 @@
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { BufferPool } from "../bytes/buffer_pool.ts";
-import { Lease } from "../bytes/ref_count.ts";
+import { RefCount } from "../bytes/ref_count.ts";
 import type { Connection } from "../platform/network.ts";
 import type { TlsPeer } from "../platform/tls.ts";
 import { frameType } from "../protocols/native/wire/frame.ts";
 import { FrameDecoder, isFrameFault } from "../protocols/native/wire/frame_decoder.ts";
-import { type BudgetShare, ByteBudget } from "./memory_budget.ts";
+import { type BudgetShare, MemoryBudget } from "./memory_budget.ts";
 import { beginsHttp2 } from "../protocols/grpc/http2/http2_frame.ts";
 import { GrpcConnection, type GrpcConnectionOptions } from "./grpc_connection.ts";
 import { NATIVE_TYPE_MIN } from "../protocols/native/wire/message_types.ts";
@@ -19,7 +19,7 @@ export interface ProtocolSession {
    * Called in the order of the frames; what it does before its first wait happens in that order too. `lease`: of the
    * body's memory, held once for this call; released after its last use, or never.
    */
-  handle(body: Uint8Array, lease: Lease | null): Promise<readonly Uint8Array[] | null>;
+  handle(body: Uint8Array, lease: RefCount | null): Promise<readonly Uint8Array[] | null>;
   /** False until the client has shown who it is; absent: no credentials are needed. */
   readonly isSignedIn?: boolean;
   /** Until then, by the monotonic clock, nothing more is read of the client, which has used up a quota. */
@@ -35,22 +35,22 @@ export interface ProtocolSession {
 /** The bounds of one connection; rows of `LIMITS`, smaller in tests. */
 export interface ConnectionLimits {
   readonly frameBytesMax: number;
-  readonly connectionRequestsInWorkMax: number;
+  readonly connectionRequestsInFlightMax: number;
   readonly connectionBytesMax: number;
   readonly connectionWriteStallMsMax: number;
-  readonly answerStallMsMax: number;
+  readonly responseStallMsMax: number;
   readonly connectionIdleMsMax: number;
   readonly frameReadMsMax: number;
-  readonly signInBytesMax: number;
-  readonly crowdedSignInBytesMax: number;
-  readonly signInMsMax: number;
+  readonly authBytesMax: number;
+  readonly authBytesUnderLoadMax: number;
+  readonly authMsMax: number;
 }
 
 export interface BinaryConnectionOptions {
   readonly clock: Clock;
   readonly limits?: Partial<ConnectionLimits>;
   /** What all connections may hold together; default: no bound but each one's own. */
-  readonly budget?: ByteBudget;
+  readonly budget?: MemoryBudget;
   /** Where frames are put together; without one, in memory that is not used again. */
   readonly buffers?: BufferPool;
   /** Makes the sessions at their dialect's first frame. */
@@ -127,7 +127,7 @@ export class BinaryConnection {
       bodyBytesMax: this.#limits.frameBytesMax,
       ...(options.buffers === undefined ? {} : { buffers: options.buffers }),
     });
-    this.#share = (options.budget ?? new ByteBudget(options.clock, Infinity)).open();
+    this.#share = (options.budget ?? new MemoryBudget(options.clock, Infinity)).open();
     this.#lastActiveMs = this.#openedMs = options.clock.monotonicMs();
   }
 
@@ -178,12 +178,12 @@ export class BinaryConnection {
   /** Ends the connection when a bound on time has passed. The listener calls it again and again. */
   checkTime(nowMonotonicMs: number): void {
     if (this.#grpc !== null) return this.#grpc.checkTime(nowMonotonicMs);
-    const { connectionIdleMsMax, frameReadMsMax, signInMsMax } = this.#limits;
+    const { connectionIdleMsMax, frameReadMsMax, authMsMax } = this.#limits;
     const writeStallMsMax = this.#share.isWanted
-      ? this.#limits.answerStallMsMax
+      ? this.#limits.responseStallMsMax
       : this.#limits.connectionWriteStallMsMax;
-    if (nowMonotonicMs - this.#openedMs > signInMsMax && this.#isStranger()) {
-      this.#cut(`it did not sign in within ${signInMsMax} ms`, "info");
+    if (nowMonotonicMs - this.#openedMs > authMsMax && this.#isStranger()) {
+      this.#cut(`it did not sign in within ${authMsMax} ms`, "info");
     } else if (this.#writeStartMs >= 0 && nowMonotonicMs - this.#writeStartMs > writeStallMsMax) {
       this.cut(`it took no byte of its replies for ${writeStallMsMax} ms`);
     } else if (this.#frameWaitStartMs >= 0 && nowMonotonicMs - this.#frameWaitStartMs > frameReadMsMax) {
@@ -200,7 +200,7 @@ export class BinaryConnection {
 
   /** True: so many bytes are too many for one that has not signed in, and the connection is cut. */
   #cutsStranger(bytes: number): boolean {
-    const bytesMax = this.#share.isCrowded ? this.#limits.crowdedSignInBytesMax : this.#limits.signInBytesMax;
+    const bytesMax = this.#share.isCrowded ? this.#limits.authBytesUnderLoadMax : this.#limits.authBytesMax;
     if (bytes > bytesMax) this.cut(`it sent or announced more than ${bytesMax} bytes before it had signed in`);
     return bytes > bytesMax;
   }
@@ -227,7 +227,7 @@ export class BinaryConnection {
         this.#strangerBytes += chunk.length;
         if (this.#cutsStranger(this.#strangerBytes)) return;
       }
-      this.#decoder.push(chunk, new Lease(() => this.#connection.recycle(chunk)));
+      this.#decoder.push(chunk, new RefCount(() => this.#connection.recycle(chunk)));
       while (true) {
         const body = this.#decoder.next();
         if (body === null) {
@@ -278,7 +278,7 @@ export class BinaryConnection {
   }
 
   #isFull(): boolean {
-    return this.#requestsInWork >= this.#limits.connectionRequestsInWorkMax ||
+    return this.#requestsInWork >= this.#limits.connectionRequestsInFlightMax ||
       this.#heldBytes >= this.#limits.connectionBytesMax;
   }
 
@@ -310,7 +310,7 @@ export class BinaryConnection {
   }
 
   /** Hands a frame to its dialect. */
-  #start(body: Uint8Array, lease: Lease | null): void {
+  #start(body: Uint8Array, lease: RefCount | null): void {
     const session = this.#sessionFor(frameType(body));
     this.#requestsInWork += 1;
     this.#heldBytes += body.length;

@@ -9,7 +9,7 @@ import type { Clock } from "../platform/clock.ts";
 /** So long without a refusal: small writes still find room on a disk that has none for others. */
 const ROOM_MS = 10_000;
 
-export class RefusedWrites implements DiskOutcomes {
+export class DiskErrorLogger implements DiskOutcomes {
   readonly #clock: Clock;
   readonly #log: (level: "info" | "error", message: string) => void;
   /** Of the last refusal for want of room; null: there is room. */

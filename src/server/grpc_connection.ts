@@ -108,13 +108,13 @@ export class GrpcConnection {
 
   /** Ends what has taken too long, and asks a silent peer whether it is there. */
   checkTime(nowMs: number): void {
-    const { connectionWriteStallMsMax, connectionIdleMsMax, frameReadMsMax, answerStallMsMax } = LIMITS;
+    const { connectionWriteStallMsMax, connectionIdleMsMax, frameReadMsMax, responseStallMsMax } = LIMITS;
     const quietMs = nowMs - this.#lastReadMs;
     const stalledMs = nowMs - this.#lastWrittenMs;
     if (this.#isWriting && stalledMs > connectionWriteStallMsMax) {
       this.cut(`it took no byte of its answers for ${connectionWriteStallMsMax} ms`, "warn");
-    } else if (this.#options.share.isWanted && this.#session.isSending && stalledMs > answerStallMsMax) {
-      this.cut(`it took nothing for ${answerStallMsMax} ms while others waited for memory`, "warn");
+    } else if (this.#options.share.isWanted && this.#session.isSending && stalledMs > responseStallMsMax) {
+      this.cut(`it took nothing for ${responseStallMsMax} ms while others waited for memory`, "warn");
     } else if (this.#session.isInsideFrame && quietMs > frameReadMsMax) {
       this.cut(`a frame did not arrive whole within ${frameReadMsMax} ms`, "warn");
     } else if (quietMs > connectionIdleMsMax) {
@@ -132,7 +132,7 @@ export class GrpcConnection {
 
   /** A stranger may stay, since a balancer watches our health for days. It must not take the memory of the others. */
   #boundStranger(): void {
-    const bytesMax = this.#options.share.isCrowded ? LIMITS.crowdedSignInBytesMax : LIMITS.signInBytesMax;
+    const bytesMax = this.#options.share.isCrowded ? LIMITS.authBytesUnderLoadMax : LIMITS.authBytesMax;
     const heldBytes = this.#requestBytes + this.#answerBytes + this.#writingBytes;
     if (heldBytes > bytesMax) {
       this.cut(`it held ${heldBytes} bytes without credentials; the limit is ${bytesMax}`, "warn");

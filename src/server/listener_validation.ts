@@ -11,7 +11,7 @@ export function isLoopbackHost(host: string): boolean {
  * A broker with a secret asks everybody for credentials. Without one, every client may do everything. The operator must
  * choose that explicitly for an address that others can reach.
  */
-export function assertMayListen(
+export function validateListener(
   { host, secretFile, insecure }: {
     readonly host: string;
     readonly secretFile?: string | undefined;
@@ -58,7 +58,7 @@ export function assertMayCluster({ cluster, secretFile, port }: Settings): void 
 }
 
 /** One of these files without the others would be a port that is less safe than somebody believes. */
-export function assertTlsIsWhole({ tlsCert, tlsKey, tlsClientCa }: Settings): void {
+export function validateTlsConfig({ tlsCert, tlsKey, tlsClientCa }: Settings): void {
   const missing = tlsCert === undefined && (tlsKey !== undefined || tlsClientCa !== undefined)
     ? "--tls-cert"
     : tlsKey === undefined && tlsCert !== undefined

@@ -7,7 +7,7 @@ import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
 import type { HttpServerOptions } from "../platform/http_server.ts";
-import { assertMayListen, isLoopbackHost, isWildcardHost } from "./listener_validation.ts";
+import { isLoopbackHost, isWildcardHost, validateListener } from "./listener_validation.ts";
 
 export interface ListenerPlan {
   /** Null: that of `--host` and `--port`. */
@@ -26,7 +26,7 @@ export function plannedListeners(settings: Settings): ListenerPlan[] {
     if (listeners?.has(name) !== true) refuse(`There is no listener ${name} in --listeners`);
   }
   const named = [...listeners ?? []].map(([name, address]): ListenerPlan => {
-    assertMayListen({ ...settings, host: address.host });
+    validateListener({ ...settings, host: address.host });
     const advertised = advertisedListeners?.get(name) ?? null;
     if (isWildcardHost((advertised ?? address).host) || advertised?.port === 0) {
       refuse(`Clients of ${name} need an address to connect to: --advertised-listeners ${name}://HOST:PORT`);

@@ -1,23 +1,23 @@
 import type { Clock } from "../platform/clock.ts";
-import { AnswerBudget } from "./response_budget.ts";
+import { ResponseBudget } from "./response_budget.ts";
 
 /**
  * The bytes that all connections hold together: frames that are arriving, requests in work, replies that were not taken,
  * over HTTP too, reads of the log for replies. While it is full, no connection reads on. One is let through at a time,
  * if it is inside a frame: else connections that each hold a part of a frame would wait for each other.
  */
-export class ByteBudget {
+export class MemoryBudget {
   readonly bytesMax: number;
   /** The part of it that answers may take. */
-  readonly answers: AnswerBudget;
+  readonly answers: ResponseBudget;
   #heldBytes = 0;
   readonly #waiting = new Set<() => void>();
   /** The one that reads on although the budget is full. */
   #overdrawer: BudgetShare | null = null;
 
-  constructor(clock: Clock, bytesMax: number, answerBytesMax: number = bytesMax / 2) {
+  constructor(clock: Clock, bytesMax: number, responseBytesMax: number = bytesMax / 2) {
     this.bytesMax = bytesMax;
-    this.answers = new AnswerBudget(clock, this, answerBytesMax);
+    this.answers = new ResponseBudget(clock, this, responseBytesMax);
   }
 
   get heldBytes(): number {
@@ -76,12 +76,12 @@ export class ByteBudget {
 
 /** What one connection holds of a budget. */
 export class BudgetShare {
-  readonly #budget: ByteBudget;
+  readonly #budget: MemoryBudget;
   #requestBytes = 0;
   #answerBytes = 0;
   #wake: (() => void) | null = null;
 
-  constructor(budget: ByteBudget) {
+  constructor(budget: MemoryBudget) {
     this.#budget = budget;
   }
 
@@ -111,7 +111,7 @@ export class BudgetShare {
   }
 
   /** The part of all connections' memory that is for answers. */
-  get answers(): AnswerBudget {
+  get answers(): ResponseBudget {
     return this.#budget.answers;
   }
 

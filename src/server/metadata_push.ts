@@ -14,7 +14,7 @@ import type { BrokerApi } from "../broker/broker_api.ts";
 import { encodeBase64 } from "../bytes/base64.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
-import type { Outbound } from "../platform/outbound_http.ts";
+import type { OutboundHttp } from "../platform/outbound_http.ts";
 import type { Platform } from "../platform/platform.ts";
 import { metadataKeys } from "../sasl/secret_file.ts";
 import { readSecretFile } from "./read_secret_file.ts";
@@ -38,7 +38,7 @@ interface Metadata {
 
 export interface MetadataPushOptions {
   readonly clock: Clock;
-  readonly outbound: Outbound;
+  readonly outbound: OutboundHttp;
   readonly url: string;
   /** Of Ed25519, 32 bytes. */
   readonly privateKey: Uint8Array;

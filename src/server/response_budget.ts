@@ -1,8 +1,8 @@
 import { LIMITS } from "../base/limits.ts";
-import { ReadQueue } from "../partitions/fetch/memory_wait_queue.ts";
-import type { PendingRoom, ReadMemory } from "../partitions/types.ts";
+import { MemoryWaitQueue } from "../partitions/fetch/memory_wait_queue.ts";
+import type { MemoryReservation, ReadMemory } from "../partitions/types.ts";
 import type { Clock } from "../platform/clock.ts";
-import type { ByteBudget } from "./memory_budget.ts";
+import type { MemoryBudget } from "./memory_budget.ts";
 
 /** Granted even when little is left, so that a reader goes on in small steps. */
 const GRANT_BYTES_MIN = LIMITS.smallRequestBytesMax;
@@ -13,18 +13,18 @@ const RESERVE_SHARE = 0.25;
  * The part of all connections' memory that answers may take: from when their records are read until their clients have
  * taken them. The rest is always there for requests, so clients that do not read cannot block producers. While the part
  * is full, the next reads wait in the order in which they came; meanwhile clients are cut that have taken nothing for
- * `LIMITS.answerStallMsMax`. Readers that keep up with their logs need little, and do not wait for that.
+ * `LIMITS.responseStallMsMax`. Readers that keep up with their logs need little, and do not wait for that.
  */
-export class AnswerBudget implements ReadMemory {
+export class ResponseBudget implements ReadMemory {
   readonly bytesMax: number;
-  readonly #shared: ByteBudget;
+  readonly #shared: MemoryBudget;
   #heldBytes = 0;
-  readonly #waiting: ReadQueue;
+  readonly #waiting: MemoryWaitQueue;
 
-  constructor(clock: Clock, shared: ByteBudget, bytesMax: number) {
+  constructor(clock: Clock, shared: MemoryBudget, bytesMax: number) {
     this.#shared = shared;
     this.bytesMax = bytesMax;
-    this.#waiting = new ReadQueue(clock, (bytes) => this.#hasRoomFor(bytes) ? this.take(bytes) : null);
+    this.#waiting = new MemoryWaitQueue(clock, (bytes) => this.#hasRoomFor(bytes) ? this.take(bytes) : null);
   }
 
   get heldBytes(): number {
@@ -62,7 +62,7 @@ export class AnswerBudget implements ReadMemory {
     this.admitWaiting();
   }
 
-  awaitRoom(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): PendingRoom | null {
+  awaitRoom(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): MemoryReservation | null {
     if (this.#hasRoomFor(wantedBytes) && !this.isWanted) return null;
     const hasReserve = this.#heldBytes < this.bytesMax * (1 + RESERVE_SHARE) && !this.#shared.isFull;
     if (hasReserve && hasAtMost?.(GRANT_BYTES_MIN)) return null;

@@ -11,16 +11,16 @@ import { addressOfPeer } from "../base/ip_address.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
 import type { BufferPool } from "../bytes/buffer_pool.ts";
-import { setAsideText } from "../partitions/replica_reconciler.ts";
+import { strayDirectoryMessage } from "../partitions/replica_reconciler.ts";
 import type { OpenReport } from "../partitions/topic_registry.ts";
-import { bearerToken, Gate, type RequestGate } from "../broker/authenticator.ts";
-import { SignIn } from "../broker/sasl_session.ts";
+import { Authenticator, bearerToken, type RequestAuthenticator } from "../broker/authenticator.ts";
+import { SaslSession } from "../broker/sasl_session.ts";
 import { Broker } from "../broker/broker.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
-import { RequestTimes } from "../metrics/request_latencies.ts";
-import { BucketTier } from "../tiered_storage/tiered_storage.ts";
+import { RequestLatencies } from "../metrics/request_latencies.ts";
+import { TieredStorage } from "../tiered_storage/tiered_storage.ts";
 import { createHttpApp, type HttpApp } from "../http/app.ts";
-import { DiskTimes, measuredDisk } from "../metrics/instrumented_disk.ts";
+import { DiskLatencies, instrumentDisk } from "../metrics/instrumented_disk.ts";
 import { EventLoopDelay } from "../metrics/event_loop_delay.ts";
 import { NodeHistory } from "../metrics/node_history.ts";
 import type { Cancel } from "../platform/clock.ts";
@@ -35,22 +35,22 @@ import { KAFKA_HANDLERS } from "../protocols/kafka/handlers.ts";
 import { KafkaSession } from "../protocols/kafka/kafka_session.ts";
 import { NativeSession } from "../protocols/native/native_session.ts";
 import { adminPasswords as readAdminPasswords } from "../sasl/secret_file.ts";
-import { ByteBudget } from "./memory_budget.ts";
+import { MemoryBudget } from "./memory_budget.ts";
 import { BinaryListener } from "./binary_listener.ts";
 import { CertificateFiles } from "./certificate_files.ts";
 import {
   assertMayAdvertise,
   assertMayCluster,
-  assertMayListen,
-  assertTlsIsWhole,
   isLoopbackHost,
   plainTextWarning,
+  validateListener,
+  validateTlsConfig,
 } from "./listener_validation.ts";
 import { advertisedAddress, HTTP_BOUNDS, type ListenerPlan, plannedListeners } from "./listeners.ts";
 import { type FormedNode, joinCluster } from "./peers/bootstrap.ts";
 import { PROGRAM_NAME, PROGRAM_VERSION } from "./program.ts";
 import { readSecretFile } from "./read_secret_file.ts";
-import { RefusedWrites } from "./disk_error_logger.ts";
+import { DiskErrorLogger } from "./disk_error_logger.ts";
 
 export type LogLevel = "info" | "warn" | "error";
 
@@ -94,9 +94,9 @@ export async function startServer(
   join: typeof joinCluster = joinCluster,
 ): Promise<Server> {
   assertMayCluster(settings);
-  assertMayListen(settings);
+  validateListener(settings);
   assertMayAdvertise(settings.host, settings.port, settings.advertise ?? settings.cluster?.[0]);
-  assertTlsIsWhole(settings);
+  validateTlsConfig(settings);
   const warning = plainTextWarning(settings);
   if (warning !== null) hooks.log("warn", warning);
   for (const { name, address, isEncrypted } of plannedListeners(settings)) {
@@ -132,10 +132,10 @@ async function startParts(
   const adminPasswords = secretFile === undefined
     ? []
     : await readSecretFile(platform.files, secretFile, readAdminPasswords);
-  const diskTimes = new DiskTimes();
+  const diskTimes = new DiskLatencies();
   const { clock } = platform;
-  const outcomes = new RefusedWrites(clock, hooks.log);
-  const measured = { ...platform, disk: measuredDisk(platform.disk, clock, diskTimes, outcomes) };
+  const outcomes = new DiskErrorLogger(clock, hooks.log);
+  const measured = { ...platform, disk: instrumentDisk(platform.disk, clock, diskTimes, outcomes) };
   const bucket = settings.bucket === undefined ? undefined : await openBucket(platform, settings, hooks);
   const { broker, report } = await Broker.open(measured, settings, {
     tier: bucket,
@@ -154,7 +154,13 @@ async function startParts(
   }
   hooks.onStep?.({ step: "recovered", report });
   const onDone = (line: string): void => hooks.log("info", line);
-  const gate = await Gate.open({ broker: broker.routed, access: broker.accounts, platform, adminPasswords, onDone });
+  const gate = await Authenticator.open({
+    broker: broker.routed,
+    access: broker.accounts,
+    platform,
+    adminPasswords,
+    onDone,
+  });
   // Kafka's clients find the leaders by themselves.
   const kafkaGate = gate.to(broker);
   const parts = new ServerParts(platform, settings, hooks, { broker, gate, kafkaGate, diskTimes, node, bucket });
@@ -167,8 +173,8 @@ async function startParts(
   return parts;
 }
 
-async function openBucket(platform: Platform, settings: Settings, hooks: ServerHooks): Promise<BucketTier> {
-  const tier = new BucketTier(platform, await platform.outbound!.openBucket(settings.bucket!), settings, hooks.log);
+async function openBucket(platform: Platform, settings: Settings, hooks: ServerHooks): Promise<TieredStorage> {
+  const tier = new TieredStorage(platform, await platform.outbound!.openBucket(settings.bucket!), settings, hooks.log);
   // A restore may wait for long.
   void hooks.stopAsked?.then(() => tier.stop());
   return tier;
@@ -177,13 +183,13 @@ async function openBucket(platform: Platform, settings: Settings, hooks: ServerH
 const FIRST_ACL = "There is a first ACL: from now on users may do only what ACLs allow, also when it is removed again";
 
 interface OpenedParts {
-  readonly gate: Gate;
-  readonly kafkaGate: Gate;
+  readonly gate: Authenticator;
+  readonly kafkaGate: Authenticator;
   readonly broker: Broker;
   /** Of the disk that the broker uses. */
-  readonly diskTimes: DiskTimes;
+  readonly diskTimes: DiskLatencies;
   readonly node: FormedNode | null;
-  readonly bucket: BucketTier | undefined;
+  readonly bucket: TieredStorage | undefined;
 }
 
 class ServerParts implements Server {
@@ -192,13 +198,13 @@ class ServerParts implements Server {
   readonly #platform: Platform;
   readonly #settings: Settings;
   readonly #hooks: ServerHooks;
-  readonly #budget: ByteBudget;
-  readonly #gate: Gate;
-  readonly #kafkaGate: Gate;
-  readonly #diskTimes: DiskTimes;
+  readonly #budget: MemoryBudget;
+  readonly #gate: Authenticator;
+  readonly #kafkaGate: Authenticator;
+  readonly #diskTimes: DiskLatencies;
   readonly #node: FormedNode | null;
-  readonly #bucket: BucketTier | undefined;
-  readonly #requestTimes = new RequestTimes();
+  readonly #bucket: TieredStorage | undefined;
+  readonly #requestTimes = new RequestLatencies();
   readonly #eventLoop: EventLoopDelay;
   readonly #history: NodeHistory;
   readonly #cancelTimers: Cancel[] = [];
@@ -215,7 +221,7 @@ class ServerParts implements Server {
     { broker, gate, kafkaGate, diskTimes, node, bucket }: OpenedParts,
   ) {
     this.#platform = platform;
-    this.#budget = new ByteBudget(platform.clock, LIMITS.binaryBytesMax, LIMITS.answerBytesMax);
+    this.#budget = new MemoryBudget(platform.clock, LIMITS.binaryBytesMax, LIMITS.responseBytesMax);
     this.#settings = settings;
     this.#hooks = hooks;
     this.broker = broker;
@@ -286,7 +292,7 @@ class ServerParts implements Server {
   async #stop(deadlineMs: number): Promise<void> {
     this.#certificate?.stop();
     // First, and while clients can still ask who leads now.
-    await this.broker.handOver(Math.min(deadlineMs, LIMITS.raftElectionMs));
+    await this.broker.transferLeadership(Math.min(deadlineMs, LIMITS.raftElectionMs));
     // Producers that come once more are told who leads. Those that find the door closed must look for it, which is slower.
     if (
       this.broker.describeCluster().nodes.length > 1 && this.#binaryListeners.some((each) => each.activeConnections > 0)
@@ -310,13 +316,13 @@ class ServerParts implements Server {
     this.#hooks.log("info", `Topic ${topic} was deleted by ${by}`);
 
   /** How callers get the broker who may bring a token with each request. */
-  get #callers(): RequestGate {
+  get #callers(): RequestAuthenticator {
     const gate = this.#gate;
     if (!gate.asks) return { broker: gate.anonymous };
     return {
       broker: gate.anonymous,
       brokerFor: ({ authorization, certificateName, peer }) => {
-        const { doubt } = this.broker.accounts;
+        const { notReadyError: doubt } = this.broker.accounts;
         if (doubt !== null) throw doubt;
         return authorization === null && certificateName !== null
           ? gate.byCertificate(certificateName, addressOfPeer(peer))
@@ -326,11 +332,11 @@ class ServerParts implements Server {
   }
 
   /** Null when no credentials are needed. */
-  #signIn(gate: Gate, peer: string, tls: TlsPeer | null): SignIn | null {
+  #signIn(gate: Authenticator, peer: string, tls: TlsPeer | null): SaslSession | null {
     if (!gate.asks) return null;
     const { clock, random } = this.#platform;
     const isPrivate = tls !== null || isLoopbackHost(peer.slice(0, peer.lastIndexOf(":")));
-    return new SignIn({ gate, clock, random }, {
+    return new SaslSession({ gate, clock, random }, {
       peer,
       isPrivate,
       certificateName: tls?.certificateName ?? null,
@@ -454,7 +460,7 @@ function logFindings(report: OpenReport, hooks: ServerHooks): void {
     );
   }
   for (const name of report.setAside) {
-    hooks.log("warn", setAsideText(name));
+    hooks.log("warn", strayDirectoryMessage(name));
   }
   for (const error of report.offline) hooks.log("error", `A replica is offline. ${error.message}`);
 }

@@ -1,5 +1,5 @@
 import { SentinelError } from "../base/errors.ts";
-import type { Damage } from "./scrub.ts";
+import type { CorruptRange } from "./scrub.ts";
 
 /**
  * Damage where bytes were known to be safe: below the recovery point, or anywhere after a clean stop. It is never cut
@@ -14,7 +14,7 @@ export function isCorruption(thrown: unknown): thrown is SentinelError {
 }
 
 /** What `corruption` has told of a file; what any other failure says, as damage of the whole of it. */
-export function damageOf(error: SentinelError, path: string): Damage {
+export function corruptionOf(error: SentinelError, path: string): CorruptRange {
   const { file, position } = error.facts;
   if (typeof file !== "string" || typeof position !== "number") {
     return { path, position: 0, detail: error.message, isMended: false };

@@ -24,7 +24,7 @@ const LOCK_FILE = ".lock";
 const FORMAT_VERSION = 2;
 
 /** One of the nodes that founded a cluster. */
-export interface Founder {
+export interface InitialVoter {
   readonly id: NodeId;
   /** Where other nodes reach it. */
   readonly address: Address;
@@ -36,7 +36,7 @@ export interface DirectoryIdentity {
   readonly nodeId: NodeId;
   readonly directoryId: string;
   /** The nodes that founded the cluster, in the order of their ids. Left out: the broker stands alone. */
-  readonly founders?: readonly Founder[];
+  readonly founders?: readonly InitialVoter[];
   /** The cluster was there before this node; `founders` are those that were in it then. */
   readonly hasJoined?: true;
 }
@@ -57,7 +57,7 @@ export interface NodeDirectory {
   readonly directoryId: string;
   readonly isNew: boolean;
   /** Null: it belongs to no cluster yet. */
-  readonly identity: (DirectoryIdentity & { readonly founders: readonly Founder[] }) | null;
+  readonly identity: (DirectoryIdentity & { readonly founders: readonly InitialVoter[] }) | null;
   /** Set when it is the directory of a broker that has stood alone so far. */
   readonly alone?: DirectoryIdentity;
 }
@@ -274,12 +274,12 @@ function parseMeta(values: ReadonlyMap<string, string>): Meta | null {
 }
 
 /** Undefined: there are none. Null: they are damaged. */
-function parseFounders(values: ReadonlyMap<string, string>): readonly Founder[] | undefined | null {
+function parseFounders(values: ReadonlyMap<string, string>): readonly InitialVoter[] | undefined | null {
   const voters = values.get("controller.quorum.voters");
   const directories = values.get("sentinel.founder.directories");
   if (voters === undefined && directories === undefined) return undefined;
   const [voterTexts, directoryIds] = [(voters ?? "").split(","), (directories ?? "").split(",")];
-  const founders = voterTexts.flatMap((voter, place): Founder[] => {
+  const founders = voterTexts.flatMap((voter, place): InitialVoter[] => {
     const [, id, text] = /^(\d{1,10})@(.+)$/.exec(voter) ?? [];
     const address = parseAddress(text ?? "");
     const directoryId = directoryIds[place] ?? "";

@@ -1,7 +1,7 @@
 import type { SentinelError } from "../base/errors.ts";
 
 /** Who owns a log. Called synchronously. */
-export interface LogOwner {
+export interface LogListener {
   /** `writtenOffset` or `durableOffset` has risen. */
   onProgress(): void;
   /** `committedOffset` has risen. */

@@ -22,7 +22,7 @@ const LINE = /^([\w-]{1,32}) (\d{1,9}) (-|[\d.]+) (\d{1,16}) (-|[\d.,]+)$/;
  * Moves the rows to `node-state`, if there is such a file. It is gone for good when this resolves, so that it never takes back
  * a later vote. Fails with `storage_error` when it is damaged.
  */
-export async function takeOldVotes(
+export async function migrateV1Votes(
   disk: Disk,
   random: Random,
   { path, directoryId }: Pick<DataDirectory, "path" | "directoryId">,

@@ -19,7 +19,7 @@ import { ByteReader } from "../bytes/byte_reader.ts";
 import { ByteWriter } from "../bytes/byte_writer.ts";
 import type { Disk } from "../platform/disk.ts";
 import type { Random } from "../platform/random.ts";
-import type { Run } from "./recovery_point.ts";
+import type { BootId } from "./recovery_point.ts";
 import { SlotFile, type SlotFilePlace } from "./slot_file.ts";
 
 export const NODE_STATE_FILE = "node-state";
@@ -63,12 +63,12 @@ export class NodeState {
   readonly #rows = new Map<string, { readonly slot: number; readonly row: ReplicaRow }>();
   readonly #freeSlots: number[] = [];
   #slots = 1;
-  #run: Run;
+  #run: BootId;
   #metadataOffset: Offset = 0;
   /** A file with some of the rows would say that the others were never made. */
   readonly #whole = Promise.withResolvers<void>();
 
-  private constructor(file: SlotFile, run: Run, wasLost: boolean) {
+  private constructor(file: SlotFile, run: BootId, wasLost: boolean) {
     this.#file = file;
     this.#run = run;
     this.wasLost = wasLost;
@@ -110,7 +110,7 @@ export class NodeState {
     return file === null ? null : runIdOf(file);
   }
 
-  get run(): Run {
+  get run(): BootId {
     return this.#run;
   }
 

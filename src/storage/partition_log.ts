@@ -27,7 +27,7 @@ import type { RecordBatch } from "../records/record_batch.ts";
 import { isCorruption } from "./corruption.ts";
 import { LeaderEpochs } from "./leader_epochs.ts";
 import type { CompactionSettings, LogCompaction } from "./log_compaction.ts";
-import type { LogOwner } from "./log_listener.ts";
+import type { LogListener } from "./log_listener.ts";
 import type { LogSnapshot } from "./log_snapshot.ts";
 import { LogChanged, type LogStorage, type OpenLog, type RecoveredLog } from "./log_storage.ts";
 import { LogWaiters, type WaitKind } from "./log_waiters.ts";
@@ -36,7 +36,7 @@ import { offsetBeforeRaftBatches, RaftBatchRuns } from "./raft_batch_runs.ts";
 import { type MetSegment, retentionPoint, type RetentionSettings } from "./retention_point.ts";
 import type { Scrubbing } from "./scrub.ts";
 import type { TailCache } from "./tail_cache.ts";
-import { notStored, writesEnded } from "./write_errors.ts";
+import { appendError, logFailedError } from "./write_errors.ts";
 
 export interface ReadOptions {
   /** Whole batches up to about this many bytes; the first is returned whatever its size. */
@@ -62,7 +62,7 @@ export class PartitionLog implements OpenLog {
   readonly compaction: LogCompaction;
   /** Null where the files are not the log's own. */
   readonly scrubbing: Scrubbing | null;
-  owner: LogOwner | null = null;
+  owner: LogListener | null = null;
   resets = 0;
   /** The disk has refused the last write, and what it refused still waits. */
   isFull = false;
@@ -302,7 +302,7 @@ export class PartitionLog implements OpenLog {
   #refuse(thrown: unknown): void {
     // The log's directory was deleted. Unlike a full disk, that does not pass.
     if (isPlatformError(thrown, "not_found")) return void this.fail(thrown);
-    const error = notStored(this.#storage.name, thrown);
+    const error = appendError(this.#storage.name, thrown);
     this.#isRefused = this.isFull = true;
     this.#waiters.refuseFrom(this.#writtenOffset, error);
     this.owner?.onWriteRefused(error);
@@ -529,7 +529,7 @@ export class PartitionLog implements OpenLog {
       resolve();
     } catch (thrown) {
       const { failure, name } = this.#storage;
-      reject(failure === null ? notStored(name, thrown) : this.fail(failure));
+      reject(failure === null ? appendError(name, thrown) : this.fail(failure));
     }
   }
 
@@ -647,7 +647,7 @@ export class PartitionLog implements OpenLog {
 
   fail(thrown: unknown): SentinelError {
     if (this.#failure !== null) return this.#failure;
-    const error = this.#failure = writesEnded(this.#storage.name, thrown);
+    const error = this.#failure = logFailedError(this.#storage.name, thrown);
     this.#takeBack(Math.max(this.#writtenOffset, this.startOffset));
     for (const trim of this.#trims.splice(0)) trim.reject(error);
     this.#waiters.refuseFrom(-1, error);

@@ -44,7 +44,7 @@ export interface RecoveryPoint {
  * One run of a broker, from its start to its end. A clean mark says that there is nothing behind it only to the run after
  * the one that wrote it. So that run may append without taking the mark back.
  */
-export interface Run {
+export interface BootId {
   /** Durable before the first append. */
   readonly id: number;
   /** Null: not known. */
@@ -52,10 +52,10 @@ export interface Run {
 }
 
 /** Without run ids: each mark holds until it is taken back. */
-export const ONE_RUN: Run = { id: 0, previousId: 0 };
+export const ONE_RUN: BootId = { id: 0, previousId: 0 };
 
 /** Whether this run has stopped the log at the point. */
-export function isCleanStopOf(runId: number | null, point: RecoveryPoint): boolean {
+export function isCleanShutdownOf(runId: number | null, point: RecoveryPoint): boolean {
   return point.clean && (point.runId ?? 0) === runId;
 }
 

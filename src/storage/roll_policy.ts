@@ -27,7 +27,7 @@ const NOTHING: WrittenBefore = { bytes: 0, firstTimestamp: -1 };
  * Whether `batch` belongs into a new segment (Kafka's LogSegment.shouldRoll): the active one would grow too large, spans
  * too long a time, or its index is full. An empty segment takes any batch.
  */
-export function mustRollBefore(
+export function shouldRoll(
   batch: RecordBatch,
   active: RollingSegment,
   settings: LogSettings,

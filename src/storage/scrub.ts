@@ -9,7 +9,7 @@ import type { Disk, DiskFile } from "../platform/disk.ts";
 import { readSmallFile, replaceFile } from "./file_io.ts";
 
 /** A place that is not what was written. */
-export interface Damage {
+export interface CorruptRange {
   readonly path: string;
   readonly position: number;
   readonly detail: string;
@@ -18,7 +18,7 @@ export interface Damage {
 }
 
 /** Lets so many bytes a second through. */
-export interface ScrubPace {
+export interface ScrubThrottle {
   /** Resolves when so many bytes may be read. Fails with `shutting_down` when nothing more is to be read. */
   take(bytes: number): Promise<void>;
 }
@@ -31,7 +31,7 @@ export interface ScrubUnit {
    * Reads all of it from the disk, whatever was checked before. What is wrong with it, nothing for most; null when it was
    * deleted, compacted or cut meanwhile, so that what was read means nothing.
    */
-  scrub(pace: ScrubPace): Promise<readonly Damage[] | null>;
+  scrub(pace: ScrubThrottle): Promise<readonly CorruptRange[] | null>;
 }
 
 /** What an engine offers of one partition, or of one tree. */
@@ -39,13 +39,13 @@ export interface Scrubbing {
   /** Bytes of cold files. */
   readonly coldBytes: number;
   /** The findings of the last scrub of each existing file, without the repaired ones. */
-  readonly damage: readonly Damage[];
+  readonly damage: readonly CorruptRange[];
   /** The cold files of now, in the order of their paths. */
   units(): ScrubUnit[];
 }
 
 /** A file whose reads wait for their turn. */
-export function pacedFile(file: Pick<DiskFile, "readAt">, pace: ScrubPace): Pick<DiskFile, "readAt"> {
+export function pacedFile(file: Pick<DiskFile, "readAt">, pace: ScrubThrottle): Pick<DiskFile, "readAt"> {
   return {
     async readAt(position, into) {
       // Large reads go in slices, so that the device is never kept busy for long.

@@ -8,7 +8,7 @@ export function isFull(thrown: unknown): boolean {
 }
 
 /** Runs a write that can be done without. A full disk is told by the next write of records. */
-export async function unlessFull(work: () => Promise<void>): Promise<void> {
+export async function ignoreDiskFull(work: () => Promise<void>): Promise<void> {
   try {
     await work();
   } catch (thrown) {
@@ -20,7 +20,7 @@ export async function unlessFull(work: () => Promise<void>): Promise<void> {
  * The error for appends whose records are taken back. A broken rule of our own is thrown on: it must not pass for a
  * full disk.
  */
-export function notStored(directory: string, thrown: unknown): SentinelError {
+export function appendError(directory: string, thrown: unknown): SentinelError {
   if (thrown instanceof AssertionError) throw thrown;
   return new SentinelError("storage_error", `The log ${directory} could not store the records: ${textOf(thrown)}`, {
     cause: thrown,
@@ -28,7 +28,7 @@ export function notStored(directory: string, thrown: unknown): SentinelError {
 }
 
 /** What everyone hears of a log that takes no more writes. */
-export function writesEnded(directory: string, thrown: unknown): SentinelError {
+export function logFailedError(directory: string, thrown: unknown): SentinelError {
   if (thrown instanceof SentinelError) return thrown;
   const detail = `The log ${directory} takes no more writes until a restart: ${textOf(thrown)}`;
   return new SentinelError("storage_error", detail, { cause: thrown });

@@ -7,7 +7,6 @@ import { bucketObstacle, isInBucket, REMOTE_STORAGE } from "../metadata/topic_co
 import type { TopicEntry } from "../metadata/topic_table.ts";
 import { isCorruption } from "../storage/corruption.ts";
 import {
-  BucketDocument,
   CATALOG,
   type Catalog,
   CATALOG_KEY,
@@ -17,18 +16,19 @@ import {
   MANIFEST,
   type Manifest,
   MANIFEST_NAME,
+  VersionedObject,
 } from "./manifests.ts";
-import type { BucketTier } from "./tiered_storage.ts";
+import type { TieredStorage } from "./tiered_storage.ts";
 
-export class CatalogKeeper {
+export class CatalogSync {
   /** A restore was seen to be under way, or was asked for, and is not seen to be over. */
   isRestoring: boolean;
-  readonly #tier: BucketTier;
+  readonly #tier: TieredStorage;
   /** Ids of the topics of which the log has said that they stay outside. */
   #told = new Set<string>();
   #saved = { metadataOffset: -1, groupsMs: -Infinity };
 
-  constructor(tier: BucketTier) {
+  constructor(tier: TieredStorage) {
     this.#tier = tier;
     this.isRestoring = tier.settings.restore;
   }
@@ -111,11 +111,11 @@ export class CatalogKeeper {
     return new Set([...topics, ...this.entries].filter(isInBucket).map(({ topicId }) => topicId));
   }
 
-  #document(): BucketDocument<Catalog> {
-    return new BucketDocument(this.#tier, CATALOG_KEY, CATALOG);
+  #document(): VersionedObject<Catalog> {
+    return new VersionedObject(this.#tier, CATALOG_KEY, CATALOG);
   }
 
-  async #loadOwn(document: BucketDocument<Catalog>): Promise<Catalog> {
+  async #loadOwn(document: VersionedObject<Catalog>): Promise<Catalog> {
     const { clusterId, broker } = this.#tier;
     const catalog = await document.load();
     const refusal = (detail: string) => new SentinelError("storage_error", `${document.name} ${detail}`);
@@ -169,7 +169,7 @@ export class CatalogKeeper {
 const NO_MEMBER = { generation: -1, memberId: "", instanceId: null };
 
 /** On the controller. */
-async function restoreCatalog(tier: BucketTier, { topics, groups }: Catalog): Promise<void> {
+async function restoreCatalog(tier: TieredStorage, { topics, groups }: Catalog): Promise<void> {
   for (const [at, topic] of topics.entries()) {
     if (tier.topics.nameOf(topic.topicId) !== null) continue;
     await restoreTopic(tier, topic);
@@ -181,7 +181,7 @@ async function restoreCatalog(tier: BucketTier, { topics, groups }: Catalog): Pr
   tier.log("info", `Restored ${topics.length} topics and ${groups.length} groups from ${tier.bucket.name}`);
 }
 
-async function restoreTopic(tier: BucketTier, topic: Catalog["topics"][number]): Promise<void> {
+async function restoreTopic(tier: TieredStorage, topic: Catalog["topics"][number]): Promise<void> {
   const { name, topicId, partitions, config } = topic;
   const firstOffsets: Offset[] = [];
   await inParallel(isInBucket(topic) ? partitions : 0, async (partition) => {
@@ -201,9 +201,9 @@ async function restoreTopic(tier: BucketTier, topic: Catalog["topics"][number]):
 }
 
 /** From now on the old cluster can add nothing. Epochs begin anew. Returns where the past ends. */
-async function takeOver(tier: BucketTier, folder: string): Promise<Offset> {
+async function takeOver(tier: TieredStorage, folder: string): Promise<Offset> {
   const { clusterId } = tier;
-  const document = new BucketDocument(tier, folder + MANIFEST_NAME, MANIFEST);
+  const document = new VersionedObject(tier, folder + MANIFEST_NAME, MANIFEST);
   const manifest = await document.load() ?? emptyManifest("", 0);
   if (manifest.clusterId === clusterId) return endOf(manifest);
   const end = await visibleEndOf(tier, folder, manifest);
@@ -215,7 +215,7 @@ async function takeOver(tier: BucketTier, folder: string): Promise<Offset> {
 }
 
 /** Where the uploaded log ends without trailing Raft control batches. The restored log reuses their offsets. */
-async function visibleEndOf(tier: BucketTier, folder: string, manifest: Manifest): Promise<Offset> {
+async function visibleEndOf(tier: TieredStorage, folder: string, manifest: Manifest): Promise<Offset> {
   const { segments, startOffset } = manifest;
   let end = endOf(manifest);
   for (; end > startOffset; end -= 1) {
@@ -233,7 +233,7 @@ async function visibleEndOf(tier: BucketTier, folder: string, manifest: Manifest
 }
 
 /** A group may have read more than was uploaded. Those offsets will be given to new records, which it must not skip. */
-async function restoreGroup({ broker, topics }: BucketTier, { groupId, offsets }: Catalog["groups"][number]) {
+async function restoreGroup({ broker, topics }: TieredStorage, { groupId, offsets }: Catalog["groups"][number]) {
   const positions = offsets.flatMap(({ topicId, partition, offset, metadata }) => {
     const entry = topics.get(topics.nameOf(topicId) ?? "")?.entry;
     if (entry === undefined || partition >= entry.partitions) return [];

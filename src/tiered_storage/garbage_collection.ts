@@ -1,6 +1,6 @@
 import { BUCKET_LIMITS } from "../base/tiered_storage_limits.ts";
-import type { BucketTier } from "./tiered_storage.ts";
-import { BucketDocument, MANIFEST, MANIFEST_NAME } from "./manifests.ts";
+import type { TieredStorage } from "./tiered_storage.ts";
+import { MANIFEST, MANIFEST_NAME, VersionedObject } from "./manifests.ts";
 
 /** Folder, topic id, and a segment's name. What has another form is somebody else's. */
 const KEY_REGEXP = /^(topics\/([\w-]{22})\/\d+\/)(?:manifest\.json|(\d{20}-[\w-]+)\.(?:log|index|timeindex))$/;
@@ -13,13 +13,13 @@ const PROBE_REGEXP = /^probes\/[\w-]{22}$/;
  *
  * `liveTopics`: the ids of those that have a past now. It fails where this node may not say so.
  */
-export async function sweepBucket(
-  tier: Pick<BucketTier, "bucket" | "random" | "report">,
+export async function deleteOrphanedObjects(
+  tier: Pick<TieredStorage, "bucket" | "random" | "report">,
   liveTopics: () => Promise<ReadonlySet<string>>,
 ): Promise<void> {
   const { bucket } = tier;
   const namesIn = async (folder: string): Promise<ReadonlySet<string> | null> => {
-    const manifest = await new BucketDocument(tier, folder + MANIFEST_NAME, MANIFEST).load()
+    const manifest = await new VersionedObject(tier, folder + MANIFEST_NAME, MANIFEST).load()
       .catch((thrown: unknown) => tier.report(`Nothing is removed from ${folder}`, thrown));
     return manifest ? new Set(manifest.segments.map(({ name }) => name)) : null;
   };

@@ -13,7 +13,7 @@ import { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
 import { type Epoch, makeUuid, type Offset, parseUuid, type PartitionId } from "../base/ids.ts";
 import { crc32c } from "../bytes/crc32c.ts";
-import type { Bucket } from "../platform/object_store.ts";
+import type { ObjectStore } from "../platform/object_store.ts";
 import type { Random } from "../platform/random.ts";
 
 const FORMAT = 1;
@@ -133,15 +133,15 @@ export function decodeDocument<Content extends object>(
 }
 
 /** A catalog or a manifest, for one caller at a time. */
-export class BucketDocument<Content extends object> {
+export class VersionedObject<Content extends object> {
   readonly name: string;
-  readonly #bucket: Bucket;
+  readonly #bucket: ObjectStore;
   readonly #random: Random;
   readonly #key: string;
   readonly #schema: z.ZodType<Content>;
   #etag: string | null = null;
 
-  constructor({ bucket, random }: { bucket: Bucket; random: Random }, key: string, schema: z.ZodType<Content>) {
+  constructor({ bucket, random }: { bucket: ObjectStore; random: Random }, key: string, schema: z.ZodType<Content>) {
     this.name = `${bucket.name}/${key}`;
     this.#bucket = bucket;
     this.#random = random;

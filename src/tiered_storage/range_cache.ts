@@ -5,11 +5,11 @@
 import { PlatformError, SentinelError } from "../base/errors.ts";
 import { BUCKET_LIMITS } from "../base/tiered_storage_limits.ts";
 import { Mutex, Semaphore } from "../base/async.ts";
-import type { Bucket } from "../platform/object_store.ts";
+import type { ObjectStore } from "../platform/object_store.ts";
 import type { Disk, DiskFile } from "../platform/disk.ts";
 
 export interface RangeCacheOptions {
-  readonly bucket: Bucket;
+  readonly bucket: ObjectStore;
   readonly disk: Disk;
   readonly path: string;
   readonly bytesMax: number;

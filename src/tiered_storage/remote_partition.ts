@@ -13,16 +13,15 @@
 import { asSentinelError, SentinelError } from "../base/errors.ts";
 import { type Epoch, type Offset, partitionName, type TimestampMs } from "../base/ids.ts";
 import { BUCKET_LIMITS } from "../base/tiered_storage_limits.ts";
-import type { LogPast, LogPresent } from "../cluster/remote_log.ts";
+import type { LocalLog, RemoteLog } from "../cluster/remote_log.ts";
 import { notLeader, outOfRange } from "../cluster/replica.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import { Mutex } from "../base/async.ts";
 import { isCorruption } from "../storage/corruption.ts";
 import { retentionPoint } from "../storage/retention_point.ts";
 import type { Segment } from "../storage/segments/segment.ts";
-import type { BucketTier } from "./tiered_storage.ts";
+import type { TieredStorage } from "./tiered_storage.ts";
 import {
-  BucketDocument,
   emptyManifest,
   endOf,
   folderOf,
@@ -32,6 +31,7 @@ import {
   newNonce,
   trimmedBefore,
   type UploadedSegment,
+  VersionedObject,
 } from "./manifests.ts";
 import { uploadSegment } from "./remote_segments.ts";
 
@@ -43,12 +43,12 @@ interface Upload {
   done: UploadedSegment | null;
 }
 
-export class PartitionPast implements LogPast {
+export class RemotePartition implements RemoteLog {
   readonly name: string;
-  readonly #tier: BucketTier;
-  readonly #present: LogPresent;
+  readonly #tier: TieredStorage;
+  readonly #present: LocalLog;
   readonly #folder: string;
-  readonly #document: BucketDocument<Manifest>;
+  readonly #document: VersionedObject<Manifest>;
   readonly #mutex = new Mutex();
   /** The manifest, and the epoch in which this replica has read it. */
   #known: { readonly manifest: Manifest; readonly epoch: Epoch } | null = null;
@@ -62,13 +62,13 @@ export class PartitionPast implements LogPast {
   #divergence: SentinelError | null = null;
   #isClosed = false;
 
-  constructor(tier: BucketTier, present: LogPresent) {
+  constructor(tier: TieredStorage, present: LocalLog) {
     const { topicId, replica: { topic, partition } } = present;
     this.name = partitionName(topic, partition);
     this.#tier = tier;
     this.#present = present;
     this.#folder = folderOf(topicId, partition);
-    this.#document = new BucketDocument(tier, this.#folder + MANIFEST_NAME, MANIFEST);
+    this.#document = new VersionedObject(tier, this.#folder + MANIFEST_NAME, MANIFEST);
   }
 
   get leads(): boolean {

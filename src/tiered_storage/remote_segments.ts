@@ -3,7 +3,7 @@ import { Semaphore } from "../base/async.ts";
 import type { TimestampMs } from "../base/ids.ts";
 import { BUCKET_LIMITS } from "../base/tiered_storage_limits.ts";
 import { crc32c } from "../bytes/crc32c.ts";
-import type { Bucket } from "../platform/object_store.ts";
+import type { ObjectStore } from "../platform/object_store.ts";
 import { corruption, isCorruption } from "../storage/corruption.ts";
 import { RaftBatchRuns } from "../storage/raft_batch_runs.ts";
 import { OffsetIndex } from "../storage/segments/offset_index.ts";
@@ -23,14 +23,14 @@ interface OpenSegment {
   entries: number;
 }
 
-export class UploadedSegments {
-  readonly #bucket: Bucket;
+export class RemoteSegments {
+  readonly #bucket: ObjectStore;
   readonly #cache: RangeCache;
   /** By their names, in the order of their last use. */
   readonly #open = new Map<string, OpenSegment>();
   readonly #loads = new Semaphore(BUCKET_LIMITS.downloadsMax);
 
-  constructor(bucket: Bucket, cache: RangeCache) {
+  constructor(bucket: ObjectStore, cache: RangeCache) {
     this.#bucket = bucket;
     this.#cache = cache;
   }
@@ -91,7 +91,7 @@ function objectOf(folder: string, { name, sizeBytes }: UploadedSegment): CachedO
 }
 
 export interface UploadTarget {
-  readonly bucket: Bucket;
+  readonly bucket: ObjectStore;
   readonly folder: string;
   readonly name: string;
   readonly nowMs: TimestampMs;
@@ -143,7 +143,7 @@ export async function uploadSegment(
 }
 
 /** Bytes in memory, as `Bucket.put` takes them. */
-export function sourceOf(bytes: Uint8Array): Parameters<Bucket["put"]>[1] {
+export function sourceOf(bytes: Uint8Array): Parameters<ObjectStore["put"]>[1] {
   return {
     async readAt(position, into) {
       const piece = bytes.subarray(position, position + into.length);

@@ -9,40 +9,40 @@ import { asSentinelError, SentinelError } from "../base/errors.ts";
 import type { Settings } from "../base/settings.ts";
 import { BUCKET_LIMITS } from "../base/tiered_storage_limits.ts";
 import type { Broker } from "../broker/broker.ts";
-import type { LogPast, LogPresent } from "../cluster/remote_log.ts";
+import type { LocalLog, RemoteLog } from "../cluster/remote_log.ts";
 import { isInBucket } from "../metadata/topic_config.ts";
-import type { Topics } from "../partitions/topic_registry.ts";
+import type { TopicRegistry } from "../partitions/topic_registry.ts";
 import type { BrokerCounters, BucketHooks } from "../partitions/types.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
-import type { Bucket } from "../platform/object_store.ts";
+import type { ObjectStore } from "../platform/object_store.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { Random } from "../platform/random.ts";
-import { CatalogKeeper } from "./catalog_sync.ts";
-import { sweepBucket } from "./garbage_collection.ts";
+import { CatalogSync } from "./catalog_sync.ts";
+import { deleteOrphanedObjects } from "./garbage_collection.ts";
 import { newNonce } from "./manifests.ts";
 import { RangeCache } from "./range_cache.ts";
-import { PartitionPast } from "./remote_partition.ts";
-import { UploadedSegments } from "./remote_segments.ts";
+import { RemotePartition } from "./remote_partition.ts";
+import { RemoteSegments } from "./remote_segments.ts";
 
 const CACHE_FILE = "bucket-cache";
 /** After a failure the same work rests for twice as many looks as before, up to so many. */
 const REST_LOOKS_MAX = 16;
 
 type Log = (level: "info" | "warn" | "error", message: string) => void;
-type Job = PartitionPast | "claim" | "catalog" | "sweep";
+type Job = RemotePartition | "claim" | "catalog" | "sweep";
 
-export class BucketTier implements BucketHooks {
-  readonly bucket: Bucket;
+export class TieredStorage implements BucketHooks {
+  readonly bucket: ObjectStore;
   readonly clock: Clock;
   readonly random: Random;
   readonly settings: Settings;
   readonly log: Log;
-  readonly segments: UploadedSegments;
+  readonly segments: RemoteSegments;
   /** Set while the broker opens. */
-  topics!: Topics;
+  topics!: TopicRegistry;
   readonly #cache: RangeCache;
-  readonly #catalog: CatalogKeeper;
-  readonly #pasts = new Set<PartitionPast>();
+  readonly #catalog: CatalogSync;
+  readonly #pasts = new Set<RemotePartition>();
   readonly #uploads = new Semaphore(BUCKET_LIMITS.uploadsMax);
   readonly #running = new Map<Job, Promise<void>>();
   readonly #resting = new Map<Job, { readonly looks: number; readonly untilMs: number }>();
@@ -58,7 +58,7 @@ export class BucketTier implements BucketHooks {
   #isClosed = false;
 
   /** To be given to `Broker.open`, and then started. */
-  constructor({ clock, random, disk }: Platform, bucket: Bucket, settings: Settings, log: Log) {
+  constructor({ clock, random, disk }: Platform, bucket: ObjectStore, settings: Settings, log: Log) {
     this.bucket = bucket;
     this.clock = clock;
     this.random = random;
@@ -67,8 +67,8 @@ export class BucketTier implements BucketHooks {
     const { data, bucketCacheBytes: bytesMax, bucketBlockBytes: blockBytes } = settings;
     const onDownloaded = (bytes: number): void => void (this.counters.bucketDownloadedBytes += bytes);
     this.#cache = new RangeCache({ bucket, disk, path: `${data}/${CACHE_FILE}`, bytesMax, blockBytes, onDownloaded });
-    this.segments = new UploadedSegments(bucket, this.#cache);
-    this.#catalog = new CatalogKeeper(this);
+    this.segments = new RemoteSegments(bucket, this.#cache);
+    this.#catalog = new CatalogSync(this);
     this.#sweepMs = clock.monotonicMs();
   }
 
@@ -90,13 +90,13 @@ export class BucketTier implements BucketHooks {
     return this.broker.describeCluster().controller === this.settings.nodeId;
   }
 
-  readonly pastOf = (present: LogPresent): LogPast => {
-    const past = new PartitionPast(this, present);
+  readonly pastOf = (present: LocalLog): RemoteLog => {
+    const past = new RemotePartition(this, present);
     this.#pasts.add(past);
     return past;
   };
 
-  forget(past: PartitionPast): void {
+  forget(past: RemotePartition): void {
     this.#pasts.delete(past);
     this.#resting.delete(past);
   }
@@ -205,12 +205,12 @@ export class BucketTier implements BucketHooks {
     if (nowMs < this.#sweepMs) return;
     this.#run("sweep", "Old objects are not removed", () => {
       this.#sweepMs = nowMs + BUCKET_LIMITS.sweepMs;
-      return sweepBucket(this, () => this.#catalog.liveTopics());
+      return deleteOrphanedObjects(this, () => this.#catalog.liveTopics());
     });
   }
 
   /** Partitions take turns, segment by segment. */
-  async #workOn(past: PartitionPast): Promise<void> {
+  async #workOn(past: RemotePartition): Promise<void> {
     try {
       while (past.hasWork && !this.#isClosed) await this.#uploads.run(() => past.work());
     } catch (thrown) {
@@ -239,7 +239,7 @@ export class BucketTier implements BucketHooks {
  *
  * `atOnce` may also find a store that checks first and writes later. A good one may let the loser wait for seconds.
  */
-async function probeBucket(bucket: Bucket, random: Random, { atOnce }: { atOnce: boolean }): Promise<void> {
+async function probeBucket(bucket: ObjectStore, random: Random, { atOnce }: { atOnce: boolean }): Promise<void> {
   const key = `probes/${newNonce(random)}`;
   const race = async (header: string, etag: string | null): Promise<string> => {
     const write = () => bucket.swap(key, new TextEncoder().encode(newNonce(random)), etag);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Deadlines } from "../../adapters/node/timeout_queue.ts";
+import { TimeoutQueue } from "../../adapters/node/timeout_queue.ts";
 import type { Clock } from "../../src/platform/clock.ts";
 
 /** Time that goes on when it is told to, and the timers that wait. */
@@ -41,7 +41,7 @@ class ManualClock implements Clock {
 
 test("deadlines pass one by one, each after its whole delay, with one timer for all", () => {
   const clock = new ManualClock();
-  const deadlines = new Deadlines(clock, 100);
+  const deadlines = new TimeoutQueue(clock, 100);
   const late: string[] = [];
   const begin = (name: string) => deadlines.begin(() => late.push(`${name} at ${clock.monotonicMs()}`));
   begin("a");
@@ -65,7 +65,7 @@ test("deadlines pass one by one, each after its whole delay, with one timer for 
 
 test("a cancelled deadline is not called, also when it is cancelled twice or by another that passes", () => {
   const clock = new ManualClock();
-  const deadlines = new Deadlines(clock, 100);
+  const deadlines = new TimeoutQueue(clock, 100);
   const late: string[] = [];
   const cancel = deadlines.begin(() => late.push("cancelled"));
   cancel();

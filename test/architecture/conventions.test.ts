@@ -51,12 +51,12 @@ test("every format that storage can write, it can read", async () => {
 });
 
 test("no test is skipped or runs alone, and only known faults are marked todo", async () => {
-  const files = (await readSourceFiles("test")).filter(({ path }) => !path.startsWith("test/house/"));
+  const files = (await readSourceFiles("test")).filter(({ path }) => !path.startsWith("test/architecture/"));
   equal(files.flatMap(findUnrunTests).join("\n"), "");
 });
 
 test("no test has a time limit of its own, which a busy machine would reach: HANG_MS_MAX is for all", async () => {
-  const files = (await readSourceFiles("test")).filter(({ path }) => !path.startsWith("test/house/"));
+  const files = (await readSourceFiles("test")).filter(({ path }) => !path.startsWith("test/architecture/"));
   deepEqual(files.filter(({ text }) => /\btimeout: \d/.test(text)).map(({ path }) => path), []);
 });
 

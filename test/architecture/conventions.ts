@@ -75,6 +75,7 @@ export function functionsOf(text: string): FunctionSize[] {
 }
 
 function opensFunction(code: string): boolean {
+  if (code.endsWith("{}")) return false;
   if (/=>\s*\{$/.test(code)) return true;
   if (/^(?:export\s+)?(?:default\s+)?(?:async\s+)?function\b/.test(code)) return true;
   if (CONTROL.test(code) || !METHOD.test(code)) return false;

@@ -7,7 +7,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { Settings } from "../../src/base/settings.ts";
 import type { Broker } from "../../src/broker/broker.ts";
-import type { CommitRule } from "../../src/cluster/commit_policy.ts";
+import type { CommitPolicy } from "../../src/cluster/commit_policy.ts";
 import type { RuleOf } from "../../src/cluster/partition_store.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { ManualClock } from "../manual_clock.ts";
@@ -18,7 +18,7 @@ import { FaultyDisk } from "../storage/faulty_disk.ts";
 const TURNS_MAX = 10_000;
 
 /** What is durable here is committed, whoever leads. */
-class SwitchedRule implements CommitRule {
+class SwitchedRule implements CommitPolicy {
   epoch = 0;
   isLeader = true;
   onRole: (() => void) | null = null;
@@ -34,7 +34,7 @@ class SwitchedRule implements CommitRule {
     return this.isLeader ? 1 : 2;
   }
 
-  get takesRecords(): boolean {
+  get acceptsAppends(): boolean {
     return this.isLeader;
   }
 

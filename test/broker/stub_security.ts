@@ -1,11 +1,11 @@
 /** A broker's users and tokens where a test has none of its own. */
 import { SentinelError } from "../../src/base/errors.ts";
 import { UNLIMITED } from "../../src/security/quotas.ts";
-import type { AccessApi } from "../../src/security/types.ts";
+import type { SecurityApi } from "../../src/security/types.ts";
 
 const disabled = (): Promise<never> => Promise.reject(new SentinelError("security_disabled", "nobody is asked"));
 
-export const NO_ACCESS: AccessApi = {
+export const NO_ACCESS: SecurityApi = {
   allowed: (operations) => operations,
   acls: () => ({ acls: [], usersNeedAcls: false }),
   createAcls: disabled,

@@ -1,10 +1,10 @@
 import { equal, throws } from "node:assert/strict";
 import { test } from "node:test";
-import { Lease } from "../../src/bytes/ref_count.ts";
+import { RefCount } from "../../src/bytes/ref_count.ts";
 
-function counted(): { readonly lease: Lease; readonly reuses: () => number } {
+function counted(): { readonly lease: RefCount; readonly reuses: () => number } {
   let count = 0;
-  return { lease: new Lease(() => count += 1), reuses: () => count };
+  return { lease: new RefCount(() => count += 1), reuses: () => count };
 }
 
 test("a lease ends with its last hold, once", () => {

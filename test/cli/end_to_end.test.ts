@@ -5,7 +5,7 @@ import { get } from "node:https";
 import { fileURLToPath } from "node:url";
 import { test } from "node:test";
 import { memoryDisk } from "../../adapters/memory/disk.ts";
-import { brokerParts } from "../../src/cli/server_commands.ts";
+import { serverCommands } from "../../src/cli/server_commands.ts";
 import { runCli } from "../../src/cli/main.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { certificatePath, certificateText } from "../certificates/certificates.ts";
@@ -14,7 +14,7 @@ import { cli, platform } from "./cli_run.ts";
 import { FakeTerminal, type FakeTerminalOptions } from "./fake_terminal.ts";
 
 const SAMPLE_DATA = fileURLToPath(new URL("../../examples", import.meta.url));
-const parts = brokerParts(memoryDisk, startAnyNode);
+const parts = serverCommands(memoryDisk, startAnyNode);
 /** Where a restart elects new leaders, each begins with a batch of its own. */
 const LATER = IS_CLUSTER ? "\\d+" : null;
 
@@ -298,7 +298,7 @@ test("serve says that the data directory is in use, or the port", async () => {
   const data = `${directory.path}/data`;
   await mkdir(data);
   const { stop, http } = await start(["-data", data]);
-  const alone = brokerParts(memoryDisk);
+  const alone = serverCommands(memoryDisk);
   const second = await cli(["serve", "-data", data, "-port", "0", "-http-port", "0"], {}, alone);
   equal(second.code, 1);
   match(second.errors, /^Failed to create server: failed to open storage: /);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { setImmediate as turn } from "node:timers/promises";
 import { test } from "node:test";
 import { PlatformError } from "../../src/base/errors.ts";
-import { openLog } from "../../src/cli/logger.ts";
+import { createLogger } from "../../src/cli/logger.ts";
 import { platform } from "./cli_run.ts";
 import { FakeTerminal } from "./fake_terminal.ts";
 
@@ -23,9 +23,9 @@ function messages(terminal: FakeTerminal): string[] {
   return terminal.errors.trimEnd().split("\n").map((line) => line.replace(/^\S+ /, ""));
 }
 
-test("openLog() loses lines that cannot be written, goes on, and tells how many when it can", async () => {
+test("createLogger() loses lines that cannot be written, goes on, and tells how many when it can", async () => {
   const terminal = new FailingTerminal([]);
-  const log = openLog(terminal, platform.clock, "text");
+  const log = createLogger(terminal, platform.clock, "text");
   terminal.isFull = true;
   log("info", "one");
   await turn();
@@ -40,13 +40,13 @@ test("openLog() loses lines that cannot be written, goes on, and tells how many 
   assert.deepEqual(messages(terminal), ["[INFO] three", "[WARN] 2 lines of the log were lost", "[INFO] four"]);
 });
 
-test("openLog() keeps at most 1,000 lines for a slow reader, and tells how many it lost", async () => {
+test("createLogger() keeps at most 1,000 lines for a slow reader, and tells how many it lost", async () => {
   const terminal = new FailingTerminal([]);
   let openGate = (): void => {};
   terminal.gate = new Promise((resolve) => {
     openGate = resolve;
   });
-  const log = openLog(terminal, platform.clock, "text");
+  const log = createLogger(terminal, platform.clock, "text");
   // The first is being written; a thousand wait.
   for (let line = 0; line < 1_005; line++) log("info", `line ${line}`);
   openGate();
@@ -60,7 +60,7 @@ test("openLog() keeps at most 1,000 lines for a slow reader, and tells how many 
 test("a log's event is one line of plain text, whatever names are in it", async () => {
   for (const format of ["text", "json"] as const) {
     const terminal = new FailingTerminal([]);
-    const log = openLog(terminal, platform.clock, format);
+    const log = createLogger(terminal, platform.clock, format);
     log("warn", "Client a\r\nb\x1b[2J\x1b]0;title\x07c\x9b31md\u2028e sent nothing");
     await turn();
     assert.match(terminal.errors, /^[^\p{Cc}]*Client a[^\p{Cc}]* sent nothing[^\p{Cc}]*\n$/u, format);

@@ -1,11 +1,11 @@
 import { deepEqual, equal } from "node:assert/strict";
 import { test } from "node:test";
-import { StopSignals } from "../../src/cli/shutdown_signals.ts";
+import { ShutdownSignals } from "../../src/cli/shutdown_signals.ts";
 import { FakeTerminal } from "./fake_terminal.ts";
 
 test("process 1 of a container ends at a signal that no command has taken over", () => {
   const container = new FakeTerminal([], { processId: 1 });
-  const stops = new StopSignals(container);
+  const stops = new ShutdownSignals(container);
   const signals: string[] = [];
   const cancel = stops.takeOver((signal) => void signals.push(signal));
   container.interrupt();
@@ -17,7 +17,7 @@ test("process 1 of a container ends at a signal that no command has taken over",
 
 test("any other process keeps the system's own end", () => {
   const terminal = new FakeTerminal([]);
-  const stops = new StopSignals(terminal);
+  const stops = new ShutdownSignals(terminal);
   terminal.interrupt();
   equal(terminal.exitedNow, null);
   stops.takeOver(() => {});

@@ -4,8 +4,8 @@ import { test } from "node:test";
 import type { Acl } from "../../src/base/acl_rule.ts";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { Quota, QuotaChange } from "../../src/base/quota.ts";
-import type { AccessApi } from "../../src/security/types.ts";
-import { Gate } from "../../src/broker/authenticator.ts";
+import type { SecurityApi } from "../../src/security/types.ts";
+import { Authenticator } from "../../src/broker/authenticator.ts";
 import type { Broker } from "../../src/broker/broker.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { ELSEWHERE, HERE, keyOf, randomAcl, randomFilter, rightsFault, USERS } from "../security/acl_model.ts";
@@ -15,16 +15,16 @@ import { TestCluster } from "./cluster_fixture.ts";
 
 const STEPS = bySize(12, 40);
 
-function gateOf(broker: Broker): Promise<Gate> {
+function gateOf(broker: Broker): Promise<Authenticator> {
   const platform = currentPlatform({ memory: true });
-  return Gate.open({ broker: broker.routed, access: broker.accounts, platform, adminPasswords: ["secret"] });
+  return Authenticator.open({ broker: broker.routed, access: broker.accounts, platform, adminPasswords: ["secret"] });
 }
 
 /**
  * Asks any node. Who hears that nobody knows whether it was done, or that nobody can do it now, asks again, another one
  * perhaps: twice is as good as once.
  */
-async function change(cluster: TestCluster, random: SeededRandom, ask: (access: AccessApi) => Promise<unknown>) {
+async function change(cluster: TestCluster, random: SeededRandom, ask: (access: SecurityApi) => Promise<unknown>) {
   while (true) {
     try {
       await ask(random.pick(cluster.brokers).routed.access);
@@ -101,14 +101,14 @@ test("a node that starts admits no certificate on the word of a controller that 
   await cluster.until(() => ![controller, -1].includes(cluster.broker(majority[0]!).describeCluster().controller));
   throws(() => view.describeTopic("orders"), { code: "not_leader" });
   cluster.peers.heal();
-  await cluster.until(() => broker.accounts.doubt === null);
+  await cluster.until(() => broker.accounts.notReadyError === null);
   equal(view.describeTopic("orders"), null);
 });
 
 async function check(cluster: TestCluster, acls: readonly Acl[], quotas: readonly Quota[], when: string) {
   const newest = Math.max(...cluster.brokers.map(({ metadataOffset }) => metadataOffset));
   await cluster.until(() =>
-    cluster.brokers.every(({ metadataOffset, accounts }) => metadataOffset >= newest && accounts.doubt === null)
+    cluster.brokers.every(({ metadataOffset, accounts }) => metadataOffset >= newest && accounts.notReadyError === null)
   );
   for (const broker of cluster.brokers) {
     const { access } = broker.routed;

@@ -5,7 +5,7 @@ import type { NodeId } from "../../src/base/ids.ts";
 import { type Settings, settingsWith } from "../../src/base/settings.ts";
 import type { ClusterNode } from "../../src/cluster/peers.ts";
 import type { Platform } from "../../src/platform/platform.ts";
-import { type Founder, openDataDirectory } from "../../src/storage/data_directory.ts";
+import { type InitialVoter, openDataDirectory } from "../../src/storage/data_directory.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import type { SeededRandom } from "../seeded_random.ts";
 import { type CrashMode, FaultyDisk } from "../storage/faulty_disk.ts";
@@ -28,7 +28,7 @@ export class TestCluster implements AsyncDisposable {
     this.#settings = settingsWith({ data: "/data", scrubBytesPerSecond: 0, segmentBytesMin: 100, ...settings });
   }
 
-  get #founders(): readonly Founder[] {
+  get #founders(): readonly InitialVoter[] {
     return this.#nodes.map((id) => ({
       id,
       address: { host: "localhost", port: 9_000 + id },

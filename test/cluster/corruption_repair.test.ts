@@ -130,7 +130,7 @@ deepTest("a corrupt LSM store whose topics were deleted is replaced for the next
   await using cluster = await TestCluster.start(3, { storageEngine: "lsm", ...ONE_INTERNAL_PARTITION });
   await cluster.createTopic("deleted");
   const node = cluster.controller.describeCluster().controller % 3 + 1;
-  await cluster.broker(node).whenLed("deleted");
+  await cluster.broker(node).waitForLeaders("deleted");
   await cluster.controller.deleteTopic("deleted");
   await cluster.until(() => cluster.broker(node).describeTopic("deleted") === null);
   await cluster.stopNode(node);

@@ -119,13 +119,13 @@ test("a node that is about to stop hands over all that it leads, if somebody els
   const { controller } = cluster;
   await controller.createTopic("orders");
   const leader = await produceAnywhere(cluster, "orders", "one");
-  await leader.handOver(HANG_MS_MAX);
+  await leader.transferLeadership(HANG_MS_MAX);
   await assert.rejects(produce(leader, "orders", "two", 0), { code: "not_leader" });
   assert.notEqual(await produceAnywhere(cluster, "orders", "two"), leader);
-  await controller.handOver(HANG_MS_MAX);
+  await controller.transferLeadership(HANG_MS_MAX);
   assert.notEqual(cluster.controller, controller);
 
   const last = cluster.controller;
   for (const [at, broker] of cluster.brokers.entries()) if (broker !== last) await cluster.stopNode(at + 1);
-  await last.handOver(HANG_MS_MAX);
+  await last.transferLeadership(HANG_MS_MAX);
 });

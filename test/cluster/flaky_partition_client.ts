@@ -2,13 +2,13 @@
 import { SentinelError } from "../../src/base/errors.ts";
 import type { Offset, PartitionId, ProducerId } from "../../src/base/ids.ts";
 import type { Broker } from "../../src/broker/broker.ts";
-import type { Leaders } from "../../src/coordinator/runtime/partition_client.ts";
+import type { PartitionClient } from "../../src/coordinator/runtime/partition_client.ts";
 import type {
   FetchRequest,
   PendingFetch,
   ProduceOptions,
   ProduceOutcome,
-  RoutedRecord,
+  ProducerRecord,
 } from "../../src/partitions/types.ts";
 import type { ProducerState } from "../../src/storage/producer_states.ts";
 import type { SeededRandom } from "../seeded_random.ts";
@@ -17,7 +17,7 @@ import type { TestCluster } from "./cluster_fixture.ts";
 /** Calls whose answers were lost may come this much later. */
 const LATE_MS_MAX = 300;
 
-export class TestLeaders implements Leaders {
+export class TestLeaders implements PartitionClient {
   readonly #cluster: TestCluster;
   readonly #random: SeededRandom;
   lostAnswers = 0;
@@ -35,7 +35,7 @@ export class TestLeaders implements Leaders {
     return this.#ask((broker) => broker.committedProducer(topic, partition, producerId));
   }
 
-  partitionStates(topics: readonly string[]): ReturnType<Leaders["partitionStates"]> {
+  partitionStates(topics: readonly string[]): ReturnType<PartitionClient["partitionStates"]> {
     return this.#cluster.brokers[0]!.routed.partitionStates(topics);
   }
 
@@ -49,7 +49,7 @@ export class TestLeaders implements Leaders {
 
   async produceRecords(
     topic: string,
-    records: readonly RoutedRecord[],
+    records: readonly ProducerRecord[],
     options: ProduceOptions,
   ): Promise<ProduceOutcome[]> {
     const partitions = [...new Set(records.map(({ partition }) => partition!))];

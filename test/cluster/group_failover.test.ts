@@ -61,7 +61,7 @@ test("a group keeps its positions and has one owner a partition while nodes hand
     const hasWorked = (): boolean => seen.generations > generations + 2 && seen.commits > commits + 10;
     await Promise.race([running, cluster.until(() => hasWorked() && coordinator() !== null)]);
     const node = coordinator()!;
-    if (clients.random.below(3) > 0) await cluster.broker(node).handOver(HANG_MS_MAX);
+    if (clients.random.below(3) > 0) await cluster.broker(node).transferLeadership(HANG_MS_MAX);
     else {
       await cluster.crashNode(node, "lost", clients.random);
       await cluster.startNode(node);

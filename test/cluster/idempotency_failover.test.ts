@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { Broker } from "../../src/broker/broker.ts";
 import { IDEMPOTENCY_TOPIC } from "../../src/metadata/internal_topics.ts";
-import type { KeyedOutcome, RoutedRecord } from "../../src/partitions/types.ts";
+import type { IdempotentResult, ProducerRecord } from "../../src/partitions/types.ts";
 import { readRecords } from "../../src/records/read_records.ts";
 import { fetchOne } from "../broker/broker_fixture.ts";
 import { SeededRandom } from "../seeded_random.ts";
@@ -18,7 +18,11 @@ const MOVES = bySize(2, 20, 200);
 const CALLERS = 4;
 
 /** Sends a request with a key to one node after another until it is answered, as a function behind a load balancer does. */
-async function sendUntilStored(cluster: TestCluster, key: string, records: RoutedRecord[]): Promise<KeyedOutcome> {
+async function sendUntilStored(
+  cluster: TestCluster,
+  key: string,
+  records: ProducerRecord[],
+): Promise<IdempotentResult> {
   while (true) {
     for (const broker of cluster.brokers) {
       try {

@@ -73,7 +73,7 @@ for (const mode of ["ordered", "share"] satisfies LeaseMode[]) {
         cluster.until(() => seen.acknowledged > acknowledged + 10 && coordinator() !== null),
       ]);
       const node = coordinator()!;
-      if (clients.random.below(3) > 0) await cluster.broker(node).handOver(HANG_MS_MAX);
+      if (clients.random.below(3) > 0) await cluster.broker(node).transferLeadership(HANG_MS_MAX);
       else {
         await cluster.crashNode(node, "lost", clients.random);
         await cluster.startNode(node);

@@ -1,7 +1,7 @@
 import { deepEqual } from "node:assert/strict";
 import { test } from "node:test";
 import type { Broker } from "../../src/broker/broker.ts";
-import type { Leaders } from "../../src/coordinator/runtime/partition_client.ts";
+import type { PartitionClient } from "../../src/coordinator/runtime/partition_client.ts";
 import { produce } from "../broker/broker_fixture.ts";
 import { TestCluster } from "./cluster_fixture.ts";
 
@@ -29,7 +29,7 @@ test("a coordinator does not hold for gone what the leader that it asks has yet 
   await coordinator.routed.groups.commitOffsets(group, NOBODY, [position]);
 
   const { leaders } = coordinator;
-  const late: Partial<Leaders> = {
+  const late: Partial<PartitionClient> = {
     partitionStates: async (topics) =>
       (await leaders.partitionStates(topics)).map((states) => states.map((each) => ({ ...each, highWatermark: 2 }))),
   };

@@ -116,7 +116,7 @@ deepTest("a node that loses its power between record, files and row makes or rem
   /** The node's disk is left as after so many effects of the change, or after all of them. */
   const interrupt = async (effects: number, change: () => Promise<unknown>): Promise<void> => {
     // A controller that ends would leave the change without an answer.
-    while (cluster.broker(3).describeCluster().controller === 3) await cluster.broker(3).handOver(1_000);
+    while (cluster.broker(3).describeCluster().controller === 3) await cluster.broker(3).transferLeadership(1_000);
     const disk = cluster.diskOf(3);
     let found: FaultyDisk | undefined;
     disk.after = ({ path }) => {
@@ -131,7 +131,7 @@ deepTest("a node that loses its power between record, files and row makes or rem
     await cluster.startNode(3);
     await changing;
     await cluster.until(isCurrent);
-    await cluster.broker(3).whenLed("own");
+    await cluster.broker(3).waitForLeaders("own");
   };
   for (let effects = 1; effects < 30; effects += bySize(7, 7, 1)) {
     await interrupt(effects, () => cluster.broker(1).createTopic("own", { assignment: [[3]] }));
@@ -140,7 +140,7 @@ deepTest("a node that loses its power between record, files and row makes or rem
     await interrupt(effects, async () => {
       await cluster.broker(1).deleteTopic("own");
       await cluster.until(() => cluster.find(3)?.describeTopic("own") === null);
-      await cluster.find(3)?.whenLed("own");
+      await cluster.find(3)?.waitForLeaders("own");
     });
     assert.deepEqual(await files(), []);
   }

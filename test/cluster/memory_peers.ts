@@ -1,7 +1,7 @@
 /** Connections between the brokers of one process: what is sent arrives in a later turn, and nothing is lost while both are up. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { NodeId } from "../../src/base/ids.ts";
-import { CallFailed, type Newcomer, type PeerEvents, type Peers, type PendingCall } from "../../src/cluster/peers.ts";
+import { type JoiningNode, type PeerEvents, type Peers, type PendingCall, RpcError } from "../../src/cluster/peers.ts";
 
 export class MemoryPeers {
   readonly #events = new Map<NodeId, PeerEvents>();
@@ -28,7 +28,7 @@ export class MemoryPeers {
   }
 
   /** Asks a node of the cluster to let a newcomer in. */
-  async join(newcomer: Newcomer): ReturnType<PeerEvents["onJoin"]> {
+  async join(newcomer: JoiningNode): ReturnType<PeerEvents["onJoin"]> {
     const [member] = [...this.#events.values()];
     return await member!.onJoin(newcomer);
   }
@@ -60,14 +60,14 @@ export class MemoryPeers {
   #call(from: NodeId, to: NodeId, request: Uint8Array): PendingCall {
     const events = this.#isCut(from, to) ? undefined : this.#events.get(to);
     if (events === undefined) {
-      return { result: Promise.reject(new CallFailed(`Node ${to} cannot be reached`, false)), cancel: () => {} };
+      return { result: Promise.reject(new RpcError(`Node ${to} cannot be reached`, false)), cancel: () => {} };
     }
     const pending = events.onCall(from, request);
     const answer = async (): Promise<Uint8Array> => {
       await nextTurn();
       const bytes = await pending.result;
       if (this.#events.get(to) === events && !this.#isCut(to, from)) return bytes.slice();
-      throw new CallFailed(`Node ${to} has ended before it answered`, true);
+      throw new RpcError(`Node ${to} has ended before it answered`, true);
     };
     return { result: answer(), cancel: pending.cancel };
   }

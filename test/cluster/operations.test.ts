@@ -204,8 +204,8 @@ deepTest(
     const { lines } = world.launch("n4", "n1,n4");
     await world.until(() => missing.test(lines.join()));
     const { nodes: seen, viewAgeMs } = await world.done(nodes[1].broker.placement.status());
-    assert.deepEqual(seen.map(({ downMs }) => downMs && downMs > LIMITS.passedOnMsMax), [null, true, true]);
-    assert.ok(viewAgeMs > LIMITS.passedOnMsMax);
+    assert.deepEqual(seen.map(({ downMs }) => downMs && downMs > LIMITS.forwardTimeoutMs), [null, true, true]);
+    assert.ok(viewAgeMs > LIMITS.forwardTimeoutMs);
   },
 );
 

@@ -8,7 +8,7 @@ import { NodeService } from "../../src/broker/node_service.ts";
 import type { FetchRequest } from "../../src/partitions/types.ts";
 import { createHttpApp } from "../../src/http/app.ts";
 import { produceApi } from "../../src/protocols/kafka/wire/messages/produce.ts";
-import { ByteBudget } from "../../src/server/memory_budget.ts";
+import { MemoryBudget } from "../../src/server/memory_budget.ts";
 import { produce } from "../broker/broker_fixture.ts";
 import { requestContext } from "../http/request_context.ts";
 import { sessionOf } from "../protocols/kafka/handlers/admin_session.ts";
@@ -87,7 +87,7 @@ deepTest("a node whose replica has moved away loses its power, and does not make
   const written: string[] = [];
   disk.before = ({ operation, path }) => void (operation === "write" && written.push(path));
   const again = await world.serve(third.name, LIST, disk);
-  await world.pass(LIMITS.makeReplicaAgainMs + 500);
+  await world.pass(LIMITS.replicaRetryMs + 500);
   assert.deepEqual([await hasFiles(again), written.filter((path) => path.includes("orders-0/partition.metadata"))], [
     false,
     [],
@@ -149,7 +149,7 @@ function fetchAt(
 
 deepTest("a fetch that is passed on waits for memory, unless it brings little", async () => {
   const { world, first, second } = await begin();
-  const { answers: memory } = new ByteBudget(second.clock, 8_000_000);
+  const { answers: memory } = new MemoryBudget(second.clock, 8_000_000);
   const waiting = fetchAt(second, "orders", 0, 1, { memory, waitMs: 20_000 }).result;
   await world.pass(100);
   assert.equal(memory.heldBytes, 0);
@@ -246,13 +246,13 @@ deepTest("a replica that has moved away stays until its leader says that it is n
   await world.pass(5_000);
   assert.deepEqual([again.broker.metadataOffset, await hasFiles(again)], [second.broker.metadataOffset, true]);
   await world.serve(first.name, LIST, only);
-  await world.pass(LIMITS.makeReplicaAgainMs + 500);
+  await world.pass(LIMITS.replicaRetryMs + 500);
   assert.equal(await hasFiles(again), false);
 });
 
 deepTest("a Kafka producer that meets a hand-over is told who leads then (KIP-951)", async () => {
   const { world, first, second } = await begin();
-  void first.broker.handOver(1_000);
+  void first.broker.transferLeadership(1_000);
   const topicData = [{ name: "orders", partitionData: [{ index: 0, records: batchOf(1).bytes }] }];
   const ask = sessionOf(first.broker, idOf(first), first.clock, []);
   const { responses, nodeEndpoints } = await world.done(ask(produceApi, 10, { acks: -1, timeoutMs: 1_000, topicData }));

@@ -7,12 +7,12 @@ import { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { Scheduler } from "../../adapters/simulation/scheduler.ts";
 import { PlatformError, SentinelError } from "../../src/base/errors.ts";
 import { CorruptReplica } from "../../src/cluster/corrupt_replica.ts";
-import { GroupDriver, RaftOutbox } from "../../src/cluster/raft_driver.ts";
+import { RaftDriver, RaftOutbox } from "../../src/cluster/raft_driver.ts";
 import { LocalReplica } from "../../src/cluster/local_replica.ts";
 import { decodeRaftFrame } from "../../src/cluster/raft_frames.ts";
 import { firstReplica } from "../../src/cluster/vote_store.ts";
 import type { AppendEntries, RaftMessage } from "../../src/raft/messages.ts";
-import { batchOfNothing } from "../../src/records/rebuild_batch.ts";
+import { gapBatch } from "../../src/records/rebuild_batch.ts";
 import type { RecordBatch } from "../../src/records/record_batch.ts";
 import { corruption } from "../../src/storage/corruption.ts";
 import type { StoredReplica } from "../../src/storage/node_state.ts";
@@ -31,7 +31,7 @@ async function replicaAmong(voters: readonly number[], knowsMembers = () => true
   const [sent, errors] = [[] as RaftMessage[], [] as SentinelError[]];
   const send = (_: number, slices: readonly Uint8Array[]): void =>
     void sent.push(...decodeRaftFrame(joined(slices)).map(({ message }) => message));
-  const driver = new GroupDriver({
+  const driver = new RaftDriver({
     ...{ node: 1, clock, random: new SimulatedRandom(1), peers: { hasRoom: () => true, send } },
     knowsMembers,
     onError: (error) => errors.push(error),
@@ -58,7 +58,7 @@ async function replicaAmong(voters: readonly number[], knowsMembers = () => true
 async function firstAppend(): Promise<RaftMessage> {
   const batch: RecordBatch = batchOf(2, { records: 1 });
   (await replicaAmong([2])).log.appendAsLeader(batch, 2);
-  const offsets = { prevOffset: 0, commitOffset: 1, startOffset: 0, everywhereOffset: 0 };
+  const offsets = { prevOffset: 0, commitOffset: 1, startOffset: 0, minMatchOffset: 0 };
   return { kind: "AppendEntries", epoch: 2, prevEpoch: 0, round: 1, batches: [batch], ...offsets };
 }
 
@@ -220,9 +220,9 @@ test("a suspect copies its log from the start when the records that it lacks hav
   const append = await firstAppend() as AppendEntries;
   await hear(append);
   const next = { ...append, prevOffset: 1, prevEpoch: 2, commitOffset: 3 };
-  await hear({ ...next, everywhereOffset: 3, batches: [] });
+  await hear({ ...next, minMatchOffset: 3, batches: [] });
   assert.equal(replica.isSuspect, true);
   // Offsets 1 and 2 may have held a tombstone for the record at offset 0.
-  await hear({ ...next, batches: [batchOfNothing({ baseOffset: 1, endOffset: 3, leaderEpoch: 2 }, 0)] });
+  await hear({ ...next, batches: [gapBatch({ baseOffset: 1, endOffset: 3, leaderEpoch: 2 }, 0)] });
   assert.deepEqual([log.endOffset, replica.isSuspect], [0, true]);
 });

@@ -16,7 +16,7 @@ const HEARTBEAT = {
   batches: [],
   commitOffset: 5,
   startOffset: 1,
-  everywhereOffset: 4,
+  minMatchOffset: 4,
   round: Number.MAX_SAFE_INTEGER,
 } as const satisfies RaftMessage;
 const REPLY = {

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { NodeTree } from "../../src/cluster/shared_lsm_store.ts";
+import { SharedLsmStore } from "../../src/cluster/shared_lsm_store.ts";
 import { formatUuid } from "../../src/base/ids.ts";
 import { LIMITS } from "../../src/base/limits.ts";
 import { TailCacheBudget } from "../../src/storage/tail_cache.ts";
 import { ProducerBudget } from "../../src/storage/producer_states.ts";
-import { openTreeLog } from "../../src/storage/lsm_log/lsm_log_storage.ts";
+import { openLsmLog } from "../../src/storage/lsm_log/lsm_log_storage.ts";
 import { ManualClock } from "../manual_clock.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 import { batchOf, SETTINGS } from "../storage/log_fixture.ts";
@@ -16,8 +16,8 @@ const turns = async (): Promise<void> => {
   for (let turn = 0; turn < 50; turn++) await new Promise<void>((resolve) => void setImmediate(resolve));
 };
 const directoryId = formatUuid(Uint8Array.from({ length: 16 }, (_, at) => at + 1));
-const treeOn = (disk: FaultyDisk, id = directoryId): NodeTree =>
-  new NodeTree({ disk, clock, path: "/data", directoryId: id });
+const treeOn = (disk: FaultyDisk, id = directoryId): SharedLsmStore =>
+  new SharedLsmStore({ disk, clock, path: "/data", directoryId: id });
 
 async function newDisk(): Promise<FaultyDisk> {
   const disk = new FaultyDisk();
@@ -91,7 +91,7 @@ test("partitions that are flushed at once share a sync of the node's tree", asyn
   const logs = await Promise.all(
     Array.from(
       { length: 500 },
-      (_, partition) => openTreeLog({ store, clock, name: `p-${partition}`, topicId, partition }, SETTINGS, budgets),
+      (_, partition) => openLsmLog({ store, clock, name: `p-${partition}`, topicId, partition }, SETTINGS, budgets),
     ),
   );
   const before = disk.count("sync", ".log");
@@ -107,7 +107,7 @@ test("a flush that begins to fail is told, once for all its tries, and again whe
   const disk = await newDisk();
   const told: string[] = [];
   const time = new ManualClock();
-  const tree = new NodeTree({
+  const tree = new SharedLsmStore({
     disk,
     clock: time,
     path: "/data",

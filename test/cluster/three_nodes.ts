@@ -7,7 +7,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import type { NodeId } from "../../src/base/ids.ts";
 import { PlatformError, SentinelError } from "../../src/base/errors.ts";
 import type { StoredReplica } from "../../src/storage/node_state.ts";
-import { GroupDriver } from "../../src/cluster/raft_driver.ts";
+import { RaftDriver } from "../../src/cluster/raft_driver.ts";
 import { newReplica, type VoteStore } from "../../src/cluster/vote_store.ts";
 import { LocalReplica } from "../../src/cluster/local_replica.ts";
 import { readRecords } from "../../src/records/read_records.ts";
@@ -49,7 +49,7 @@ class Votes implements VoteStore {
 }
 
 interface RunningNode {
-  readonly driver: GroupDriver;
+  readonly driver: RaftDriver;
   readonly log: PartitionLog;
   readonly replica: LocalReplica;
 }
@@ -174,7 +174,7 @@ export class ThreeNodes {
       },
     };
     const random = { uint32: () => this.#random.uint32(), fill: () => {} };
-    const driver = new GroupDriver({ node, clock, random, votes, peers });
+    const driver = new RaftDriver({ node, clock, random, votes, peers });
     const join = (nodes: readonly NodeId[]) =>
       nodes.length === 1 ? null : driver.join({ id: GROUP, name: GROUP }, log, nodes, [1]);
     const rule = this.#members.length === 1 ? null : driver.join({ id: GROUP, name: GROUP }, log, this.#members);

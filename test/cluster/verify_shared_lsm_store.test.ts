@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
 import { makeUuid } from "../../src/base/ids.ts";
-import { NodeTree, verifyNodeTree } from "../../src/cluster/shared_lsm_store.ts";
+import { SharedLsmStore, verifySharedLsmStore } from "../../src/cluster/shared_lsm_store.ts";
 import { storeIdentity } from "../../src/storage/data_directory.ts";
 import type { Finding } from "../../src/storage/scrub.ts";
 import { WriteBatch } from "../../src/storage/write_batch.ts";
@@ -14,12 +14,12 @@ import { bytesOf } from "../storage/lsm_fixture.ts";
 const DIRECTORY_ID = makeUuid((into) => into.fill(7));
 const TREE = "/data/tree";
 
-async function withTree(): Promise<{ readonly disk: FaultyDisk; readonly tree: NodeTree }> {
+async function withTree(): Promise<{ readonly disk: FaultyDisk; readonly tree: SharedLsmStore }> {
   const disk = new FaultyDisk();
   await disk.makeDirectory("/data");
   await disk.syncDirectory("/");
   await storeIdentity(disk, "/data", { clusterId: DIRECTORY_ID, nodeId: 1, directoryId: DIRECTORY_ID });
-  const tree = new NodeTree({ disk, clock: new ManualClock(), path: "/data", directoryId: DIRECTORY_ID });
+  const tree = new SharedLsmStore({ disk, clock: new ManualClock(), path: "/data", directoryId: DIRECTORY_ID });
   const store = await tree.store();
   for (let number = 0; number < 30; number++) {
     await store.write(new WriteBatch().put(bytesOf(`key ${number}`), bytesOf("value".repeat(20))));
@@ -32,7 +32,7 @@ async function withTree(): Promise<{ readonly disk: FaultyDisk; readonly tree: N
 async function verify(disk: FaultyDisk): Promise<{ readonly damaged: number; readonly found: Finding[] }> {
   const found: Finding[] = [];
   const effects = disk.effects.length;
-  const summary = await verifyNodeTree(disk, "/data", { onFinding: (finding) => found.push(finding) });
+  const summary = await verifySharedLsmStore(disk, "/data", { onFinding: (finding) => found.push(finding) });
   assert.equal(disk.effects.length, effects, "it changes nothing");
   assert.equal(summary!.damaged, found.filter(({ severity }) => severity === "damage").length);
   return { damaged: summary!.damaged, found };
@@ -41,10 +41,10 @@ async function verify(disk: FaultyDisk): Promise<{ readonly damaged: number; rea
 test("a directory without a tree has nothing to verify, and one in use is refused", async () => {
   const disk = new FaultyDisk();
   await disk.makeDirectory("/data");
-  assert.equal(await verifyNodeTree(disk, "/data", { onFinding: () => {} }), null);
+  assert.equal(await verifySharedLsmStore(disk, "/data", { onFinding: () => {} }), null);
   const opened = await withTree();
   await assert.rejects(
-    verifyNodeTree(opened.disk, "/data", { onFinding: () => {} }),
+    verifySharedLsmStore(opened.disk, "/data", { onFinding: () => {} }),
     (thrown) => thrown instanceof SentinelError && /in use/.test(thrown.message),
   );
 });

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { sourceOf } from "../../src/tiered_storage/remote_segments.ts";
-import type { Bucket, ObjectPage } from "../../src/platform/object_store.ts";
+import type { ObjectPage, ObjectStore } from "../../src/platform/object_store.ts";
 import { inParallel } from "../../src/base/async.ts";
 
 /** What `platform/bucket.ts` promises, of an empty bucket. So many `objects` are listed. */
-export async function checkBucket(bucket: Bucket, objects: number): Promise<void> {
+export async function checkBucket(bucket: ObjectStore, objects: number): Promise<void> {
   const [one, two] = [Uint8Array.of(1, 2, 3), Uint8Array.of(4)];
   assert.equal(await bucket.get("a"), null);
   const etag = await bucket.swap("a", one, null);

@@ -6,7 +6,7 @@ import type { StorageEngine } from "../../src/cluster/partition_store.ts";
 import { BROKER_SETTINGS, brokerSubject } from "./broker_sut.ts";
 import { digestOf, type PartitionPlace, type ProduceAsked, type TopicState } from "./ledger.ts";
 import { observedRecords, type OpensSubject } from "./system_under_test.ts";
-import type { KeyedRequest } from "./idempotency_key_request.ts";
+import type { IdempotentRequest } from "./idempotency_key_request.ts";
 import { Script } from "./script.ts";
 import type { SequencedBatch, SequencedProducer } from "./sequenced_producer.ts";
 
@@ -167,7 +167,7 @@ export class BrokerScript extends Script {
   }
 
   /** Sends a request with an idempotency key; true when all of it was acknowledged. */
-  async produceKeyed(request: KeyedRequest): Promise<boolean> {
+  async produceKeyed(request: IdempotentRequest): Promise<boolean> {
     const asked = new Map<number, ProduceAsked>();
     for (const { record, partition } of request.records) {
       const digests = [
@@ -194,7 +194,7 @@ export class BrokerScript extends Script {
     }
   }
 
-  readonly #keyed = new Set<KeyedRequest>();
+  readonly #keyed = new Set<IdempotentRequest>();
 
   async trim(topic: string, offset: number, partition = 0): Promise<void> {
     const place = this.placeOf(topic, partition);

@@ -3,7 +3,7 @@ import { SimulatedClock } from "../../adapters/simulation/clock.ts";
 import { simulatedCompression } from "../../adapters/simulation/compression.ts";
 import { type DiskEffect, SimulatedDisk } from "../../adapters/simulation/disk.ts";
 import { simulatedPbkdf2 } from "../../adapters/simulation/pbkdf2.ts";
-import type { DiskPace } from "../../adapters/simulation/disk_latency.ts";
+import type { DiskLatency } from "../../adapters/simulation/disk_latency.ts";
 import { immediateMacrotask } from "../../adapters/simulation/macrotask.ts";
 import { noHttpServer, noTls } from "../../adapters/simulation/platform.ts";
 import { SimulatedRandom } from "../../adapters/simulation/random.ts";
@@ -31,7 +31,7 @@ export interface CrashProcess {
 export interface CrashProcessOptions {
   readonly scheduler?: Scheduler;
   readonly random?: SimulatedRandom;
-  readonly pace?: DiskPace;
+  readonly pace?: DiskLatency;
   readonly onEffect?: (effect: DiskEffect) => void;
 }
 

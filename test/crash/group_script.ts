@@ -1,14 +1,19 @@
 /** What a scenario does with consumer groups, each call with its row in the ledger. */
 import { writeAssignment, writeSubscription } from "../../src/coordinator/group/consumer_protocol.ts";
-import type { MemberClaim } from "../../src/coordinator/group/types.ts";
+import type { MemberIdentity } from "../../src/coordinator/group/types.ts";
 import { BrokerScript } from "./broker_script.ts";
 import type { CommitAsked } from "./ledger.ts";
 
-const NOBODY: MemberClaim = { memberId: "", instanceId: null, generation: -1 };
+const NOBODY: MemberIdentity = { memberId: "", instanceId: null, generation: -1 };
 
 export class GroupScript extends BrokerScript {
   /** One member alone, with every partition of `topic`: it is told when that is stored. */
-  async join(group: string, topic: string, partitions: number, instanceId: string | null = null): Promise<MemberClaim> {
+  async join(
+    group: string,
+    topic: string,
+    partitions: number,
+    instanceId: string | null = null,
+  ): Promise<MemberIdentity> {
     const joined = await this.broker.groups.join(group, {
       memberId: "",
       instanceId,
@@ -37,13 +42,18 @@ export class GroupScript extends BrokerScript {
     return { memberId, instanceId, generation };
   }
 
-  async leave(group: string, { memberId, instanceId }: MemberClaim): Promise<void> {
+  async leave(group: string, { memberId, instanceId }: MemberIdentity): Promise<void> {
     const [outcome] = await this.broker.groups.leave(group, [{ memberId, instanceId }]);
     if (outcome!.error !== null) throw new Error(`A member of ${group} could not leave: ${outcome!.error}`);
   }
 
   /** Commits positions of one topic, by partition; a reader looks while that is under way. */
-  async commit(group: string, topic: string, offsets: readonly number[], claim: MemberClaim = NOBODY): Promise<void> {
+  async commit(
+    group: string,
+    topic: string,
+    offsets: readonly number[],
+    claim: MemberIdentity = NOBODY,
+  ): Promise<void> {
     const asked = offsets.map((offset, partition): CommitAsked => ({
       kind: "commit asked",
       group,

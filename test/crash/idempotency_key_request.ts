@@ -8,14 +8,14 @@ import type { Observed } from "./observed.ts";
 import { messageOf } from "./system_under_test.ts";
 import type { OpensSubject } from "./system_under_test.ts";
 
-export class KeyedRequest {
+export class IdempotentRequest {
   readonly topic: string;
   readonly key: string;
   readonly records: readonly { readonly record: RecordInput; readonly partition: number }[];
   /** In the order of the records. */
   readonly digests: readonly string[];
 
-  constructor(topic: string, key: string, records: KeyedRequest["records"]) {
+  constructor(topic: string, key: string, records: IdempotentRequest["records"]) {
     this.topic = topic;
     this.key = key;
     this.records = records;
@@ -28,7 +28,10 @@ export class KeyedRequest {
 }
 
 /** As the broker's own subject, but that what it appends are the requests, all of them, again. */
-export function keyedSubject(requests: readonly KeyedRequest[], storageEngine: StorageEngine = "log"): OpensSubject {
+export function keyedSubject(
+  requests: readonly IdempotentRequest[],
+  storageEngine: StorageEngine = "log",
+): OpensSubject {
   return async (platform) => {
     const { broker } = await Broker.open(platform, { ...BROKER_SETTINGS, storageEngine });
     return {
@@ -40,7 +43,7 @@ export function keyedSubject(requests: readonly KeyedRequest[], storageEngine: S
 }
 
 /** Every request again, twice: each record is there once, in order, at the offset that both answers say. */
-async function sendAgain(broker: Broker, requests: readonly KeyedRequest[]): Promise<string[]> {
+async function sendAgain(broker: Broker, requests: readonly IdempotentRequest[]): Promise<string[]> {
   const faults: string[] = [];
   for (const request of requests) {
     if (broker.describeTopic(request.topic) === null) continue;
@@ -69,7 +72,7 @@ async function sendAgain(broker: Broker, requests: readonly KeyedRequest[]): Pro
 }
 
 /** Partition and offset of each record, as a text; or why there is none. */
-async function answerOf(broker: Broker, request: KeyedRequest): Promise<string> {
+async function answerOf(broker: Broker, request: IdempotentRequest): Promise<string> {
   try {
     const { outcomes } = await broker.produceOnce(request.topic, request.key, request.records, { acks: "all" });
     const told: (readonly [number, number])[] = [];

@@ -1,7 +1,7 @@
 /** One partition's log, in either storage engine, as the thing that is crashed: for what only its replica does to it. */
 import { SentinelError } from "../../src/base/errors.ts";
 import type { LogSettings, PartitionLog } from "../../src/storage/partition_log.ts";
-import { createLog, type LogLocation } from "../../src/storage/segments/create_log.ts";
+import { createWal, type LogLocation } from "../../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../../src/storage/tail_cache.ts";
 import type { Platform } from "../../src/platform/platform.ts";
@@ -55,7 +55,7 @@ function logLocation({ disk, clock }: Platform): LogLocation {
 
 export const SEGMENTS_HOST: LogHost = {
   make: async (platform) => {
-    await createLog(logLocation(platform));
+    await createWal(logLocation(platform));
     await platform.disk.syncDirectory("/data");
     await platform.disk.syncDirectory("/");
   },

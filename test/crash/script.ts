@@ -1,7 +1,7 @@
 /** What every scenario's script has: a disk, time, chance, and the ledger of what clients were told. */
 import { afterPowerLoss, type PowerLoss } from "../../adapters/simulation/power_loss.ts";
 import { SimulatedRandom } from "../../adapters/simulation/random.ts";
-import { ScheduledPace } from "../../adapters/simulation/disk_latency.ts";
+import { ScheduledLatency } from "../../adapters/simulation/disk_latency.ts";
 import { Scheduler } from "../../adapters/simulation/scheduler.ts";
 import { Volume } from "../../adapters/simulation/volume.ts";
 import type { RecordInput } from "../../src/records/record.ts";
@@ -44,7 +44,7 @@ export class Script {
     this.#process = startCrashProcess(volume, {
       scheduler,
       random: this.random.stream(`process ${this.#starts}`),
-      pace: new ScheduledPace(scheduler, this.random.stream(`disk ${this.#starts}`), TIMING),
+      pace: new ScheduledLatency(scheduler, this.random.stream(`disk ${this.#starts}`), TIMING),
       onEffect: (effect) => this.recorder.note(effect, volume),
     });
     return this.#process;

@@ -408,8 +408,8 @@ test("the broker's pointers are turned into pointers into the body", async () =>
   assert.deepEqual(await pointers({ value: "a" }), ["/value"]);
 });
 
-test("httpRequestsInWorkMax: above it 429 with Retry-After, and room comes back", async () => {
-  const { post, broker, call } = testApp({ limits: { httpRequestsInWorkMax: 2 } });
+test("httpRequestsInFlightMax: above it 429 with Retry-After, and room comes back", async () => {
+  const { post, broker, call } = testApp({ limits: { httpRequestsInFlightMax: 2 } });
   let open: () => void = () => {};
   broker.produceGate = new Promise<void>((resolve) => (open = resolve));
   const held = [post(RECORDS, { value: "a" }), post(RECORDS, { value: "b" })];

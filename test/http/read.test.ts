@@ -340,7 +340,7 @@ test("httpWaitsMax: above it 429 with Retry-After, and room comes back", async (
 });
 
 test("long polls do not take the room of ordinary requests", async () => {
-  const { broker, call } = await filled(0, { limits: { httpRequestsInWorkMax: 1 } });
+  const { broker, call } = await filled(0, { limits: { httpRequestsInFlightMax: 1 } });
   const held = [call(`${FIRST}?wait=25`)];
   await settle();
   held.push(call(`${FIRST}?wait=25`));

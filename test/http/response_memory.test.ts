@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { AnswerMemory } from "../../src/http/response_memory.ts";
+import { ResponseMemory } from "../../src/http/response_memory.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { startTestBroker } from "../server/any_node.ts";
 import { currentPlatform } from "../adapters/current.ts";
@@ -13,7 +13,7 @@ const MIB = 1024 * KIB;
 const FIRST = "/v1/topics/orders/partitions/0/records";
 
 function memory(bytesMax: number, shared = { leftBytes: Infinity, changes: 0 }) {
-  return new AnswerMemory({
+  return new ResponseMemory({
     clock: new ManualClock(),
     bytesMax,
     stallMsMax: 5_000,
@@ -75,7 +75,7 @@ const largeRecord = () =>
 
 /** Its memory has room for one answer with a large record. */
 async function narrowApp() {
-  const app = testApp({ limits: { httpAnswersBytesMax: 8 * MIB, httpAnswerStallMsMax: 5_000 } });
+  const app = testApp({ limits: { httpResponsesBytesMax: 8 * MIB, httpResponseStallMsMax: 5_000 } });
   await app.broker.createTopic("orders", { partitions: 1 });
   app.broker.append("orders", 0, largeRecord());
   const heldBytes = async () => {

@@ -7,9 +7,9 @@ import type {
   PendingFetch,
   ProduceOptions,
   ProduceOutcome,
-  RoutedRecord,
+  ProducerRecord,
   TopicDescription,
-  WholeTopic,
+  TopicWithState,
 } from "../../src/partitions/types.ts";
 import { decodeCbor } from "../../src/cbor/decode_cbor.ts";
 import { createHttpApp, type HttpApp } from "../../src/http/app.ts";
@@ -68,7 +68,7 @@ export class TestBroker extends FakeBroker {
     return { ...description, topicId: id };
   }
 
-  override async createTopic(name: string, options: CreateTopicOptions = {}): Promise<WholeTopic> {
+  override async createTopic(name: string, options: CreateTopicOptions = {}): Promise<TopicWithState> {
     if (options.partitions === 0) throw new SentinelError("invalid_partitions", "0 partitions");
     return await super.createTopic(name, options);
   }
@@ -89,7 +89,7 @@ export class TestBroker extends FakeBroker {
 
   override async produceRecords(
     topic: string,
-    records: readonly RoutedRecord[],
+    records: readonly ProducerRecord[],
     options: ProduceOptions,
   ): Promise<ProduceOutcome[]> {
     const count = this.partitionCount(topic);

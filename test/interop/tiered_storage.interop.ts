@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
-import { BucketDocument, emptyManifest, MANIFEST } from "../../src/tiered_storage/manifests.ts";
+import { emptyManifest, MANIFEST, VersionedObject } from "../../src/tiered_storage/manifests.ts";
 import { inParallel } from "../../src/base/async.ts";
 import { ROOT } from "../../tools/paths.mjs";
 import { currentPlatform } from "../adapters/current.ts";
@@ -213,7 +213,7 @@ const CHECKS: Readonly<Record<string, (site: Site) => Promise<void>>> = {
   async "two leaders race for a manifest, and one wins"({ store, prefix }) {
     await inParallel(100, async (key) => {
       const leaders = [1, 2].map(() =>
-        new BucketDocument({ bucket: store.bucket(prefix), random }, `${key}`, MANIFEST)
+        new VersionedObject({ bucket: store.bucket(prefix), random }, `${key}`, MANIFEST)
       );
       for (const round of ["made", "replaced"]) {
         for (const leader of leaders) await leader.load();

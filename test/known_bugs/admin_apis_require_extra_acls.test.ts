@@ -6,7 +6,7 @@ import { equal } from "node:assert/strict";
 import { test } from "node:test";
 import type { AclRule } from "../../src/base/acl_rule.ts";
 import { AuthorizedBroker } from "../../src/broker/authorized_broker.ts";
-import { rightsBy } from "../../src/security/authorizer.ts";
+import { aclAuthorizer } from "../../src/security/authorizer.ts";
 import { alterConfigsApi } from "../../src/protocols/kafka/wire/messages/alter_configs.ts";
 import { alterPartitionReassignmentsApi } from "../../src/protocols/kafka/wire/messages/alter_partition_reassignments.ts";
 import { deleteRecordsApi } from "../../src/protocols/kafka/wire/messages/delete_records.ts";
@@ -28,7 +28,7 @@ function check(api: string, rule: AclRule, send: (call: Ask) => Promise<number>)
     for (const rules of [[allow("all", "topic"), allow("all", "cluster")], [rule]]) {
       await using session = await openAdminSession();
       await produce(session.broker, "orders", "one");
-      const authorizer = rightsBy(() => rules, { kind: "user", name: "alice" }, () => null);
+      const authorizer = aclAuthorizer(() => rules, { kind: "user", name: "alice" }, () => null);
       results.push(await send(sessionOf(new AuthorizedBroker(session.broker, authorizer), 1, session.clock, [])));
     }
     equal(results[1], results[0]);

@@ -5,10 +5,10 @@
  */
 import { deepEqual } from "node:assert/strict";
 import { test } from "node:test";
-import { SimulatedBucket, SimulatedStore } from "../../adapters/simulation/object_store.ts";
+import { SimulatedObjectStore, SimulatedStore } from "../../adapters/simulation/object_store.ts";
 import { settingsWith } from "../../src/base/settings.ts";
 import { Broker } from "../../src/broker/broker.ts";
-import { BucketTier } from "../../src/tiered_storage/tiered_storage.ts";
+import { TieredStorage } from "../../src/tiered_storage/tiered_storage.ts";
 import { joinCluster } from "../../src/server/peers/bootstrap.ts";
 import { type OperatedNode, OperatedWorld } from "../cluster/operator_fixture.ts";
 import { addressesOf } from "../server/peers/peer_world.ts";
@@ -38,7 +38,7 @@ test(
       });
       void joinCluster(node.platform, given, { log: () => {} }).then(async (cluster) => {
         const settings = { ...given, nodeId: cluster.directory.nodeId };
-        const tier = new BucketTier(node.platform, new SimulatedBucket(store, node.clock), settings, () => {});
+        const tier = new TieredStorage(node.platform, new SimulatedObjectStore(store, node.clock), settings, () => {});
         const { broker } = await Broker.open(node.platform, settings, { cluster, tier });
         await tier.start(broker);
         node.broker = broker;

@@ -1,8 +1,8 @@
 import { deepEqual, equal } from "node:assert/strict";
 import { test } from "node:test";
-import { AccessTable } from "../../src/security/security_table.ts";
+import { SecurityTable } from "../../src/security/security_table.ts";
 import { DynamicBrokerConfigs } from "../../src/metadata/dynamic_broker_configs.ts";
-import { LocalPartitions } from "../../src/partitions/replica_reconciler.ts";
+import { ReplicaReconciler } from "../../src/partitions/replica_reconciler.ts";
 import { IN_DIRECTORIES, openBroker, produce } from "../broker/broker_fixture.ts";
 
 const DEFAULTS = { durability: "fsync", engine: "log", segmentBytesMin: 1 } as const;
@@ -18,7 +18,7 @@ test("DynamicBrokerConfigs is restored from its snapshot, which replaces earlier
 
 test("a broker config record is a no-op token removal for a node that does not know broker configs", () => {
   const configs = new DynamicBrokerConfigs(1);
-  const table = new AccessTable();
+  const table = new SecurityTable();
   equal(table.apply(configs.recordFor(CHANGE, DEFAULTS)), true);
   deepEqual(table.snapshot(), []);
   equal(configs.apply({ type: "token", id: "broker-config", removed: true }), false);
@@ -28,7 +28,7 @@ test("a broker config that commits while a topic is being expanded leaves no log
   const { broker, disk } = await openBroker(IN_DIRECTORIES);
   await broker.createTopic("orders", { partitions: 1 });
   const isPrepared = Promise.withResolvers<void>();
-  const [prepare, open] = [LocalPartitions.prototype.prepare, disk.open.bind(disk)];
+  const [prepare, open] = [ReplicaReconciler.prototype.prepare, disk.open.bind(disk)];
   let openFiles = 0;
   disk.open = async (path, mode) => {
     const file = await open(path, mode);
@@ -39,13 +39,13 @@ test("a broker config that commits while a topic is being expanded leaves no log
   };
   // Holds the broker config record back until the new partition is open and waits for its own record.
   disk.before = ({ path }) => path.includes("__cluster_metadata") ? isPrepared.promise : undefined;
-  LocalPartitions.prototype.prepare = function (entry, from, commit) {
+  ReplicaReconciler.prototype.prepare = function (entry, from, commit) {
     return prepare.call(this, entry, from, () => (isPrepared.resolve(), commit()));
   };
   try {
     await Promise.all([broker.alterBrokerConfig(CHANGE), broker.alterTopic("orders", { partitions: 2 })]);
   } finally {
-    LocalPartitions.prototype.prepare = prepare;
+    ReplicaReconciler.prototype.prepare = prepare;
   }
   equal(await produce(broker, "orders", "a", 1), 0);
   await broker.close();

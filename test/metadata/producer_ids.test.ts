@@ -2,7 +2,7 @@ import { equal, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { PlatformError } from "../../src/base/errors.ts";
 import type { MetadataRecord } from "../../src/metadata/metadata_log.ts";
-import { ProducerIds } from "../../src/metadata/producer_ids.ts";
+import { ProducerIdAllocator } from "../../src/metadata/producer_ids.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 import { openBroker } from "../broker/broker_fixture.ts";
@@ -10,10 +10,10 @@ import { openBroker } from "../broker/broker_fixture.ts";
 /** A metadata log on several nodes: `append` is on that of the controller, who may be behind until it asks to be current. */
 class SharedLog {
   readonly #records: MetadataRecord[] = [];
-  #readers: { readonly ids: ProducerIds; next: number }[] = [];
+  #readers: { readonly ids: ProducerIdAllocator; next: number }[] = [];
 
-  open(openedMs: number): ProducerIds {
-    const ids: ProducerIds = new ProducerIds({
+  open(openedMs: number): ProducerIdAllocator {
+    const ids: ProducerIdAllocator = new ProducerIdAllocator({
       whenCurrent: async () => this.#read(ids),
       append: async (records) => {
         this.#records.push(...records);
@@ -24,7 +24,7 @@ class SharedLog {
     return ids;
   }
 
-  #read(ids: ProducerIds): void {
+  #read(ids: ProducerIdAllocator): void {
     const reader = this.#readers.find((each) => each.ids === ids)!;
     while (reader.next < this.#records.length) ids.apply(this.#records[reader.next++]!);
   }

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { type ErrorCode, PlatformError, SentinelError } from "../../src/base/errors.ts";
 import { formatUuid } from "../../src/base/ids.ts";
 import type { Broker } from "../../src/broker/broker.ts";
-import { NodeTree } from "../../src/cluster/shared_lsm_store.ts";
+import { SharedLsmStore } from "../../src/cluster/shared_lsm_store.ts";
 import { storedPartitions } from "../../src/storage/lsm_log/partitions.ts";
 import { ManualClock } from "../manual_clock.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
@@ -277,7 +277,7 @@ test("partitions can be added to a topic in the tree, and records deleted from o
 async function topicIdsIn(disk: FaultyDisk): Promise<string[]> {
   const meta = new TextDecoder().decode(disk.bytesOf("/data/meta.properties"));
   const directoryId = /^directory\.id=(.+)$/m.exec(meta)![1]!;
-  const tree = new NodeTree({ disk, clock: new ManualClock(), path: "/data", directoryId });
+  const tree = new SharedLsmStore({ disk, clock: new ManualClock(), path: "/data", directoryId });
   await tree.openExisting();
   const ids = new Set<string>();
   for await (const { topicId } of storedPartitions(tree.existing!)) ids.add(formatUuid(topicId));

@@ -10,7 +10,7 @@ import {
   normalizeTopicConfig,
   topicSettingFault,
 } from "../../src/metadata/topic_config.ts";
-import { type SettingRow, TOPIC_SETTINGS } from "../../src/metadata/topic_config_definitions.ts";
+import { type ConfigDefinition, TOPIC_SETTINGS } from "../../src/metadata/topic_config_definitions.ts";
 
 const DEFAULTS = { durability: "fsync", engine: "log", segmentBytesMin: LIMITS.segmentBytesMin } as const;
 const fault = (name: string, value: string) => topicSettingFault(name, value, DEFAULTS);
@@ -75,7 +75,7 @@ test("settings that MirrorMaker, Terraform and Kafka Streams copy are accepted, 
     "unclean.leader.election.enable": "true",
   };
   assert.deepEqual(normalizeTopicConfig(copied, DEFAULTS), copied);
-  const kept = Object.entries<SettingRow>(TOPIC_SETTINGS).filter(([, row]) => row.isKept);
+  const kept = Object.entries<ConfigDefinition>(TOPIC_SETTINGS).filter(([, row]) => row.isKept);
   assert.deepEqual(Object.keys(copied), kept.map(([name]) => name));
   const documented = readFileSync(new URL("../../docs/kafka.md", import.meta.url), "utf8");
   for (const name of Object.keys(copied)) {

@@ -116,8 +116,8 @@ export const EDGE_MUTANTS: readonly Mutant[] = [
   ),
   mutant("Raft's timers follow the wall clock", "test/cluster/races.test.ts", [
     "src/cluster/cluster_member.ts",
-    "new GroupDriver({ ...options,",
-    `new GroupDriver({
+    "new RaftDriver({ ...options,",
+    `new RaftDriver({
       ...options,
       clock: { nowMs: () => clock.nowMs(), monotonicMs: () => clock.nowMs(), after: clock.after.bind(clock) },`,
   ]),

@@ -49,8 +49,8 @@ export const TREE_LOG_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("log in a tree: a cut segment keeps the newest time of what is gone", "tree_log_cuts", [
     STORAGE,
-    `let cut: TreeSegment = { ...segment, maxTimestamp: last?.timestamp ?? -1 };`,
-    `let cut: TreeSegment = { ...segment, maxTimestamp: 0 };`,
+    `let cut: VirtualSegment = { ...segment, maxTimestamp: last?.timestamp ?? -1 };`,
+    `let cut: VirtualSegment = { ...segment, maxTimestamp: 0 };`,
   ], [STORAGE, `        cut = grown(cut, batch);\n`, `        grown(cut, batch);\n`]),
   mutant("log in a tree: records of sealed segments that a truncation took are found again", "tree_log_cuts", [
     STORAGE,

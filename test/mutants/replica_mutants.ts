@@ -67,7 +67,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("access: a node that starts goes by the rights that it has on its disk", "cluster-access", [
     "src/broker/broker.ts",
-    "this.accounts.doubtUntil(() => this.#changes.catchUp());",
+    "this.accounts.rejectUntil(() => this.#changes.catchUp());",
     "",
   ]),
   mutant("access: an open connection keeps its first rules", "cluster-access", [
@@ -105,7 +105,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("a replaced leader acknowledges its successor's records", "replicas-leaders", [
     DRIVER,
-    "if (isLeaders(message) && message.epoch > this.epoch) this.#endLeadership();",
+    "if (isFromLeader(message) && message.epoch > this.epoch) this.#endLeadership();",
     "",
   ]),
   mutant("a leader that is asked often never steps down", "replicas", [

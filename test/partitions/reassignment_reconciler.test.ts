@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { NodeId } from "../../src/base/ids.ts";
 import { LIMITS } from "../../src/base/limits.ts";
-import { MemberKeeper } from "../../src/partitions/reassignment_reconciler.ts";
+import { ReassignmentReconciler } from "../../src/partitions/reassignment_reconciler.ts";
 import type { Topic } from "../../src/partitions/topic_registry.ts";
 import { ManualClock } from "../manual_clock.ts";
 
-const PARTITIONS = LIMITS.preferredLeadersAtOnce + 1;
+const PARTITIONS = LIMITS.leaderTransfersConcurrentMax + 1;
 
 /** Node 1 leads all partitions of a topic, the first half of which node 2 should lead, and the last one node 3. */
 function openKeeper() {
@@ -28,7 +28,7 @@ function openKeeper() {
   }));
   const topics = { values: () => [{ entry: { assignment, moves }, replicas } as unknown as Topic] };
   const view = { isStaying: (node: NodeId) => !gone.has(node) };
-  const keeper = new MemberKeeper({ topics, view, clock, settings: LIMITS, finish: async () => {} });
+  const keeper = new ReassignmentReconciler({ topics, view, clock, settings: LIMITS, finish: async () => {} });
   keeper.start();
   const pass = (ms: number): string[] => {
     for (let passedMs = 0; passedMs < ms; passedMs += LIMITS.membersCheckMs) clock.advance(LIMITS.membersCheckMs);
@@ -41,7 +41,7 @@ test("a node gets back what it should lead when it has been there for a while, s
   const { keeper, gone, pass } = openKeeper();
   gone.add(3);
   assert.deepEqual(pass(LIMITS.preferredLeaderMs), []);
-  const first = Array.from({ length: LIMITS.preferredLeadersAtOnce }, (_, at) => `${at} to 2`);
+  const first = Array.from({ length: LIMITS.leaderTransfersConcurrentMax }, (_, at) => `${at} to 2`);
   assert.deepEqual(pass(LIMITS.membersCheckMs), first);
   assert.deepEqual(pass(LIMITS.membersCheckMs), [`${PARTITIONS - 1} to 2`]);
   assert.deepEqual(pass(LIMITS.preferredLeaderMs), []);
@@ -59,6 +59,6 @@ test("the time of a node that was gone for a moment begins anew", () => {
   assert.deepEqual(pass(LIMITS.membersCheckMs), []);
   gone.delete(2);
   assert.deepEqual(pass(LIMITS.preferredLeaderMs), []);
-  assert.equal(pass(LIMITS.membersCheckMs).length, LIMITS.preferredLeadersAtOnce);
+  assert.equal(pass(LIMITS.membersCheckMs).length, LIMITS.leaderTransfersConcurrentMax);
   keeper.stop();
 });

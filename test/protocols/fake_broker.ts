@@ -9,8 +9,8 @@ import type { PlacementApi } from "../../src/metadata/cluster_status.ts";
 import type { BrokerApi } from "../../src/broker/broker_api.ts";
 import type { KeyIndexProgress, KeyLookup, KeyLookupRequest, KeysApi } from "../../src/partitions/key_index/types.ts";
 import { describeTopicConfig } from "../../src/metadata/describe_config.ts";
-import { wholeTopic } from "../../src/partitions/describe_topic.ts";
-import { LatencyHistogram, noCounts, StepTimes } from "../../src/partitions/counters.ts";
+import { withPartitionStates } from "../../src/partitions/describe_topic.ts";
+import { emptyCounters, LatencyHistogram, ProduceStageLatencies } from "../../src/partitions/counters.ts";
 import type {
   BrokerCounters,
   ClusterDescription,
@@ -19,7 +19,7 @@ import type {
   FetchedPartition,
   FetchPartition,
   FetchRequest,
-  KeyedOutcome,
+  IdempotentResult,
   ListedOffset,
   LogDirectoryDescription,
   OffsetAndTimestamp,
@@ -30,11 +30,11 @@ import type {
   ProduceOptions,
   ProduceOutcome,
   ProducerDescription,
-  RoutedRecord,
+  ProducerRecord,
   TopicChange,
   TopicDescription,
   TopicPlan,
-  WholeTopic,
+  TopicWithState,
 } from "../../src/partitions/types.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
@@ -63,10 +63,10 @@ const TOPIC_NAME = /^[a-zA-Z0-9._-]{1,249}$/;
 
 export class FakeBroker implements BrokerApi {
   readonly topics: Map<string, FakeTopic> = new Map();
-  readonly counters: BrokerCounters = noCounts();
+  readonly counters: BrokerCounters = emptyCounters();
   readonly produceLatency: LatencyHistogram = new LatencyHistogram();
   readonly fetchLatency: LatencyHistogram = new LatencyHistogram();
-  readonly stepTimes: StepTimes = new StepTimes();
+  readonly stepTimes: ProduceStageLatencies = new ProduceStageLatencies();
   readonly startedMonotonicMs = 0;
   groups: GroupsApi = NO_GROUPS;
   readonly access = NO_ACCESS;
@@ -99,7 +99,7 @@ export class FakeBroker implements BrokerApi {
 
   async produceRecords(
     topic: string,
-    records: readonly RoutedRecord[],
+    records: readonly ProducerRecord[],
     options: ProduceOptions,
   ): Promise<ProduceOutcome[]> {
     this.produceCalls.push(options);
@@ -132,9 +132,9 @@ export class FakeBroker implements BrokerApi {
   async produceOnce(
     topic: string,
     key: string,
-    records: readonly RoutedRecord[],
+    records: readonly ProducerRecord[],
     options: ProduceOptions,
-  ): Promise<KeyedOutcome> {
+  ): Promise<IdempotentResult> {
     const scoped = `${topic} ${key}`;
     const kept = this.keyed.get(scoped);
     if (kept !== undefined) return { replayed: true, outcomes: kept };
@@ -330,11 +330,11 @@ export class FakeBroker implements BrokerApi {
     return log.logStart;
   }
 
-  async createTopic(name: string, options: CreateTopicOptions = {}): Promise<WholeTopic> {
+  async createTopic(name: string, options: CreateTopicOptions = {}): Promise<TopicWithState> {
     if (this.topics.has(name)) throw new SentinelError("topic_exists", `topic ${name} exists`);
     this.#make(name, options.partitions);
     this.topics.get(name)!.config = { ...options.config };
-    return await wholeTopic(this, this.describeTopic(name)!);
+    return await withPartitionStates(this, this.describeTopic(name)!);
   }
 
   async deleteTopic(name: string): Promise<void> {
@@ -345,7 +345,7 @@ export class FakeBroker implements BrokerApi {
   async alterTopic(
     name: string,
     change: TopicChange,
-  ): Promise<WholeTopic> {
+  ): Promise<TopicWithState> {
     const topic = this.#existing(name);
     if (change.partitions !== undefined) {
       if (change.partitions < topic.partitions.length) {
@@ -357,7 +357,7 @@ export class FakeBroker implements BrokerApi {
       if (typeof value === "string") topic.config[key] = value;
       else delete topic.config[key];
     }
-    return await wholeTopic(this, this.describeTopic(name)!);
+    return await withPartitionStates(this, this.describeTopic(name)!);
   }
 
   describeTopic(name: string): TopicDescription | null {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ReplicaId } from "../../src/base/ids.ts";
-import { nextVoters } from "../../src/raft/membership_change.ts";
+import { nextVoterSet } from "../../src/raft/membership_change.ts";
 import { isMajority } from "../../src/raft/quorum.ts";
 import type { VoterSet } from "../../src/raft/raft_log.ts";
 import { SeededRandom } from "../seeded_random.ts";
@@ -21,7 +21,7 @@ function way(from: string, to: string, gone = "", me = from.split(" ")[0]!): str
   let voters: VoterSet | null = named(from);
   while (true) {
     const hasCaughtUp = (replica: ReplicaId): boolean => !isGone(replica);
-    voters = nextVoters({ me: named(me)[0]!, voters, wanted: named(to), hasCaughtUp, isGone });
+    voters = nextVoterSet({ me: named(me)[0]!, voters, wanted: named(to), hasCaughtUp, isGone });
     if (voters === null) return sets;
     sets.push(voters.map(formatReplica).join(" "));
   }
@@ -60,7 +60,7 @@ test("from any voters to any others, one step after another, a majority lives th
     if (!hasMajority(voters)) continue;
     for (let steps = 0;; steps += 1) {
       assert.ok(steps < 20, "it does not arrive");
-      const next = nextVoters({ me, voters, wanted, isGone, hasCaughtUp: (replica) => !isGone(replica) });
+      const next = nextVoterSet({ me, voters, wanted, isGone, hasCaughtUp: (replica) => !isGone(replica) });
       if (next === null) break;
       const changes = [...next.filter((one) => !isIn(voters, one)), ...voters.filter((one) => !isIn(next, one))];
       assert.ok(changes.length === 1 || voters.length === 1);

@@ -124,7 +124,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     "a late order to take over begins an election",
     "leadership_is_handed_over",
     GROUP,
-    "if (isLeaders && this.#isVoter(this.#me)",
+    "if (isFromLeader && this.#isVoter(this.#me)",
     "if (this.#isVoter(this.#me)",
   ),
 

@@ -48,7 +48,7 @@ function appendOf(
     batches,
     commitOffset: 0,
     startOffset: 0,
-    everywhereOffset: 0,
+    minMatchOffset: 0,
     round: 1,
   };
 }
@@ -254,7 +254,7 @@ test("when the leader's process has ended, voters campaign in turn", () => {
       group.tick(nowMs + 1);
     }
   });
-  assert.deepEqual(turns, [0, 0, LIMITS.raftTurnMs]);
+  assert.deepEqual(turns, [0, 0, LIMITS.raftElectionStaggerMs]);
 });
 
 test("a process that has ended is replaced by the first election, also when the disks are slow", () => {
@@ -302,12 +302,12 @@ test("a leader knows up to where every replica has the log, learners too", () =>
   log.sync();
   const heardOf = [OTHER, THIRD, learner].map((replica, at) => {
     group.receive(replica, replyOf(group, 2 - at % 2), 0);
-    return group.everywhereOffset;
+    return group.minMatchOffset;
   });
   assert.deepEqual(heardOf, [0, 0, 1]);
   const follower = groupOf(logOf([]));
-  follower.receive(OTHER, { ...appendOf(1, { offset: 0, epoch: 0 }, []), everywhereOffset: 1 }, 0);
-  assert.equal(follower.everywhereOffset, 1);
+  follower.receive(OTHER, { ...appendOf(1, { offset: 0, epoch: 0 }, []), minMatchOffset: 1 }, 0);
+  assert.equal(follower.minMatchOffset, 1);
 });
 
 test("a leader learns which replica is in the place of one that is gone", () => {
@@ -352,7 +352,7 @@ test("the list of scripts names each of them, and no other", () => {
 
 test("a replica begins as a follower in epoch 0, takes no records, and refuses a gap in the sender's epoch", () => {
   const group = groupOf(logOf([]));
-  assert.deepEqual([group.role, group.epoch, group.takesRecords], ["follower", 0, false]);
+  assert.deepEqual([group.role, group.epoch, group.acceptsAppends], ["follower", 0, false]);
   group.receive(OTHER, appendOf(3, { offset: 5, epoch: 2 }, []), 0);
   const reply = drive(group).find((message) => message.kind === "AppendReply")!;
   assert.deepEqual([reply.epoch, reply.diverging !== null], [3, true]);
@@ -449,7 +449,7 @@ function suspectOf(log: MemoryLog, { epoch = 1, minEndOffset = 0 } = {}): RaftGr
 
 const HEARTBEAT: AppendEntries = {
   ...{ kind: "AppendEntries", epoch: 1, prevOffset: 1, prevEpoch: 1, batches: [] },
-  ...{ commitOffset: 0, startOffset: 0, everywhereOffset: 0, round: 1 },
+  ...{ commitOffset: 0, startOffset: 0, minMatchOffset: 0, round: 1 },
 };
 
 test("repair: a delayed reply to an earlier repair is ignored", () => {

@@ -84,7 +84,7 @@ export class RaftWorld {
 
   append(node: TestNode, text: string): boolean {
     return this.input(node, (group) => {
-      if (!group.takesRecords) return false;
+      if (!group.acceptsAppends) return false;
       node.log.append([batchOf(node.log.endOffset, group.epoch, text)]);
       return true;
     }) ?? false;

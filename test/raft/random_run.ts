@@ -244,7 +244,7 @@ export class RandomRun {
     while (world.nowMs < untilMs) {
       this.#settle();
       const nodes = [...world.nodes.values()];
-      const leader = nodes.find(({ group }) => group?.takesRecords === true);
+      const leader = nodes.find(({ group }) => group?.acceptsAppends === true);
       // Again when another leader has replaced it, or has put its own record behind it.
       if (leader !== undefined && leader.log.records.at(-1)?.text !== "last") world.append(leader, "last");
       if (nodes.every(({ log }) => this.#hasLast(log))) return;

@@ -2,7 +2,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { Codec, Compression } from "../../src/platform/compression.ts";
-import { compressBatch, decompressedBatch, openBatch, openSmallBatch } from "../../src/records/compressed_batch.ts";
+import {
+  compressBatch,
+  decompressedBatch,
+  decompressRecords,
+  decompressRecordsSync,
+} from "../../src/records/compressed_batch.ts";
 import { readRecords } from "../../src/records/read_records.ts";
 import { isBatchFault, parseRecordBatch, RecordBatch } from "../../src/records/record_batch.ts";
 import { GOLDEN_RECORDS, goldenBatchBytes } from "./golden_batch.ts";
@@ -20,7 +25,7 @@ const MARKING: Compression = {
 
 const CODECS: readonly (readonly [Codec, number])[] = [["gzip", 1], ["snappy", 2], ["lz4", 3], ["zstd", 4]];
 
-test("compressBatch() keeps the header but for codec, length and checksum, and openBatch() gives the records back", async () => {
+test("compressBatch() keeps the header but for codec, length and checksum, and decompressRecords() gives the records back", async () => {
   for (const [codec, number] of CODECS) {
     const plain = new RecordBatch(goldenBatchBytes());
     plain.stamp(1_000, 5);
@@ -33,7 +38,7 @@ test("compressBatch() keeps the header but for codec, length and checksum, and o
     const parsed = parseRecordBatch(batch.bytes, 0, { verifyCrc: true, batchBytesMax: 1e6 });
     assert.ok(!isBatchFault(parsed));
     assert.deepEqual([batch.baseOffset, batch.leaderEpoch, batch.recordCount], [1_000, 5, 3]);
-    const opened = await openBatch(batch, MARKING, 1e6);
+    const opened = await decompressRecords(batch, MARKING, 1e6);
     assert.deepEqual(opened, before.subarray(61));
     assert.deepEqual(decompressedBatch(batch, opened).bytes, before);
     assert.deepEqual(plain.bytes, before, "the plain batch is not changed");
@@ -41,35 +46,35 @@ test("compressBatch() keeps the header but for codec, length and checksum, and o
   }
 });
 
-test("openBatch() gives a plain batch's records as they are", async () => {
+test("decompressRecords() gives a plain batch's records as they are", async () => {
   const batch = new RecordBatch(goldenBatchBytes());
-  assert.deepEqual(await openBatch(batch, MARKING, 0), batch.payload);
+  assert.deepEqual(await decompressRecords(batch, MARKING, 0), batch.payload);
 });
 
-test("openSmallBatch() gives the records at once, and null for more than its limit; a plain batch has none", async () => {
+test("decompressRecordsSync() gives the records at once, and null for more than its limit; a plain batch has none", async () => {
   const plain = new RecordBatch(goldenBatchBytes());
   const { length } = plain.payload;
   const compressed = await compressBatch(plain, "lz4", MARKING);
-  assert.deepEqual(openSmallBatch(compressed, MARKING, length), plain.payload);
-  assert.equal(openSmallBatch(compressed, MARKING, length - 1), null);
-  assert.deepEqual(openSmallBatch(plain, MARKING, 0), plain.payload);
+  assert.deepEqual(decompressRecordsSync(compressed, MARKING, length), plain.payload);
+  assert.equal(decompressRecordsSync(compressed, MARKING, length - 1), null);
+  assert.deepEqual(decompressRecordsSync(plain, MARKING, 0), plain.payload);
 });
 
-test("openBatch() fails with corrupt_batch for a codec that does not exist", async () => {
+test("decompressRecords() fails with corrupt_batch for a codec that does not exist", async () => {
   for (const number of [5, 6, 7]) {
     const batch = new RecordBatch(goldenBatchBytes());
     new DataView(batch.bytes.buffer).setInt16(21, number);
     assert.equal(batch.codec, null);
-    await assert.rejects(openBatch(batch, MARKING, 1e6), { code: "corrupt_batch" });
-    assert.throws(() => openSmallBatch(batch, MARKING, 1e6), { code: "corrupt_batch" });
+    await assert.rejects(decompressRecords(batch, MARKING, 1e6), { code: "corrupt_batch" });
+    assert.throws(() => decompressRecordsSync(batch, MARKING, 1e6), { code: "corrupt_batch" });
   }
 });
 
-test("openBatch() hands its limit to the codec", async () => {
+test("decompressRecords() hands its limit to the codec", async () => {
   const batch = await compressBatch(new RecordBatch(goldenBatchBytes()), "zstd", MARKING);
   const sizeBytes = goldenBatchBytes().length - 61;
-  assert.equal((await openBatch(batch, MARKING, sizeBytes)).length, sizeBytes);
-  await assert.rejects(async () => await openBatch(batch, MARKING, sizeBytes - 1), { code: "too_large" });
+  assert.equal((await decompressRecords(batch, MARKING, sizeBytes)).length, sizeBytes);
+  await assert.rejects(async () => await decompressRecords(batch, MARKING, sizeBytes - 1), { code: "too_large" });
 });
 
 test("compressBatch() refuses to compress twice", async () => {

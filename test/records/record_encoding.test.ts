@@ -4,14 +4,14 @@ import { LIMITS } from "../../src/base/limits.ts";
 import { decodeCbor, isCborFault } from "../../src/cbor/decode_cbor.ts";
 import { encodeCbor } from "../../src/cbor/encode_cbor.ts";
 import {
-  type FormedRecord,
+  type DecodedRecord,
   isFieldFault,
   recordFromCbor,
   recordFromJson,
   recordToCbor,
   recordToJson,
 } from "../../src/records/record_encoding.ts";
-import { findValueText } from "../../src/records/raw_json.ts";
+import { findRawValue } from "../../src/records/raw_json.ts";
 import type { StoredRecord } from "../../src/records/record.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { bySize } from "../test_size.ts";
@@ -20,15 +20,15 @@ const ROUNDS = bySize(5_000, 50_000, 1_000_000);
 
 const bytesOf = (text: string) => new TextEncoder().encode(text);
 
-function fromJson(json: string): FormedRecord {
-  const read = recordFromJson(JSON.parse(json), "/records/3", () => findValueText(bytesOf(json)));
+function fromJson(json: string): DecodedRecord {
+  const read = recordFromJson(JSON.parse(json), "/records/3", () => findRawValue(bytesOf(json)));
   if (isFieldFault(read)) throw new Error(`${read.pointer}: ${read.detail}`);
   return read;
 }
 
 /** The fault's pointer below the record, or null. */
 function jsonFault(json: string): string | null {
-  const read = recordFromJson(JSON.parse(json), "/records/3", () => findValueText(bytesOf(json)));
+  const read = recordFromJson(JSON.parse(json), "/records/3", () => findRawValue(bytesOf(json)));
   return isFieldFault(read) ? read.pointer.slice("/records/3".length) : null;
 }
 
@@ -226,7 +226,7 @@ test(`the record forms answer for ${ROUNDS} damaged bodies`, () => {
       } catch {
         continue;
       }
-      if (!isFieldFault(recordFromJson(parsed, "", () => findValueText(bytes)))) records++;
+      if (!isFieldFault(recordFromJson(parsed, "", () => findRawValue(bytes)))) records++;
     } else {
       const decoded = decodeCbor(bytes, { depthMax: 64 });
       if (!isCborFault(decoded) && !isFieldFault(recordFromCbor(decoded.value, ""))) records++;

@@ -5,7 +5,7 @@ import { crc32c } from "../../src/bytes/crc32c.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import type { RecordInput } from "../../src/records/record.ts";
 import { isBatchFault, parseRecordBatch, RecordBatch } from "../../src/records/record_batch.ts";
-import { isBatchRefusal, RecordsCheck, type ValidateBatchOptions } from "../../src/records/validate_batch.ts";
+import { isBatchRefusal, RecordValidator, type ValidateBatchOptions } from "../../src/records/validate_batch.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { bySize } from "../test_size.ts";
 import { GOLDEN_RECORDS, goldenBatchBytes } from "./golden_batch.ts";
@@ -116,7 +116,7 @@ test("a produced batch's check limits timestamps on both sides, at the milliseco
   assert.equal(answerOf(build(-2)), "invalid_timestamp 1");
 });
 
-test("RecordsCheck rejects timestamps that cannot be read back, whatever the topic allows", () => {
+test("RecordValidator rejects timestamps that cannot be read back, whatever the topic allows", () => {
   const unlimited = { timestampAfterMsMax: 2 ** 63 };
   const build = (timestamp: number) => buildRecordBatch([at(NOW), at(timestamp)], { nowMs: NOW });
   assert.equal(answerOf(build(8.64e15), unlimited), 8.64e15);
@@ -189,7 +189,7 @@ test("a produced batch's check names no more records than its limit", () => {
     assert.ok(isBatchRefusal(answer));
     return answer.records.length;
   };
-  const max = LIMITS.refusedRecordsMax;
+  const max = LIMITS.recordErrorsMax;
   assert.deepEqual([refused(max - 1), refused(max), refused(max + 1)], [max - 1, max, max]);
 });
 
@@ -197,7 +197,7 @@ test("a produced batch's check gives the same answer in steps", () => {
   const records = Array.from({ length: 10 }, (_, index) => at(NOW + (index * 7) % 10));
   const batch = buildRecordBatch(records, { nowMs: NOW });
   for (const step of [1, 3, 9, 10, 11]) {
-    const check = new RecordsCheck(batch, batch.payload, OPTIONS);
+    const check = new RecordValidator(batch, batch.payload, OPTIONS);
     let answer = check.next(step);
     let steps = 1;
     for (; answer === null; steps += 1) answer = check.next(step);

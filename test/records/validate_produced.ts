@@ -1,8 +1,8 @@
 import type { RecordBatch } from "../../src/records/record_batch.ts";
 import {
-  type BatchRefusal,
+  type BatchValidationError,
   type ProducedBatch,
-  RecordsCheck,
+  RecordValidator,
   refuseHeader,
   type ValidateBatchOptions,
 } from "../../src/records/validate_batch.ts";
@@ -12,6 +12,6 @@ export function validateProduced(
   batch: RecordBatch,
   options: ValidateBatchOptions,
   plain: Uint8Array | null = null,
-): ProducedBatch | BatchRefusal {
-  return refuseHeader(batch, options) ?? new RecordsCheck(batch, plain, options).next(Infinity)!;
+): ProducedBatch | BatchValidationError {
+  return refuseHeader(batch, options) ?? new RecordValidator(batch, plain, options).next(Infinity)!;
 }

@@ -2,7 +2,7 @@ import { BATCH_HEADER_BYTES } from "../../src/records/record_batch.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 import type { CrashMode } from "../storage/faulty_disk.ts";
-import { batchOf, DIRECTORY, newLog, openLog, readAll } from "../storage/log_fixture.ts";
+import { batchOf, createLogger, DIRECTORY, newLog, readAll } from "../storage/log_fixture.ts";
 import { runScripts } from "./run_scripts.ts";
 
 /** Batches of this many bytes: positions in scripts are easy to tell. */
@@ -68,7 +68,7 @@ class LogInterpreter {
   }
 
   async #open(): Promise<string> {
-    const { log, report } = await openLog(this.#disk, SETTINGS);
+    const { log, report } = await createLogger(this.#disk, SETTINGS);
     this.#log = log;
     return `${this.#ends()}\nsegments ${report.segments} cut ${report.cutBytes} rewritten ${report.rewrittenBytes}`;
   }

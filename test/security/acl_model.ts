@@ -1,6 +1,6 @@
 /** What ACLs allow, said a second time, and random ones to compare with. */
 import { type Acl, type AclFilter, aclSchema, type Operation, type Resource } from "../../src/base/acl_rule.ts";
-import type { AccessApi } from "../../src/security/types.ts";
+import type { SecurityApi } from "../../src/security/types.ts";
 import type { SeededRandom } from "../seeded_random.ts";
 
 export const HERE = "10.0.0.1";
@@ -58,7 +58,7 @@ export function randomFilter(random: SeededRandom): AclFilter {
 }
 
 /** What a user is allowed that it should not be, or the other way round; null: all is as these ACLs say. */
-export function rightsFault(acls: readonly Acl[], who: readonly [string, string], access: AccessApi): string | null {
+export function rightsFault(acls: readonly Acl[], who: readonly [string, string], access: SecurityApi): string | null {
   for (const resource of ["topic", "group"] as const) {
     for (const name of NAMES) {
       const may = OPERATIONS.filter((operation) => mayDo(acls, who, operation, resource, name)).join();

@@ -2,8 +2,8 @@ import { deepEqual, equal, match, ok, rejects, throws } from "node:assert/strict
 import { test } from "node:test";
 import { type Acl, CLUSTER } from "../../src/base/acl_rule.ts";
 import { LIMITS } from "../../src/base/limits.ts";
-import { Access } from "../../src/security/security_store.ts";
-import { Gate } from "../../src/broker/authenticator.ts";
+import { SecurityStore } from "../../src/security/security_store.ts";
+import { Authenticator } from "../../src/broker/authenticator.ts";
 import type { AuthorizedBroker } from "../../src/broker/authorized_broker.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { SeededRandom } from "../seeded_random.ts";
@@ -13,13 +13,14 @@ import { acl, ELSEWHERE, HERE, keyOf, randomAcl, randomFilter, rightsFault, USER
 
 const platform = currentPlatform({ memory: true });
 
-function gateOf({ broker, clock }: OpenedBroker): Promise<Gate> {
+function gateOf({ broker, clock }: OpenedBroker): Promise<Authenticator> {
   const adminPasswords = ["of the administrator"];
-  return Gate.open({ broker, access: broker.accounts, platform: { ...platform, clock }, adminPasswords });
+  return Authenticator.open({ broker, access: broker.accounts, platform: { ...platform, clock }, adminPasswords });
 }
 
 /** A client whose certificate says who it is: users need no password then. */
-const clientOf = (gate: Gate, user: string, address = HERE): AuthorizedBroker => gate.byCertificate(user, address);
+const clientOf = (gate: Authenticator, user: string, address = HERE): AuthorizedBroker =>
+  gate.byCertificate(user, address);
 
 test("until there is an ACL users may do all but give rights; from the first one on only what ACLs allow", async () => {
   const told: string[] = [];
@@ -148,7 +149,7 @@ test("a snapshot keeps all ACLs, and that there have been some", async () => {
   await using opened = await openBroker({ secretFile: "secret" });
   const { accounts: access } = opened.broker;
   const restored = () => {
-    const fresh = new Access({
+    const fresh = new SecurityStore({
       metadata: { append: async () => {}, whenCurrent: async () => {} },
       clock: opened.clock,
       random: platform.random,

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { AclRule } from "../../src/base/acl_rule.ts";
 import { LIMITS } from "../../src/base/limits.ts";
 import { AuthorizedBroker } from "../../src/broker/authorized_broker.ts";
-import { rightsBy } from "../../src/security/authorizer.ts";
+import { aclAuthorizer } from "../../src/security/authorizer.ts";
 import type { Broker } from "../../src/broker/broker.ts";
 import { parseLeaseToken } from "../../src/coordinator/group/lease/types.ts";
 import type { LeasesApi, TakeRequest } from "../../src/coordinator/group/lease/leases_api.ts";
@@ -30,7 +30,7 @@ function leasesOf(broker: Broker, ...grants: readonly string[]): LeasesApi {
     allow("group", "read", "g"),
     ...grants.map((grant) => allow("topic", ...grant.split(" ") as [string, string])),
   ];
-  const rights = rightsBy(() => rules, { kind: "user", name: "app" }, () => null);
+  const rights = aclAuthorizer(() => rules, { kind: "user", name: "app" }, () => null);
   return new AuthorizedBroker(broker.routed, rights, broker.accounts).groups.leases;
 }
 
@@ -132,7 +132,7 @@ test("moving and retrying dead letters count against the caller's produce quota"
   await rejects(leases.retryDeadLetters("g", "orders"), { code: "overloaded", message: /producer_byte_rate/ });
   clock.advance(60_000);
   equal(await leases.retryDeadLetters("g", "orders"), 1);
-  equal(broker.accounts.allowanceOf("app", "").pauseMs("producer_byte_rate") > 30_000, true);
+  equal(broker.accounts.allowanceOf("app", "").throttleTimeMs("producer_byte_rate") > 30_000, true);
 });
 
 test("the caller's ACLs and quota apply when another node coordinates the group", async () => {
@@ -151,7 +151,7 @@ test("the caller's ACLs and quota apply when another node coordinates the group"
   await other.routed.produceRecords(DEAD, records, { acks: "all" });
   equal(await leasesOf(other, "all *").retryDeadLetters("g", "orders"), 1);
   const throttled = cluster.brokers.filter(({ accounts }) =>
-    accounts.allowanceOf("app", "").pauseMs("producer_byte_rate") > 0
+    accounts.allowanceOf("app", "").throttleTimeMs("producer_byte_rate") > 0
   );
   equal(throttled.length, 1);
 });

@@ -16,7 +16,7 @@ import {
   RESOURCES,
 } from "../../src/base/acl_rule.ts";
 import type { AuthorizedBroker } from "../../src/broker/authorized_broker.ts";
-import { Gate } from "../../src/broker/authenticator.ts";
+import { Authenticator } from "../../src/broker/authenticator.ts";
 import { KAFKA_HANDLERS } from "../../src/protocols/kafka/handlers.ts";
 import type { MessageName } from "../../src/protocols/native/wire/message_types.ts";
 import { currentPlatform } from "../adapters/current.ts";
@@ -112,8 +112,8 @@ function kafka(api: string): string {
 }
 
 async function viewOf(
-  gate: Gate,
-  access: Gate["anonymous"]["access"],
+  gate: Authenticator,
+  access: Authenticator["anonymous"]["access"],
   principal: Principal,
   rules: readonly AclRule[],
 ) {
@@ -130,7 +130,7 @@ for (const principal of PRINCIPALS) {
   test(`a ${principal} without one right is refused exactly where it is needed`, async () => {
     await using opened = await openOrders({ secretFile: "secret" });
     const { broker, clock } = opened;
-    const gate = await Gate.open({
+    const gate = await Authenticator.open({
       broker,
       access: broker.accounts,
       platform: { ...platform, clock },

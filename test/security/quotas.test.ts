@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
 import { LIMITS } from "../../src/base/limits.ts";
 import type { Quota, QuotaChange } from "../../src/base/quota.ts";
-import { Gate } from "../../src/broker/authenticator.ts";
+import { Authenticator } from "../../src/broker/authenticator.ts";
 import { quotaRecord, Quotas } from "../../src/security/quotas.ts";
 import type { BrokerApi } from "../../src/broker/broker_api.ts";
 import { isBatchFault, parseRecordBatch, type RecordBatch } from "../../src/records/record_batch.ts";
@@ -22,8 +22,13 @@ const HERE = "10.0.0.1";
 const WINDOW_S = LIMITS.quotaWindowMs / 1_000;
 const EXCESS_S = LIMITS.quotaExcessMs / 1_000;
 
-function gateOf({ broker, clock }: OpenedBroker): Promise<Gate> {
-  return Gate.open({ broker, access: broker.accounts, platform: { ...platform, clock }, adminPasswords: ["secret"] });
+function gateOf({ broker, clock }: OpenedBroker): Promise<Authenticator> {
+  return Authenticator.open({
+    broker,
+    access: broker.accounts,
+    platform: { ...platform, clock },
+    adminPasswords: ["secret"],
+  });
 }
 
 function quotasOf(...quotas: readonly Quota[]): { readonly quotas: Quotas; readonly clock: ManualClock } {
@@ -69,8 +74,8 @@ test("of several quotas the most exact one counts, in Kafka's order", () => {
     const { quotas } = quotasOf(...levels.slice(first).reverse());
     const allowance = quotas.allowanceOf("app", "a");
     allowance.use("producer_byte_rate", 1_000);
-    equal(allowance.pauseMs("producer_byte_rate"), Math.ceil(1_000_000 / (first + 1)) - LIMITS.quotaWindowMs);
-    equal(allowance.pauseMs("consumer_byte_rate"), 0, "there is none for it");
+    equal(allowance.throttleTimeMs("producer_byte_rate"), Math.ceil(1_000_000 / (first + 1)) - LIMITS.quotaWindowMs);
+    equal(allowance.throttleTimeMs("consumer_byte_rate"), 0, "there is none for it");
   }
 });
 
@@ -78,16 +83,16 @@ test("a client that has used up the window pauses until the rate has caught up",
   const { quotas, clock } = quotasOf({ user: "app", limits: sending(100) });
   const allowance = quotas.allowanceOf("app", "");
   allowance.use("producer_byte_rate", 100 * WINDOW_S);
-  equal(allowance.pauseMs("producer_byte_rate"), 0);
+  equal(allowance.throttleTimeMs("producer_byte_rate"), 0);
   allowance.use("producer_byte_rate", 250);
-  equal(allowance.pauseMs("producer_byte_rate"), 2_500);
+  equal(allowance.throttleTimeMs("producer_byte_rate"), 2_500);
   clock.advance(2_499);
-  equal(allowance.pauseMs("producer_byte_rate"), 1);
+  equal(allowance.throttleTimeMs("producer_byte_rate"), 1);
   clock.advance(1);
-  equal(allowance.pauseMs("producer_byte_rate"), 0);
+  equal(allowance.throttleTimeMs("producer_byte_rate"), 0);
   clock.advance(1_000_000);
   allowance.use("producer_byte_rate", 100 * WINDOW_S + 100);
-  equal(allowance.pauseMs("producer_byte_rate"), 1_000, "idle time is not saved up beyond the window");
+  equal(allowance.throttleTimeMs("producer_byte_rate"), 1_000, "idle time is not saved up beyond the window");
 });
 
 test("a share of a node's time is used by work and not by waits", () => {
@@ -96,33 +101,34 @@ test("a share of a node's time is used by work and not by waits", () => {
   equal(allowance.work(() => "done"), "done");
   // An eighth of the window.
   allowance.work(() => clock.advance(LIMITS.quotaWindowMs / 8));
-  equal(allowance.pauseMs("request_percentage"), 0);
+  equal(allowance.throttleTimeMs("request_percentage"), 0);
   throws(() =>
     allowance.work(() => {
       clock.advance(1_000);
       throw new Error("work that fails is work");
     })
   );
-  const pauseMs = allowance.pauseMs("request_percentage");
+  const pauseMs = allowance.throttleTimeMs("request_percentage");
   ok(pauseMs > 5_000 && pauseMs <= 8_000, `${pauseMs}`);
   clock.advance(pauseMs);
-  equal(allowance.pauseMs("request_percentage"), 0);
+  equal(allowance.throttleTimeMs("request_percentage"), 0);
 });
 
 test("use under an earlier quota causes no pause, and is not granted again", () => {
   const { quotas } = quotasOf({ user: "app", limits: sending(10) });
   const allowance = quotas.allowanceOf("app", "");
   allowance.use("producer_byte_rate", 100_000);
-  ok(allowance.pauseMs("producer_byte_rate") > 9_000_000);
+  ok(allowance.throttleTimeMs("producer_byte_rate") > 9_000_000);
   quotas.apply(quotaRecord({ user: "app", limits: sending(1_000) }));
-  equal(allowance.pauseMs("producer_byte_rate"), 0);
+  equal(allowance.throttleTimeMs("producer_byte_rate"), 0);
   allowance.use("producer_byte_rate", 1_000);
-  equal(allowance.pauseMs("producer_byte_rate"), 1_000);
+  equal(allowance.throttleTimeMs("producer_byte_rate"), 1_000);
 });
 
 test("everybody has the quota of everybody for itself, and a user shares its own among its client ids", () => {
   const { quotas } = quotasOf({ user: null, limits: sending(1) }, { user: "app", limits: sending(1) });
-  const pauseOf = (user: string, clientId: string) => quotas.allowanceOf(user, clientId).pauseMs("producer_byte_rate");
+  const pauseOf = (user: string, clientId: string) =>
+    quotas.allowanceOf(user, clientId).throttleTimeMs("producer_byte_rate");
   for (const user of ["app", "other"]) {
     equal(pauseOf(user, "a"), 0);
     quotas.allowanceOf(user, "a").use("producer_byte_rate", 1_000);
@@ -133,7 +139,7 @@ test("everybody has the quota of everybody for itself, and a user shares its own
 
 test("client ids beyond those that are counted are counted together, until some have been idle", () => {
   const { quotas, clock } = quotasOf({ clientId: null, limits: sending(1) });
-  const pauseOf = (clientId: string) => quotas.allowanceOf("app", clientId).pauseMs("producer_byte_rate");
+  const pauseOf = (clientId: string) => quotas.allowanceOf("app", clientId).throttleTimeMs("producer_byte_rate");
   for (let id = 0; id < LIMITS.quotaMetersMax; id += 1) {
     quotas.allowanceOf("app", `${id}`).use("producer_byte_rate", 1);
   }
@@ -165,7 +171,7 @@ test("neither many connections, nor many client ids, nor compressed batches send
   ok(compressed.sizeBytes < 1_000);
   let bytes = 0;
   const [app] = connections;
-  while (app!.access.allowance.pauseMs("producer_byte_rate") === 0) {
+  while (app!.access.allowance.throttleTimeMs("producer_byte_rate") === 0) {
     await app!.produceBatch("orders", 0, await zeros(100_000), { acks: "all" });
     bytes += compressed.sizeBytes;
   }
@@ -175,7 +181,7 @@ test("neither many connections, nor many client ids, nor compressed batches send
   opened.clock.advance(1_000_000);
   await opened.broker.createTopic("plain", { config: { "compression.type": "uncompressed" } });
   await app!.produceBatch("plain", 0, compressed, { acks: "all" });
-  ok(app!.access.allowance.pauseMs("producer_byte_rate") >= (100 - WINDOW_S) * 1_000);
+  ok(app!.access.allowance.throttleTimeMs("producer_byte_rate") >= (100 - WINDOW_S) * 1_000);
 });
 
 async function zeros(bytes: number): Promise<RecordBatch> {
@@ -220,7 +226,7 @@ test("all that is read counts: fetches, leases, lookups by key", async () => {
   for (const [user, read] of Object.entries(reads)) {
     const view = gate.byCertificate(user, HERE);
     await read(view);
-    ok(view.access.allowance.pauseMs("consumer_byte_rate") > 80_000, user);
+    ok(view.access.allowance.throttleTimeMs("consumer_byte_rate") > 80_000, user);
     await rejects(read(view), { code: "overloaded" }, user);
   }
 });
@@ -228,7 +234,7 @@ test("all that is read counts: fetches, leases, lookups by key", async () => {
 test("over HTTP a client that has used up its quota gets 429, and is told when to come again", async () => {
   await using opened = await openBroker();
   await opened.broker.createTopic("orders");
-  const gate = await Gate.open({
+  const gate = await Authenticator.open({
     broker: opened.broker,
     access: opened.broker.accounts,
     platform: { ...platform, clock: opened.clock },
@@ -286,7 +292,7 @@ test("a stream over gRPC goes on when its quota allows", async () => {
   await grpc.begin("/sentinel.Sentinel/Consume", request);
   const records = () => grpc.messages(RECORD).length;
   equal(records(), 1);
-  const pauseMs = view.access.allowance.pauseMs("consumer_byte_rate");
+  const pauseMs = view.access.allowance.throttleTimeMs("consumer_byte_rate");
   ok(pauseMs > 80_000);
   clock.advance(pauseMs);
   grpc.clock.advance(pauseMs - 1);

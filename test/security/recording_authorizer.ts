@@ -1,7 +1,7 @@
-import type { Rights } from "../../src/security/authorizer.ts";
+import type { Authorizer } from "../../src/security/authorizer.ts";
 
 /** Rights that allow everything and remember what was asked for, as `write topic`. */
-export function recordingRights(): Rights & { readonly asked: Set<string> } {
+export function recordingRights(): Authorizer & { readonly asked: Set<string> } {
   const asked = new Set<string>();
   return {
     asked,

@@ -1,7 +1,7 @@
 import { deepEqual, equal, match, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { AuthorizedBroker } from "../../src/broker/authorized_broker.ts";
-import { type Rights, rightsBy } from "../../src/security/authorizer.ts";
+import { aclAuthorizer, type Authorizer } from "../../src/security/authorizer.ts";
 import type { BrokerApi } from "../../src/broker/broker_api.ts";
 import type { FetchRequest } from "../../src/partitions/types.ts";
 import { GRPC_METHODS } from "../../src/protocols/grpc/grpc_methods.ts";
@@ -59,7 +59,7 @@ function onlyOpen(calls: ReadonlySet<string>, what: string): void {
   deepEqual([...calls].filter((name) => !OPEN.has(name)), [], `${what}, without rights`);
 }
 
-const nothing = (): Rights => rightsBy(() => [], { kind: "user", name: "nobody" }, () => null);
+const nothing = (): Authorizer => aclAuthorizer(() => [], { kind: "user", name: "nobody" }, () => null);
 
 test("every Kafka API needs what its row says, and without it does not reach the broker", async () => {
   deepEqual(KAFKA_HANDLERS.map(({ api }) => api.name).sort(), Object.keys(KAFKA_NEEDS).sort());

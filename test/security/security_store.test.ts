@@ -2,9 +2,9 @@ import { deepEqual, equal, match, ok, rejects, throws } from "node:assert/strict
 import { test } from "node:test";
 import type { AclRule } from "../../src/base/acl_rule.ts";
 import { LIMITS } from "../../src/base/limits.ts";
-import { Access } from "../../src/security/security_store.ts";
-import { Gate } from "../../src/broker/authenticator.ts";
-import { SignIn } from "../../src/broker/sasl_session.ts";
+import { SecurityStore } from "../../src/security/security_store.ts";
+import { Authenticator } from "../../src/broker/authenticator.ts";
+import { SaslSession } from "../../src/broker/sasl_session.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import type { SaltedPassword } from "../../src/security/types.ts";
 import { saltPassword } from "../../src/sasl/scram.ts";
@@ -15,9 +15,9 @@ const platform = currentPlatform({ memory: true });
 const ASKING = { secretFile: "secret" };
 const READ: AclRule = { permission: "allow", operation: "read", resource: "topic", pattern: "literal", name: "a" };
 
-function gateOf({ broker, clock }: OpenedBroker): Promise<Gate> {
+function gateOf({ broker, clock }: OpenedBroker): Promise<Authenticator> {
   const adminPasswords = ["of the administrator"];
-  return Gate.open({ broker, access: broker.accounts, platform: { ...platform, clock }, adminPasswords });
+  return Authenticator.open({ broker, access: broker.accounts, platform: { ...platform, clock }, adminPasswords });
 }
 
 async function salted(password: string, more: Partial<SaltedPassword> = {}): Promise<SaltedPassword> {
@@ -61,7 +61,7 @@ test("users and tokens outlast a restart and a snapshot; neither a token nor a p
   await access.setPasswords("gone", [await salted("a password")]);
   await access.removePasswords("gone");
   const described = [access.tokens(), access.users()];
-  const restored = new Access({
+  const restored = new SecurityStore({
     metadata: { append: async () => {}, whenCurrent: async () => {} },
     clock: first.clock,
     random: platform.random,
@@ -146,7 +146,7 @@ test("a client with a certificate may still sign in as another user, once", asyn
   await using opened = await openBroker(ASKING);
   const { clock } = opened;
   const services = { gate: await gateOf(opened), clock, random: platform.random };
-  const signIn = new SignIn(services, { peer: "127.0.0.1:5", isPrivate: true, certificateName: "CN=app" });
+  const signIn = new SaslSession(services, { peer: "127.0.0.1:5", isPrivate: true, certificateName: "CN=app" });
   deepEqual([signIn.isDone, signIn.mayBegin], [true, true]);
   deepEqual(signIn.broker.rights.principal, { kind: "user", name: "CN=app" });
   await rejects(signIn.broker.access.setPasswords("a", []), { code: "forbidden_cluster" });
@@ -155,7 +155,7 @@ test("a client with a certificate may still sign in as another user, once", asyn
   deepEqual(signIn.broker.rights.principal, { kind: "user", name: "admin" });
   equal(signIn.mayBegin, false);
 
-  const open = new SignIn(services, { peer: "127.0.0.1:5", isPrivate: false, certificateName: null });
+  const open = new SaslSession(services, { peer: "127.0.0.1:5", isPrivate: false, certificateName: null });
   deepEqual([open.isDone, open.begin("PLAIN"), open.begin("SCRAM-SHA-512")], [false, false, true]);
 });
 
@@ -166,12 +166,12 @@ test("a refusal comes late, and does not say whether there is such a user", asyn
   const services = { gate: await gateOf(opened), clock, random: platform.random };
   const answers: unknown[] = [];
   for (const user of ["app", "nobody"]) {
-    const signIn = new SignIn(services, { peer: "127.0.0.1:5", isPrivate: true, certificateName: null });
+    const signIn = new SaslSession(services, { peer: "127.0.0.1:5", isPrivate: true, certificateName: null });
     ok(signIn.begin("PLAIN"));
     const pending = clock.pending;
     const refused = signIn.take(new TextEncoder().encode(`\0${user}\0wrong`)).catch((thrown: Error) => thrown.message);
     while (clock.pending === pending) await new Promise((resolve) => setTimeout(resolve, 1));
-    clock.advance(LIMITS.signInFailureDelayMs - 1);
+    clock.advance(LIMITS.authFailureDelayMs - 1);
     equal(await Promise.race([refused, Promise.resolve("not yet")]), "not yet");
     clock.advance(1);
     answers.push(await refused);

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
 import { encodeFrame, readFrame } from "../../src/protocols/native/wire/frame.ts";
 import { BinaryConnection, type ConnectionLimits, type ProtocolSession } from "../../src/server/binary_connection.ts";
-import { ByteBudget } from "../../src/server/memory_budget.ts";
+import { MemoryBudget } from "../../src/server/memory_budget.ts";
 import { BinaryListener } from "../../src/server/binary_listener.ts";
 import type { Connection, Network } from "../../src/platform/network.ts";
 import { FakeConnection, ManualClock, turns } from "./fake_connection.ts";
@@ -43,7 +43,7 @@ class HeldSession implements ProtocolSession {
 
 function serve(
   limits: Partial<ConnectionLimits> = {},
-  options: { kafka?: ProtocolSession; budget?: ByteBudget; asksCredentials?: boolean } = {},
+  options: { kafka?: ProtocolSession; budget?: MemoryBudget; asksCredentials?: boolean } = {},
 ) {
   const connection = new FakeConnection();
   const clock = new ManualClock();
@@ -108,7 +108,7 @@ test("BinaryConnection reads nothing of a client that is to pause, and goes on w
 });
 
 test("BinaryConnection takes only so many bytes, for only so long, from a client that has not signed in", async () => {
-  const limits = { signInBytesMax: 100, signInMsMax: 10_000 };
+  const limits = { authBytesMax: 100, authMsMax: 10_000 };
   const open = () => serve(limits, { asksCredentials: true });
   const frame = request(1, 0x5308, 90);
   equal(frame.length, 100);
@@ -140,9 +140,9 @@ test("BinaryConnection takes only so many bytes, for only so long, from a client
 });
 
 test("many who have not signed in cannot fill the memory of all, and may still send what a sign-in needs", async () => {
-  const budget = new ByteBudget(new ManualClock(), 4_000);
+  const budget = new MemoryBudget(new ManualClock(), 4_000);
   const send = async (bytes: number, sentBytes = bytes): Promise<string> => {
-    const stranger = serve({ signInBytesMax: 1_000, crowdedSignInBytesMax: 100 }, { asksCredentials: true, budget });
+    const stranger = serve({ authBytesMax: 1_000, authBytesUnderLoadMax: 100 }, { asksCredentials: true, budget });
     stranger.connection.send(request(1, 0x5308, bytes - 10).slice(0, sentBytes));
     await turns();
     return stranger.lines.join();
@@ -214,7 +214,7 @@ test("BinaryConnection ends at a frame whose length is outside the rules", async
 });
 
 test("BinaryConnection takes no more requests than may be in work, and goes on when one is done", async () => {
-  const { connection, session, served } = serve({ connectionRequestsInWorkMax: 2 });
+  const { connection, session, served } = serve({ connectionRequestsInFlightMax: 2 });
   for (const id of [1, 2, 3, 4]) connection.send(request(id));
   await turns();
   deepEqual(session.held.map((one) => one.id), [1, 2]);
@@ -408,7 +408,7 @@ async function listen(connectionsMax = 10, connectionsOfAddressMax = connections
 }
 
 test("connections read no further while all together hold what they may, and go on when there is room", async () => {
-  const budget = new ByteBudget(new ManualClock(), 100);
+  const budget = new MemoryBudget(new ManualClock(), 100);
   const [first, second] = [serve({}, { budget }), serve({}, { budget })];
   first.connection.send(request(1, 0x5308, 200));
   await turns();
@@ -430,7 +430,7 @@ test("connections read no further while all together hold what they may, and go 
 });
 
 test("of the connections inside a frame one reads on although nothing is left, then the next", async () => {
-  const budget = new ByteBudget(new ManualClock(), 100);
+  const budget = new MemoryBudget(new ManualClock(), 100);
   const [first, second] = [serve({}, { budget }), serve({}, { budget })];
   const frames = [request(1, 0x5308, 1_000), request(2, 0x5308, 1_000)];
   first.connection.send(frames[0]!.subarray(0, 500));
@@ -451,7 +451,7 @@ test("of the connections inside a frame one reads on although nothing is left, t
 });
 
 test("a connection that ends gives back what it held, and one that waits for room can end", async () => {
-  const budget = new ByteBudget(new ManualClock(), 100);
+  const budget = new MemoryBudget(new ManualClock(), 100);
   const [first, second] = [serve({}, { budget }), serve({}, { budget })];
   first.connection.send(request(1, 0x5308, 1_000));
   await turns();
@@ -468,7 +468,7 @@ test("a connection that ends gives back what it held, and one that waits for roo
 });
 
 test("while others wait for the memory of answers, a client that reads nothing is cut earlier", async () => {
-  const budget = new ByteBudget(new ManualClock(), 2_000_000, 1_000);
+  const budget = new MemoryBudget(new ManualClock(), 2_000_000, 1_000);
   const { connection, clock, served, session, lines, done } = serve({}, { budget });
   connection.isStalled = true;
   session.replyBytes = 5_000;
@@ -477,7 +477,7 @@ test("while others wait for the memory of answers, a client that reads nothing i
   session.answer(1);
   await turns();
   equal(budget.answers.leftBytes, 0);
-  await clock.pass(LIMITS.answerStallMsMax + 1);
+  await clock.pass(LIMITS.responseStallMsMax + 1);
   served.checkTime(clock.monotonicMs());
   deepEqual(lines, []);
   const room = budget.answers.awaitRoom(400);

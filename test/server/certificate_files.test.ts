@@ -6,7 +6,7 @@ import { settingsWith } from "../../src/base/settings.ts";
 import type { Disk } from "../../src/platform/disk.ts";
 import type { Tls } from "../../src/platform/tls.ts";
 import { CertificateFiles } from "../../src/server/certificate_files.ts";
-import { assertTlsIsWhole, plainTextWarning } from "../../src/server/listener_validation.ts";
+import { plainTextWarning, validateTlsConfig } from "../../src/server/listener_validation.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { certificateText } from "../certificates/certificates.ts";
 import { ManualClock } from "../manual_clock.ts";
@@ -125,11 +125,11 @@ test("files that are bad at the start end it, with their names", async () => {
 });
 
 test("a certificate, its key and the clients' authorities go together", () => {
-  assertTlsIsWhole(settingsWith({}));
-  assertTlsIsWhole({ ...SETTINGS, tlsClientCa: "ca" });
-  assert.throws(() => assertTlsIsWhole(settingsWith({ tlsCert: "a" })), /--tls-key is missing/);
-  assert.throws(() => assertTlsIsWhole(settingsWith({ tlsKey: "a" })), /--tls-cert is missing/);
-  assert.throws(() => assertTlsIsWhole(settingsWith({ tlsClientCa: "a" })), /--tls-cert is missing/);
+  validateTlsConfig(settingsWith({}));
+  validateTlsConfig({ ...SETTINGS, tlsClientCa: "ca" });
+  assert.throws(() => validateTlsConfig(settingsWith({ tlsCert: "a" })), /--tls-key is missing/);
+  assert.throws(() => validateTlsConfig(settingsWith({ tlsKey: "a" })), /--tls-cert is missing/);
+  assert.throws(() => validateTlsConfig(settingsWith({ tlsClientCa: "a" })), /--tls-cert is missing/);
 });
 
 test("an open port without TLS is worth a warning, and no other", () => {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { settingsWith } from "../../src/base/settings.ts";
 import { PlatformError, type PlatformErrorCode } from "../../src/base/errors.ts";
-import { RefusedWrites } from "../../src/server/disk_error_logger.ts";
+import { DiskErrorLogger } from "../../src/server/disk_error_logger.ts";
 import { startServer } from "../../src/server/server.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { ManualClock } from "../manual_clock.ts";
@@ -11,7 +11,7 @@ import { FaultyDisk } from "../storage/faulty_disk.ts";
 test("a full disk is in the broker's log once, and again when it had room in between", () => {
   const clock = new ManualClock();
   const lines: string[] = [];
-  const writes = new RefusedWrites(clock, (level, message) => lines.push(`${level} ${message}`));
+  const writes = new DiskErrorLogger(clock, (level, message) => lines.push(`${level} ${message}`));
   const full = new PlatformError("no_space", "write", "/data/orders-0/0.log");
   const told = "error Cannot write /data/orders-0/0.log: no space. Records are refused until there is room";
   writes.onSuccess();

@@ -2,14 +2,14 @@ import { deepEqual, equal, match, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
 import { LIMITS } from "../../src/base/limits.ts";
-import type { RequestGate } from "../../src/broker/authenticator.ts";
+import type { RequestAuthenticator } from "../../src/broker/authenticator.ts";
 import { concatBytes } from "../../src/bytes/concat.ts";
 import { GrpcSession } from "../../src/protocols/grpc/grpc_session.ts";
 import { messageBytes } from "../../src/protocols/grpc/protobuf/write_message.ts";
 import { CONSUME_REQUEST, PRODUCE_REQUEST } from "../../src/protocols/grpc/sentinel_proto.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { BinaryConnection, type ProtocolSession } from "../../src/server/binary_connection.ts";
-import { ByteBudget } from "../../src/server/memory_budget.ts";
+import { MemoryBudget } from "../../src/server/memory_budget.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { FakeBroker } from "../protocols/fake_broker.ts";
 import { frame, framed, greeting, headers, requestFields, ServerFrames } from "../protocols/grpc/http2_peer.ts";
@@ -22,12 +22,12 @@ const noSession = (): ProtocolSession => {
   throw new Error("No other protocol was spoken");
 };
 
-function serve(budget = new ByteBudget(new ManualClock(), LIMITS.binaryBytesMax), asksCredentials = false) {
+function serve(budget = new MemoryBudget(new ManualClock(), LIMITS.binaryBytesMax), asksCredentials = false) {
   const connection = new FakeConnection();
   const clock = new ManualClock();
   const broker = new FakeBroker({ nowMs: () => clock.nowMs() });
   const lines: string[] = [];
-  const brokerFor: RequestGate["brokerFor"] = ({ authorization }) => {
+  const brokerFor: RequestAuthenticator["brokerFor"] = ({ authorization }) => {
     if (authorization !== "good") throw new SentinelError("unauthenticated", "The token is wrong");
     return broker;
   };
@@ -119,7 +119,7 @@ test("A connection that never reads is bounded by the budget and cut; its answer
 });
 
 test("Connections that never read stay within the budget together, each with what it may always hold", async () => {
-  const budget = new ByteBudget(new ManualClock(), 4 * 1024 * 1024);
+  const budget = new MemoryBudget(new ManualClock(), 4 * 1024 * 1024);
   const value = new Uint8Array(100_000);
   const peers = Array.from({ length: 40 }, () => serve(budget));
   for (const { broker, begin, connection } of peers) {
@@ -164,7 +164,7 @@ test("A silent connection is asked whether it is there, and closed when nobody n
 });
 
 test("A call that needs little is answered while others wait for memory", async () => {
-  const budget = new ByteBudget(new ManualClock(), LIMITS.binaryBytesMax);
+  const budget = new MemoryBudget(new ManualClock(), LIMITS.binaryBytesMax);
   budget.answers.change(budget.answers.bytesMax);
   for (const bytes of [LIMITS.smallRequestBytesMax, 100]) {
     const { broker, begin, answers, served } = serve(budget);

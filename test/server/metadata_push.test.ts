@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { PlatformError } from "../../src/base/errors.ts";
 import { settingsWith } from "../../src/base/settings.ts";
 import type { BrokerApi } from "../../src/broker/broker_api.ts";
-import type { Outbound, PutAnswer } from "../../src/platform/outbound_http.ts";
+import type { OutboundHttp, PutResponse } from "../../src/platform/outbound_http.ts";
 import { MetadataPush } from "../../src/server/metadata_push.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { ManualClock } from "../manual_clock.ts";
@@ -18,7 +18,7 @@ const privateKey = new Uint8Array(
 const PUBLIC_KEY = "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo";
 const publicKey = createPublicKey({ format: "jwk", key: { kty: "OKP", crv: "Ed25519", x: PUBLIC_KEY } });
 const URL_OF_API = "https://metadata.example";
-const TAKEN: PutAnswer = { status: 204, text: "" };
+const TAKEN: PutResponse = { status: 204, text: "" };
 
 /** A push over topics with one partition each, whose answers a test names; without one it is taken. */
 async function pushing() {
@@ -31,9 +31,9 @@ async function pushing() {
     removed?: string[];
     topics: { name: string; leaders: number[] }[];
   }[] = [];
-  const answers: (PutAnswer | PlatformError)[] = [];
+  const answers: (PutResponse | PlatformError)[] = [];
   const told: string[] = [];
-  const outbound: Outbound = {
+  const outbound: OutboundHttp = {
     ...platform.outbound!,
     async put(url, body, { headers }) {
       equal(url, `${URL_OF_API}/v1/metadata`);

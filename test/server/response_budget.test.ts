@@ -1,12 +1,12 @@
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
-import { ByteBudget } from "../../src/server/memory_budget.ts";
+import { MemoryBudget } from "../../src/server/memory_budget.ts";
 import { turns } from "./fake_connection.ts";
 import { ManualClock } from "../manual_clock.ts";
 
 test("a read is granted half of what answers may still take, and never less than a small part", () => {
-  const budget = new ByteBudget(new ManualClock(), 3_000_000, 1_000_000);
+  const budget = new MemoryBudget(new ManualClock(), 3_000_000, 1_000_000);
   const { answers } = budget;
   equal(answers.take(900_000), 500_000);
   equal(answers.take(100_000), 100_000);
@@ -19,7 +19,7 @@ test("a read is granted half of what answers may still take, and never less than
 });
 
 test("answers get no room while requests have taken all of it", () => {
-  const budget = new ByteBudget(new ManualClock(), 1_000, 500);
+  const budget = new MemoryBudget(new ManualClock(), 1_000, 500);
   budget.change(1_000);
   const room = budget.answers.awaitRoom(100);
   ok(room !== null);
@@ -32,7 +32,7 @@ test("answers get no room while requests have taken all of it", () => {
 
 test("reads wait for room in their order, and each grant counts before the next", async () => {
   const clock = new ManualClock();
-  const { answers } = new ByteBudget(clock, 2_000, 1_000);
+  const { answers } = new MemoryBudget(clock, 2_000, 1_000);
   equal(answers.awaitRoom(300), null);
   answers.change(1_000);
   const admitted: string[] = [];
@@ -64,7 +64,7 @@ test("reads wait for room in their order, and each grant counts before the next"
 
 test("when much room comes at once, waiting reads go on one by one, with answers of ordinary size", () => {
   const clock = new ManualClock();
-  const { answers } = new ByteBudget(clock, LIMITS.binaryBytesMax, LIMITS.answerBytesMax);
+  const { answers } = new MemoryBudget(clock, LIMITS.binaryBytesMax, LIMITS.responseBytesMax);
   answers.change(answers.bytesMax);
   for (let read = 0; read < 3; read++) answers.awaitRoom(LIMITS.fetchBytesMax);
   answers.change(-answers.bytesMax);

@@ -3,9 +3,9 @@ import { test } from "node:test";
 import { memoryDisk } from "../../adapters/memory/disk.ts";
 import {
   assertMayAdvertise,
-  assertMayListen,
   isLoopbackHost,
   isWildcardHost,
+  validateListener,
 } from "../../src/server/listener_validation.ts";
 import { startServer } from "../../src/server/server.ts";
 import type { StartStep } from "../../src/server/server.ts";
@@ -27,13 +27,13 @@ test("isLoopbackHost() takes every loopback address and no other", () => {
   }
 });
 
-test("assertMayListen() refuses a host that others reach, unless somebody decided so", () => {
-  assertMayListen({ host: "127.0.0.1", insecure: false });
-  assertMayListen({ host: "0.0.0.0", insecure: true });
-  assertMayListen({ host: "0.0.0.0", insecure: false, secretFile: "secret" });
+test("validateListener() refuses a host that others reach, unless somebody decided so", () => {
+  validateListener({ host: "127.0.0.1", insecure: false });
+  validateListener({ host: "0.0.0.0", insecure: true });
+  validateListener({ host: "0.0.0.0", insecure: false, secretFile: "secret" });
   let thrown: unknown;
   try {
-    assertMayListen({ host: "0.0.0.0", insecure: false });
+    validateListener({ host: "0.0.0.0", insecure: false });
   } catch (error) {
     thrown = error;
   }

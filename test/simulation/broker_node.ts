@@ -1,6 +1,6 @@
 /** The broker's process: it starts, dies, loses its power and starts again, over what its disk holds. */
 import { TREE_DIRECTORY } from "../../src/cluster/shared_lsm_store.ts";
-import { ScheduledPace } from "../../adapters/simulation/disk_latency.ts";
+import { ScheduledLatency } from "../../adapters/simulation/disk_latency.ts";
 import { afterPowerLoss, pendingSequences, type PowerLoss } from "../../adapters/simulation/power_loss.ts";
 import { type SimulatedProcess, startProcess } from "../../adapters/simulation/platform.ts";
 import type { SentinelError } from "../../src/base/errors.ts";
@@ -44,13 +44,13 @@ export class BrokerNode {
   life = 0;
   /** What was answered before the newest of them may have been lost in it. */
   powerLosses = 0;
-  readonly pace: ScheduledPace;
+  readonly pace: ScheduledLatency;
   readonly #world: World;
   #lastEnd: "stop" | "kill" | "power" | null = null;
 
   constructor(world: World) {
     this.#world = world;
-    this.pace = new ScheduledPace(world.scheduler, world.random.stream("disk"), world.configuration.diskTiming);
+    this.pace = new ScheduledLatency(world.scheduler, world.random.stream("disk"), world.configuration.diskTiming);
   }
 
   /** Begins a start; `running` says when it is over. */
@@ -255,9 +255,9 @@ export class BrokerNode {
 
 /** The bounds that this run's broker keeps on each connection. */
 function boundsOf(
-  { connectionRequestsInWorkMax, connectionBytesMax }: SwarmConfiguration,
-): Pick<ConnectionLimits, "connectionRequestsInWorkMax" | "connectionBytesMax"> {
-  return { connectionRequestsInWorkMax, connectionBytesMax };
+  { connectionRequestsInFlightMax, connectionBytesMax }: SwarmConfiguration,
+): Pick<ConnectionLimits, "connectionRequestsInFlightMax" | "connectionBytesMax"> {
+  return { connectionRequestsInFlightMax, connectionBytesMax };
 }
 
 function maxOf(values: Iterable<number>): number {

@@ -1,5 +1,5 @@
 /** Whether what a real file system kept after a power loss is something that the simulated disk could have kept, too. */
-import { Content } from "../../adapters/simulation/file_content.ts";
+import { FileContent } from "../../adapters/simulation/file_content.ts";
 import { applyEntry, applyFileChange } from "../../adapters/simulation/volume.ts";
 import type { DirectoryNode, FileNode, TreeNode, Volume } from "../../adapters/simulation/volume.ts";
 
@@ -53,7 +53,7 @@ function possibleEntries(volume: Volume, directory: DirectoryNode): Map<string, 
 /** Each sector must be one that the file had at some moment since it was durable, or zeros where it grew. */
 function explainFile(file: FileNode, found: Uint8Array, path: string): string[] {
   const content = file.durable.copy();
-  const versions: Content[] = [content.copy()];
+  const versions: FileContent[] = [content.copy()];
   for (const change of file.pending) {
     applyFileChange(content, change);
     versions.push(content.copy());

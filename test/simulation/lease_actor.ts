@@ -2,7 +2,7 @@
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { SentinelError } from "../../src/base/errors.ts";
 import { type LeaseChange, type LeaseMode, parseLeaseToken } from "../../src/coordinator/group/lease/types.ts";
-import type { TakenLease } from "../../src/coordinator/group/lease/leases_api.ts";
+import type { AcquiredLease } from "../../src/coordinator/group/lease/leases_api.ts";
 import type { Broker } from "../../src/broker/broker.ts";
 import { GONE, unlessGone } from "./broker_actions.ts";
 import { LEASE_GROUP, LEASE_TOPIC } from "./lease_model.ts";
@@ -74,7 +74,7 @@ export class LeaseActor {
 
   async #take(
     bounds: { readonly recordsMax: number; readonly waitMs: number; readonly leaseMs: number },
-  ): Promise<readonly TakenLease[]> {
+  ): Promise<readonly AcquiredLease[]> {
     const world = this.#world;
     const { epoch } = world.leases;
     const request = { topics: [LEASE_TOPIC], mode: this.#mode, bytesMax: 100_000, attemptsMax: null, ...bounds };
@@ -86,7 +86,7 @@ export class LeaseActor {
     return taken;
   }
 
-  async #acknowledge({ token, records }: TakenLease): Promise<boolean> {
+  async #acknowledge({ token, records }: AcquiredLease): Promise<boolean> {
     const world = this.#world;
     const { epoch } = world.leases;
     const claim = parseLeaseToken(token)!;

@@ -7,7 +7,7 @@ import { Scheduler } from "../../adapters/simulation/scheduler.ts";
 import { Volume } from "../../adapters/simulation/volume.ts";
 import { ProducerStates } from "../../src/storage/producer_states.ts";
 import { LogScrubber } from "../../src/storage/segments/log_scrubber.ts";
-import type { Damage } from "../../src/storage/scrub.ts";
+import type { CorruptRange } from "../../src/storage/scrub.ts";
 import { deepTest } from "../test_size.ts";
 import { runScript, StrayFailures } from "./run_script.ts";
 import { parseScript, type Script, scriptOf } from "./script.ts";
@@ -68,8 +68,8 @@ deepTest("mutant: a broker that takes every retry for a new batch is found", asy
 
 deepTest("mutant: a scrub that does not look is found, and so is one that calls sound data damaged", async () => {
   const { units } = LogScrubber.prototype;
-  const lie = (path: string): Damage => ({ path, position: 0, detail: "a lie", isMended: false });
-  const mutants: readonly [RegExp, (damage: Damage) => readonly Damage[]][] = [
+  const lie = (path: string): CorruptRange => ({ path, position: 0, detail: "a lie", isMended: false });
+  const mutants: readonly [RegExp, (damage: CorruptRange) => readonly CorruptRange[]][] = [
     [/I44: the scrub has read everything and did not tell/, () => []],
     [/I42: nothing was damaged, and the scrub tells of it/, (damage) => [damage]],
   ];

@@ -12,7 +12,7 @@ export function checkState(world: World): void {
     checkBytesHeld(connection, world.configuration);
     world.probes.sometimes(
       "a connection was not read until its requests were answered",
-      requestsInWork > 1 && requestsInWork === world.configuration.connectionRequestsInWorkMax,
+      requestsInWork > 1 && requestsInWork === world.configuration.connectionRequestsInFlightMax,
     );
   }
   for (const slot of world.model.slots) {

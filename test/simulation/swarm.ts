@@ -55,7 +55,7 @@ export interface SwarmConfiguration {
   readonly treeMemtableBytes: number;
   readonly pieceBytesMax: number;
   /** How much of one connection the broker takes before it stops reading. */
-  readonly connectionRequestsInWorkMax: number;
+  readonly connectionRequestsInFlightMax: number;
   readonly connectionBytesMax: number;
   readonly diskTiming: DiskTiming;
   readonly networkTiming: NetworkTiming;
@@ -116,7 +116,7 @@ export function drawConfiguration(random: SimulatedRandom, scenario: string): Sw
     engines: random.stream("engines").pick(["log", "both", "both", "lsm"]),
     treeMemtableBytes: random.stream("engines").pick([4_096, 20_000, 200_000]),
     pieceBytesMax: random.pick([Infinity, Infinity, 5_000, 300]),
-    connectionRequestsInWorkMax: random.pick([1, 3, 64]),
+    connectionRequestsInFlightMax: random.pick([1, 3, 64]),
     connectionBytesMax: random.pick([500, 10_000, 16_777_216]),
     diskTiming: {
       cachedUs: random.pick([5, 50]),

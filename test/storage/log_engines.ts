@@ -4,8 +4,8 @@ import type { Disk } from "../../src/platform/disk.ts";
 import type { LogSettings, PartitionLog } from "../../src/storage/partition_log.ts";
 import type { SyncMode } from "../../src/storage/lsm/options.ts";
 import type { RecoveryGuard } from "../../src/storage/recovery_guard.ts";
-import { newLog, openLog, SETTINGS } from "./log_fixture.ts";
-import { openTreeLog } from "./lsm_log/lsm_log_fixture.ts";
+import { createLogger, newLog, SETTINGS } from "./log_fixture.ts";
+import { openLsmLog } from "./lsm_log/lsm_log_fixture.ts";
 import { openTree } from "./lsm_fixture.ts";
 
 export interface OpenEngine {
@@ -34,7 +34,7 @@ export const SEGMENTS: LogEngine = {
   open: async (disk, settings, { clock, isNew = false, cacheBytes = 0, commits = true, guard }) => {
     const log = isNew
       ? await newLog(disk, settings, clock, commits)
-      : (await openLog(disk, settings, clock, cacheBytes, commits, guard)).log;
+      : (await createLogger(disk, settings, clock, cacheBytes, commits, guard)).log;
     return { log, close: () => log.close() };
   },
 };
@@ -44,7 +44,7 @@ export function treeEngine(syncMode: SyncMode): LogEngine {
     name: `a tree in mode ${syncMode}`,
     open: async (disk, settings, { clock, cacheBytes = 0, commits = true, guard }) => {
       const store = await openTree(disk, { syncMode }, clock, guard);
-      const log = await openTreeLog(store, { ...SETTINGS, ...settings }, { clock, cacheBytes, commits });
+      const log = await openLsmLog(store, { ...SETTINGS, ...settings }, { clock, cacheBytes, commits });
       return {
         log,
         close: async () => {

@@ -7,7 +7,7 @@ import type { RecordBatch } from "../../src/records/record_batch.ts";
 import type { LogSettings, PartitionLog } from "../../src/storage/partition_log.ts";
 import type { RecoveryGuard } from "../../src/storage/recovery_guard.ts";
 import { type RecoveryReport } from "../../src/storage/segments/recover_segments.ts";
-import { createLog, type LogLocation } from "../../src/storage/segments/create_log.ts";
+import { createWal, type LogLocation } from "../../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../../src/storage/tail_cache.ts";
 import { ManualClock } from "../manual_clock.ts";
@@ -78,13 +78,13 @@ export async function newLog(
   clock?: Clock,
   commits = true,
 ): Promise<PartitionLog> {
-  await createLog(locationOf(disk, clock));
+  await createWal(locationOf(disk, clock));
   await disk.syncDirectory("/data");
   await disk.syncDirectory("/");
-  return (await openLog(disk, settings, clock, 0, commits)).log;
+  return (await createLogger(disk, settings, clock, 0, commits)).log;
 }
 
-export async function openLog(
+export async function createLogger(
   disk: Disk,
   settings: Partial<LogSettings> = {},
   clock?: Clock,

@@ -4,14 +4,14 @@ import type { Disk } from "../../src/platform/disk.ts";
 import type { KeyValueStore, ScanOptions } from "../../src/storage/key_value_store.ts";
 import { LsmStore } from "../../src/storage/lsm/lsm_store.ts";
 import type { TreeLocation } from "../../src/storage/lsm/state.ts";
-import type { TreeSettings } from "../../src/storage/lsm/options.ts";
+import type { LsmOptions } from "../../src/storage/lsm/options.ts";
 import type { RecoveryGuard } from "../../src/storage/recovery_guard.ts";
 import { ManualClock } from "../manual_clock.ts";
 
 export const TREE_DIRECTORY = "/data/tree";
 export const TREE_IDENTITY = Uint8Array.from({ length: 16 }, (_, index) => index + 1);
 /** Few bytes in everything: memtables, tables and levels fill soon. */
-export const SMALL_TREE: Partial<TreeSettings> = {
+export const SMALL_TREE: Partial<LsmOptions> = {
   memtableBytes: 4_096,
   tableBytes: 4_096,
   levelBytesBase: 8_192,
@@ -31,7 +31,7 @@ export function treeLocation(disk: Disk, clock: Clock = new ManualClock()): Tree
 
 export async function openTree(
   disk: Disk,
-  settings: Partial<TreeSettings> = {},
+  settings: Partial<LsmOptions> = {},
   clock?: Clock,
   guard?: RecoveryGuard,
 ): Promise<LsmStore> {

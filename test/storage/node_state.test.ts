@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
 import { NodeState, type ReplicaRow } from "../../src/storage/node_state.ts";
-import { takeOldVotes } from "../../src/storage/migrate_v1_votes.ts";
+import { migrateV1Votes } from "../../src/storage/migrate_v1_votes.ts";
 import { replaceFile } from "../../src/storage/file_io.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { SeededRandom } from "../seeded_random.ts";
@@ -18,7 +18,10 @@ const open = (disk: FaultyDisk, isNew = false, directoryId = "one"): Promise<Nod
 
 /** As large as a row gets: one voter more than there may be nodes, while a replica is replaced. */
 function row(partition: number, epoch = 0): ReplicaRow {
-  const voters = Array.from({ length: LIMITS.foundersMax + 1 }, (_, node) => ({ node, incarnation: 2 ** 52 + node }));
+  const voters = Array.from(
+    { length: LIMITS.initialVotersMax + 1 },
+    (_, node) => ({ node, incarnation: 2 ** 52 + node }),
+  );
   const group = `AAAAAAAAAAAAAAAAAAAAFQ-${partition}`;
   return { group, since: partition, isRemoved: false, incarnation: 2 ** 52, epoch, votedFor: voters[1]!, voters };
 }
@@ -104,7 +107,7 @@ hd3sB3H-SdOIQBZAvPmKXw-0 3 2.0 0 2.0,3.0,1.0
 `;
 
 test("the votes of format 1 are taken over, whenever the power fails, and damaged ones are not", async () => {
-  const take = (disk: FaultyDisk) => takeOldVotes(disk, chance, { path: "", directoryId: "one" });
+  const take = (disk: FaultyDisk) => migrateV1Votes(disk, chance, { path: "", directoryId: "one" });
   const disk = new FaultyDisk();
   await replaceFile(disk, "", "votes", new TextEncoder().encode(OLD_VOTES.replace(" 3 ", " 2 ")));
   await assert.rejects(take(disk), /votes is damaged/);

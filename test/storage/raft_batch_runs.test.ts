@@ -9,7 +9,7 @@ import { ManualClock } from "../manual_clock.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { boundsOf, COMPACTION, keyedBatch, TOOLS, YieldingClock } from "./compaction/compaction_fixture.ts";
 import { FaultyDisk } from "./faulty_disk.ts";
-import { batchOf, newLog, NOW_MS, openLog, readAll, segmentPath, sequencedBatch, store } from "./log_fixture.ts";
+import { batchOf, createLogger, newLog, NOW_MS, readAll, segmentPath, sequencedBatch, store } from "./log_fixture.ts";
 import { ENGINES } from "./log_lifecycle.ts";
 
 const ELECTION_MS = NOW_MS + 1_000_000;
@@ -146,7 +146,7 @@ async function logWithHiddenTail(disk: FaultyDisk): Promise<PartitionLog> {
 }
 
 async function assertTailIsIntact(disk: FaultyDisk): Promise<void> {
-  const { log } = await openLog(disk);
+  const { log } = await createLogger(disk);
   assert.ok([0, 3].includes(log.startOffset));
   assert.deepEqual([...visibleEnds(log), log.endOffset], [3, 3, 5]);
   assert.deepEqual((await readAll(log, 3)).map(({ leaderEpoch }) => leaderEpoch), [2, 2]);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
-import { Lease } from "../../src/bytes/ref_count.ts";
+import { RefCount } from "../../src/bytes/ref_count.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
 import { SMALL_BATCH_OVERHEAD_BYTES, TailCache, TailCacheBudget } from "../../src/storage/tail_cache.ts";
 import { batchOf } from "./log_fixture.ts";
@@ -112,8 +112,8 @@ interface Lent {
 function lent(offset: number): Lent {
   const batch = at(offset, 1_000);
   let isOver = false;
-  const lease = new Lease(() => isOver = true);
-  batch.lieIn(lease);
+  const lease = new RefCount(() => isOver = true);
+  batch.setRefCount(lease);
   // Two holds are of others here: the frame's, and the writer's, which takes the batch's own.
   const append = (): void => {
     lease.release();
@@ -160,8 +160,8 @@ test("a small batch counts with its objects, and holds no memory of its request"
   const budget = new TailCacheBudget();
   const batch = at(0, 1);
   let isOver = false;
-  const lease = new Lease(() => isOver = true);
-  batch.lieIn(lease);
+  const lease = new RefCount(() => isOver = true);
+  batch.setRefCount(lease);
   const cache = new TailCache(budget);
   cache.append(batch);
   lease.release();

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 import { AwsClient } from "aws4fetch";
-import { S3Bucket } from "../../adapters/node/s3_object_store.ts";
+import { S3ObjectStore } from "../../adapters/node/s3_object_store.ts";
 import { sourceOf } from "../../src/tiered_storage/remote_segments.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { freeClusterPorts } from "../cluster/free_ports.ts";
@@ -73,8 +73,8 @@ export class Seaweed implements AsyncDisposable {
     throw new Error(`SeaweedFS does not start: ${readFileSync(join(directory, "log"), "utf8").slice(-2_000)}`);
   }
 
-  bucket(prefix: string): S3Bucket {
-    return new S3Bucket(`s3://logs/${prefix}`, this.environment);
+  bucket(prefix: string): S3ObjectStore {
+    return new S3ObjectStore(`s3://logs/${prefix}`, this.environment);
   }
 
   /** A signed request, by no code of ours. */

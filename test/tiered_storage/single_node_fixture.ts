@@ -1,9 +1,9 @@
 /** One broker after another over a simulated store, in virtual time. */
-import { SimulatedBucket, SimulatedStore } from "../../adapters/simulation/object_store.ts";
+import { SimulatedObjectStore, SimulatedStore } from "../../adapters/simulation/object_store.ts";
 import { type Settings, settingsWith } from "../../src/base/settings.ts";
 import { Broker } from "../../src/broker/broker.ts";
 import type { OffsetSpec } from "../../src/partitions/types.ts";
-import { BucketTier } from "../../src/tiered_storage/tiered_storage.ts";
+import { TieredStorage } from "../../src/tiered_storage/tiered_storage.ts";
 import type { RuleOf } from "../../src/cluster/partition_store.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { buildVotersBatch } from "../../src/storage/voters_batch.ts";
@@ -44,7 +44,7 @@ export class LoneWorld extends OperatedWorld {
     const settings = { ...SETTINGS, ...more };
     const log = (_: string, line: string): void => void this.lines.push(line);
     const tier = settings.bucket
-      ? new BucketTier(platform, new SimulatedBucket(this.store, clock), settings, log)
+      ? new TieredStorage(platform, new SimulatedObjectStore(this.store, clock), settings, log)
       : undefined;
     const ruleOf: RuleOf = (topic, _partition, opened) => {
       if (topic === "orders") this.#ordersLog = opened;

@@ -1,15 +1,15 @@
 /** Fear: a record is on no disk and not in the bucket, or a reader passes over it without a word. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { REFUSED, SERVED, SimulatedBucket } from "../../adapters/simulation/object_store.ts";
+import { REFUSED, SERVED, SimulatedObjectStore } from "../../adapters/simulation/object_store.ts";
 import { SimulatedClock } from "../../adapters/simulation/clock.ts";
 import { BUCKET_LIMITS } from "../../src/base/tiered_storage_limits.ts";
 import {
-  BucketDocument,
   decodeDocument,
   emptyManifest,
   encodeDocument,
   MANIFEST,
+  VersionedObject,
 } from "../../src/tiered_storage/manifests.ts";
 import { fetchOne } from "../broker/broker_fixture.ts";
 import { checkBucket } from "../conformance/object_store.ts";
@@ -24,13 +24,14 @@ const A_WHILE_MS = 20_000;
 
 test("the simulated store keeps what a bucket promises", async () => {
   const world = new LoneWorld();
-  await world.done(checkBucket(new SimulatedBucket(world.store, new SimulatedClock(world.scheduler)), 21));
+  await world.done(checkBucket(new SimulatedObjectStore(world.store, new SimulatedClock(world.scheduler)), 21));
 });
 
 test("a stale swap fails though the content is the same again", async () => {
   const world = new LoneWorld();
   const { clock, random } = world.process("n1", new FaultyDisk()).platform;
-  const open = () => new BucketDocument({ bucket: new SimulatedBucket(world.store, clock), random }, "key", MANIFEST);
+  const open = () =>
+    new VersionedObject({ bucket: new SimulatedObjectStore(world.store, clock), random }, "key", MANIFEST);
   const [old, other, manifest] = [open(), open(), emptyManifest("c", 0)];
   await world.done(old.store(manifest));
   await world.done(other.load().then(() => other.store(manifest)));

@@ -2,39 +2,39 @@ import { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { MetadataLog } from "../../metadata/metadata_log.ts";
-import type { Newcomer } from "../../cluster/peers.ts";
-import type { Access } from "../../security/security_store.ts";
-import type { AccessApi } from "../../security/types.ts";
+import type { JoiningNode } from "../../cluster/peers.ts";
+import type { SecurityStore } from "../../security/security_store.ts";
+import type { SecurityApi } from "../../security/types.ts";
 import type { CreateTopicOptions } from "../../partitions/types.ts";
-import type { Answer, Arguments, MethodName, NodeCalls } from "./forwarder.ts";
+import type { Answer, Arguments, Forwarder, MethodName } from "./forwarder.ts";
 
-export interface MetadataChangesOptions {
-  readonly calls: NodeCalls;
+export interface ControllerClientOptions {
+  readonly calls: Forwarder;
   readonly metadata: Pick<MetadataLog, "controller" | "whenApplied">;
 }
 
 /** Changes of what the cluster knows of itself, by whoever is the controller. They are known here when they resolve. */
-export class MetadataChanges {
-  readonly #options: MetadataChangesOptions;
+export class ControllerClient {
+  readonly #options: ControllerClientOptions;
   /** Topics that are being made because somebody needs them. */
   readonly #making = new Map<string, Promise<void>>();
   /** Learns what the controller knows when it is asked next; null: nobody waits for that. */
   #learning: Promise<void> | null = null;
   #asking: Promise<void> = Promise.resolve();
 
-  constructor(options: MetadataChangesOptions) {
+  constructor(options: ControllerClientOptions) {
     this.#options = options;
   }
 
-  /** `isRepeatable`: see `AskOptions`. Fails as `NodeCalls.ask` does. */
+  /** `idempotent`: see `AskOptions`. Fails as `Forwarder.ask` does. */
   change<Method extends MethodName>(
     method: Method,
     args: Arguments<Method>,
-    isRepeatable: boolean,
+    idempotent: boolean,
   ): Promise<Answer<Method>> {
     const { calls, metadata } = this.#options;
     const controller = { of: "The cluster", node: (): NodeId | null => metadata.controller };
-    return calls.ask(controller, method, args, { isRepeatable });
+    return calls.forward(controller, method, args, { idempotent });
   }
 
   /** Rejects a change that a node of version 0.2.0 would mishandle, unless every node that is up is newer. */
@@ -48,7 +48,7 @@ export class MetadataChanges {
   }
 
   /** A newcomer asks again by itself, and says meanwhile what it was told. */
-  async admit(newcomer: Newcomer): Promise<Answer<"admitNode">> {
+  async admit(newcomer: JoiningNode): Promise<Answer<"admitNode">> {
     const { calls, metadata } = this.#options;
     if (metadata.controller === null) throw calls.unavailable("The cluster has no leader now");
     return await this.change("admitNode", [newcomer], true);
@@ -66,11 +66,11 @@ export class MetadataChanges {
   }
 
   /** Resolves when this node knows what the controller knew at the call. Without an answer in time, what is known must do. */
-  learn(): Promise<void> {
+  refresh(): Promise<void> {
     // An answer that is under way may be older than what the caller has heard of, so it waits for the next.
     this.#learning ??= this.#asking.then(() => {
       this.#learning = null;
-      this.#asking = this.#learn();
+      this.#asking = this.#refresh();
       return this.#asking;
     });
     return this.#learning;
@@ -93,7 +93,7 @@ export class MetadataChanges {
     return false;
   }
 
-  async #learn(): Promise<void> {
+  async #refresh(): Promise<void> {
     const { calls, metadata: { controller } } = this.#options;
     if (controller === null || controller === calls.node) return;
     await calls.call(controller, "learnMetadata", [], LIMITS.metadataLagMsMax).result.catch(() => {});
@@ -103,15 +103,15 @@ export class MetadataChanges {
   async #changeEverywhere<Method extends MethodName>(
     method: Method,
     args: Arguments<Method>,
-    isRepeatable: boolean,
+    idempotent: boolean,
   ): Promise<Answer<Method>> {
-    const answer = await this.change(method, args, isRepeatable);
+    const answer = await this.change(method, args, idempotent);
     await this.#options.calls.whenOthersKnow();
     return answer;
   }
 
   /** Users, tokens, ACLs and quotas: this node knows them, and the controller changes them. */
-  accessOf(access: Access): AccessApi {
+  accessOf(access: SecurityStore): SecurityApi {
     return {
       allowed: (operations) => access.allowed(operations),
       acls: (filter) => access.acls(filter),

@@ -9,9 +9,9 @@ import type { NodeId, Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { ClusterView } from "../../cluster/cluster_view.ts";
 import type { MetadataLog } from "../../metadata/metadata_log.ts";
-import { CallFailed, type Peers, type PendingCall } from "../../cluster/peers.ts";
+import { type Peers, type PendingCall, RpcError } from "../../cluster/peers.ts";
 import type { Clock } from "../../platform/clock.ts";
-import { decodeCall, decodeOutcome, encodeCall, encodeOutcome, type Outcome } from "./rpc_codec.ts";
+import { decodeCall, decodeOutcome, encodeCall, encodeOutcome, type RpcResponse } from "./rpc_codec.ts";
 import { NodeService } from "../node_service.ts";
 
 export type MethodName = keyof NodeService;
@@ -21,7 +21,7 @@ export type Answer<Method extends MethodName> = Returned<Method> extends Pending
   : Returned<Method>;
 
 /** The node that can serve a call now. */
-export interface Owner {
+export interface RouteTarget {
   /** What has this owner, for the caller to read. */
   readonly of: string;
   /** Null when no such node is known. */
@@ -30,14 +30,14 @@ export interface Owner {
 
 export interface AskOptions {
   /** Whether the call may be repeated after an unknown outcome, because it is idempotent. */
-  readonly isRepeatable: boolean;
+  readonly idempotent: boolean;
   /** This node changes and keeps the arguments when it does it, as a log does with a batch: they cannot be sent again. */
   readonly keepsArguments?: boolean;
   /** For how long the answer may be waited for by itself. Default: it comes at once. */
   readonly waitMs?: number;
 }
 
-export interface NodeCallsOptions {
+export interface ForwarderOptions {
   readonly node: NodeId;
   /** Null: this node is alone. */
   readonly peers: Pick<Peers, "call"> | null;
@@ -47,14 +47,14 @@ export interface NodeCallsOptions {
   readonly service: NodeService;
 }
 
-export class NodeCalls {
+export class Forwarder {
   readonly node: NodeId;
-  readonly #options: NodeCallsOptions;
+  readonly #options: ForwarderOptions;
   #isStopping = false;
   /** Set when the broker closes: it hears of no new leader, so calls are not tried again. */
   isClosed = false;
 
-  constructor(options: NodeCallsOptions) {
+  constructor(options: ForwarderOptions) {
     this.#options = options;
     this.node = options.node;
   }
@@ -66,10 +66,10 @@ export class NodeCalls {
 
   /**
    * Asks the owner, and whoever owns it next, until it is done or refused. Fails with `not_leader` when no node could
-   * be asked for `passedOnMsMax`, and with `timed_out` and the fact `outcome: "unknown"` when the answer was lost.
+   * be asked for `forwardTimeoutMs`, and with `timed_out` and the fact `outcome: "unknown"` when the answer was lost.
    */
-  ask<Method extends MethodName>(
-    owner: Owner,
+  forward<Method extends MethodName>(
+    owner: RouteTarget,
     method: Method,
     args: Arguments<Method>,
     options: AskOptions,
@@ -79,7 +79,7 @@ export class NodeCalls {
 
   /** The same for what waits by itself: `cancel` ends that wait, wherever it is. */
   askWaiting<Method extends MethodName>(
-    owner: Owner,
+    owner: RouteTarget,
     method: Method,
     args: Arguments<Method>,
     options: AskOptions,
@@ -100,13 +100,13 @@ export class NodeCalls {
   }
 
   async #untilDone<Result>(
-    owner: Owner,
+    owner: RouteTarget,
     begin: (node: NodeId, msMax: number) => Promise<Result>,
-    { isRepeatable, keepsArguments = false, waitMs = 0 }: AskOptions,
+    { idempotent, keepsArguments = false, waitMs = 0 }: AskOptions,
   ): Promise<Result> {
     const { clock, peers } = this.#options;
     if (peers === null) return await begin(this.node, 0);
-    const deadlineMs = clock.monotonicMs() + LIMITS.passedOnMsMax;
+    const deadlineMs = clock.monotonicMs() + LIMITS.forwardTimeoutMs;
     while (true) {
       const node = owner.node();
       let refusal = `${owner.of} has no leader now`;
@@ -116,8 +116,8 @@ export class NodeCalls {
         } catch (thrown) {
           const isUnknown = isOutcomeUnknown(thrown) || (node !== this.node && isStopping(thrown));
           const isSpent = keepsArguments && node === this.node;
-          if (isUnknown && (!isRepeatable || isSpent)) throw unknownOutcome(thrown as Error);
-          if (!isUnknown && !isElsewhere(thrown)) throw thrown;
+          if (isUnknown && (!idempotent || isSpent)) throw unknownOutcome(thrown as Error);
+          if (!isUnknown && !isWrongNode(thrown)) throw thrown;
           refusal = (thrown as Error).message;
         }
       }
@@ -152,7 +152,7 @@ export class NodeCalls {
     return new SentinelError("not_leader", down.length === 0 ? detail : `${detail}. Down: ${down.join(", ")}`);
   }
 
-  /** Asks one node, once. Fails with what it refuses, or with `CallFailed`. */
+  /** Asks one node, once. Fails with what it refuses, or with `RpcError`. */
   call<Method extends MethodName>(
     node: NodeId,
     method: Method,
@@ -161,10 +161,10 @@ export class NodeCalls {
   ): Pending<Answer<Method>> {
     const { peers, service, metadata } = this.#options;
     if (node === this.node) return begin(() => perform(service, method, args)) as Pending<Answer<Method>>;
-    if (peers === null) return begin(() => Promise.reject(new CallFailed(`There is no node ${node}`, false)));
+    if (peers === null) return begin(() => Promise.reject(new RpcError(`There is no node ${node}`, false)));
     const request = encodeCall({ method, args, metadataOffset: metadata.appliedOffset });
     const pending = peers.call(node, request, Math.max(1, Math.ceil(timeoutMs)));
-    const answer = async (): Promise<Answer<Method>> => {
+    const handleRpc = async (): Promise<Answer<Method>> => {
       const outcome = decodeOutcome(await pending.result);
       if ("error" in outcome) throw outcome.error;
       // This node applies the change before it answers the caller.
@@ -174,11 +174,11 @@ export class NodeCalls {
       }
       return outcome.value as Answer<Method>;
     };
-    return { result: answer(), cancel: () => pending.cancel() };
+    return { result: handleRpc(), cancel: () => pending.cancel() };
   }
 
   /** Does what another node asks for. Never fails. */
-  answer(request: Uint8Array): PendingCall {
+  handleRpc(request: Uint8Array): PendingCall {
     const { metadata, service } = this.#options;
     const pending = begin(async () => {
       if (this.#isStopping) throw new SentinelError("not_leader", `Node ${this.node} is stopping`);
@@ -191,7 +191,7 @@ export class NodeCalls {
       throw new SentinelError("unsupported_version", `Node ${this.node} does not know how to do ${method}`);
     });
     const outcome = async (): Promise<Uint8Array> => {
-      let answered: Outcome;
+      let answered: RpcResponse;
       try {
         answered = { value: await pending.result, metadataOffset: metadata.appliedOffset };
       } catch (thrown) {
@@ -277,13 +277,13 @@ const ELSEWHERE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 ]);
 
 /** Another node can do it, or this one soon, and it has not been done. */
-export function isElsewhere(thrown: unknown): boolean {
-  if (thrown instanceof CallFailed) return !thrown.wasSent;
+export function isWrongNode(thrown: unknown): boolean {
+  if (thrown instanceof RpcError) return !thrown.wasSent;
   return thrown instanceof SentinelError && ELSEWHERE.has(thrown.code) && thrown.facts["outcome"] !== "unknown";
 }
 
 function isOutcomeUnknown(thrown: unknown): boolean {
-  if (thrown instanceof CallFailed) return thrown.wasSent;
+  if (thrown instanceof RpcError) return thrown.wasSent;
   return thrown instanceof SentinelError && thrown.facts["outcome"] === "unknown";
 }
 

@@ -2,31 +2,31 @@
  * What nodes ask of each other, as bytes: a method's name with its arguments, and what came of it. One form serves all
  * methods. It is CBOR, in which a map with the member `$` stands for what CBOR has no form for.
  */
-import { asSentinelError, type ErrorCode, ERRORS, type FieldFault, SentinelError } from "../../base/errors.ts";
+import { asSentinelError, type ErrorCode, ERRORS, type FieldError, SentinelError } from "../../base/errors.ts";
 import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { type CborValue, decodeCbor, isCborFault } from "../../cbor/decode_cbor.ts";
 import { type CborInput, encodeCbor } from "../../cbor/encode_cbor.ts";
 import { parseRecordBatch, RecordBatch } from "../../records/record_batch.ts";
 
-export interface Call {
+export interface RpcRequest {
   readonly method: string;
   readonly args: readonly unknown[];
   /** The caller knows every change of the metadata below it. */
   readonly metadataOffset: Offset;
 }
 
-export type Outcome =
+export type RpcResponse =
   /** `metadataOffset`: up to where the node that answers knows the metadata. */
   | { readonly value: unknown; readonly metadataOffset: Offset }
   | { readonly error: SentinelError };
 
-export function encodeCall({ method, args, metadataOffset }: Call): Uint8Array {
+export function encodeCall({ method, args, metadataOffset }: RpcRequest): Uint8Array {
   return encodeCbor([method, metadataOffset, args.map(toCbor)]);
 }
 
 /** Fails with `invalid_request`. */
-export function decodeCall(bytes: Uint8Array): Call {
+export function decodeCall(bytes: Uint8Array): RpcRequest {
   const call = decoded(bytes);
   if (!Array.isArray(call) || call.length !== 3) throw unreadable("it is no list of three");
   const [method, metadataOffset, args] = call;
@@ -36,12 +36,12 @@ export function decodeCall(bytes: Uint8Array): Call {
   return { method, metadataOffset: metadataOffset as Offset, args: args.map(fromCbor) };
 }
 
-export function encodeOutcome(outcome: Outcome): Uint8Array {
+export function encodeOutcome(outcome: RpcResponse): Uint8Array {
   return encodeCbor("error" in outcome ? [toCbor(outcome.error)] : [outcome.metadataOffset, toCbor(outcome.value)]);
 }
 
 /** Fails with `invalid_request`. */
-export function decodeOutcome(bytes: Uint8Array): Outcome {
+export function decodeOutcome(bytes: Uint8Array): RpcResponse {
   const outcome = decoded(bytes);
   if (!Array.isArray(outcome) || outcome.length < 1 || outcome.length > 2) {
     throw unreadable("it is no list of one or two");
@@ -133,7 +133,7 @@ function errorOf(value: CborValue | undefined): SentinelError {
   const told = fromCbor(facts ?? null);
   if (typeof told !== "object" || told === null) throw unreadable("an error has no facts");
   return new SentinelError(known, message, {
-    errors: entriesOf(errors).map(([pointer, detail]): FieldFault => ({
+    errors: entriesOf(errors).map(([pointer, detail]): FieldError => ({
       pointer: String(pointer),
       detail: String(detail),
     })),

@@ -2,14 +2,14 @@ import type { Pending } from "../../base/async.ts";
 import { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
-import { CallFailed } from "../../cluster/peers.ts";
+import { RpcError } from "../../cluster/peers.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { isWithheld } from "../../partitions/fetch/fetch_service.ts";
 import type { FetchedPartition, FetchPartition, FetchRequest } from "../../partitions/types.ts";
-import { isElsewhere, type NodeCalls } from "./forwarder.ts";
+import { type Forwarder, isWrongNode } from "./forwarder.ts";
 
-export interface RoutedFetchOptions {
-  readonly calls: NodeCalls;
+export interface ScatterFetchOptions {
+  readonly calls: Forwarder;
   readonly clock: Clock;
   /** Null: no leader is known now. */
   readonly leaderOf: (partition: FetchPartition) => NodeId | null;
@@ -19,15 +19,15 @@ export interface RoutedFetchOptions {
  * One fetch from the leaders of all its partitions. Each is asked once for all that it leads, and the first that has
  * something ends the waits of the others. A partition that changes its leader is asked for again.
  */
-export class RoutedFetch {
+export class ScatterFetch {
   readonly #request: FetchRequest;
-  readonly #options: RoutedFetchOptions;
+  readonly #options: ScatterFetchOptions;
   /** Where each partition is read: a start that was resolved once stays. */
   #partitions: readonly FetchPartition[];
   #waits: readonly Pending<unknown>[] = [];
   #isCancelled = false;
 
-  constructor(request: FetchRequest, options: RoutedFetchOptions) {
+  constructor(request: FetchRequest, options: ScatterFetchOptions) {
     this.#request = request;
     this.#options = options;
     this.#partitions = request.partitions;
@@ -44,7 +44,7 @@ export class RoutedFetch {
     while (true) {
       const passedMs = clock.monotonicMs() - startedMs;
       const answer = await this.#fetchOnce(Math.max(0, this.#request.waitMs - passedMs));
-      const isOver = clock.monotonicMs() - startedMs >= Math.max(this.#request.waitMs, LIMITS.passedOnMsMax);
+      const isOver = clock.monotonicMs() - startedMs >= Math.max(this.#request.waitMs, LIMITS.forwardTimeoutMs);
       const isWhole = !answer.some(isAway) || answer.some(({ batches }) => batches.length > 0);
       if (isWhole || isOver || this.#isCancelled || calls.isClosed) return withinBytes(answer, this.#request.maxBytes);
       this.#partitions = this.#partitions.map((partition, at) =>
@@ -97,7 +97,7 @@ export class RoutedFetch {
         return await pending.result;
       } catch (thrown) {
         // Reading twice does no harm: a lost answer is one that another node may give.
-        if (!(thrown instanceof CallFailed) && !isElsewhere(thrown)) throw thrown;
+        if (!(thrown instanceof RpcError) && !isWrongNode(thrown)) throw thrown;
         return refused(new SentinelError("not_leader", (thrown as Error).message, { cause: thrown }));
       }
     };
@@ -105,7 +105,7 @@ export class RoutedFetch {
   }
 
   #call(leader: NodeId, request: FetchRequest): Pending<readonly FetchedPartition[]> {
-    return this.#options.calls.call(leader, "fetch", [request], request.waitMs + LIMITS.passedOnMsMax);
+    return this.#options.calls.call(leader, "fetch", [request], request.waitMs + LIMITS.forwardTimeoutMs);
   }
 
   /** A fetch that waits for records holds no memory. When the leader has much, room is found here, and it is asked again. */

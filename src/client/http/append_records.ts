@@ -1,7 +1,7 @@
 /** Appending records: one request that is sent until it is answered, and stored once however often it is sent. */
 import { ClientError, errorOfProblem } from "./client_error.ts";
 import type { RecordMetadata } from "./client_interface.ts";
-import { parseJson, pathWith, type Requests, topicPath } from "./transport.ts";
+import { type HttpTransport, parseJson, pathWith, topicPath } from "./transport.ts";
 
 export interface AppendOptions {
   readonly partition?: number | undefined;
@@ -20,7 +20,7 @@ export type AppendOutcome = RecordMetadata | ClientError;
  * stored then), or was not answered until the end.
  */
 export async function appendRecords(
-  requests: Requests,
+  requests: HttpTransport,
   topic: string,
   encoded: readonly Uint8Array[],
   { partition, idempotencyKey, idempotent = true, signal }: AppendOptions,

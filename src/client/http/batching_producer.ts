@@ -5,7 +5,7 @@
 import { type AppendOutcome, appendRecords } from "./append_records.ts";
 import { ClientError } from "./client_error.ts";
 import type { Producer, ProducerOptions, RecordInput, RecordMetadata } from "./client_interface.ts";
-import { pause, type Requests } from "./transport.ts";
+import { type HttpTransport, pause } from "./transport.ts";
 
 /** Far below the broker's limits (`GET /v1/limits`), and large enough that one sync serves many records. */
 export const BATCH_RECORDS_MAX = 5_000;
@@ -20,7 +20,7 @@ interface Waiting {
 }
 
 export class BatchingProducer implements Producer {
-  readonly #requests: Requests;
+  readonly #requests: HttpTransport;
   readonly #topic: string;
   readonly #options: ProducerOptions;
   readonly #bufferBytes: number;
@@ -37,7 +37,7 @@ export class BatchingProducer implements Producer {
   #activeFlushes = 0;
   #isClosed = false;
 
-  constructor(requests: Requests, topic: string, options: ProducerOptions) {
+  constructor(requests: HttpTransport, topic: string, options: ProducerOptions) {
     this.#requests = requests;
     this.#topic = topic;
     this.#options = options;

@@ -25,16 +25,16 @@ import { KeyTable } from "./key_table.ts";
 import { consumeLeases } from "./lease_consumer.ts";
 import { consumePages, readPage } from "./page_reader.ts";
 import type { RecordCodec } from "./record_codec.ts";
-import { type ClientWorld, Requests } from "./transport.ts";
-import { TopicCalls } from "./topic_admin.ts";
+import { type ClientPlatform, HttpTransport } from "./transport.ts";
+import { TopicAdmin } from "./topic_admin.ts";
 
 export class HttpClient implements Client {
-  readonly topics: TopicCalls;
-  readonly #requests: Requests;
+  readonly topics: TopicAdmin;
+  readonly #requests: HttpTransport;
 
-  constructor(url: string, options: ClientOptions, codec: RecordCodec, world: ClientWorld) {
-    this.#requests = new Requests(url, options, codec, world);
-    this.topics = new TopicCalls(this.#requests);
+  constructor(url: string, options: ClientOptions, codec: RecordCodec, world: ClientPlatform) {
+    this.#requests = new HttpTransport(url, options, codec, world);
+    this.topics = new TopicAdmin(this.#requests);
   }
 
   async produce(

@@ -4,7 +4,7 @@ import { appendRecords } from "./append_records.ts";
 import { ClientError } from "./client_error.ts";
 import type { Bytes, CallOptions, RecordMetadata, StoredRecord, Table } from "./client_interface.ts";
 import { normalizeKey } from "./record_input.ts";
-import { decoded, type Requests, topicPath } from "./transport.ts";
+import { decoded, type HttpTransport, topicPath } from "./transport.ts";
 
 /** Rows that are kept with their ETags, the ones that were asked for last. */
 const ROWS_MAX = 1_000;
@@ -16,11 +16,11 @@ interface Row {
 }
 
 export class KeyTable implements Table {
-  readonly #requests: Requests;
+  readonly #requests: HttpTransport;
   readonly #topic: string;
   readonly #rows = new Map<string, Row>();
 
-  constructor(requests: Requests, topic: string) {
+  constructor(requests: HttpTransport, topic: string) {
     this.#requests = requests;
     this.#topic = topic;
   }

@@ -1,7 +1,7 @@
 /** Records by lease (docs/leases.md): a group's workers share a topic, and the broker keeps what each of them has. */
 import { type ClientError, errorOfProblem } from "./client_error.ts";
 import type { CallOptions, Lease, LeaseOptions, NackOptions, StoredRecord } from "./client_interface.ts";
-import { decoded, parseJson, type Requests, WAIT_SECONDS } from "./transport.ts";
+import { decoded, type HttpTransport, parseJson, WAIT_SECONDS } from "./transport.ts";
 
 interface LeaseForm {
   readonly lease: string;
@@ -20,7 +20,7 @@ interface Result {
 
 /** Leases one by one, for as long as the caller wants them. */
 export async function* consumeLeases(
-  requests: Requests,
+  requests: HttpTransport,
   group: string,
   topics: string | readonly string[],
   options: LeaseOptions,
@@ -53,11 +53,15 @@ class HeldLease implements Lease {
   readonly attempt: number;
   readonly records: readonly StoredRecord[];
   #expiresAt: number;
-  readonly #requests: Requests;
+  readonly #requests: HttpTransport;
   readonly #group: string;
   readonly #lease: string;
 
-  constructor(requests: Requests, group: string, { lease, topic, partition, attempt, expiresAt, records }: LeaseForm) {
+  constructor(
+    requests: HttpTransport,
+    group: string,
+    { lease, topic, partition, attempt, expiresAt, records }: LeaseForm,
+  ) {
     this.#requests = requests;
     this.#group = group;
     this.#lease = lease;

@@ -1,7 +1,7 @@
 /** Reading a topic by position: one page, or page after page, over long polls or over a stream. */
 import { ClientError, errorOfProblem } from "./client_error.ts";
 import type { ConsumeOptions, Page, ReadOptions, StoredRecord } from "./client_interface.ts";
-import { decoded, pathWith, type PieceReader, type Requests, topicPath, WAIT_SECONDS } from "./transport.ts";
+import { type ChunkReader, decoded, type HttpTransport, pathWith, topicPath, WAIT_SECONDS } from "./transport.ts";
 
 const PAGE_RECORDS = 1_000;
 /** A stream says every 15 s that it lives. */
@@ -17,7 +17,7 @@ interface Place {
 }
 
 /** One attempt at one page. */
-export async function readPage(requests: Requests, topic: string, options: ReadOptions): Promise<Page> {
+export async function readPage(requests: HttpTransport, topic: string, options: ReadOptions): Promise<Page> {
   const { waitSeconds = 0, limit = PAGE_RECORDS, signal } = options;
   const { codec } = requests;
   const { bytes } = await requests.once({
@@ -32,7 +32,7 @@ export async function readPage(requests: Requests, topic: string, options: ReadO
 
 /** Pages with records, for as long as the caller wants them. */
 export async function* consumePages(
-  requests: Requests,
+  requests: HttpTransport,
   topic: string,
   options: ConsumeOptions,
 ): AsyncGenerator<Page, undefined, undefined> {
@@ -59,13 +59,13 @@ export async function* consumePages(
 
 /** A stream's records, up to each cursor that follows them. Records behind the last cursor are read again after a cut. */
 class PageStream {
-  readonly #requests: Requests;
+  readonly #requests: HttpTransport;
   readonly #topic: string;
-  #pieces: PieceReader | null = null;
+  #pieces: ChunkReader | null = null;
   #rest = new Uint8Array();
   #items: unknown[] = [];
 
-  constructor(requests: Requests, topic: string) {
+  constructor(requests: HttpTransport, topic: string) {
     this.#requests = requests;
     this.#topic = topic;
   }

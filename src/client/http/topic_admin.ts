@@ -1,14 +1,14 @@
 import { ClientError } from "./client_error.ts";
 import type { CallOptions, Topic, TopicChange, Topics, TopicSettings, TopicSummary } from "./client_interface.ts";
-import { pathWith, type Requests, topicPath } from "./transport.ts";
+import { type HttpTransport, pathWith, topicPath } from "./transport.ts";
 import { stringifyStrictly } from "./strict_json.ts";
 
 const JSON_BODY = { "content-type": "application/json" };
 
-export class TopicCalls implements Topics {
-  readonly #requests: Requests;
+export class TopicAdmin implements Topics {
+  readonly #requests: HttpTransport;
 
-  constructor(requests: Requests) {
+  constructor(requests: HttpTransport) {
     this.#requests = requests;
   }
 

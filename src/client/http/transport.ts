@@ -10,7 +10,7 @@ import type { RecordCodec } from "./record_codec.ts";
  * The functions that the client needs from its runtime. A timer here belongs to a call that somebody waits for: it may
  * keep a process alive.
  */
-export interface ClientWorld {
+export interface ClientPlatform {
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
   readonly clock: Clock;
   readonly random: Random;
@@ -26,7 +26,7 @@ export interface HttpRequest {
   readonly waitMs?: number;
 }
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly headers: Headers;
   readonly bytes: Uint8Array;
@@ -42,10 +42,10 @@ const PAUSE_MS_MAX = 2_000;
 /** A longer `Retry-After` is a mistake, or meant for people. */
 const RETRY_AFTER_MS_MAX = 30_000;
 
-export class Requests {
+export class HttpTransport {
   readonly codec: RecordCodec;
-  readonly world: ClientWorld;
-  readonly keys: RequestKeys;
+  readonly world: ClientPlatform;
+  readonly keys: IdempotencyKeys;
   /** How long a call is tried again. */
   readonly retryForMs: number;
   /** One for each node. Requests go to the same one until it fails. */
@@ -56,7 +56,7 @@ export class Requests {
   readonly #onRetry: ClientOptions["onRetry"];
 
   /** Does no I/O and draws no chance: Workers allow neither outside of a request. Throws a TypeError for a bad URL or header. */
-  constructor(url: string, options: ClientOptions, codec: RecordCodec, world: ClientWorld) {
+  constructor(url: string, options: ClientOptions, codec: RecordCodec, world: ClientPlatform) {
     this.#bases = url.split(/,\s*(?=https?:)/).map((each) => {
       const { href, search, hash } = new URL(each);
       return href.slice(0, href.length - search.length - hash.length).replace(/\/+$/, "");
@@ -68,7 +68,7 @@ export class Requests {
     this.retryForMs = retryForMs ?? RETRY_FOR_MS;
     this.#onRetry = onRetry;
     this.codec = codec;
-    this.keys = new RequestKeys(world.random);
+    this.keys = new IdempotencyKeys(world.random);
     this.world = options.fetch === undefined ? world : { ...world, fetch: options.fetch };
   }
 
@@ -78,7 +78,7 @@ export class Requests {
   }
 
   /** One attempt. Fails with a `ClientError` for a status of 400 and up, and with the signal's reason. */
-  async once(request: HttpRequest): Promise<HttpAnswer> {
+  async once(request: HttpRequest): Promise<HttpResponse> {
     const watch = new Watch(this.world.clock, request.signal);
     try {
       const response = await this.#fetch(request, watch);
@@ -94,7 +94,7 @@ export class Requests {
   }
 
   /** Opens a long answer. Each piece must come within `silentMsMax`; `close` must be called. */
-  async open(request: HttpRequest, silentMsMax: number): Promise<PieceReader> {
+  async open(request: HttpRequest, silentMsMax: number): Promise<ChunkReader> {
     const watch = new Watch(this.world.clock, request.signal);
     try {
       const response = await this.#fetch(request, watch);
@@ -103,7 +103,7 @@ export class Requests {
         throw this.#refusal({ status: response.status, headers: response.headers, bytes });
       }
       if (response.body === null) throw new ClientError("unexpected_answer", `The stream ${request.path} has no body`);
-      return new PieceReader(response.body.getReader(), watch, silentMsMax);
+      return new ChunkReader(response.body.getReader(), watch, silentMsMax);
     } catch (thrown) {
       watch.end();
       throw watch.reasonOf(thrown);
@@ -152,7 +152,7 @@ export class Requests {
   }
 
   /** The problem in an answer; a gateway's page is none. */
-  #refusal({ status, headers, bytes }: HttpAnswer): ClientError {
+  #refusal({ status, headers, bytes }: HttpResponse): ClientError {
     const retryAfterMs = this.#retryAfterMs(headers.get("retry-after"));
     try {
       const isCbor = headers.get("content-type")?.includes("cbor") === true;
@@ -174,7 +174,7 @@ export class Requests {
 }
 
 /** The pieces of a long answer. */
-export class PieceReader {
+export class ChunkReader {
   readonly #reader: ReadableStreamDefaultReader<Uint8Array>;
   readonly #watch: Watch;
   readonly #silentMsMax: number;
@@ -272,7 +272,7 @@ export function pause(clock: Clock, ms: number, signal: AbortSignal | undefined)
 }
 
 /** An answer that was cut off may still look like one. */
-export function parseJson({ status, bytes }: HttpAnswer): unknown {
+export function parseJson({ status, bytes }: HttpResponse): unknown {
   try {
     return parse(bytes);
   } catch (cause) {
@@ -320,7 +320,7 @@ const DONE_KEYS_MAX = 50;
  * keys that are no longer needed. That is a request whose first attempt was answered: no other one can still be on its
  * way.
  */
-class RequestKeys {
+class IdempotencyKeys {
   readonly #random: Random;
   readonly #done = new Map<string, string[]>();
 

@@ -56,12 +56,12 @@ export interface Membership {
   readonly generation: number;
 }
 
-export interface CommittedPosition extends PartitionName {
+export interface OffsetAndMetadata extends PartitionName {
   readonly offset: Offset;
   readonly metadata?: string;
 }
 
-export class NativeGroups {
+export class GroupClient {
   readonly #ask: Ask;
 
   constructor(ask: Ask) {
@@ -99,7 +99,7 @@ export class NativeGroups {
   /** As a member, or with none as an administrator. Durable when it resolves; each partition has its own outcome. */
   commit(
     group: string,
-    offsets: readonly CommittedPosition[],
+    offsets: readonly OffsetAndMetadata[],
     member?: Pick<Membership, "memberId" | "generation">,
   ): Promise<CommitOffsetsReply> {
     const list = offsets.map(({ topic, partition, offset, metadata }) => ({
@@ -140,7 +140,7 @@ const JOIN_WAIT_MS_MAX = 300_000;
 
 /** A cluster's nodes and where its replicas are, over native frames. */
 
-export class NativePlacement {
+export class ClusterAdmin {
   readonly #ask: Ask;
 
   constructor(ask: Ask) {
@@ -153,11 +153,11 @@ export class NativePlacement {
 
   /** The node leaves when this resolves, and is gone when the status names it no more. `invalid_parameter` if it cannot. */
   async removeNode(node: NodeId): Promise<void> {
-    await this.#ask("removeNode", { node }, emptyReply, LIMITS.passedOnMsMax);
+    await this.#ask("removeNode", { node }, emptyReply, LIMITS.forwardTimeoutMs);
   }
 
   /** The moves that spread the partitions evenly. They have begun, unless it is a dry run. */
   async balance(dryRun: boolean): Promise<BalanceReply["moves"]> {
-    return (await this.#ask("balance", { dryRun }, balanceReply, LIMITS.passedOnMsMax)).moves;
+    return (await this.#ask("balance", { dryRun }, balanceReply, LIMITS.forwardTimeoutMs)).moves;
   }
 }

@@ -2,7 +2,7 @@
 import { type ErrorCode, PlatformError, SentinelError } from "../../base/errors.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { NativeClient } from "./native_client.ts";
-import type { CommittedPosition, PartitionName } from "./group_client.ts";
+import type { OffsetAndMetadata, PartitionName } from "./group_client.ts";
 import { assignRange } from "./range_assignor.ts";
 
 export interface GroupSessionOptions {
@@ -77,7 +77,7 @@ export class GroupSession {
   }
 
   /** True when the positions are kept; false when another owns these partitions by now. */
-  async commit(positions: readonly CommittedPosition[]): Promise<boolean> {
+  async commit(positions: readonly OffsetAndMetadata[]): Promise<boolean> {
     if (positions.length === 0) return true;
     const { group } = this.#options;
     const member = { memberId: this.#memberId, generation: this.#generation };

@@ -29,10 +29,10 @@ import {
 import { buildRecordBatch } from "../../records/build_batch.ts";
 import type { RecordHeader, RecordInput, StoredRecord } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
-import { type Ask, NativeGroups, NativePlacement } from "./group_client.ts";
-import { type ConnectionHooks, LastingPipe, type OpenedPipe } from "./reconnecting_transport.ts";
-import { type Credentials, NativeAccess } from "./security_admin.ts";
-import { type Pipe, RequestPipe } from "./transport.ts";
+import { type Ask, ClusterAdmin, GroupClient } from "./group_client.ts";
+import { type ConnectionHooks, type OpenedPipe, ReconnectingTransport } from "./reconnecting_transport.ts";
+import { type Credentials, SecurityAdmin } from "./security_admin.ts";
+import { SocketTransport, type Transport } from "./transport.ts";
 
 export interface NativeClientOptions {
   /** Encrypts the connection. The broker must prove that it is the host of its address. */
@@ -41,7 +41,7 @@ export interface NativeClientOptions {
   readonly clientName?: string;
   /** How long a request may take; a fetch has its own wait on top. Default 10 s. */
   readonly requestTimeoutMs?: number;
-  /** With it a connection that is lost is made again, for ever; see `LastingPipe`. */
+  /** With it a connection that is lost is made again, for ever; see `ReconnectingTransport`. */
   readonly lasting?: ConnectionHooks;
   /** The client's credentials. They are not sent to a broker that needs none. */
   readonly credentials?: Credentials;
@@ -113,7 +113,7 @@ export async function connectNative(
   options: NativeClientOptions = {},
 ): Promise<NativeClient> {
   const open = async (): Promise<OpenedPipe> => {
-    const pipe = new RequestPipe(await network.connect(address, options.tls), clock);
+    const pipe = new SocketTransport(await network.connect(address, options.tls), clock);
     try {
       const { clusterId } = await introduce(new NativeClient(pipe, clock, options), options);
       return { pipe, clusterId };
@@ -124,7 +124,7 @@ export async function connectNative(
   };
   const opened = await open();
   const { lasting } = options;
-  const pipe = lasting === undefined ? opened.pipe : new LastingPipe(opened, open, clock, lasting);
+  const pipe = lasting === undefined ? opened.pipe : new ReconnectingTransport(opened, open, clock, lasting);
   return new NativeClient(pipe, clock, options);
 }
 
@@ -144,24 +144,24 @@ async function introduce(client: NativeClient, options: NativeClientOptions): Pr
  * gone. It then stays gone, unless the client is a lasting one.
  */
 export class NativeClient {
-  readonly #pipe: Pipe;
+  readonly #pipe: Transport;
   readonly #clock: Clock;
   readonly #requestTimeoutMs: number;
-  readonly groups: NativeGroups;
-  readonly access: NativeAccess;
-  readonly placement: NativePlacement;
+  readonly groups: GroupClient;
+  readonly access: SecurityAdmin;
+  readonly placement: ClusterAdmin;
   #isLasting: boolean;
 
-  constructor(pipe: Pipe, clock: Clock, options: NativeClientOptions) {
+  constructor(pipe: Transport, clock: Clock, options: NativeClientOptions) {
     this.#pipe = pipe;
     this.#clock = clock;
     this.#isLasting = options.lasting !== undefined;
     this.#requestTimeoutMs = options.requestTimeoutMs ?? REQUEST_TIMEOUT_MS;
     const ask: Ask = (name, request, schema, waitMs = 0) =>
       this.#ask(name, request, schema, this.#requestTimeoutMs + waitMs);
-    this.groups = new NativeGroups(ask);
-    this.access = new NativeAccess(ask);
-    this.placement = new NativePlacement(ask);
+    this.groups = new GroupClient(ask);
+    this.access = new SecurityAdmin(ask);
+    this.placement = new ClusterAdmin(ask);
   }
 
   /** A lost connection will be made again: it makes sense to send once more what failed with it. */

@@ -1,11 +1,11 @@
 import { type ErrorCode, PlatformError, SentinelError } from "../../base/errors.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { MESSAGE_TYPES } from "../../protocols/native/wire/message_types.ts";
-import type { Pipe } from "./transport.ts";
+import type { Transport } from "./transport.ts";
 
 /** A connection, and the cluster whose data is behind it. */
 export interface OpenedPipe {
-  readonly pipe: Pipe;
+  readonly pipe: Transport;
   readonly clusterId: string;
 }
 
@@ -42,14 +42,14 @@ const NOT_YET: ReadonlySet<ErrorCode> = new Set<ErrorCode>(["coordinator_loading
  * is back; several go out in the order in which they were made. When it comes back without its data, as one in memory
  * does, those that waited fail with `topic_id_mismatch`: their offsets mean nothing there.
  */
-export class LastingPipe implements Pipe {
+export class ReconnectingTransport implements Transport {
   readonly #connect: () => Promise<OpenedPipe>;
   readonly #clock: Clock;
   readonly #hooks: ConnectionHooks;
-  #pipe: Pipe | null;
+  #pipe: Transport | null;
   #clusterId: string;
   /** Settled when there is a connection again, or never will be. */
-  #next = Promise.withResolvers<Pipe>();
+  #next = Promise.withResolvers<Transport>();
   #isClosed = false;
 
   constructor(first: OpenedPipe, connect: () => Promise<OpenedPipe>, clock: Clock, hooks: ConnectionHooks) {
@@ -93,7 +93,7 @@ export class LastingPipe implements Pipe {
   }
 
   /** All requests under way fail with the connection; the first of them begins the search for a new one. */
-  #lose(pipe: Pipe, reason: Error): void {
+  #lose(pipe: Transport, reason: Error): void {
     if (this.#pipe !== pipe) return;
     this.#pipe = null;
     this.#next = Promise.withResolvers();

@@ -33,7 +33,7 @@ export type Credentials =
 const MECHANISM = "SCRAM-SHA-256";
 const RANDOM_BYTES = 18;
 
-export class NativeAccess {
+export class SecurityAdmin {
   readonly #ask: Ask;
 
   constructor(ask: Ask) {

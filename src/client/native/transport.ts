@@ -16,7 +16,7 @@ interface PendingRequest {
 }
 
 /** What carries requests to a broker. */
-export interface Pipe {
+export interface Transport {
   /** False while a connection that was lost is made again. */
   readonly isConnected: boolean;
   /**
@@ -32,7 +32,7 @@ export interface Pipe {
  * Requests and replies over one connection: many may be under way, each reply finds its request by the correlation id
  * . When the connection fails, every request under way fails with it, and so does every later one.
  */
-export class RequestPipe implements Pipe {
+export class SocketTransport implements Transport {
   readonly #connection: Connection;
   readonly #clock: Clock;
   readonly #pending: Map<number, PendingRequest> = new Map();

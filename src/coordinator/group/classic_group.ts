@@ -19,8 +19,8 @@ import {
   done,
   type GroupDescription,
   type GroupEffect,
+  GroupEffects,
   type GroupListing,
-  GroupOutbox,
   type GroupRecord,
   type GroupSettings,
   type GroupState,
@@ -28,12 +28,12 @@ import {
   type JoinRequest,
   type LeaveOutcome,
   type LeavingMember,
-  type MemberClaim,
   type MemberDescription,
-  type Moment,
+  type MemberIdentity,
+  type Now,
   type OffsetToCommit,
+  type RequestId,
   type SyncRequest,
-  type Ticket,
   type TopicPartition,
   type WriteId,
 } from "./types.ts";
@@ -46,29 +46,29 @@ import { GroupRebalance } from "./rebalance.ts";
 /** What all groups of a machine have together. */
 export type GroupTotals = OffsetTotals & LeaseTotals;
 
-export function noGroups(): GroupTotals {
+export function emptyTotals(): GroupTotals {
   return { positions: 0, groupsOf: new Map(), leasedRecords: 0 };
 }
 
 /** Which topic a position is of; its id is null where it was not stored. */
-export interface Position {
+export interface GroupOffset {
   readonly topic: string;
   readonly topicId: string | null;
 }
 
-export class Group {
+export class ClassicGroup {
   readonly groupId: string;
   readonly offsets: GroupOffsets;
   readonly leases: GroupLeases;
   /** While there are any, the group's progress is unknown, so it serves neither committed offsets nor leases. */
   readonly invalidRecords = new InvalidRecords();
   readonly #settings: GroupSettings;
-  readonly #outbox = new GroupOutbox();
+  readonly #outbox = new GroupEffects();
   readonly #rebalance: GroupRebalance;
   readonly #membership: GroupMembership;
   #isDeleted = false;
 
-  constructor(groupId: string, settings: GroupSettings, totals = noGroups()) {
+  constructor(groupId: string, settings: GroupSettings, totals = emptyTotals()) {
     this.groupId = groupId;
     this.offsets = new GroupOffsets(groupId, totals);
     this.leases = new GroupLeases(groupId, this.#outbox, this.offsets, totals);
@@ -108,16 +108,16 @@ export class Group {
     return this.#outbox.take();
   }
 
-  appended(write: WriteId, failure: ErrorCode | null, now: Moment): void {
+  appended(write: WriteId, failure: ErrorCode | null, now: Now): void {
     this.#outbox.appended(write, failure, now);
   }
 
-  tick(now: Moment): void {
+  tick(now: Now): void {
     this.#rebalance.tick(now);
   }
 
   /** What the log says, record after record, before anything is asked. */
-  restore(record: GroupRecord, now: Moment): void {
+  restore(record: GroupRecord, now: Now): void {
     this.invalidRecords.supersede([record]);
     if (record.type === "offset") this.offsets.apply(record.topic, record.partition, record.value);
     else if (record.type === "group") this.#rebalance.restore(record.value, now);
@@ -129,7 +129,7 @@ export class Group {
    * discarded, because members rejoin by themselves. An invalid offset or lease is not: consumers would then skip or
    * repeat records without noticing.
    */
-  restoreInvalid(tombstone: GroupRecord, now: Moment): string {
+  restoreInvalid(tombstone: GroupRecord, now: Now): string {
     const group = `group ${JSON.stringify(this.groupId.slice(0, 100))}`;
     if (tombstone.type === "group") {
       this.#rebalance.restore(null, now);
@@ -144,30 +144,30 @@ export class Group {
   }
 
   /** Everything was restored. Members could not be heard until now: their sessions begin anew. */
-  begin(now: Moment): void {
+  begin(now: Now): void {
     for (const member of this.#rebalance.roster.members.values()) this.#rebalance.touch(member, now);
   }
 
   // -- Members ------------------------------------------------------------------------------------------------------
 
-  join(request: JoinRequest, ticket: Ticket, now: Moment): void {
+  join(request: JoinRequest, ticket: RequestId, now: Now): void {
     if (this.leases.isHeld(now)) {
       return this.#outbox.reply(ticket, joinFailure("inconsistent_group_protocol", request.memberId));
     }
     this.#membership.join(request, ticket, now);
   }
 
-  sync(request: SyncRequest, ticket: Ticket, now: Moment): void {
+  sync(request: SyncRequest, ticket: RequestId, now: Now): void {
     this.#membership.sync(request, ticket, now);
   }
 
   /** The error that a heartbeat is answered with, or null. */
-  heartbeat(claim: MemberClaim, now: Moment): ErrorCode | null {
+  heartbeat(claim: MemberIdentity, now: Now): ErrorCode | null {
     return this.#membership.heartbeat(claim, now);
   }
 
   /** Each member's outcome, in the order given. A static one may leave by its instance id alone (KIP-345). */
-  leave(members: readonly LeavingMember[], now: Moment): LeaveOutcome[] {
+  leave(members: readonly LeavingMember[], now: Now): LeaveOutcome[] {
     return this.#membership.leave(members, now);
   }
 
@@ -180,14 +180,14 @@ export class Group {
   }
 
   /** Answers a request that this group does not take now. */
-  refuse(ticket: Ticket, error: ErrorCode): void {
+  refuse(ticket: RequestId, error: ErrorCode): void {
     this.#outbox.reply(ticket, done(error));
   }
 
   // -- Positions ----------------------------------------------------------------------------------------------------
 
   /** Why this commit is not taken, or null (ClassicGroup.validateOffsetCommit). */
-  commitFault(claim: MemberClaim, now: Moment): ErrorCode | null {
+  commitFault(claim: MemberIdentity, now: Now): ErrorCode | null {
     const { memberId, instanceId, generation } = claim;
     if (this.state === "Dead") return "coordinator_unavailable";
     if (this.leases.isHeld(now)) return "unknown_member";
@@ -199,7 +199,7 @@ export class Group {
     return this.state === "CompletingRebalance" ? "rebalance_in_progress" : null;
   }
 
-  commit(request: CommitRequest, ticket: Ticket, now: Moment): void {
+  commit(request: CommitRequest, ticket: RequestId, now: Now): void {
     const fault = this.commitFault(request, now);
     if (fault !== null) return this.#outbox.reply(ticket, done(fault));
     const member = this.#rebalance.roster.members.get(request.memberId);
@@ -216,19 +216,19 @@ export class Group {
   }
 
   /** Whether a member or a worker reads this topic: its positions are not to be deleted then. Not known counts as yes. */
-  isSubscribedTo(topic: string, now: Moment): boolean {
+  isSubscribedTo(topic: string, now: Now): boolean {
     if (this.leases.isHeld(now, topic)) return true;
     const topics = this.#subscribedTopics();
     return topics === null ? this.#rebalance.roster.size > 0 : topics.has(topic);
   }
 
   /** Deletes positions; which may go is decided before (`isSubscribedTo`). */
-  deleteOffsets(partitions: readonly TopicPartition[], ticket: Ticket): void {
+  deleteOffsets(partitions: readonly TopicPartition[], ticket: RequestId): void {
     this.#appendTombstones(partitions, (failure) => this.#outbox.reply(ticket, done(failure)));
   }
 
   /** Forgets the positions of topics that are gone. */
-  forgetGone(isGone: (position: Position) => boolean): void {
+  forgetGone(isGone: (position: GroupOffset) => boolean): void {
     this.#forget(
       this.offsets.partitions().filter(({ topic, partition }) =>
         isGone({ topic, topicId: this.offsets.get(topic, partition)?.topicId ?? null })
@@ -242,14 +242,14 @@ export class Group {
   }
 
   /** Deletes the group with all its positions, if it has no members. */
-  delete(ticket: Ticket, now: Moment): void {
+  delete(ticket: RequestId, now: Now): void {
     if (this.state === "Dead") return this.#outbox.reply(ticket, done("unknown_group"));
     if (this.state !== "Empty" || this.leases.isHeld(now)) return this.#outbox.reply(ticket, done("group_not_empty"));
     this.#end(now, (failure) => this.#outbox.reply(ticket, done(failure)));
   }
 
   /** Deletes what its time has made worthless: positions, and the group when nothing of it is left (KIP-211). */
-  expire(now: Moment): void {
+  expire(now: Now): void {
     if (this.state === "Dead" || !this.invalidRecords.isEmpty) return;
     const expired = this.offsets.expired(
       now.wallMs,
@@ -269,12 +269,12 @@ export class Group {
 
   // -- For people ---------------------------------------------------------------------------------------------------
 
-  listing(now: Moment): GroupListing {
+  listing(now: Now): GroupListing {
     if (!this.leases.isHeld(now)) return { groupId: this.groupId, protocolType: this.protocolType, state: this.state };
     return { groupId: this.groupId, protocolType: CONSUMER_PROTOCOL_TYPE, state: "Stable" };
   }
 
-  describe(now: Moment): GroupDescription {
+  describe(now: Now): GroupDescription {
     const leases = this.leases.describe(now);
     const held = this.leases.heldPartitions(now);
     if (held.length > 0) return { ...this.listing(now), ...leasesAsMember(held), generation: this.generation, leases };
@@ -359,7 +359,7 @@ export class Group {
   }
 
   /** Deletes the group. Until its tombstones are stored nobody can join it; if they are not, it is as before. */
-  #end(now: Moment, then: (failure: ErrorCode | null) => void): void {
+  #end(now: Now, then: (failure: ErrorCode | null) => void): void {
     const partitions = this.offsets.partitions();
     const records = partitions.map((each): GroupRecord => ({
       type: "offset",

@@ -12,31 +12,31 @@ import { LIMITS } from "../../base/limits.ts";
 import { utf8Bytes } from "../../bytes/utf8.ts";
 import type { InternalFormat } from "../../cluster/internal_batch.ts";
 import type { InternalLog } from "../runtime/internal_log.ts";
-import { Coordinators, type CoordinatorsOptions } from "../runtime/coordinator_runtime.ts";
+import { CoordinatorRuntime, type CoordinatorRuntimeOptions } from "../runtime/coordinator_runtime.ts";
 import { OFFSETS_TOPIC, OFFSETS_TOPIC_CONFIG } from "../../metadata/internal_topics.ts";
-import type { Group, GroupTotals } from "./classic_group.ts";
-import { GroupMachine, type GroupMachineOptions } from "./group_state_machine.ts";
+import type { ClassicGroup, GroupTotals } from "./classic_group.ts";
+import { GroupStateMachine, type GroupStateMachineOptions } from "./group_state_machine.ts";
 import { decodeGroupRecord, encodeGroupRecord } from "./group_records.ts";
 import type { GroupRecord } from "./types.ts";
 
 type CoordinatorOptions = Pick<
-  CoordinatorsOptions<GroupRecord, GroupMachine>,
+  CoordinatorRuntimeOptions<GroupRecord, GroupStateMachine>,
   "topics" | "partitions" | "clock" | "compression" | "onError"
 >;
 
-export type GroupCoordinatorOptions = CoordinatorOptions & Omit<GroupMachineOptions, "isFull">;
+export type GroupCoordinatorOptions = CoordinatorOptions & Omit<GroupStateMachineOptions, "isFull">;
 
 const FORMAT: InternalFormat<GroupRecord> = {
   encode: (record) => ({ ...encodeGroupRecord(record), headers: [] }),
   decode: ({ key, value }) => key === null ? { fault: "A record without a key" } : decodeGroupRecord(key, value),
 };
 
-export class GroupCoordinator extends Coordinators<GroupRecord, GroupMachine> {
+export class GroupCoordinator extends CoordinatorRuntime<GroupRecord, GroupStateMachine> {
   #isStopping = false;
 
   constructor(options: GroupCoordinatorOptions) {
-    const make = (log: InternalLog<GroupRecord>): GroupMachine => {
-      const machine = new GroupMachine(log, { ...options, isFull: () => this.#isFull() });
+    const make = (log: InternalLog<GroupRecord>): GroupStateMachine => {
+      const machine = new GroupStateMachine(log, { ...options, isFull: () => this.#isFull() });
       if (this.#isStopping) machine.stop();
       return machine;
     };
@@ -53,18 +53,18 @@ export class GroupCoordinator extends Coordinators<GroupRecord, GroupMachine> {
     return totals;
   }
 
-  override of(groupId: string): GroupMachine | ErrorCode {
+  override of(groupId: string): GroupStateMachine | ErrorCode {
     if (groupId === "" || utf8Bytes(groupId) > LIMITS.groupNameBytesMax) return "invalid_group_id";
     // UTF-8 cannot encode a lone surrogate, so the group would be loaded under another id.
     return groupId.isWellFormed() ? super.of(groupId) : "invalid_group_id";
   }
 
-  get(groupId: string): Group | undefined {
+  get(groupId: string): ClassicGroup | undefined {
     const machine = this.of(groupId);
     return typeof machine === "string" ? undefined : machine.get(groupId);
   }
 
-  *groups(): IterableIterator<Group> {
+  *groups(): IterableIterator<ClassicGroup> {
     for (const machine of this.machines()) yield* machine.groups();
   }
 

@@ -9,7 +9,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { ErrorCode } from "../../base/errors.ts";
-import type { JoinedMember, MemberProtocol, StoredMember, Ticket } from "./types.ts";
+import type { JoinedMember, MemberProtocol, RequestId, StoredMember } from "./types.ts";
 
 /** One member of a group. Only its group changes it. */
 export interface GroupMember {
@@ -27,13 +27,13 @@ export interface GroupMember {
   /** It joined since the last generation: its parked join does not keep it alive for ever. */
   isNew: boolean;
   /** Its join that waits for the rebalance to end. */
-  parkedJoin: ParkedJoin | null;
+  parkedJoin: PendingJoin | null;
   /** Its sync that waits for the leader's. */
-  parkedSync: Ticket | null;
+  parkedSync: RequestId | null;
 }
 
-export interface ParkedJoin {
-  readonly ticket: Ticket;
+export interface PendingJoin {
+  readonly ticket: RequestId;
   readonly supportsSkippingAssignment: boolean;
 }
 
@@ -92,7 +92,7 @@ function areEqual(left: Uint8Array, right: Uint8Array): boolean {
   return left.length === right.length && left.every((byte, at) => byte === right[at]);
 }
 
-export class GroupRoster {
+export class GroupMembers {
   readonly members = new Map<string, GroupMember>();
   /** Ids that were given out, with the time at which each is forgotten. */
   readonly pending = new Map<string, number>();
@@ -158,14 +158,14 @@ export class GroupRoster {
   }
 
   /** Keeps a join until the rebalance ends; returns the one that it takes the place of. */
-  park(member: GroupMember, join: ParkedJoin): ParkedJoin | null {
+  park(member: GroupMember, join: PendingJoin): PendingJoin | null {
     const previous = member.parkedJoin;
     if (previous === null) this.#awaitingJoin += 1;
     member.parkedJoin = join;
     return previous;
   }
 
-  unpark(member: GroupMember): ParkedJoin | null {
+  unpark(member: GroupMember): PendingJoin | null {
     const parked = member.parkedJoin;
     if (parked !== null) this.#awaitingJoin -= 1;
     member.parkedJoin = null;

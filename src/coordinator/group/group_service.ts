@@ -7,25 +7,25 @@ import { utf8Bytes } from "../../bytes/utf8.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
 import type { Random } from "../../platform/random.ts";
-import { Leasing, type LeasingOptions } from "./lease/lease_service.ts";
+import { LeaseService, type LeaseServiceOptions } from "./lease/lease_service.ts";
 import type { LeasesApi } from "./lease/leases_api.ts";
-import type { Topics } from "../../partitions/topic_registry.ts";
+import type { TopicRegistry } from "../../partitions/topic_registry.ts";
 import { CONSUMER_PROTOCOL_TYPE } from "./consumer_protocol.ts";
 import { GroupCoordinator } from "./group_coordinator.ts";
-import type { GroupMachine } from "./group_state_machine.ts";
+import type { GroupStateMachine } from "./group_state_machine.ts";
 import type { GroupOffsets } from "./group_offsets.ts";
 import {
   type CommittedOffset,
   type GroupDescription,
-  type JoinAnswer,
   joinFailure,
+  type JoinResult,
   type LeaveOutcome,
   type LeavingMember,
-  type MemberClaim,
+  type MemberIdentity,
   type OffsetToCommit,
-  type SyncAnswer,
   syncFailure,
   type SyncRequest,
+  type SyncResult,
   type TopicPartition,
 } from "./types.ts";
 import type {
@@ -39,10 +39,10 @@ import type {
   JoinGroupRequest,
   PartitionOutcome,
 } from "./groups_api.ts";
-import { LagTimes } from "./lag.ts";
+import { TimeLag } from "./lag.ts";
 
-export interface GroupsOptions extends Pick<LeasingOptions, "leaders" | "counters" | "access"> {
-  readonly topics: Topics;
+export interface GroupServiceOptions extends Pick<LeaseServiceOptions, "leaders" | "counters" | "access"> {
+  readonly topics: TopicRegistry;
   readonly clock: Clock;
   readonly random: Random;
   readonly compression: Compression;
@@ -50,18 +50,18 @@ export interface GroupsOptions extends Pick<LeasingOptions, "leaders" | "counter
   readonly onError: (error: SentinelError) => void;
 }
 
-export class Groups implements GroupsApi {
-  readonly #options: GroupsOptions;
+export class GroupService implements GroupsApi {
+  readonly #options: GroupServiceOptions;
   readonly #coordinator: GroupCoordinator;
-  readonly #lagTimes: LagTimes;
-  readonly #leasing: Leasing;
+  readonly #lagTimes: TimeLag;
+  readonly #leasing: LeaseService;
   #making: Promise<ErrorCode | null> | null = null;
   #cancelExpiry: Cancel | null = null;
 
-  constructor(options: GroupsOptions) {
+  constructor(options: GroupServiceOptions) {
     this.#options = options;
     const { topics, clock, settings } = options;
-    this.#lagTimes = new LagTimes(topics, clock);
+    this.#lagTimes = new TimeLag(topics, clock);
     this.#coordinator = new GroupCoordinator({
       ...options,
       partitions: settings.offsetsTopicPartitions,
@@ -70,7 +70,7 @@ export class Groups implements GroupsApi {
       confirmGone: (topicIds) => topics.confirmGone(topicIds),
     });
     const coordinator = this.#coordinator;
-    this.#leasing = new Leasing({ ...options, coordinator, whenLoaded: (groupId) => this.whenLoaded(groupId) });
+    this.#leasing = new LeaseService({ ...options, coordinator, whenLoaded: (groupId) => this.whenLoaded(groupId) });
   }
 
   get leases(): LeasesApi {
@@ -105,21 +105,21 @@ export class Groups implements GroupsApi {
     if (await this.prepare(groupId) === "coordinator_loading") await this.#coordinator.whenLoaded();
   }
 
-  async join(groupId: string, request: JoinGroupRequest): Promise<JoinAnswer> {
+  async join(groupId: string, request: JoinGroupRequest): Promise<JoinResult> {
     const preparing = this.#prepareOnce(groupId);
     if (preparing !== null) await preparing;
     const machine = this.#coordinator.of(groupId);
     return typeof machine === "string" ? joinFailure(machine, request.memberId) : await machine.join(groupId, request);
   }
 
-  async sync(groupId: string, request: SyncRequest): Promise<SyncAnswer> {
+  async sync(groupId: string, request: SyncRequest): Promise<SyncResult> {
     const preparing = this.#prepareOnce(groupId);
     if (preparing !== null) await preparing;
     const machine = this.#coordinator.of(groupId);
     return typeof machine === "string" ? syncFailure(machine) : await machine.sync(groupId, request);
   }
 
-  async heartbeat(groupId: string, claim: MemberClaim): Promise<ErrorCode | null> {
+  async heartbeat(groupId: string, claim: MemberIdentity): Promise<ErrorCode | null> {
     const machine = this.#coordinator.of(groupId);
     return typeof machine === "string" ? machine : machine.heartbeat(groupId, claim);
   }
@@ -132,7 +132,7 @@ export class Groups implements GroupsApi {
 
   async commitOffsets(
     groupId: string,
-    claim: MemberClaim,
+    claim: MemberIdentity,
     partitions: readonly CommitPartition[],
     options: CommitOptions = {},
   ): Promise<PartitionOutcome[]> {
@@ -306,7 +306,7 @@ export class Groups implements GroupsApi {
   }
 
   /** What has the group, if there is one, or why it cannot be asked here. Null: there were never any groups. */
-  #knownMachine(groupId: string): GroupMachine | ErrorCode | null {
+  #knownMachine(groupId: string): GroupStateMachine | ErrorCode | null {
     if (this.#coordinator.isOpen) return this.#coordinator.of(groupId);
     if (groupId === "") return "invalid_group_id";
     // After a crash, a node of a cluster may not know the groups' topic yet.

@@ -15,34 +15,34 @@ import { LIMITS } from "../../base/limits.ts";
 import type { InternalLog } from "../runtime/internal_log.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
-import type { Machine } from "../runtime/coordinator_shard.ts";
-import { Group, noGroups, type Position } from "./classic_group.ts";
+import type { CoordinatorStateMachine } from "../runtime/coordinator_shard.ts";
+import { ClassicGroup, emptyTotals, type GroupOffset } from "./classic_group.ts";
 import {
   done,
   type DoneAnswer,
   type GroupAnswer,
   type GroupRecord,
   type GroupSettings,
-  type JoinAnswer,
   joinFailure,
   type JoinRequest,
+  type JoinResult,
   type LeaveOutcome,
   type LeavingMember,
-  type MemberClaim,
-  type Moment,
-  type SyncAnswer,
+  type MemberIdentity,
+  type Now,
+  type RequestId,
   syncFailure,
   type SyncRequest,
-  type Ticket,
+  type SyncResult,
 } from "./types.ts";
 import { makeMemberId } from "./group_members.ts";
 
-export interface GroupMachineOptions {
+export interface GroupStateMachineOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly settings: GroupSettings;
   /** Whether a position that was read is of a topic that is gone: a crash may come between its end and theirs. */
-  readonly isGone: (position: Position) => boolean;
+  readonly isGone: (position: GroupOffset) => boolean;
   /** Resolves when `isGone` can be believed of these topics. */
   readonly confirmGone: (topicIds: Iterable<string>) => Promise<void>;
   /** Whether this node has as many groups as it may have. */
@@ -51,7 +51,7 @@ export interface GroupMachineOptions {
 
 /** A group with its timer. */
 interface Entry {
-  readonly group: Group;
+  readonly group: ClassicGroup;
   timer: Cancel | null;
   timerMs: number;
 }
@@ -62,19 +62,19 @@ interface Waiting {
   readonly fail: (error: ErrorCode) => void;
 }
 
-export class GroupMachine implements Machine<GroupRecord> {
-  readonly totals = noGroups();
+export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
+  readonly totals = emptyTotals();
   /** Called when its time is over: its groups are coordinated elsewhere, or by another machine. */
   readonly onEnd = new Set<() => void>();
-  readonly #options: GroupMachineOptions;
+  readonly #options: GroupStateMachineOptions;
   readonly #log: Pick<InternalLog<GroupRecord>, "append">;
   readonly #entries = new Map<string, Entry>();
-  readonly #waiting = new Map<Ticket, Waiting>();
-  #nextTicket: Ticket = 1;
+  readonly #waiting = new Map<RequestId, Waiting>();
+  #nextTicket: RequestId = 1;
   #isStopping = false;
   #isEnded = false;
 
-  constructor(log: Pick<InternalLog<GroupRecord>, "append">, options: GroupMachineOptions) {
+  constructor(log: Pick<InternalLog<GroupRecord>, "append">, options: GroupStateMachineOptions) {
     this.#log = log;
     this.#options = options;
   }
@@ -88,17 +88,17 @@ export class GroupMachine implements Machine<GroupRecord> {
   }
 
   /** Groups that are there, in the order in which they were made. */
-  *groups(): IterableIterator<Group> {
+  *groups(): IterableIterator<ClassicGroup> {
     for (const { group } of this.#entries.values()) if (group.state !== "Dead") yield group;
   }
 
-  get(groupId: string): Group | undefined {
+  get(groupId: string): ClassicGroup | undefined {
     return this.#entries.get(groupId)?.group;
   }
 
-  join(groupId: string, request: Omit<JoinRequest, "newMemberId">): Promise<JoinAnswer> {
+  join(groupId: string, request: Omit<JoinRequest, "newMemberId">): Promise<JoinResult> {
     const { memberId, instanceId, clientId } = request;
-    const fail = (error: ErrorCode): JoinAnswer => joinFailure(error, memberId);
+    const fail = (error: ErrorCode): JoinResult => joinFailure(error, memberId);
     if (this.#isStopping) return Promise.resolve(fail("not_coordinator"));
     // Only a new member creates a group. A member with an id belongs to a group that is gone.
     const entry = memberId === "" ? this.#getOrMake(groupId) : this.#entries.get(groupId) ?? "unknown_member";
@@ -113,7 +113,7 @@ export class GroupMachine implements Machine<GroupRecord> {
     });
   }
 
-  sync(groupId: string, request: SyncRequest): Promise<SyncAnswer> {
+  sync(groupId: string, request: SyncRequest): Promise<SyncResult> {
     const fault = this.#isStopping ? "not_coordinator" : assignmentsFault(request);
     if (fault !== null) return Promise.resolve(syncFailure(fault));
     const entry = this.#entries.get(groupId);
@@ -122,7 +122,7 @@ export class GroupMachine implements Machine<GroupRecord> {
     return this.#ask(entry, syncFailure, (ticket, now) => entry.group.sync({ ...request, assignments }, ticket, now));
   }
 
-  heartbeat(groupId: string, claim: MemberClaim): ErrorCode | null {
+  heartbeat(groupId: string, claim: MemberIdentity): ErrorCode | null {
     const entry = this.#entries.get(groupId);
     if (entry === undefined) return "unknown_member";
     const answer = entry.group.heartbeat(claim, this.now);
@@ -142,7 +142,7 @@ export class GroupMachine implements Machine<GroupRecord> {
   change(
     groupId: string,
     mayMake: boolean,
-    ask: (group: Group, ticket: Ticket, now: Moment) => void,
+    ask: (group: ClassicGroup, ticket: RequestId, now: Now) => void,
   ): Promise<DoneAnswer> {
     if (this.#isEnded) return Promise.resolve(done("not_coordinator"));
     const entry = mayMake ? this.#getOrMake(groupId) : this.#entries.get(groupId) ?? "unknown_group";
@@ -170,7 +170,7 @@ export class GroupMachine implements Machine<GroupRecord> {
   }
 
   /** By both clocks, as the groups see them. */
-  get now(): Moment {
+  get now(): Now {
     const { clock } = this.#options;
     return { monotonicMs: clock.monotonicMs(), wallMs: clock.nowMs() };
   }
@@ -229,11 +229,11 @@ export class GroupMachine implements Machine<GroupRecord> {
   // -- Inside -------------------------------------------------------------------------------------------------------
 
   #makeEntry(groupId: string): Entry {
-    return { group: new Group(groupId, this.#options.settings, this.totals), timer: null, timerMs: Infinity };
+    return { group: new ClassicGroup(groupId, this.#options.settings, this.totals), timer: null, timerMs: Infinity };
   }
 
   /** Stored groups are loaded even if they exceed the limit on groups. */
-  #loadedGroup(groupId: string): Group {
+  #loadedGroup(groupId: string): ClassicGroup {
     let entry = this.#entries.get(groupId);
     if (entry === undefined) this.#entries.set(groupId, entry = this.#makeEntry(groupId));
     return entry.group;
@@ -251,7 +251,7 @@ export class GroupMachine implements Machine<GroupRecord> {
   #ask<Answer extends GroupAnswer>(
     entry: Entry,
     failure: (error: ErrorCode) => Answer,
-    ask: (ticket: Ticket, now: Moment) => void,
+    ask: (ticket: RequestId, now: Now) => void,
   ): Promise<Answer> {
     const ticket = this.#nextTicket++;
     return new Promise((resolve) => {
@@ -278,7 +278,7 @@ export class GroupMachine implements Machine<GroupRecord> {
     } else if (group.deadlineMs < entry.timerMs && !this.#isStopping) this.#schedule(entry);
   }
 
-  #reply(ticket: Ticket, answer: GroupAnswer): void {
+  #reply(ticket: RequestId, answer: GroupAnswer): void {
     const waiting = this.#waiting.get(ticket);
     assert(waiting !== undefined, () => `Request ${ticket} of a group is answered twice`);
     this.#waiting.delete(ticket);

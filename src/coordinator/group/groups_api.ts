@@ -9,13 +9,13 @@ import type {
   CommittedOffset,
   GroupDescription,
   GroupListing,
-  JoinAnswer,
   JoinRequest,
+  JoinResult,
   LeaveOutcome,
   LeavingMember,
-  MemberClaim,
-  SyncAnswer,
+  MemberIdentity,
   SyncRequest,
+  SyncResult,
   TopicPartition,
 } from "./types.ts";
 
@@ -86,16 +86,16 @@ export interface GroupsApi {
   whenLoaded(groupId: string): Promise<void>;
 
   /** Waits for the rebalance to end. */
-  join(groupId: string, request: JoinGroupRequest): Promise<JoinAnswer>;
+  join(groupId: string, request: JoinGroupRequest): Promise<JoinResult>;
   /** Waits for the leader's assignment to be durable. */
-  sync(groupId: string, request: SyncRequest): Promise<SyncAnswer>;
-  heartbeat(groupId: string, claim: MemberClaim): Promise<ErrorCode | null>;
+  sync(groupId: string, request: SyncRequest): Promise<SyncResult>;
+  heartbeat(groupId: string, claim: MemberIdentity): Promise<ErrorCode | null>;
   leave(groupId: string, members: readonly LeavingMember[]): Promise<LeaveOutcome[]>;
 
   /** Durable when it resolves; outcomes in the order given. `unknown_group` where a member names an unknown group. */
   commitOffsets(
     groupId: string,
-    claim: MemberClaim,
+    claim: MemberIdentity,
     partitions: readonly CommitPartition[],
     options?: CommitOptions,
   ): Promise<PartitionOutcome[]>;

@@ -3,7 +3,7 @@ import type { Offset, TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Replica } from "../../cluster/replica.ts";
 import { readVisible } from "../../partitions/fetch/read_visible.ts";
-import type { Topics } from "../../partitions/topic_registry.ts";
+import type { TopicRegistry } from "../../partitions/topic_registry.ts";
 import type { PartitionStateSource } from "../../partitions/types.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { GroupLag } from "./groups_api.ts";
@@ -12,13 +12,13 @@ import type { GroupLag } from "./groups_api.ts";
 const KNOWN_OFFSETS_MAX = 64;
 
 /** Looks up when the first record came that a group has not committed: the newest time of its batch. */
-export class LagTimes {
-  readonly #topics: Topics;
+export class TimeLag {
+  readonly #topics: TopicRegistry;
   readonly #clock: Clock;
   /** A group that stands still is asked about again and again. */
   readonly #known = new WeakMap<Replica, Map<Offset, TimestampMs>>();
 
-  constructor(topics: Topics, clock: Clock) {
+  constructor(topics: TopicRegistry, clock: Clock) {
     this.#topics = topics;
     this.#clock = clock;
   }
@@ -66,7 +66,7 @@ export class LagTimes {
 }
 
 /** A coordinator knows the positions, and the leaders where their partitions end: it may have no replica of them. */
-export async function lagsAtLeaders(
+export async function withLeaderEndOffsets(
   broker: PartitionStateSource,
   lags: readonly GroupLag[],
 ): Promise<GroupLag[]> {

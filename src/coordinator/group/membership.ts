@@ -6,36 +6,36 @@ import type { ErrorCode } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { utf8Bytes } from "../../bytes/utf8.ts";
 import {
-  type GroupOutbox,
+  type GroupEffects,
   type GroupSettings,
   type GroupState,
   joinFailure,
   type JoinRequest,
   type LeaveOutcome,
   type LeavingMember,
-  type MemberClaim,
-  type Moment,
+  type MemberIdentity,
+  type Now,
+  type RequestId,
   syncFailure,
   type SyncRequest,
-  type Ticket,
 } from "./types.ts";
 import { type GroupMember, hasSameProtocols, NO_BYTES } from "./group_members.ts";
 import type { GroupRebalance } from "./rebalance.ts";
 
 export class GroupMembership {
   readonly #settings: GroupSettings;
-  readonly #outbox: GroupOutbox;
+  readonly #outbox: GroupEffects;
   readonly #rebalance: GroupRebalance;
   /** The generation whose assignment is being stored. */
   #assigning = -1;
 
-  constructor(settings: GroupSettings, outbox: GroupOutbox, rebalance: GroupRebalance) {
+  constructor(settings: GroupSettings, outbox: GroupEffects, rebalance: GroupRebalance) {
     this.#settings = settings;
     this.#outbox = outbox;
     this.#rebalance = rebalance;
   }
 
-  join(request: JoinRequest, ticket: Ticket, now: Moment): void {
+  join(request: JoinRequest, ticket: RequestId, now: Now): void {
     const fault = this.#joinFault(request);
     if (fault !== null) return this.#outbox.reply(ticket, joinFailure(fault, request.memberId));
     // Only dynamic members get a pending id. Accepting one with an instance id could add that instance twice.
@@ -45,7 +45,7 @@ export class GroupMembership {
     else this.#rejoin(request, ticket, now);
   }
 
-  sync(request: SyncRequest, ticket: Ticket, now: Moment): void {
+  sync(request: SyncRequest, ticket: RequestId, now: Now): void {
     const fault = this.#syncFault(request);
     if (fault !== null) return this.#outbox.reply(ticket, syncFailure(fault));
     const member = this.#rebalance.roster.members.get(request.memberId)!;
@@ -63,7 +63,7 @@ export class GroupMembership {
   }
 
   /** The error that a heartbeat is answered with, or null. */
-  heartbeat(claim: MemberClaim, now: Moment): ErrorCode | null {
+  heartbeat(claim: MemberIdentity, now: Now): ErrorCode | null {
     const fault = this.#claimFault(claim);
     if (fault !== null) return fault;
     this.#rebalance.touch(this.#rebalance.roster.members.get(claim.memberId)!, now);
@@ -71,7 +71,7 @@ export class GroupMembership {
   }
 
   /** Each member's outcome, in the order given. A static one may leave by its instance id alone (KIP-345). */
-  leave(members: readonly LeavingMember[], now: Moment): LeaveOutcome[] {
+  leave(members: readonly LeavingMember[], now: Now): LeaveOutcome[] {
     const outcomes = members.map((leaving) => ({ ...leaving, error: this.#leaveOne(leaving) }));
     if (outcomes.some(({ error }) => error === null)) this.#rebalance.afterDrop(now);
     return outcomes;
@@ -111,7 +111,7 @@ export class GroupMembership {
     return member !== undefined || roster.size < groupMaxSize;
   }
 
-  #joinNew(request: JoinRequest, ticket: Ticket, now: Moment): void {
+  #joinNew(request: JoinRequest, ticket: RequestId, now: Now): void {
     const { instanceId, newMemberId } = request;
     if (instanceId !== null) {
       const known = this.#rebalance.roster.memberOfInstance(instanceId);
@@ -123,7 +123,7 @@ export class GroupMembership {
     } else this.#add(request, newMemberId, ticket, now);
   }
 
-  #add(request: JoinRequest, memberId: string, ticket: Ticket, now: Moment): void {
+  #add(request: JoinRequest, memberId: string, ticket: RequestId, now: Now): void {
     if (this.#rebalance.roster.size === 0) this.#rebalance.protocolType = request.protocolType;
     const { instanceId, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs, protocols } = request;
     const parkedJoin = { ticket, supportsSkippingAssignment: request.supportsSkippingAssignment };
@@ -143,7 +143,7 @@ export class GroupMembership {
     }, now);
   }
 
-  #rejoin(request: JoinRequest, ticket: Ticket, now: Moment): void {
+  #rejoin(request: JoinRequest, ticket: RequestId, now: Now): void {
     const { roster } = this.#rebalance;
     const fault = roster.claimFault(request.memberId, request.instanceId);
     if (fault !== null) return this.#outbox.reply(ticket, joinFailure(fault, request.memberId));
@@ -160,7 +160,7 @@ export class GroupMembership {
     this.#rebalance.startOrGoOn(now);
   }
 
-  #update(member: GroupMember, request: JoinRequest, ticket: Ticket, now: Moment): void {
+  #update(member: GroupMember, request: JoinRequest, ticket: RequestId, now: Now): void {
     this.#rebalance.roster.setProtocols(member, request.protocols);
     member.clientId = request.clientId;
     member.clientHost = request.clientHost;
@@ -172,7 +172,7 @@ export class GroupMembership {
   }
 
   /** A static member is back and does not know its old id: the same place under a new one (KIP-345). */
-  #replaceStatic(old: GroupMember, request: JoinRequest, ticket: Ticket, now: Moment): void {
+  #replaceStatic(old: GroupMember, request: JoinRequest, ticket: RequestId, now: Now): void {
     const previousLeader = this.#rebalance.roster.leaderId;
     this.#rebalance.endWaits(old, "member_fenced");
     const before: GroupMember = { ...old };
@@ -215,7 +215,7 @@ export class GroupMembership {
 
   // -- Syncing and leaving ------------------------------------------------------------------------------------------
 
-  #claimFault(claim: MemberClaim): ErrorCode | null {
+  #claimFault(claim: MemberIdentity): ErrorCode | null {
     if (this.#state === "Dead") return "coordinator_unavailable";
     const fault = this.#rebalance.roster.claimFault(claim.memberId, claim.instanceId);
     if (fault !== null) return fault;
@@ -233,7 +233,7 @@ export class GroupMembership {
   }
 
   /** Stores what the leader decided; only then is it told to anyone. */
-  #assign(assignments: ReadonlyMap<string, Uint8Array>, now: Moment): void {
+  #assign(assignments: ReadonlyMap<string, Uint8Array>, now: Now): void {
     const { generation } = this.#rebalance;
     this.#assigning = generation;
     this.#outbox.append([this.#rebalance.record(now, assignments)], (failure, later) => {
@@ -255,7 +255,7 @@ export class GroupMembership {
     });
   }
 
-  #replySync(member: GroupMember, ticket: Ticket): void {
+  #replySync(member: GroupMember, ticket: RequestId): void {
     const { protocolType, protocolName } = this.#rebalance;
     this.#outbox.reply(ticket, {
       kind: "sync",

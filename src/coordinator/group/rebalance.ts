@@ -15,22 +15,22 @@ import { assert } from "../../base/assert.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { ErrorCode } from "../../base/errors.ts";
 import {
-  type GroupOutbox,
+  type GroupEffects,
   type GroupRecord,
   type GroupSettings,
   type GroupState,
-  type JoinAnswer,
   joinFailure,
-  type Moment,
+  type JoinResult,
+  type Now,
   type StoredGroup,
   syncFailure,
 } from "./types.ts";
 import {
   type GroupMember,
-  GroupRoster,
+  GroupMembers,
   joinedMember,
   NO_BYTES,
-  type ParkedJoin,
+  type PendingJoin,
   restoredMember,
   storedMember,
 } from "./group_members.ts";
@@ -54,10 +54,10 @@ const NO_GROUP: StoredGroup = {
 };
 
 export class GroupRebalance {
-  readonly roster = new GroupRoster();
+  readonly roster = new GroupMembers();
   readonly #groupId: string;
   readonly #settings: GroupSettings;
-  readonly #outbox: GroupOutbox;
+  readonly #outbox: GroupEffects;
   #state: GroupState = "Empty";
   #stateTimestampMs = -1;
   #generation = 0;
@@ -73,7 +73,7 @@ export class GroupRebalance {
   /** No deadline is before it. Members move theirs up all the time; then it is early, never late. */
   #deadlineMs = Infinity;
 
-  constructor(groupId: string, settings: GroupSettings, outbox: GroupOutbox) {
+  constructor(groupId: string, settings: GroupSettings, outbox: GroupEffects) {
     this.#groupId = groupId;
     this.#settings = settings;
     this.#outbox = outbox;
@@ -101,13 +101,13 @@ export class GroupRebalance {
     return this.#deadlineMs;
   }
 
-  enter(state: GroupState, now: Moment): void {
+  enter(state: GroupState, now: Now): void {
     this.#state = state;
     this.#stateTimestampMs = now.wallMs;
   }
 
   /** As the log knew it; null: as if it had never been. */
-  restore(value: StoredGroup | null, now: Moment): void {
+  restore(value: StoredGroup | null, now: Now): void {
     const stored = value ?? NO_GROUP;
     this.isStored = value !== null;
     for (const member of [...this.roster.members.values()]) this.roster.remove(member);
@@ -124,19 +124,19 @@ export class GroupRebalance {
   }
 
   /** A member has said something. */
-  touch(member: GroupMember, now: Moment): void {
+  touch(member: GroupMember, now: Now): void {
     this.#expireAfter(member, member.sessionTimeoutMs, now);
   }
 
   /** An id was given out; unless it is used, it is forgotten after the session time-out. */
-  expect(memberId: string, sessionTimeoutMs: number, now: Moment): void {
+  expect(memberId: string, sessionTimeoutMs: number, now: Now): void {
     const deadlineMs = now.monotonicMs + sessionTimeoutMs;
     this.roster.pending.set(memberId, deadlineMs);
     this.#arm(deadlineMs);
   }
 
   /** A newcomer, whose join is parked. */
-  add(member: GroupMember, now: Moment): void {
+  add(member: GroupMember, now: Now): void {
     this.roster.add(member);
     // The longest wait for a rebalance: the client is gone by then.
     this.#expireAfter(member, LIMITS.groupNewMemberJoinMsMax, now);
@@ -145,18 +145,18 @@ export class GroupRebalance {
   }
 
   /** Keeps a join until the rebalance ends. One member has one: an earlier one is answered. */
-  park(member: GroupMember, join: ParkedJoin): void {
+  park(member: GroupMember, join: PendingJoin): void {
     const previous = this.roster.park(member, join);
     if (previous !== null) this.#outbox.reply(previous.ticket, joinFailure("rebalance_in_progress", member.memberId));
   }
 
   /** Begins a rebalance, or looks whether the one under way has all it waits for. */
-  startOrGoOn(now: Moment): void {
+  startOrGoOn(now: Now): void {
     if (this.#state === "PreparingRebalance") this.maybeComplete(now);
     else this.start(now);
   }
 
-  start(now: Moment): void {
+  start(now: Now): void {
     const isInitial = this.#state === "Empty";
     this.endSyncs("rebalance_in_progress");
     this.#syncDeadlineMs = Infinity;
@@ -173,7 +173,7 @@ export class GroupRebalance {
     this.maybeComplete(now);
   }
 
-  maybeComplete(now: Moment): void {
+  maybeComplete(now: Now): void {
     if (this.#state === "PreparingRebalance" && this.#initial === null && this.roster.haveAllJoined) {
       this.#completeJoin(now);
     }
@@ -195,7 +195,7 @@ export class GroupRebalance {
     if (parkedSync !== null) this.#outbox.reply(parkedSync, syncFailure(error));
   }
 
-  afterDrop(now: Moment): void {
+  afterDrop(now: Now): void {
     if (this.#state === "Stable" || this.#state === "CompletingRebalance") this.start(now);
     else this.maybeComplete(now);
   }
@@ -218,7 +218,7 @@ export class GroupRebalance {
   }
 
   /** The answer to a member that is up to date. The leader gets the members, for it assigns. */
-  joinAnswer(member: GroupMember): JoinAnswer {
+  joinAnswer(member: GroupMember): JoinResult {
     const isLeader = this.roster.leaderId === member.memberId;
     const members = isLeader
       ? [...this.roster.members.values()].map((each) => joinedMember(each, this.#protocolName))
@@ -237,7 +237,7 @@ export class GroupRebalance {
   }
 
   /** The group as the log is to keep it, with the assignments of `assigned` or those that are. */
-  record(now: Moment, assigned?: ReadonlyMap<string, Uint8Array>): GroupRecord {
+  record(now: Now, assigned?: ReadonlyMap<string, Uint8Array>): GroupRecord {
     const members = [...this.roster.members.values()].map((member) =>
       storedMember(
         member,
@@ -256,7 +256,7 @@ export class GroupRebalance {
     return { type: "group", group: this.#groupId, value };
   }
 
-  tick(now: Moment): void {
+  tick(now: Now): void {
     const nowMs = now.monotonicMs;
     if (nowMs < this.#deadlineMs) return;
     const { pending } = this.roster;
@@ -286,7 +286,7 @@ export class GroupRebalance {
 
   // -- Inside -------------------------------------------------------------------------------------------------------
 
-  #completeJoin(now: Moment): void {
+  #completeJoin(now: Now): void {
     this.#joinDeadlineMs = Infinity;
     this.#initial = null;
     for (const member of [...this.roster.members.values()]) {
@@ -321,7 +321,7 @@ export class GroupRebalance {
     this.#arm(this.#syncDeadlineMs);
   }
 
-  #expireMembers(now: Moment): void {
+  #expireMembers(now: Now): void {
     for (const member of [...this.roster.members.values()]) {
       if (member.sessionDeadlineMs > now.monotonicMs) continue;
       // An earlier one's end may have begun a rebalance that dropped or answered this one.
@@ -336,7 +336,7 @@ export class GroupRebalance {
     }
   }
 
-  #onJoinDeadline(now: Moment): void {
+  #onJoinDeadline(now: Now): void {
     const initial = this.#initial;
     if (initial !== null && initial.hasNewcomer && initial.remainingMs > 0) {
       const delayMs = Math.min(this.#settings.groupInitialRebalanceDelayMs, initial.remainingMs);
@@ -349,7 +349,7 @@ export class GroupRebalance {
   }
 
   /** Remove members that joined this generation and never asked for their assignment. */
-  #onSyncDeadline(now: Moment): void {
+  #onSyncDeadline(now: Now): void {
     this.#syncDeadlineMs = Infinity;
     const missing = [...this.roster.members.values()].filter(({ memberId }) => this.#unsynced.has(memberId));
     if (missing.length === 0) return;
@@ -362,7 +362,7 @@ export class GroupRebalance {
     this.#arm(deadlineMs);
   }
 
-  #expireAfter(member: GroupMember, delayMs: number, now: Moment): void {
+  #expireAfter(member: GroupMember, delayMs: number, now: Now): void {
     member.sessionDeadlineMs = now.monotonicMs + delayMs;
     this.#arm(member.sessionDeadlineMs);
   }

@@ -11,13 +11,13 @@ import type { LeaseDescription, LeaseRecord } from "./lease/types.ts";
 export type GroupState = "Empty" | "PreparingRebalance" | "CompletingRebalance" | "Stable" | "Dead";
 
 /** Now, by both clocks: durations go by the monotonic one, what is stored by the wall clock. */
-export interface Moment {
+export interface Now {
   readonly monotonicMs: number;
   readonly wallMs: TimestampMs;
 }
 
 /** Names one request that waits for its answer; the caller chooses it. */
-export type Ticket = number;
+export type RequestId = number;
 /** Names one append that the machine asked for. */
 export type WriteId = number;
 
@@ -62,7 +62,7 @@ export interface JoinedMember {
   readonly metadata: Uint8Array;
 }
 
-export interface JoinAnswer {
+export interface JoinResult {
   readonly kind: "join";
   readonly error: ErrorCode | null;
   readonly memberId: string;
@@ -77,13 +77,13 @@ export interface JoinAnswer {
 }
 
 /** The member id and generation that a caller claims. */
-export interface MemberClaim {
+export interface MemberIdentity {
   readonly memberId: string;
   readonly instanceId: string | null;
   readonly generation: number;
 }
 
-export interface SyncRequest extends MemberClaim {
+export interface SyncRequest extends MemberIdentity {
   /** Null where the client does not say (below v5). */
   readonly protocolType: string | null;
   readonly protocolName: string | null;
@@ -91,7 +91,7 @@ export interface SyncRequest extends MemberClaim {
   readonly assignments: ReadonlyMap<string, Uint8Array>;
 }
 
-export interface SyncAnswer {
+export interface SyncResult {
   readonly kind: "sync";
   readonly error: ErrorCode | null;
   readonly protocolType: string | null;
@@ -132,7 +132,7 @@ export interface OffsetToCommit extends TopicPartition {
 }
 
 /** An administrator's commit names no member and generation −1. */
-export interface CommitRequest extends MemberClaim {
+export interface CommitRequest extends MemberIdentity {
   readonly offsets: readonly OffsetToCommit[];
 }
 
@@ -142,7 +142,7 @@ export interface DoneAnswer {
   readonly error: ErrorCode | null;
 }
 
-export type GroupAnswer = JoinAnswer | SyncAnswer | DoneAnswer;
+export type GroupAnswer = JoinResult | SyncResult | DoneAnswer;
 
 /** What the log keeps of a group with members, or after its last one left. */
 export interface StoredGroup {
@@ -179,7 +179,7 @@ export type GroupRecord =
 
 /** What the machine wants done, in this order. */
 export type GroupEffect =
-  | { readonly kind: "reply"; readonly ticket: Ticket; readonly answer: GroupAnswer }
+  | { readonly kind: "reply"; readonly ticket: RequestId; readonly answer: GroupAnswer }
   /** Append as one batch; then `appended(write, …)`, in the order of the appends. */
   | { readonly kind: "append"; readonly write: WriteId; readonly records: readonly GroupRecord[] };
 
@@ -210,7 +210,7 @@ export interface GroupDescription {
 /** Generation of an answer that has none. */
 const NO_GENERATION = -1;
 
-export function joinFailure(error: ErrorCode, memberId: string): JoinAnswer {
+export function joinFailure(error: ErrorCode, memberId: string): JoinResult {
   return {
     kind: "join",
     error,
@@ -224,7 +224,7 @@ export function joinFailure(error: ErrorCode, memberId: string): JoinAnswer {
   };
 }
 
-export function syncFailure(error: ErrorCode): SyncAnswer {
+export function syncFailure(error: ErrorCode): SyncResult {
   return { kind: "sync", error, protocolType: null, protocolName: null, assignment: NO_BYTES };
 }
 
@@ -243,10 +243,10 @@ export function assertNoGroupError(code: ErrorCode | null, groupId: string): voi
 }
 
 /** What becomes of an append: null when it is durable, or why it is not. */
-export type WriteOutcome = (failure: ErrorCode | null, now: Moment) => void;
+export type WriteOutcome = (failure: ErrorCode | null, now: Now) => void;
 
 /** A group's pending effects, and its callbacks for finished appends. */
-export class GroupOutbox {
+export class GroupEffects {
   #effects: GroupEffect[] = [];
   readonly #writes = new Map<WriteId, WriteOutcome>();
   #nextWrite: WriteId = 1;
@@ -256,7 +256,7 @@ export class GroupOutbox {
     return this.#writes.size;
   }
 
-  reply(ticket: Ticket, answer: GroupAnswer): void {
+  reply(ticket: RequestId, answer: GroupAnswer): void {
     this.#effects.push({ kind: "reply", ticket, answer });
   }
 
@@ -266,7 +266,7 @@ export class GroupOutbox {
     this.#effects.push({ kind: "append", write, records });
   }
 
-  appended(write: WriteId, failure: ErrorCode | null, now: Moment): void {
+  appended(write: WriteId, failure: ErrorCode | null, now: Now): void {
     const then = this.#writes.get(write);
     assert(then !== undefined, () => `Write ${write} of a group has come back twice or was never asked for`);
     this.#writes.delete(write);

@@ -2,16 +2,16 @@
 import { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { InternalFormat } from "../../cluster/internal_batch.ts";
-import { Coordinators, type CoordinatorsOptions } from "../runtime/coordinator_runtime.ts";
+import { CoordinatorRuntime, type CoordinatorRuntimeOptions } from "../runtime/coordinator_runtime.ts";
 import { assertNotInternal, IDEMPOTENCY_TOPIC, IDEMPOTENCY_TOPIC_CONFIG } from "../../metadata/internal_topics.ts";
-import type { KeyedOutcome, ProduceOptions, RoutedRecord } from "../../partitions/types.ts";
+import type { IdempotentResult, ProduceOptions, ProducerRecord } from "../../partitions/types.ts";
 import { decodeIdempotencyRecord, encodeIdempotencyRecord, type IdempotencyRecord } from "./idempotency_records.ts";
-import { KeyMachine, type KeyMachineOptions } from "./idempotency_state_machine.ts";
+import { IdempotencyStateMachine, type IdempotencyStateMachineOptions } from "./idempotency_state_machine.ts";
 import { assertIdempotencyKey, requestHash, scopedKey } from "./idempotent_request.ts";
 
-export type KeyedProducingOptions =
-  & KeyMachineOptions
-  & Pick<CoordinatorsOptions<IdempotencyRecord, KeyMachine>, "compression">;
+export type IdempotencyCoordinatorOptions =
+  & IdempotencyStateMachineOptions
+  & Pick<CoordinatorRuntimeOptions<IdempotencyRecord, IdempotencyStateMachine>, "compression">;
 
 const FORMAT: InternalFormat<IdempotencyRecord> = {
   encode: encodeIdempotencyRecord,
@@ -19,19 +19,19 @@ const FORMAT: InternalFormat<IdempotencyRecord> = {
     decodeIdempotencyRecord(stored) ?? { fault: "Not a valid intent or result of an idempotency key" },
 };
 
-export class KeyedProducing {
-  readonly #options: KeyedProducingOptions;
-  readonly #coordinators: Coordinators<IdempotencyRecord, KeyMachine>;
+export class IdempotencyCoordinator {
+  readonly #options: IdempotencyCoordinatorOptions;
+  readonly #coordinators: CoordinatorRuntime<IdempotencyRecord, IdempotencyStateMachine>;
 
-  constructor(options: KeyedProducingOptions) {
+  constructor(options: IdempotencyCoordinatorOptions) {
     this.#options = options;
-    this.#coordinators = new Coordinators({
+    this.#coordinators = new CoordinatorRuntime({
       ...options,
       topic: IDEMPOTENCY_TOPIC,
       partitions: 1,
       config: IDEMPOTENCY_TOPIC_CONFIG,
       format: FORMAT,
-      make: (log) => new KeyMachine(log, options),
+      make: (log) => new IdempotencyStateMachine(log, options),
     });
   }
 
@@ -50,9 +50,9 @@ export class KeyedProducing {
   async produce(
     name: string,
     key: string,
-    records: readonly RoutedRecord[],
+    records: readonly ProducerRecord[],
     options: ProduceOptions,
-  ): Promise<KeyedOutcome> {
+  ): Promise<IdempotentResult> {
     assertNotInternal(name);
     assertIdempotencyKey(key);
     if (options.acks === "none") {

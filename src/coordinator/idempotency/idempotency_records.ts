@@ -13,7 +13,7 @@ import type { Offset, PartitionId, ProducerId, TimestampMs } from "../../base/id
 import { decodeUtf8 } from "../../bytes/utf8.ts";
 import type { RecordInput, StoredRecord } from "../../records/record.ts";
 import { PRODUCER_EPOCH_MAX, SEQUENCE_MAX } from "../../storage/producer_states.ts";
-import type { DurabilityReached } from "../../partitions/types.ts";
+import type { AckDurability } from "../../partitions/types.ts";
 
 /** So many records of the request, one after another in its order, go to this partition. */
 export type RouteStep = readonly [partition: PartitionId, count: number];
@@ -39,7 +39,7 @@ export interface KeyedAnswer {
   readonly hash: string;
   readonly route: readonly RouteStep[];
   readonly pieces: readonly Piece[];
-  readonly durability: DurabilityReached;
+  readonly durability: AckDurability;
 }
 
 export type IdempotencyValue = Intent | KeyedAnswer;
@@ -89,7 +89,7 @@ function decodeValue(text: string): IdempotencyValue | null {
   if (type === "answer") {
     const pieces = rowsOf(parsed["pieces"], 3) as Piece[] | null;
     if (pieces === null || typeof durability !== "string" || !DURABILITIES.includes(durability)) return null;
-    return { type, hash, route, pieces, durability: durability as DurabilityReached };
+    return { type, hash, route, pieces, durability: durability as AckDurability };
   }
   const runs = rowsOf(parsed["runs"], 3) as SequencedRun[] | null;
   const landed = rowsOf(parsed["landed"], 3) as Piece[] | null;

@@ -24,49 +24,53 @@ import type { Replica } from "../../cluster/replica.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { RecordInput } from "../../records/record.ts";
 import { PRODUCER_EPOCH_MAX, type ProducerState, sequenceAfter } from "../../storage/producer_states.ts";
-import type { Machine } from "../runtime/coordinator_shard.ts";
+import type { CoordinatorStateMachine } from "../runtime/coordinator_shard.ts";
 import { IDEMPOTENCY_TOPIC } from "../../metadata/internal_topics.ts";
-import { committedProducer, type Leaders } from "../runtime/partition_client.ts";
-import { buildRun, cutRun, type Run } from "../../partitions/produce/batching.ts";
-import { assertExpectedOffset, isOffsetMismatch, type Producing } from "../../partitions/produce/produce_service.ts";
-import { replicaOf, type Topic, type Topics } from "../../partitions/topic_registry.ts";
+import { committedProducer, type PartitionClient } from "../runtime/partition_client.ts";
+import { buildBatches, type PartitionRecords, splitIntoBatches } from "../../partitions/produce/batching.ts";
+import {
+  assertExpectedOffset,
+  isOffsetMismatch,
+  type ProduceService,
+} from "../../partitions/produce/produce_service.ts";
+import { replicaOf, type Topic, type TopicRegistry } from "../../partitions/topic_registry.ts";
 import type {
   BrokerCounters,
-  KeyedOutcome,
+  IdempotentResult,
   ProduceOptions,
   ProduceOutcome,
-  RoutedRecord,
+  ProducerRecord,
 } from "../../partitions/types.ts";
 import type { IdempotencyRecord, Intent, KeyedAnswer, Piece, RouteStep, SequencedRun } from "./idempotency_records.ts";
 import { IdempotencyTable, type Interrupted } from "./idempotency_table.ts";
-import { landedOf, outcomesOf, restOf, routeOf, scopedKey, topicIdOf } from "./idempotent_request.ts";
+import { outcomesOf, remainingRecords, routeOf, scopedKey, storedRanges, topicIdOf } from "./idempotent_request.ts";
 
-export interface KeyMachineOptions {
-  readonly topics: Topics;
-  readonly producing: Producing;
+export interface IdempotencyStateMachineOptions {
+  readonly topics: TopicRegistry;
+  readonly producing: ProduceService;
   readonly buffers: BufferPool;
   readonly clock: Clock;
   readonly counters: BrokerCounters;
   /** Whom to ask what this node cannot do by itself. */
-  readonly leaders: () => Leaders;
+  readonly leaders: () => PartitionClient;
   readonly onError: (error: SentinelError) => void;
 }
 
 /** What a caller asks for, with the key in its topic. */
-export interface KeyedRequest {
+export interface IdempotentRequest {
   readonly topic: Topic;
   readonly scopedKey: string;
   readonly hash: string;
-  readonly records: readonly RoutedRecord[];
+  readonly records: readonly ProducerRecord[];
   readonly options: ProduceOptions;
 }
 
 /** One try to store what is not stored yet. */
-interface Attempt extends KeyedRequest {
+interface Attempt extends IdempotentRequest {
   readonly route: readonly RouteStep[];
   /** What earlier attempts have stored. */
   readonly landed: readonly Piece[];
-  readonly rest: readonly Run[];
+  readonly rest: readonly PartitionRecords[];
   /** The records of `rest`, batch by batch. */
   readonly cuts: readonly (readonly (readonly RecordInput[])[])[];
   /** The attempt that this one takes up, and what is known again when nothing comes of it; null: it is the first. */
@@ -78,15 +82,15 @@ interface IdleProducer {
   readonly epoch: number;
 }
 
-export class KeyMachine implements Machine<IdempotencyRecord> {
-  readonly #options: KeyMachineOptions;
+export class IdempotencyStateMachine implements CoordinatorStateMachine<IdempotencyRecord> {
+  readonly #options: IdempotencyStateMachineOptions;
   readonly #log: InternalLog<IdempotencyRecord>;
   readonly #table = new IdempotencyTable();
   /** Producers that no request needs any more, with the epochs that were used. */
   readonly #idle: IdleProducer[] = [];
   #isEnded = false;
 
-  constructor(log: InternalLog<IdempotencyRecord>, options: KeyMachineOptions) {
+  constructor(log: InternalLog<IdempotencyRecord>, options: IdempotencyStateMachineOptions) {
     this.#log = log;
     this.#options = options;
   }
@@ -136,7 +140,7 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
   }
 
   /** Nothing waits before the key is marked as in work, and no end leaves it so. */
-  async produce(request: KeyedRequest): Promise<KeyedOutcome> {
+  async produce(request: IdempotentRequest): Promise<IdempotentResult> {
     const { topic, hash, options } = request;
     const { clock, counters } = this.#options;
     for (const done of options.doneKeys ?? []) this.#forget(scopedKey(topic.entry.topicId, done));
@@ -167,7 +171,7 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
     this.#log.append([{ scopedKey, timestamp: this.#options.clock.nowMs(), value: null }]).catch(ignoreRefusal);
   }
 
-  #begin(request: KeyedRequest): Promise<KeyedOutcome> {
+  #begin(request: IdempotentRequest): Promise<IdempotentResult> {
     const { topic, records, options, scopedKey, hash } = request;
     const rest = this.#options.producing.route(topic.entry.name, records, topic.entry.partitions);
     const replicas = rest.map(({ partition }) => replicaOf(topic, partition));
@@ -175,22 +179,22 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
     if (replicas.every(({ failure }) => failure !== null)) throw replicas[0]!.failure;
     const route = routeOf(rest);
     const nowMs = this.#options.clock.nowMs();
-    const cuts = rest.map((run) => cutRun(run, topic.settings, nowMs));
+    const cuts = rest.map((run) => splitIntoBatches(run, topic.settings, nowMs));
     this.#table.begin(scopedKey, hash, route.length + rest.length, nowMs);
     return this.#attempt({ ...request, route, landed: [], rest, cuts, before: null }, nowMs);
   }
 
-  async #resume(request: KeyedRequest, found: Interrupted): Promise<KeyedOutcome> {
+  async #resume(request: IdempotentRequest, found: Interrupted): Promise<IdempotentResult> {
     const { topic, records, scopedKey, hash } = request;
     const { route, runs } = found.intent;
     const nowMs = this.#options.clock.nowMs();
     this.#table.begin(scopedKey, hash, route.length + runs.length + found.intent.landed.length, nowMs);
     let attempt: Attempt;
     try {
-      const landed = found.landed ?? await this.#landedOf(topic, found.intent);
+      const landed = found.landed ?? await this.#storedRanges(topic, found.intent);
       const before: Interrupted = { ...found, landed };
-      const rest = restOf(topic.entry.name, records, route, landed);
-      const cuts = rest.map((run) => cutRun(run, topic.settings, nowMs));
+      const rest = remainingRecords(topic.entry.name, records, route, landed);
+      const cuts = rest.map((run) => splitIntoBatches(run, topic.settings, nowMs));
       const { expectedOffset: _, ...always } = request.options;
       const options = landed.length > 0 ? always : request.options;
       attempt = { ...request, options, route, landed, rest, cuts, before };
@@ -202,7 +206,7 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
     return await this.#attempt(attempt, nowMs);
   }
 
-  async #attempt(attempt: Attempt, nowMs: TimestampMs): Promise<KeyedOutcome> {
+  async #attempt(attempt: Attempt, nowMs: TimestampMs): Promise<IdempotentResult> {
     const { scopedKey, before } = attempt;
     let intent: Intent;
     try {
@@ -242,14 +246,14 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
   async #append(attempt: Attempt, intent: Intent, nowMs: TimestampMs): Promise<ProduceOutcome[]> {
     const { topic, rest, cuts, options } = attempt;
     const { producerId, epoch, runs } = intent;
-    const elsewhere: Run[] = [];
+    const elsewhere: PartitionRecords[] = [];
     const appends: Promise<ProduceOutcome | ProduceOutcome[]>[] = [];
     for (const [at, run] of rest.entries()) {
       if (isLedElsewhere(replicaOf(topic, run.partition))) {
         elsewhere.push(run);
         continue;
       }
-      const batches = buildRun(cuts[at]!, topic.settings, { nowMs, buffers: this.#options.buffers }, {
+      const batches = buildBatches(cuts[at]!, topic.settings, { nowMs, buffers: this.#options.buffers }, {
         producerId,
         epoch,
         firstSequence: runs[at]![1],
@@ -263,7 +267,7 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
   async #appendElsewhere(
     { topic, options: { doneKeys: _, ...options } }: Attempt,
     { producerId, epoch, runs }: Intent,
-    elsewhere: readonly Run[],
+    elsewhere: readonly PartitionRecords[],
   ): Promise<ProduceOutcome[]> {
     const sequences = new Map(runs.map(([partition, first]) => [partition, first]));
     const indexes = elsewhere.flatMap((run) => run.indexes);
@@ -283,7 +287,7 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
     pieces: readonly Piece[],
     used: IdleProducer | null,
     replayed: boolean,
-  ): Promise<KeyedOutcome> {
+  ): Promise<IdempotentResult> {
     const durability = this.#options.producing.durabilityOf(topic, options);
     const answer: KeyedAnswer = { type: "answer", hash, route, pieces, durability };
     const timestamp = this.#options.clock.nowMs();
@@ -303,11 +307,11 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
   }
 
   /** Some records are not stored, or their outcome is unknown. */
-  async #fail(attempt: Attempt, intent: Intent, outcomes: readonly ProduceOutcome[]): Promise<KeyedOutcome> {
+  async #fail(attempt: Attempt, intent: Intent, outcomes: readonly ProduceOutcome[]): Promise<IdempotentResult> {
     const { topic, scopedKey, before } = attempt;
     let landed: readonly Piece[] | null = null;
     try {
-      landed = await this.#landedOf(topic, intent);
+      landed = await this.#storedRanges(topic, intent);
     } catch (thrown) {
       // A partition cannot tell now.
       if (!(thrown instanceof SentinelError)) throw thrown;
@@ -326,7 +330,7 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
   }
 
   /** All that is stored of a request. Fails when a partition cannot tell. */
-  async #landedOf(topic: Topic, intent: Intent): Promise<readonly Piece[]> {
+  async #storedRanges(topic: Topic, intent: Intent): Promise<readonly Piece[]> {
     const ask = (partition: PartitionId): Promise<ProducerState | null> => {
       const replica = replicaOf(topic, partition);
       if (!isLedElsewhere(replica)) return committedProducer(replica, intent.producerId);
@@ -338,7 +342,7 @@ export class KeyMachine implements Machine<IdempotencyRecord> {
 
 /** `producers`: what the partition of each run knows of the intent's producer. */
 function piecesOf(intent: Intent, producers: readonly (ProducerState | null)[]): Piece[] {
-  return [...intent.landed, ...intent.runs.flatMap((run, at) => landedOf(producers[at]!, intent, run))];
+  return [...intent.landed, ...intent.runs.flatMap((run, at) => storedRanges(producers[at]!, intent, run))];
 }
 
 function isOnOneNode({ entry }: Topic): boolean {

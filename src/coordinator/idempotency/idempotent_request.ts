@@ -5,8 +5,8 @@ import { LIMITS } from "../../base/limits.ts";
 import { encodeBase64 } from "../../bytes/base64.ts";
 import { ByteWriter } from "../../bytes/byte_writer.ts";
 import { type ProducerState, SEQUENCE_MAX } from "../../storage/producer_states.ts";
-import type { Run } from "../../partitions/produce/batching.ts";
-import type { DurabilityReached, ProduceOutcome, RoutedRecord } from "../../partitions/types.ts";
+import type { PartitionRecords } from "../../partitions/produce/batching.ts";
+import type { AckDurability, ProduceOutcome, ProducerRecord } from "../../partitions/types.ts";
 import type { Intent, Piece, RouteStep, SequencedRun } from "./idempotency_records.ts";
 import { sha256 } from "@noble/hashes/sha2.js";
 
@@ -15,7 +15,7 @@ import { sha256 } from "@noble/hashes/sha2.js";
 const SEQUENCE_COUNT = SEQUENCE_MAX + 1;
 
 /** The partitions of the records in the order of the request. */
-export function routeOf(runs: readonly Run[]): RouteStep[] {
+export function routeOf(runs: readonly PartitionRecords[]): RouteStep[] {
   const partitions: number[] = [];
   for (const { partition, indexes } of runs) for (const index of indexes) partitions[index] = partition;
   const route: [number, number][] = [];
@@ -28,13 +28,13 @@ export function routeOf(runs: readonly Run[]): RouteStep[] {
 }
 
 /** The records of a request that are not stored yet, by partition. */
-export function restOf(
+export function remainingRecords(
   topic: string,
-  records: readonly RoutedRecord[],
+  records: readonly ProducerRecord[],
   route: readonly RouteStep[],
   landed: readonly Piece[],
-): Run[] {
-  const rest: Run[] = [];
+): PartitionRecords[] {
+  const rest: PartitionRecords[] = [];
   for (const [partition, indexes] of indexesByPartition(route)) {
     const left = indexes.slice(countOf(landed, partition));
     if (left.length > 0) {
@@ -53,7 +53,7 @@ export function restOf(
  * How much of an attempt's run a partition has, by what it knows of the producer. The epoch is the request's own, so what
  * is there is the run's beginning. What a partition remembers no longer lies before the oldest batch that it does.
  */
-export function landedOf(
+export function storedRanges(
   producer: ProducerState | null,
   { epoch }: Intent,
   [partition, first, count]: SequencedRun,
@@ -82,7 +82,7 @@ function distance(from: number, to: number): number {
 export function outcomesOf(
   route: readonly RouteStep[],
   pieces: readonly Piece[],
-  ack: { readonly durability: DurabilityReached; readonly logStartOf: (partition: number) => number },
+  ack: { readonly durability: AckDurability; readonly logStartOf: (partition: number) => number },
 ): ProduceOutcome[] {
   const left = indexesByPartition(route);
   return pieces.map(([partition, first, count]) => {
@@ -136,7 +136,7 @@ export function topicIdOf(scopedKey: string): string {
 }
 
 /** SHA-256 over all that a produce request says, so that no other request has it. */
-export function requestHash(records: readonly RoutedRecord[], expectedOffset: Offset | undefined): string {
+export function requestHash(records: readonly ProducerRecord[], expectedOffset: Offset | undefined): string {
   const hash = sha256.create();
   const front = new ByteWriter();
   front.int64(expectedOffset ?? -1);

@@ -5,22 +5,22 @@
 import type { ErrorCode } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { TopicConfig } from "../../metadata/topic_config.ts";
-import type { Topics } from "../../partitions/topic_registry.ts";
-import { CoordinatorPartition, type CoordinatorPartitionOptions, type Machine } from "./coordinator_shard.ts";
+import type { TopicRegistry } from "../../partitions/topic_registry.ts";
+import { CoordinatorShard, type CoordinatorShardOptions, type CoordinatorStateMachine } from "./coordinator_shard.ts";
 
-export interface CoordinatorsOptions<R, M> extends Omit<CoordinatorPartitionOptions<R, M>, "replica"> {
-  readonly topics: Topics;
+export interface CoordinatorRuntimeOptions<R, M> extends Omit<CoordinatorShardOptions<R, M>, "replica"> {
+  readonly topics: TopicRegistry;
   /** The internal topic: made when something is first asked for. */
   readonly topic: string;
   readonly partitions: number;
   readonly config: TopicConfig;
 }
 
-export class Coordinators<R, M extends Machine<R>> {
-  readonly #coordinated: CoordinatorsOptions<R, M>;
-  #partitions: readonly CoordinatorPartition<R, M>[] = [];
+export class CoordinatorRuntime<R, M extends CoordinatorStateMachine<R>> {
+  readonly #coordinated: CoordinatorRuntimeOptions<R, M>;
+  #partitions: readonly CoordinatorShard<R, M>[] = [];
 
-  constructor(options: CoordinatorsOptions<R, M>) {
+  constructor(options: CoordinatorRuntimeOptions<R, M>) {
     this.#coordinated = options;
   }
 
@@ -84,7 +84,7 @@ export class Coordinators<R, M extends Machine<R>> {
 
   // -- Inside -------------------------------------------------------------------------------------------------------
 
-  #partitionOf(key: string): CoordinatorPartition<R, M> | undefined {
+  #partitionOf(key: string): CoordinatorShard<R, M> | undefined {
     return this.#partitions[partitionOfKey(key, this.#partitions.length)];
   }
 
@@ -96,7 +96,7 @@ export class Coordinators<R, M extends Machine<R>> {
       const known = before[at];
       if (known?.replica === replica) return known;
       known?.close();
-      return new CoordinatorPartition({ ...this.#coordinated, replica });
+      return new CoordinatorShard({ ...this.#coordinated, replica });
     });
   }
 }

@@ -12,7 +12,7 @@ import { InternalLog, type InternalLogOptions, type ReplayTarget } from "./inter
 import type { Replica } from "../../cluster/replica.ts";
 
 /** State that is made of a partition's records. */
-export interface Machine<R> extends ReplayTarget<R> {
+export interface CoordinatorStateMachine<R> extends ReplayTarget<R> {
   /** Every record was read: learns what `begin` needs of other nodes. Called again after a failure. */
   prepare?(): Promise<void>;
   /** From now on it is asked, and may append. */
@@ -21,7 +21,7 @@ export interface Machine<R> extends ReplayTarget<R> {
   end(): void;
 }
 
-export interface CoordinatorPartitionOptions<R, M> extends Omit<InternalLogOptions<R>, "epoch"> {
+export interface CoordinatorShardOptions<R, M> extends Omit<InternalLogOptions<R>, "epoch"> {
   readonly make: (log: InternalLog<R>) => M;
 }
 
@@ -33,12 +33,12 @@ interface Term<M> {
   fault: ErrorCode | null;
 }
 
-export class CoordinatorPartition<R, M extends Machine<R>> {
-  readonly #options: CoordinatorPartitionOptions<R, M>;
+export class CoordinatorShard<R, M extends CoordinatorStateMachine<R>> {
+  readonly #options: CoordinatorShardOptions<R, M>;
   #term: Term<M> | null = null;
   #loading: Promise<void> = Promise.resolve();
 
-  constructor(options: CoordinatorPartitionOptions<R, M>) {
+  constructor(options: CoordinatorShardOptions<R, M>) {
     this.#options = options;
     const { replica, onError } = options;
     replica.onRole.add(this.#follow);

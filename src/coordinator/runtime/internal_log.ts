@@ -8,7 +8,7 @@ import { type Epoch, partitionName, type TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
-import { openBatch } from "../../records/compressed_batch.ts";
+import { decompressRecords } from "../../records/compressed_batch.ts";
 import { isRecordsFault, readRecords } from "../../records/read_records.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { buildInternalBatch, type InternalFormat, isInvalidRecord } from "../../cluster/internal_batch.ts";
@@ -130,7 +130,9 @@ export class InternalLog<R> {
     const { compression, format, onError } = this.#options;
     const records = readRecords(batch, {
       from,
-      ...(batch.codec === "none" ? {} : { plain: await openBatch(batch, compression, LIMITS.decompressedBytesMax) }),
+      ...(batch.codec === "none"
+        ? {}
+        : { plain: await decompressRecords(batch, compression, LIMITS.decompressedBytesMax) }),
     });
     if (isRecordsFault(records)) throw this.#damaged(from, records.fault);
     for (const stored of records) {

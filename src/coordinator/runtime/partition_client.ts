@@ -11,14 +11,14 @@ import type {
   PendingFetch,
   ProduceOptions,
   ProduceOutcome,
-  RoutedRecord,
+  ProducerRecord,
 } from "../../partitions/types.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { ProducerState } from "../../storage/producer_states.ts";
 
-export interface Leaders extends PartitionStateSource {
+export interface PartitionClient extends PartitionStateSource {
   allocateProducerId(): Promise<ProducerId>;
-  produceRecords(topic: string, records: readonly RoutedRecord[], options: ProduceOptions): Promise<ProduceOutcome[]>;
+  produceRecords(topic: string, records: readonly ProducerRecord[], options: ProduceOptions): Promise<ProduceOutcome[]>;
   fetch(request: FetchRequest): PendingFetch;
   deleteRecordsBefore(topic: string, partition: PartitionId, offset: Offset): Promise<Offset>;
   /**
@@ -69,12 +69,15 @@ export interface ReadableLog {
 }
 
 /** The logs of these partitions, in their order, as they are now. */
-export async function leaderLogs(leaders: Leaders, replicas: readonly Replica[]): Promise<readonly ReadableLog[]> {
-  const topics = [...new Set(replicas.filter(isElsewhere).map(({ topic }) => topic))];
+export async function leaderLogs(
+  leaders: PartitionClient,
+  replicas: readonly Replica[],
+): Promise<readonly ReadableLog[]> {
+  const topics = [...new Set(replicas.filter(isWrongNode).map(({ topic }) => topic))];
   if (topics.length === 0) return replicas;
   const states = await leaders.partitionStates(topics);
   return replicas.map((replica) => {
-    if (!isElsewhere(replica)) return replica;
+    if (!isWrongNode(replica)) return replica;
     const state = states[topics.indexOf(replica.topic)]?.[replica.partition];
     return new LeaderLog(leaders, replica, state);
   });
@@ -82,7 +85,7 @@ export async function leaderLogs(leaders: Leaders, replicas: readonly Replica[])
 
 /** Calls `wake` when one of the logs that other nodes lead has got more. Returns what ends that. */
 export function watchLeaderLogs(
-  leaders: Leaders,
+  leaders: PartitionClient,
   logs: readonly ReadableLog[],
   waitMs: number,
   wake: () => void,
@@ -118,9 +121,9 @@ class LeaderLog implements ReadableLog {
   readonly startOffset: Offset;
   readonly visibleHighWatermark: Offset;
   readonly failure: SentinelError | null;
-  readonly #leaders: Leaders;
+  readonly #leaders: PartitionClient;
 
-  constructor(leaders: Leaders, { topic, partition }: Replica, state: PartitionState | undefined) {
+  constructor(leaders: PartitionClient, { topic, partition }: Replica, state: PartitionState | undefined) {
     this.#leaders = leaders;
     this.topic = topic;
     this.partition = partition;
@@ -141,6 +144,6 @@ class LeaderLog implements ReadableLog {
   }
 }
 
-function isElsewhere({ isLeader, failure }: Replica): boolean {
+function isWrongNode({ isLeader, failure }: Replica): boolean {
   return !isLeader && failure === null;
 }

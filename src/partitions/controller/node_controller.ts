@@ -10,13 +10,13 @@ import type { MetadataLog } from "../../metadata/metadata_log.ts";
 import type { WantedMove } from "../../metadata/topic_table.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Topic } from "../topic_registry.ts";
-import type { ClusterNodes } from "../../metadata/node_registry.ts";
-import type { ClusterStatus, PartitionOnItsWay } from "../../metadata/cluster_status.ts";
-import { balancingMoves, dueMoves, type Layout, removalFault } from "./reassignment_planner.ts";
+import type { NodeRegistry } from "../../metadata/node_registry.ts";
+import type { ClusterStatus, OngoingReassignment } from "../../metadata/cluster_status.ts";
+import { balancingReassignments, type Layout, removalFault, requiredReassignments } from "./reassignment_planner.ts";
 
-export interface NodeKeeperOptions {
+export interface NodeControllerOptions {
   readonly topics: { values(): Iterable<Topic> };
-  readonly nodes: ClusterNodes;
+  readonly nodes: NodeRegistry;
   readonly member: ClusterMember;
   readonly metadata: MetadataLog;
   readonly clock: Clock;
@@ -24,15 +24,15 @@ export interface NodeKeeperOptions {
   readonly reassign: (topic: string, wanted: readonly WantedMove[]) => Promise<void>;
 }
 
-export class NodeKeeper {
-  readonly #options: NodeKeeperOptions;
+export class NodeController {
+  readonly #options: NodeControllerOptions;
   /** When each node was last seen to be up, or first seen at all. */
   readonly #seenMs = new Map<NodeId, number>();
   #controllerSeenMs: number;
   #isWorking = false;
   #cancel: Cancel = () => {};
 
-  constructor(options: NodeKeeperOptions) {
+  constructor(options: NodeControllerOptions) {
     this.#options = options;
     this.#controllerSeenMs = options.clock.monotonicMs();
   }
@@ -70,8 +70,8 @@ export class NodeKeeper {
   }
 
   /** See `PlacementApi.balance`. */
-  async balance(isDryRun: boolean): Promise<readonly PartitionOnItsWay[]> {
-    const moves = balancingMoves(this.#layout);
+  async balance(isDryRun: boolean): Promise<readonly OngoingReassignment[]> {
+    const moves = balancingReassignments(this.#layout);
     if (!isDryRun) await this.#begin(moves);
     return moves;
   }
@@ -87,7 +87,7 @@ export class NodeKeeper {
     try {
       await metadata.whenCurrent();
       await nodes.forget(nodes.leaving.filter((node) => this.#isUnneeded(node)));
-      await this.#begin(dueMoves(this.#layout));
+      await this.#begin(requiredReassignments(this.#layout));
     } catch (thrown) {
       // A leader has changed, or a topic is gone: the next round sees it.
       if (!(thrown instanceof SentinelError)) throw thrown;
@@ -104,7 +104,7 @@ export class NodeKeeper {
       );
   }
 
-  async #begin(moves: readonly PartitionOnItsWay[]): Promise<void> {
+  async #begin(moves: readonly OngoingReassignment[]): Promise<void> {
     for (const [topic, some] of Map.groupBy(moves, (move) => move.topic)) {
       await this.#options.reassign(topic, some.map(({ partition, nodes }) => [partition, nodes]));
     }

@@ -4,7 +4,7 @@ import { balanceReplicas, loadsOf, refillReplicas } from "../../cluster/replica_
 import { isInternalTopic } from "../../metadata/internal_topics.ts";
 import { safeReplicas } from "../../metadata/replication_factor.ts";
 import type { Topic } from "../topic_registry.ts";
-import type { PartitionOnItsWay } from "../../metadata/cluster_status.ts";
+import type { OngoingReassignment } from "../../metadata/cluster_status.ts";
 
 /** A cluster as one of its nodes sees it. */
 export interface Layout {
@@ -23,7 +23,7 @@ export function isMovable({ settings }: Topic): boolean {
  * Moves that the controller starts by itself: topics grow, and nodes that leave are emptied. A partition without a
  * leader waits.
  */
-export function dueMoves({ topics, staying, isUp }: Layout): PartitionOnItsWay[] {
+export function requiredReassignments({ topics, staying, isUp }: Layout): OngoingReassignment[] {
   const due = topics.filter(isMovable).flatMap(({ entry: { name: topic, assignment, growsTo = 0 }, replicas: own }) => {
     const isInternal = isInternalTopic(topic);
     const least = isInternal
@@ -41,7 +41,7 @@ export function dueMoves({ topics, staying, isUp }: Layout): PartitionOnItsWay[]
 }
 
 /** The moves that spread the users' partitions evenly over the nodes that are up. */
-export function balancingMoves({ topics: all, staying, isUp }: Layout): PartitionOnItsWay[] {
+export function balancingReassignments({ topics: all, staying, isUp }: Layout): OngoingReassignment[] {
   const topics = all.filter(({ entry }) => !isInternalTopic(entry.name));
   const movable = topics.filter(isMovable).flatMap(({ entry: { name: topic, assignment }, replicas }) =>
     assignment!.map((before, partition) => ({ topic, partition, before, share: (partition + 0.5) / replicas.length }))

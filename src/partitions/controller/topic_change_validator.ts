@@ -17,12 +17,12 @@ import {
   withKeptEngine,
   withRemoteStorage,
 } from "../../metadata/topic_config.ts";
-import { assertReplicable, replicaCount, REPLICAS_DEFAULT } from "../../metadata/replication_factor.ts";
+import { assertReplicable, REPLICAS_DEFAULT, replicationFactor } from "../../metadata/replication_factor.ts";
 import { assertTopicName, collisionName } from "../../metadata/topic_name.ts";
 import type { PartitionMove, TopicEntry, TopicTable, WantedMove } from "../../metadata/topic_table.ts";
 import { replicaOf, type Topic } from "../topic_registry.ts";
 
-export interface TopicChangesOptions {
+export interface TopicChangeValidatorOptions {
   readonly table: TopicTable;
   /** Null: the broker is alone. */
   readonly member: Pick<ClusterMember, "nodes" | "view"> | null;
@@ -32,13 +32,13 @@ export interface TopicChangesOptions {
   readonly partitionsDefault: number;
 }
 
-export class TopicChanges {
+export class TopicChangeValidator {
   /** Topics that are being created and are not in the table yet. It counts against the limits. */
   readonly pending = { topics: 0, partitions: 0 };
-  readonly #options: TopicChangesOptions;
+  readonly #options: TopicChangeValidatorOptions;
   readonly #table: TopicTable;
 
-  constructor(options: TopicChangesOptions) {
+  constructor(options: TopicChangeValidatorOptions) {
     this.#options = options;
     this.#table = options.table;
   }
@@ -60,7 +60,7 @@ export class TopicChanges {
     const stored = withRemoteStorage(name, {}, storedSettings(config, configDefaults), configDefaults);
     const wanted = options.assignment?.[0]?.length ?? options.replicas ?? -1;
     const nodes = this.#options.member?.nodes.length ?? 1;
-    const replicas = replicaCount(name, wanted, nodes, topicSettings(stored.config, configDefaults));
+    const replicas = replicationFactor(name, wanted, nodes, topicSettings(stored.config, configDefaults));
     const partitions = options.assignment?.length ?? options.partitions ?? this.#options.partitionsDefault;
     this.#assertPartitionCount(partitions, partitions);
     if (this.#table.size + this.pending.topics >= LIMITS.topicsMax) {

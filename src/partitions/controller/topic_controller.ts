@@ -6,10 +6,10 @@
 import { SentinelError } from "../../base/errors.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import type { MetadataLog, MetadataRecord } from "../../metadata/metadata_log.ts";
-import { Mutex, Turns } from "../../base/async.ts";
+import { KeyedMutex, Mutex } from "../../base/async.ts";
 import type { CreateTopicOptions, TopicChange } from "../types.ts";
-import type { LocalPartitions } from "../replica_reconciler.ts";
-import type { TopicChanges } from "./topic_change_validator.ts";
+import type { ReplicaReconciler } from "../replica_reconciler.ts";
+import type { TopicChangeValidator } from "./topic_change_validator.ts";
 import { collisionName } from "../../metadata/topic_name.ts";
 import {
   assignRecord,
@@ -24,15 +24,15 @@ import { mustGet, type Topic } from "../topic_registry.ts";
 
 export interface TopicControllerOptions {
   readonly metadata: MetadataLog;
-  readonly changes: TopicChanges;
-  readonly local: LocalPartitions;
+  readonly changes: TopicChangeValidator;
+  readonly local: ReplicaReconciler;
   readonly isAlone: boolean;
 }
 
 /** Each method fails with what is wrong in the request, and with `not_leader` on another node. */
 export class TopicController {
   readonly #options: TopicControllerOptions;
-  readonly #turns = new Turns();
+  readonly #turns = new KeyedMutex();
   readonly #mutex = new Mutex();
 
   constructor(options: TopicControllerOptions) {

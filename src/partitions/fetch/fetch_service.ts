@@ -1,7 +1,7 @@
 /**
  * Reading with patience: a fetch takes what there is. When that is less than it asked for, it waits until enough has come
  * or its time is over. A waiting fetch is one timer and one entry in each of its replicas. Records that arrive
- * meanwhile are read once to be counted (`AwaitedBytes`), and all of it once more for the answer.
+ * meanwhile are read once to be counted (`AccumulatedBytes`), and all of it once more for the answer.
  */
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import type { Offset } from "../../base/ids.ts";
@@ -11,39 +11,39 @@ import { confirmedRefusal, outOfRange, type Replica } from "../../cluster/replic
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import { BATCH_HEADER_BYTES, type RecordBatch } from "../../records/record_batch.ts";
 import type { LatencyHistogram } from "../counters.ts";
-import { assertTopicId, replicaOf, type Topics } from "../topic_registry.ts";
+import { assertTopicId, replicaOf, type TopicRegistry } from "../topic_registry.ts";
 import type {
   BrokerCounters,
   EpochEnd,
   FetchedPartition,
   FetchPartition,
   FetchRequest,
+  MemoryReservation,
   PendingFetch,
-  PendingRoom,
   StartOffset,
 } from "../types.ts";
 import { checkEpoch } from "./offset_lookup.ts";
 import { readVisible } from "./read_visible.ts";
 
-export interface FetchingOptions {
-  readonly topics: Topics;
+export interface FetchServiceOptions {
+  readonly topics: TopicRegistry;
   readonly clock: Clock;
   readonly counters: BrokerCounters;
   /** Time of the reads alone: a wait that the caller asked for is no latency. */
   readonly latency: LatencyHistogram;
 }
 
-export class Fetching {
-  readonly #options: FetchingOptions;
-  readonly #waiting = new Set<WaitingFetch>();
+export class FetchService {
+  readonly #options: FetchServiceOptions;
+  readonly #waiting = new Set<DelayedFetch>();
   #isStopping = false;
 
-  constructor(options: FetchingOptions) {
+  constructor(options: FetchServiceOptions) {
     this.#options = options;
   }
 
   fetch(request: FetchRequest): PendingFetch {
-    const fetch = new WaitingFetch(request, this.#options, this.#isStopping ? null : this.#waiting);
+    const fetch = new DelayedFetch(request, this.#options, this.#isStopping ? null : this.#waiting);
     return { result: fetch.run(), cancel: () => fetch.finish() };
   }
 
@@ -82,19 +82,19 @@ function isMissing({ error }: Target): boolean {
   return error?.code === "unknown_topic" || error?.code === "unknown_partition";
 }
 
-class WaitingFetch {
+class DelayedFetch {
   readonly #request: FetchRequest;
-  readonly #options: FetchingOptions;
+  readonly #options: FetchServiceOptions;
   /** Null: waiting is over for everyone. */
-  readonly #waiting: Set<WaitingFetch> | null;
+  readonly #waiting: Set<DelayedFetch> | null;
   readonly #targets: readonly Target[];
   #wake: (() => void) | null = null;
   /** The wait for memory, while there is none. */
-  #room: PendingRoom | null = null;
+  #room: MemoryReservation | null = null;
   #isFinished = false;
   #hasAdvanced = false;
 
-  constructor(request: FetchRequest, options: FetchingOptions, waiting: Set<WaitingFetch> | null) {
+  constructor(request: FetchRequest, options: FetchServiceOptions, waiting: Set<DelayedFetch> | null) {
     this.#request = request;
     this.#options = options;
     this.#waiting = waiting;
@@ -160,11 +160,11 @@ class WaitingFetch {
   }
 
   /** Counts on from an answer that is not given. */
-  #awaitedBeyond(answer: readonly FetchedPartition[]): AwaitedBytes {
+  #awaitedBeyond(answer: readonly FetchedPartition[]): AccumulatedBytes {
     const partitions = this.#targets.flatMap(({ replica, offset, request: { maxBytes } }, at) =>
       replica === null ? [] : [{ replica, offset, maxBytes, batches: answer[at]!.batches }]
     );
-    return new AwaitedBytes(partitions);
+    return new AccumulatedBytes(partitions);
   }
 
   #isEnough(answer: readonly FetchedPartition[]): boolean {
@@ -224,7 +224,7 @@ class WaitingFetch {
     );
   }
 
-  async #grantOf(room: PendingRoom): Promise<number> {
+  async #grantOf(room: MemoryReservation): Promise<number> {
     this.#room = room;
     if (this.#isFinished || this.#waiting === null) room.cancel();
     const grantedBytes = await room.result;
@@ -371,7 +371,7 @@ interface Counted {
   bytes: number;
 }
 
-export class AwaitedBytes {
+export class AccumulatedBytes {
   readonly #partitions: readonly Counted[];
 
   constructor(partitions: readonly AwaitedPartition[]) {

@@ -1,6 +1,6 @@
 import { LIMITS } from "../../base/limits.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
-import type { PendingRoom } from "../types.ts";
+import type { MemoryReservation } from "../types.ts";
 
 interface WaitingRead {
   readonly wantedBytes: number;
@@ -12,7 +12,7 @@ interface WaitingRead {
  * size. Else, when hundreds of stalled clients are cut, as many reads would begin at once: they would
  * hold the event loop for seconds, and bring in whole batches before any of them is counted.
  */
-export class ReadQueue {
+export class MemoryWaitQueue {
   readonly #clock: Clock;
   readonly #take: (wantedBytes: number) => number | null;
   readonly #waiting = new Set<WaitingRead>();
@@ -29,7 +29,7 @@ export class ReadQueue {
     return this.#waiting.size === 0;
   }
 
-  join(wantedBytes: number): PendingRoom {
+  join(wantedBytes: number): MemoryReservation {
     const { promise: result, resolve: grant } = Promise.withResolvers<number>();
     const read = { wantedBytes: Math.min(wantedBytes, LIMITS.fetchBytesDefault), grant };
     this.#waiting.add(read);

@@ -4,7 +4,7 @@ import { LIMITS } from "../../base/limits.ts";
 import { assertLeads } from "../../cluster/offline_replica.ts";
 import type { Replica } from "../../cluster/replica.ts";
 import type { Compression } from "../../platform/compression.ts";
-import { openBatch } from "../../records/compressed_batch.ts";
+import { decompressRecords } from "../../records/compressed_batch.ts";
 import { isRecordsFault, readRecords } from "../../records/read_records.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { EpochEnd, ListedOffset, OffsetSpec } from "../types.ts";
@@ -101,7 +101,9 @@ async function recordAt(
   startOffset: Offset,
   compression: Compression,
 ): Promise<ListedOffset | null> {
-  const plain = batch.codec === "none" ? undefined : await openBatch(batch, compression, LIMITS.decompressedBytesMax);
+  const plain = batch.codec === "none"
+    ? undefined
+    : await decompressRecords(batch, compression, LIMITS.decompressedBytesMax);
   const records = readRecords(batch, { from: startOffset, ...(plain === undefined ? {} : { plain }) });
   if (isRecordsFault(records)) {
     const detail = `The batch at offset ${batch.baseOffset} cannot be read: ${records.fault}`;

@@ -2,7 +2,7 @@
 import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Replica } from "../../cluster/replica.ts";
-import { batchOfNothing } from "../../records/rebuild_batch.ts";
+import { gapBatch } from "../../records/rebuild_batch.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 
 /**
@@ -34,7 +34,7 @@ async function skipHidden(
     if (visible.length > 0) return visible;
     // Compaction has removed the last records. As in Kafka, an empty batch moves the consumer to the end offset.
     if (next >= end) {
-      return [batchOfNothing({ baseOffset: end - 1, endOffset: end, leaderEpoch: replica.epochAt(end - 1) }, -1)];
+      return [gapBatch({ baseOffset: end - 1, endOffset: end, leaderEpoch: replica.epochAt(end - 1) }, -1)];
     }
     batches = await replica.read(next, LIMITS.raftBatchScanBytes);
   }

@@ -23,25 +23,25 @@ import { unreachable } from "../../base/assert.ts";
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { parseUuid, type PartitionId, partitionName } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
-import type { NodeTree } from "../../cluster/shared_lsm_store.ts";
+import type { SharedLsmStore } from "../../cluster/shared_lsm_store.ts";
 import { assertLeads, OfflineReplica } from "../../cluster/offline_replica.ts";
 import type { Replica } from "../../cluster/replica.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { PartitionKeys } from "../../storage/lsm_log/partition_keys.ts";
 import { assertNotInternal, isInternalTopic } from "../../metadata/internal_topics.ts";
 import { fnv1aPartition, murmur2Partition, type PartitionerName } from "../produce/partitioner.ts";
-import { replicaOf, type Topic, type Topics } from "../topic_registry.ts";
+import { replicaOf, type Topic, type TopicRegistry } from "../topic_registry.ts";
 import { Semaphore } from "../../base/async.ts";
 import type { BrokerCounters } from "../types.ts";
 import { KeyIndexStore } from "./key_index_store.ts";
-import { KeyLookupRun } from "./key_lookup.ts";
+import { KeyLookupTask } from "./key_lookup.ts";
 import type { KeyIndexProgress, KeyLookup, KeyLookupRequest, KeysApi } from "./types.ts";
 import { PartitionIndex } from "./partition_index.ts";
 
 export interface KeyIndexesOptions {
-  readonly topics: Topics;
+  readonly topics: TopicRegistry;
   /** Where indexes are kept. */
-  readonly tree: Pick<NodeTree, "existing" | "store" | "generation">;
+  readonly tree: Pick<SharedLsmStore, "existing" | "store" | "generation">;
   readonly partitioner: PartitionerName;
   readonly counters: BrokerCounters;
   /** Told what no request can be answered with. */
@@ -68,7 +68,7 @@ export class KeyIndexes implements KeysApi {
   readonly #rows = new Map<string, Row>();
   /** Indexes that are being removed; a new index of the same partition waits for the removal. */
   readonly #removals = new Map<string, Promise<void>>();
-  readonly #lookups = new Set<KeyLookupRun>();
+  readonly #lookups = new Set<KeyLookupTask>();
   #stopped: SentinelError | null = null;
 
   constructor(platform: Pick<Platform, "clock" | "compression">, options: KeyIndexesOptions) {
@@ -156,7 +156,7 @@ export class KeyIndexes implements KeysApi {
       throw new SentinelError("overloaded", detail, { facts: { limit: LIMITS.keyLookupWaitsMax } });
     }
     const index = this.#indexOf(topic, replica);
-    const run = new KeyLookupRun({ ...this.#platform, index, key, waitMs, reads: this.#reads });
+    const run = new KeyLookupTask({ ...this.#platform, index, key, waitMs, reads: this.#reads });
     this.#lookups.add(run);
     try {
       if (run.isWaiting && waitMs > 0) onWait?.(() => run.end());

@@ -9,7 +9,7 @@ import { LIMITS } from "../../base/limits.ts";
 import { compareBytes } from "../../bytes/compare_bytes.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
-import { openBatch } from "../../records/compressed_batch.ts";
+import { decompressRecords } from "../../records/compressed_batch.ts";
 import type { StoredRecord } from "../../records/record.ts";
 import { isRecordsFault, readRecords } from "../../records/read_records.ts";
 import type { Semaphore } from "../../base/async.ts";
@@ -31,7 +31,7 @@ export interface FoundRecord {
   readonly highWatermark: Offset;
 }
 
-export class KeyLookupRun {
+export class KeyLookupTask {
   readonly #options: KeyLookupOptions;
   readonly #name: string;
   /** What the answer must count. */
@@ -114,7 +114,7 @@ export class KeyLookupRun {
       if (batch === undefined || batch.baseOffset > offset || batch.isControl) return null;
       const plain = batch.codec === "none"
         ? undefined
-        : await openBatch(batch, compression, LIMITS.decompressedBytesMax);
+        : await decompressRecords(batch, compression, LIMITS.decompressedBytesMax);
       const options = { from: offset, recordsMax: 1 };
       const records = readRecords(batch, plain === undefined ? options : { ...options, plain });
       if (isRecordsFault(records)) throw new SentinelError("storage_error", records.fault);

@@ -12,7 +12,7 @@ import { LIMITS } from "../../base/limits.ts";
 import type { Replica } from "../../cluster/replica.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
-import { openBatch } from "../../records/compressed_batch.ts";
+import { decompressRecords } from "../../records/compressed_batch.ts";
 import { RecordCursor } from "../../records/record_cursor.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { BrokerCounters } from "../types.ts";
@@ -278,7 +278,7 @@ export class PartitionIndex {
   async #plainRecords(batch: RecordBatch): Promise<Uint8Array | null> {
     if (batch.codec === "none") return null;
     try {
-      return await openBatch(batch, this.#options.compression, LIMITS.decompressedBytesMax);
+      return await decompressRecords(batch, this.#options.compression, LIMITS.decompressedBytesMax);
     } catch (thrown) {
       throw this.#unreadable(batch, asSentinelError(thrown).message);
     }

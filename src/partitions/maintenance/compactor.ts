@@ -12,11 +12,11 @@ import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { CompactionTools } from "../../storage/log_compaction.ts";
 import type { MaintenanceTask } from "./maintenance.ts";
-import type { Topics } from "../topic_registry.ts";
+import type { TopicRegistry } from "../topic_registry.ts";
 import type { BrokerCounters } from "../types.ts";
 
 export interface CompactorOptions {
-  readonly topics: Topics;
+  readonly topics: TopicRegistry;
   readonly counters: BrokerCounters;
   readonly everyMs: number;
   /** A partition could not be compacted; it is left alone for a while. */

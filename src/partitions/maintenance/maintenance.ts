@@ -1,10 +1,10 @@
 import { asSentinelError, PlatformError, SentinelError } from "../../base/errors.ts";
 import { partitionName } from "../../base/ids.ts";
 import type { Settings } from "../../base/settings.ts";
-import { type NodeTree, TREE_DIRECTORY } from "../../cluster/shared_lsm_store.ts";
+import { type SharedLsmStore, TREE_DIRECTORY } from "../../cluster/shared_lsm_store.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Platform } from "../../platform/platform.ts";
-import type { Topic, Topics } from "../topic_registry.ts";
+import type { Topic, TopicRegistry } from "../topic_registry.ts";
 import type { BrokerCounters } from "../types.ts";
 import { Compactor } from "./compactor.ts";
 import { Scrubber, type ScrubSource } from "./scrubber.ts";
@@ -16,8 +16,8 @@ import { Scrubber, type ScrubSource } from "./scrubber.ts";
  */
 
 export interface MaintenanceOptions {
-  readonly topics: Topics;
-  readonly tree: NodeTree;
+  readonly topics: TopicRegistry;
+  readonly tree: SharedLsmStore;
   readonly counters: BrokerCounters;
   readonly settings: Settings;
   /** Told what no request can be answered with. */
@@ -62,7 +62,7 @@ export class Maintenance {
   }
 }
 
-function scrubSources(topics: Topics, tree: NodeTree): ScrubSource[] {
+function scrubSources(topics: TopicRegistry, tree: SharedLsmStore): ScrubSource[] {
   const sources: ScrubSource[] = [];
   if (tree.scrubbing !== null) {
     sources.push({ name: TREE_DIRECTORY, scrubbing: tree.scrubbing, onCorruption: () => tree.onCorruption() });
@@ -85,7 +85,7 @@ export interface MaintenanceTask {
 }
 
 export interface RetentionOptions {
-  readonly topics: Topics;
+  readonly topics: TopicRegistry;
   readonly clock: Clock;
   readonly everyMs: number;
   readonly onError: (error: SentinelError) => void;

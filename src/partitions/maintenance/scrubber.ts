@@ -5,11 +5,11 @@ import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { corruption } from "../../storage/corruption.ts";
 import {
-  type Damage,
+  type CorruptRange,
   loadScrubCheckpoint,
   type Scrubbing,
   type ScrubCheckpoint,
-  type ScrubPace,
+  type ScrubThrottle,
   type ScrubUnit,
   storeScrubCheckpoint,
 } from "../../storage/scrub.ts";
@@ -160,13 +160,13 @@ export class Scrubber implements MaintenanceTask {
     if (first !== undefined) onCorruption?.(corruption(first.path, first.position, first.detail));
   }
 
-  #tell({ path, position, detail, isMended }: Damage): void {
+  #tell({ path, position, detail, isMended }: CorruptRange): void {
     const place = `${path}@${position}`;
     if (this.#told.has(place)) return;
     // New damage at a repaired place is reported again.
     if (!isMended) this.#told.add(place);
     for (const oldest of this.#told) {
-      if (this.#told.size <= LIMITS.scrubToldMax) break;
+      if (this.#told.size <= LIMITS.scrubReportsMax) break;
       this.#told.delete(oldest);
     }
     const { counters, onDamage } = this.#options;
@@ -215,7 +215,7 @@ async function unlessDiskFails<Result>(work: () => Promise<Result>): Promise<Res
  * Bytes a second: each read is paid for before the next one begins. One reader at a time. Every `take` gives the event
  * loop away, also where there is enough.
  */
-export class ScrubBudget implements ScrubPace {
+export class ScrubBudget implements ScrubThrottle {
   readonly #clock: Clock;
   readonly #bytesPerSecond: number;
   readonly #onTaken: (bytes: number) => void;

@@ -4,19 +4,24 @@ import { LIMITS } from "../../base/limits.ts";
 import type { TopicSettings } from "../../metadata/topic_config.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
-import { compressBatch, decompressedBatch, openBatch, openSmallBatch } from "../../records/compressed_batch.ts";
+import {
+  compressBatch,
+  decompressedBatch,
+  decompressRecords,
+  decompressRecordsSync,
+} from "../../records/compressed_batch.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import {
-  type BatchRefusal,
+  type BatchValidationError,
   isBatchRefusal,
   type ProducedBatch,
-  RecordsCheck,
+  RecordValidator,
   refuseHeader,
   type ValidateBatchOptions,
 } from "../../records/validate_batch.ts";
 
 /** Checks a batch that came from a producer against its topic's settings, and writes the times that count into it. */
-export class ProducedCheck {
+export class BatchValidator {
   readonly #batch: RecordBatch;
   readonly #rules: ValidateBatchOptions;
 
@@ -43,22 +48,22 @@ export class ProducedCheck {
 
   /** Fails unless all records may be appended. `plain`: those of a compressed batch, opened; null for another. */
   checkRecords(plain: Uint8Array | null): void {
-    this.#accept(new RecordsCheck(this.#batch, plain, this.#rules).next(Infinity)!);
+    this.#accept(new RecordValidator(this.#batch, plain, this.#rules).next(Infinity)!);
   }
 
   /** As `checkRecords`, for records that may be millions: others get the event loop in between. */
   async checkManyRecords(plain: Uint8Array, clock: Clock): Promise<void> {
-    const check = new RecordsCheck(this.#batch, plain, this.#rules);
-    let answer = check.next(LIMITS.checkedAtOnceRecordsMax);
+    const check = new RecordValidator(this.#batch, plain, this.#rules);
+    let answer = check.next(LIMITS.validationSliceRecordsMax);
     while (answer === null) {
       await new Promise<void>((resolve) => void clock.after(0, resolve));
-      answer = check.next(LIMITS.checkedAtOnceRecordsMax);
+      answer = check.next(LIMITS.validationSliceRecordsMax);
     }
     this.#accept(answer);
   }
 
   /** The header's newest time is what retention and searches by time go by: it is the records', whatever the client wrote. */
-  #accept(answer: ProducedBatch | BatchRefusal): void {
+  #accept(answer: ProducedBatch | BatchValidationError): void {
     if (isBatchRefusal(answer)) throw refused(answer);
     const { timestampType, nowMs } = this.#rules;
     const batch = this.#batch;
@@ -67,7 +72,7 @@ export class ProducedCheck {
   }
 }
 
-function refused({ code, detail, records }: BatchRefusal): SentinelError {
+function refused({ code, detail, records }: BatchValidationError): SentinelError {
   return new SentinelError(code, detail, {
     errors: records.map((record) => ({ pointer: `/records/${record.index}`, detail: record.detail })),
   });
@@ -76,23 +81,23 @@ function refused({ code, detail, records }: BatchRefusal): SentinelError {
 /** How a topic wants its batches stored (`compression.type`), and how those that producers have compressed are opened. */
 
 /** Whether a batch is stored in another form than it has. */
-export function mustBeConverted(batch: RecordBatch, settings: TopicSettings): boolean {
+export function needsRecompression(batch: RecordBatch, settings: TopicSettings): boolean {
   return settings.codec !== null && settings.codec !== batch.codec;
 }
 
 /** The records of a batch that a producer has compressed. */
-export async function openProduced(batch: RecordBatch, compression: Compression): Promise<Uint8Array> {
+export async function decompressProduced(batch: RecordBatch, compression: Compression): Promise<Uint8Array> {
   try {
-    return await openBatch(batch, compression, LIMITS.decompressedBytesMax);
+    return await decompressRecords(batch, compression, LIMITS.decompressedBytesMax);
   } catch (thrown) {
     throw notOpened(thrown);
   }
 }
 
-/** As `openProduced`, at once; null where the batch is too large for that. */
+/** As `decompressProduced`, at once; null where the batch is too large for that. */
 export function openSmallProduced(batch: RecordBatch, compression: Compression): Uint8Array | null {
   try {
-    return openSmallBatch(batch, compression, LIMITS.decompressedAtOnceBytesMax);
+    return decompressRecordsSync(batch, compression, LIMITS.syncDecompressBytesMax);
   } catch (thrown) {
     throw notOpened(thrown);
   }

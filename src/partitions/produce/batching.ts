@@ -1,7 +1,7 @@
 /** Making batches of the records of one call that go to one partition. */
-import { type FieldFault, SentinelError } from "../../base/errors.ts";
+import { type FieldError, SentinelError } from "../../base/errors.ts";
 import { type PartitionId, partitionName, type ProducerId, type TimestampMs } from "../../base/ids.ts";
-import { Lease } from "../../bytes/ref_count.ts";
+import { RefCount } from "../../bytes/ref_count.ts";
 import { type BuildBatchOptions, buildRecordBatch, cutIntoBatches } from "../../records/build_batch.ts";
 import type { RecordInput } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
@@ -10,7 +10,7 @@ import { sequenceAfter } from "../../storage/producer_states.ts";
 import type { TopicSettings } from "../../metadata/topic_config.ts";
 
 /** The records of one call that go to one partition, with their positions in the call. */
-export interface Run {
+export interface PartitionRecords {
   readonly topic: string;
   readonly partition: PartitionId;
   readonly records: readonly RecordInput[];
@@ -23,7 +23,11 @@ const TIMESTAMP_NONE: TimestampMs = -1;
 const LENT_BYTES_MIN = 64 * 1024;
 
 /** The records of one run, batch by batch; fails with a fault that points at the bad record. */
-export function cutRun(run: Run, settings: TopicSettings, nowMs: TimestampMs): readonly (readonly RecordInput[])[] {
+export function splitIntoBatches(
+  run: PartitionRecords,
+  settings: TopicSettings,
+  nowMs: TimestampMs,
+): readonly (readonly RecordInput[])[] {
   if (settings.timestampType !== "LogAppendTime") assertTimestamps(run, settings, nowMs);
   if (settings.isCompacted) assertKeys(run);
   const batchBytesMax = Math.min(settings.batchBytesMax, settings.replica.log.segmentBytes);
@@ -38,10 +42,10 @@ export function cutRun(run: Run, settings: TopicSettings, nowMs: TimestampMs): r
 }
 
 /**
- * The batches of what `cutRun` has cut, at the same time; with a producer id and consecutive sequences if one is given.
+ * The batches of what `splitIntoBatches` has cut, at the same time; with a producer id and consecutive sequences if one is given.
  * Their leases, where they have any, are held for the caller.
  */
-export function buildRun(
+export function buildBatches(
   cuts: readonly (readonly RecordInput[])[],
   settings: TopicSettings,
   { nowMs, buffers }: Pick<BuildBatchOptions, "nowMs" | "buffers">,
@@ -65,12 +69,12 @@ export function buildRun(
 /** A large batch outside the pool goes back to the allocator with its last hold. The caller has one hold. */
 function lieInMemoryOfItsOwn(batch: RecordBatch): void {
   const { buffer } = batch.bytes;
-  if (buffer instanceof ArrayBuffer) batch.lieIn(new Lease(() => void buffer.transfer(0)));
+  if (buffer instanceof ArrayBuffer) batch.setRefCount(new RefCount(() => void buffer.transfer(0)));
 }
 
 /** A compacted topic tells records apart by their keys; the words are Kafka's. */
-function assertKeys(run: Run): void {
-  const errors: FieldFault[] = [];
+function assertKeys(run: PartitionRecords): void {
+  const errors: FieldError[] = [];
   const partition = partitionName(run.topic, run.partition);
   for (const [at, { key }] of run.records.entries()) {
     if (key !== null) continue;
@@ -80,10 +84,10 @@ function assertKeys(run: Run): void {
   if (errors.length > 0) throw new SentinelError("invalid_record", errors[0]!.detail, { errors });
 }
 
-function assertTimestamps(run: Run, settings: TopicSettings, nowMs: TimestampMs): void {
+function assertTimestamps(run: PartitionRecords, settings: TopicSettings, nowMs: TimestampMs): void {
   const latest = Math.min(nowMs + settings.timestampAfterMsMax, TIMESTAMP_MAX);
   const earliest = Math.max(0, nowMs - settings.timestampBeforeMsMax);
-  const errors: FieldFault[] = [];
+  const errors: FieldError[] = [];
   for (let at = 0; at < run.records.length; at++) {
     const { timestamp } = run.records[at]!;
     if (timestamp === undefined || timestamp === TIMESTAMP_NONE || (timestamp <= latest && timestamp >= earliest)) {

@@ -8,7 +8,7 @@ import type { ProduceAck, ProduceOptions } from "../types.ts";
  * producer's first batch is refused, as during an election, its second could overtake it. The first would then be out of
  * order for ever. Therefore a node remembers the first batches that it has seen and not acknowledged.
  */
-export class FirstBatches {
+export class FirstSequenceGuard {
   readonly #clock: Clock;
   /** When each came, the oldest first. */
   readonly #open = new Map<string, number>();

@@ -1,19 +1,19 @@
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { Mutex, Semaphore } from "../../base/async.ts";
-import type { Topic, Topics } from "../topic_registry.ts";
+import type { Topic, TopicRegistry } from "../topic_registry.ts";
 
 /**
  * The topic that a produce request writes to, made now where it is not there. Requests of one connection are appended in
  * the order in which they came: so what comes while others wait for their topic goes behind them, also when the topic is
  * there by now. Between the moment in which it is and that in which the last of them has appended lie a few turns.
  */
-export class TopicTurns {
-  readonly #topics: Topics;
+export class TopicCreationQueue {
+  readonly #topics: TopicRegistry;
   /** Those that wait, by the topic's name. */
   readonly #waiting = new Map<string, number>();
 
-  constructor(topics: Topics) {
+  constructor(topics: TopicRegistry) {
     this.#topics = topics;
   }
 
@@ -51,7 +51,7 @@ interface Lane {
  * appended in the order in which they came. Of all partitions a few work at once, since each may take as much memory as
  * its batch expands to; a partition asks for its next batch when the one before is done, so that none can take all places.
  */
-export class ProduceLanes {
+export class ConversionQueue {
   readonly #lanes = new Map<string, Lane>();
   readonly #places = new Semaphore(LIMITS.produceConversionsMax);
   #count = 0;

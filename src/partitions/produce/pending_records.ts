@@ -1,6 +1,6 @@
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
-import type { RoutedRecord } from "../types.ts";
+import type { ProducerRecord } from "../types.ts";
 
 /** A call up to this size may use the last quarter of the limit. */
 const SMALL_CALL_OBJECTS_MAX = 1_000;
@@ -13,7 +13,7 @@ export class PendingRecords {
   #objects = 0;
 
   /** Calls `produce` at once, or fails with `overloaded`. A call that is alone is always taken. */
-  async hold<Result>(records: readonly RoutedRecord[], produce: () => Promise<Result>): Promise<Result> {
+  async hold<Result>(records: readonly ProducerRecord[], produce: () => Promise<Result>): Promise<Result> {
     let objects = records.length;
     for (const { record } of records) objects += record.headers.length;
     const objectsMax = LIMITS.brokerPendingObjectsMax * (objects <= SMALL_CALL_OBJECTS_MAX ? 1 : 0.75);

@@ -9,28 +9,34 @@ import type { Compression } from "../../platform/compression.ts";
 import type { RecordInput } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { assertNotInternal } from "../../metadata/internal_topics.ts";
-import type { StepTimes } from "../counters.ts";
+import type { ProduceStageLatencies } from "../counters.ts";
 import { Partitioner, type PartitionerName } from "./partitioner.ts";
-import { buildRun, cutRun, type Run } from "./batching.ts";
-import { FirstBatches } from "./first_sequence_guard.ts";
-import { ProduceLanes, TopicTurns } from "./ordering.ts";
-import { convertedBatch, mustBeConverted, openProduced, openSmallProduced, ProducedCheck } from "./batch_validator.ts";
+import { buildBatches, type PartitionRecords, splitIntoBatches } from "./batching.ts";
+import { FirstSequenceGuard } from "./first_sequence_guard.ts";
+import { ConversionQueue, TopicCreationQueue } from "./ordering.ts";
+import {
+  BatchValidator,
+  convertedBatch,
+  decompressProduced,
+  needsRecompression,
+  openSmallProduced,
+} from "./batch_validator.ts";
 import { type TopicSettings, topicSettings } from "../../metadata/topic_config.ts";
 import { assertTopicName } from "../../metadata/topic_name.ts";
-import { replicaOf, type Topic, type Topics } from "../topic_registry.ts";
+import { replicaOf, type Topic, type TopicRegistry } from "../topic_registry.ts";
 import type {
+  AckDurability,
   BrokerCounters,
-  DurabilityReached,
   ProduceAck,
   ProduceOptions,
   ProduceOutcome,
+  ProducerRecord,
   RecordsProducer,
-  RoutedRecord,
 } from "../types.ts";
 
 export interface ProducerOptions {
   readonly partitioner: PartitionerName;
-  readonly topics: Topics;
+  readonly topics: TopicRegistry;
   readonly clock: Clock;
   readonly compression: Compression;
   readonly buffers: BufferPool;
@@ -38,36 +44,36 @@ export interface ProducerOptions {
   /** The durability to report when there is no disk, and so no sync. */
   readonly inMemory: boolean;
   readonly counters: BrokerCounters;
-  readonly stepTimes: StepTimes;
+  readonly stepTimes: ProduceStageLatencies;
 }
 
 interface CheckedBatch {
   readonly chosen: PartitionId;
   readonly settings: TopicSettings;
-  readonly check: ProducedCheck;
+  readonly check: BatchValidator;
   /** Whether the records were checked, too. */
   readonly isChecked: boolean;
 }
 
-export class Producing {
+export class ProduceService {
   readonly #options: ProducerOptions;
   readonly #partitioner: Partitioner;
-  readonly #firstBatches: FirstBatches;
-  readonly #turns: TopicTurns;
-  readonly #lanes = new ProduceLanes();
+  readonly #firstBatches: FirstSequenceGuard;
+  readonly #turns: TopicCreationQueue;
+  readonly #lanes = new ConversionQueue();
   /** Bytes of calls that are appended and not yet acknowledged. */
   #pendingBytes = 0;
 
   constructor(options: ProducerOptions) {
     this.#options = options;
-    this.#firstBatches = new FirstBatches(options.clock);
-    this.#turns = new TopicTurns(options.topics);
+    this.#firstBatches = new FirstSequenceGuard(options.clock);
+    this.#turns = new TopicCreationQueue(options.topics);
     this.#partitioner = new Partitioner(options.partitioner);
   }
 
   async produceRecords(
     name: string,
-    records: readonly RoutedRecord[],
+    records: readonly ProducerRecord[],
     options: ProduceOptions,
   ): Promise<ProduceOutcome[]> {
     const nowMs = this.#options.clock.nowMs();
@@ -79,8 +85,8 @@ export class Producing {
     const { buffers } = this.#options;
     const built = runs.map((run) => ({
       run,
-      batches: buildRun(
-        cutRun(run, settings, nowMs),
+      batches: buildBatches(
+        splitIntoBatches(run, settings, nowMs),
         settings,
         { nowMs, buffers },
         sequenced(options.producer, run.partition),
@@ -95,10 +101,10 @@ export class Producing {
   }
 
   /** The records by partition, all of them such as the topic takes. */
-  checkedRuns({ entry, settings }: Topic, records: readonly RoutedRecord[]): readonly Run[] {
+  checkedRuns({ entry, settings }: Topic, records: readonly ProducerRecord[]): readonly PartitionRecords[] {
     const runs = this.route(entry.name, records, entry.partitions);
     const nowMs = this.#options.clock.nowMs();
-    for (const run of runs) cutRun(run, settings, nowMs);
+    for (const run of runs) splitIntoBatches(run, settings, nowMs);
     return runs;
   }
 
@@ -108,14 +114,16 @@ export class Producing {
   }
 
   /** Fails unless the topic that is missing may be made, and the records are such as it would take. */
-  assertMayCreateFor(name: string, records: readonly RoutedRecord[]): void {
+  assertMayCreateFor(name: string, records: readonly ProducerRecord[]): void {
     const { clock, topics } = this.#options;
     const settings = this.#settingsOfNew(name);
-    for (const run of this.route(name, records, topics.partitionsDefault)) cutRun(run, settings, clock.nowMs());
+    for (const run of this.route(name, records, topics.partitionsDefault)) {
+      splitIntoBatches(run, settings, clock.nowMs());
+    }
   }
 
   /** Makes the topic that is missing; fails as `assertMayCreateFor` does. */
-  async createFor(name: string, records: readonly RoutedRecord[]): Promise<Topic> {
+  async createFor(name: string, records: readonly ProducerRecord[]): Promise<Topic> {
     this.assertMayCreateFor(name, records);
     return await this.#options.topics.getOrCreate(name);
   }
@@ -134,7 +142,7 @@ export class Producing {
     assertPartition(name, chosen, partitionCount);
     // Checked in this one place for every protocol: a damaged batch that got in would be taken for a damaged disk later.
     if (!batch.hasValidCrc()) throw new SentinelError("corrupt_batch", "The batch does not agree with its checksum");
-    const check = new ProducedCheck(batch, settings, clock.nowMs(), partitionName(name, chosen));
+    const check = new BatchValidator(batch, settings, clock.nowMs(), partitionName(name, chosen));
     check.checkHeader();
     // There are no transactions yet. Every client gives up at once on this answer of Kafka's; others it would try again.
     if (batch.isTransactional) {
@@ -166,13 +174,13 @@ export class Producing {
       const appended = this.#append(topic, replicaOf(topic, chosen), [stored], options);
       return grownBytes > 0 ? appended.then((ack) => ({ ...ack, grownBytes })) : appended;
     };
-    const converts = mustBeConverted(batch, settings);
+    const converts = needsRecompression(batch, settings);
     return this.#turns.run(name, (topic) => {
       if (isChecked && !converts && !this.#lanes.isBusy(inPartition)) return append(batch, topic);
       return this.#lanes.run(inPartition, async () => {
         // Decompressed records are not kept while the batch waits: no budget counts that memory.
         const mustOpen = batch.codec !== "none" && (converts || !isChecked);
-        const opened = mustOpen ? await openProduced(batch, compression) : null;
+        const opened = mustOpen ? await decompressProduced(batch, compression) : null;
         if (opened !== null && !isChecked) await check.checkManyRecords(opened, clock);
         return { begun: append(await convertedBatch(batch, opened, settings, compression), topic) };
       });
@@ -191,7 +199,7 @@ export class Producing {
    * Sorts records by partition; those of one call without key and partition stay together. All produced data passes
    * through this method or `checkBatch`, so both reject internal topics, whichever component is the caller.
    */
-  route(name: string, records: readonly RoutedRecord[], partitionCount: number): Run[] {
+  route(name: string, records: readonly ProducerRecord[], partitionCount: number): PartitionRecords[] {
     assertNotInternal(name);
     const runs = new Map<
       PartitionId,
@@ -218,10 +226,10 @@ export class Producing {
     return [...runs.values()].sort((left, right) => left.partition - right.partition);
   }
 
-  /** Appends what `cutRun` and `buildRun` made of a run. Does not fail for what the partition refuses. */
+  /** Appends what `splitIntoBatches` and `buildBatches` made of a run. Does not fail for what the partition refuses. */
   async appendRun(
     topic: Topic,
-    run: Run,
+    run: PartitionRecords,
     batches: readonly RecordBatch[],
     options: ProduceOptions,
   ): Promise<ProduceOutcome> {
@@ -230,7 +238,7 @@ export class Producing {
     const append = (stored: readonly RecordBatch[]): Promise<ProduceAck> =>
       this.#append(topic, replicaOf(topic, run.partition), stored, options, 2);
     try {
-      const isReady = !batches.some((batch) => mustBeConverted(batch, topic.settings)) &&
+      const isReady = !batches.some((batch) => needsRecompression(batch, topic.settings)) &&
         !this.#lanes.isBusy(partition);
       const ack = isReady ? await append(batches) : await this.#lanes.run(partition, async () => {
         const stored: RecordBatch[] = [];
@@ -315,7 +323,7 @@ export class Producing {
   }
 
   /** What an acknowledgement stands on. */
-  durabilityOf(topic: Topic, options: ProduceOptions): DurabilityReached {
+  durabilityOf(topic: Topic, options: ProduceOptions): AckDurability {
     if (this.#options.inMemory || options.acks === "none") return "memory";
     return isReplicated(topic) ? "quorum-fsync" : topic.settings.replica.durability;
   }
@@ -354,7 +362,7 @@ function assertPartition(name: string, partition: PartitionId, partitionCount: n
 }
 
 /** Points at every record with an unknown partition, so that a client can resend the others in one request. */
-function unknownPartitions(name: string, records: readonly RoutedRecord[], partitionCount: number): SentinelError {
+function unknownPartitions(name: string, records: readonly ProducerRecord[], partitionCount: number): SentinelError {
   const errors = records.flatMap(({ partition }, index) =>
     partition === undefined || hasPartition(partition, partitionCount)
       ? []

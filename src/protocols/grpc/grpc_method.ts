@@ -1,10 +1,10 @@
 /** How a service's methods are written: what they are given, and what they may ask of their call. */
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
-import type { RequestGate } from "../../broker/authenticator.ts";
+import type { RequestAuthenticator } from "../../broker/authenticator.ts";
 import type { ReadMemory } from "../../partitions/types.ts";
 import type { Cancelable } from "../../base/async.ts";
-import type { RequestTimes } from "../../metrics/request_latencies.ts";
+import type { RequestLatencies } from "../../metrics/request_latencies.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
 import type { FieldTable, Message, MessageInput, MessageType } from "./protobuf/message_type.ts";
@@ -12,10 +12,10 @@ import type { MethodType } from "./protobuf/proto_file.ts";
 import { isMessageFault, readMessage } from "./protobuf/read_message.ts";
 import { framedMessage } from "./message_assembler.ts";
 
-export interface GrpcServices extends RequestGate {
+export interface GrpcServices extends RequestAuthenticator {
   readonly clock: Clock;
   readonly compression: Compression;
-  readonly requestTimes?: RequestTimes;
+  readonly requestTimes?: RequestLatencies;
   /** Told of every failure that is our bug. */
   readonly onInternalError?: (error: SentinelError) => void;
   /** Told of every call whose request cannot be read: the broker never hears of it. */

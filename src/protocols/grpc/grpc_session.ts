@@ -12,7 +12,7 @@ import { type Http2Stream, NOBODY, type StreamReceiver } from "./http2/http2_str
 const GRANT_BYTES_MIN = 64 * 1024;
 
 /** Where reads of the log find room, or wait for it. */
-export interface AnswerRoom extends Required<ReadMemory> {
+export interface ResponseReservation extends Required<ReadMemory> {
   /** So many bytes more are held; fewer when it is negative. */
   change(bytes: number): void;
 }
@@ -21,7 +21,7 @@ export interface AnswerRoom extends Required<ReadMemory> {
 export interface GrpcMemory {
   readonly isFull: boolean;
   /** The part that is for answers. */
-  readonly answers: AnswerRoom;
+  readonly answers: ResponseReservation;
   /** What this connection holds now of requests and of answers. */
   hold(requestBytes: number, answerBytes: number): void;
   /** Whether it may let in more of a request. While it is full, only one connection may, inside a message. */
@@ -194,7 +194,7 @@ export class GrpcSession implements CallHost {
     const metadata = new Map(stream.headers);
     const contentType = metadata.get("content-type") ?? "";
     if (metadata.get(":method") !== "POST" || !/^application\/grpc(?:$|[+;])/.test(contentType)) {
-      stream.receiver = new OtherRequest(stream);
+      stream.receiver = new NonGrpcRequest(stream);
       return true;
     }
     const path = metadata.get(":path") ?? "";
@@ -284,7 +284,7 @@ function refuse(stream: Http2Stream, error: SentinelError): true {
 const ANSWER = "This port speaks gRPC, Kafka's protocol and native frames. The HTTP API has a port of its own.\n";
 
 /** A request over HTTP/2 that is no gRPC, from a browser or curl: told so when it is complete. */
-class OtherRequest implements StreamReceiver {
+class NonGrpcRequest implements StreamReceiver {
   readonly #stream: Http2Stream;
 
   constructor(stream: Http2Stream) {

@@ -1,6 +1,6 @@
 import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import type { BrokerApi } from "../../broker/broker_api.ts";
-import type { Acks, ProduceAck, RoutedRecord } from "../../partitions/types.ts";
+import type { Acks, ProduceAck, ProducerRecord } from "../../partitions/types.ts";
 import { grpcMethod } from "./grpc_method.ts";
 import type { MessageOf } from "./protobuf/message_type.ts";
 import { type PRODUCE_REQUEST, type RECORD, SENTINEL_FILE } from "./sentinel_proto.ts";
@@ -39,7 +39,7 @@ export const produce = grpcMethod(SENTINEL_FILE.service.methods.Produce, async (
 async function appended(
   broker: BrokerApi,
   topic: string,
-  records: readonly RoutedRecord[],
+  records: readonly ProducerRecord[],
   acks: Acks,
 ): Promise<ProduceAck> {
   let first: ProduceAck | null = null;
@@ -51,7 +51,7 @@ async function appended(
   return first;
 }
 
-function routedRecord(record: MessageOf<typeof RECORD>, partition: number, nowMs: number): RoutedRecord {
+function routedRecord(record: MessageOf<typeof RECORD>, partition: number, nowMs: number): ProducerRecord {
   const { key, value, timestamp } = record;
   return {
     record: {

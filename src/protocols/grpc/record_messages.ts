@@ -6,7 +6,7 @@ import { ByteReader } from "../../bytes/byte_reader.ts";
 import { ByteWriter } from "../../bytes/byte_writer.ts";
 import { isWithheld } from "../../partitions/fetch/fetch_service.ts";
 import type { FetchedPartition, FetchRequest, StartOffset } from "../../partitions/types.ts";
-import { openBatch } from "../../records/compressed_batch.ts";
+import { decompressRecords } from "../../records/compressed_batch.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { RecordCursor } from "../../records/record_cursor.ts";
 import type { CallContext } from "./grpc_method.ts";
@@ -104,7 +104,9 @@ export class RecordMessages {
     this.#batches = rest;
     assert(batch !== undefined, "There is a batch");
     const isCompressed = batch.codec !== "none";
-    const plain = isCompressed ? await openBatch(batch, this.#call.compression, LIMITS.decompressedBytesMax) : null;
+    const plain = isCompressed
+      ? await decompressRecords(batch, this.#call.compression, LIMITS.decompressedBytesMax)
+      : null;
     if (this.#call.isOver) return;
     if (isCompressed) this.#hold([batch, ...rest], plain!.length);
     this.#batchEnd = batch.endOffset;
@@ -139,7 +141,7 @@ export class RecordMessages {
 
   /** Its caller need not begin again. */
   async #untilQuotaAllows(): Promise<void> {
-    const pauseMs = this.#call.broker.access.allowance.pauseMs("consumer_byte_rate");
+    const pauseMs = this.#call.broker.access.allowance.throttleTimeMs("consumer_byte_rate");
     if (pauseMs === 0) return;
     const { promise, resolve } = Promise.withResolvers<void>();
     const cancelTimer = this.#call.clock.after(pauseMs, resolve);

@@ -29,18 +29,18 @@ export const OPERATION_WORDS = [
 export const PERMISSION_WORDS = ["unknown", "any", "deny", "allow"] as const;
 
 /** The number of a word of one of these lists. */
-export function numberOf<Word extends string>(words: readonly Word[], word: Word): number {
+export function toCode<Word extends string>(words: readonly Word[], word: Word): number {
   return words.indexOf(word);
 }
 
 /** The word with this number; `unknown` where there is none. */
-export function wordOf<Word extends string>(words: readonly Word[], number: number): Word | "unknown" {
+export function fromCode<Word extends string>(words: readonly Word[], number: number): Word | "unknown" {
   return words[number] ?? "unknown";
 }
 
 /** Operations as a set of bits, by their numbers. */
 function operationBits(operations: readonly Operation[]): number {
-  return operations.reduce((bits, operation) => bits | 1 << numberOf(OPERATION_WORDS, operation), 0);
+  return operations.reduce((bits, operation) => bits | 1 << toCode(OPERATION_WORDS, operation), 0);
 }
 
 /** What a caller may do, for clients that ask, as Kafka's bits. */

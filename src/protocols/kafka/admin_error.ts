@@ -1,5 +1,5 @@
 import { SentinelError } from "../../base/errors.ts";
-import { answerThrown } from "./errors.ts";
+import { toApiError } from "./errors.ts";
 import type { RequestContext } from "./handler.ts";
 import { KAFKA_ERRORS } from "./wire/error_codes.ts";
 
@@ -13,8 +13,8 @@ export interface Fault {
 export const NO_FAULT: Fault = { errorCode: KAFKA_ERRORS.NONE, errorMessage: null };
 
 /** What was thrown, as Kafka tells it: of several settings that are wrong the first, of a time-out the number alone. */
-export function adminFault(thrown: unknown, context: RequestContext): Fault {
-  const error = answerThrown(thrown, context.onInternalError);
+export function adminError(thrown: unknown, context: RequestContext): Fault {
+  const error = toApiError(thrown, context.onInternalError);
   if (thrown instanceof SentinelError && thrown.code === "invalid_config" && thrown.errors.length > 0) {
     return { ...error, errorMessage: thrown.errors[0]!.detail };
   }

@@ -6,7 +6,7 @@
 import type { ConfigEntry, ConfigSource, ConfigType } from "../../metadata/config_entry.ts";
 import { topicNameFault } from "../../metadata/topic_name.ts";
 import type { TopicChange } from "../../partitions/types.ts";
-import { adminFault, type Fault, NO_FAULT } from "./admin_error.ts";
+import { adminError, type Fault, NO_FAULT } from "./admin_error.ts";
 import { repeated } from "./errors.ts";
 import type { RequestContext } from "./handler.ts";
 import { KAFKA_ERRORS } from "./wire/error_codes.ts";
@@ -30,7 +30,7 @@ export interface ConfigChangeRules<Resource extends AlteredResource> {
   change(resource: Resource): TopicChange;
 }
 
-export interface ResourceAnswer extends Fault {
+export interface ResourceResult extends Fault {
   readonly resourceType: number;
   readonly resourceName: string;
 }
@@ -39,10 +39,10 @@ export async function alterResources<Resource extends AlteredResource>(
   resources: readonly Resource[],
   rules: ConfigChangeRules<Resource>,
   context: RequestContext,
-): Promise<ResourceAnswer[]> {
+): Promise<ResourceResult[]> {
   const keyOf = ({ resourceType, resourceName }: AlteredResource): string => `${resourceType}/${resourceName}`;
   const twice = repeated(resources.map(keyOf));
-  const answers: ResourceAnswer[] = [];
+  const answers: ResourceResult[] = [];
   for (const resource of resources) {
     const fault = twice.has(keyOf(resource))
       ? invalid("Each resource must appear at most once.")
@@ -55,7 +55,7 @@ export async function alterResources<Resource extends AlteredResource>(
 export function resourceAnswer(
   { resourceType, resourceName }: AlteredResource,
   { errorCode, errorMessage }: Fault,
-): ResourceAnswer {
+): ResourceResult {
   return { errorCode, errorMessage, resourceType, resourceName };
 }
 
@@ -98,7 +98,7 @@ async function alterTopic(
     else await broker.alterTopic(name, change);
     return NO_FAULT;
   } catch (thrown) {
-    return adminFault(thrown, context);
+    return adminError(thrown, context);
   }
 }
 
@@ -132,7 +132,7 @@ async function alterBroker<Resource extends AlteredResource>(
     await broker.alterBrokerConfig(change, { validateOnly: rules.validateOnly });
     return NO_FAULT;
   } catch (thrown) {
-    return adminFault(thrown, context);
+    return adminError(thrown, context);
   }
 }
 

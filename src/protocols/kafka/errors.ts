@@ -5,7 +5,7 @@ import { KAFKA_ERRORS } from "./wire/error_codes.ts";
 const MESSAGE_CHARS_MAX = 1_024;
 
 /** What a response says of a failure. */
-export interface ErrorAnswer {
+export interface ApiError {
   readonly errorCode: number;
   /** For people; never empty. */
   readonly errorMessage: string;
@@ -23,13 +23,13 @@ const KAFKA_OWN: Partial<Readonly<Record<ErrorCode, number>>> = {
 };
 
 /** The one mapping from the broker's errors to Kafka's numbers. */
-export function errorAnswer(error: SentinelError): ErrorAnswer {
+export function errorAnswer(error: SentinelError): ApiError {
   const errorCode = KAFKA_OWN[error.code] ?? error.row.kafkaError ?? KAFKA_ERRORS.UNKNOWN_SERVER_ERROR;
   return { errorCode, errorMessage: error.message.slice(0, MESSAGE_CHARS_MAX).toWellFormed() };
 }
 
 /** As `errorAnswer`, for whatever was thrown. `onInternalError` hears of our own bugs. */
-export function answerThrown(thrown: unknown, onInternalError?: (error: SentinelError) => void): ErrorAnswer {
+export function toApiError(thrown: unknown, onInternalError?: (error: SentinelError) => void): ApiError {
   const error = asSentinelError(thrown);
   if (error.code === "internal") onInternalError?.(error);
   return errorAnswer(error);

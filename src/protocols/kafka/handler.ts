@@ -5,14 +5,14 @@ import type { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { QuotaKey } from "../../base/quota.ts";
 import type { BrokerApi } from "../../broker/broker_api.ts";
-import type { SignIn } from "../../broker/sasl_session.ts";
-import type { Lease } from "../../bytes/ref_count.ts";
-import type { RequestTimes } from "../../metrics/request_latencies.ts";
+import type { SaslSession } from "../../broker/sasl_session.ts";
+import type { RefCount } from "../../bytes/ref_count.ts";
+import type { RequestLatencies } from "../../metrics/request_latencies.ts";
 import type { ReadMemory } from "../../partitions/types.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { AnySchema, MessageInput, MessageValue } from "../../schema/message_schema.ts";
 import type { VersionRange } from "../../schema/versions.ts";
-import type { ErrorAnswer } from "./errors.ts";
+import type { ApiError } from "./errors.ts";
 import type { FetchSessions } from "./fetch_sessions.ts";
 import type { KafkaApi } from "./wire/api.ts";
 
@@ -21,7 +21,7 @@ export interface KafkaServices {
   /** As this connection may use it. */
   readonly broker: BrokerApi;
   /** How this connection signs in; it then gets its broker from there. Absent when no credentials are needed. */
-  readonly signIn?: SignIn | null;
+  readonly signIn?: SaslSession | null;
   readonly clock: Clock;
   /** This node's id. */
   readonly nodeId: NodeId;
@@ -33,7 +33,7 @@ export interface KafkaServices {
   readonly readMemory?: ReadMemory;
   /** Told of every failure that is our bug, so that it reaches the log. */
   readonly onInternalError: (error: SentinelError) => void;
-  readonly requestTimes?: RequestTimes;
+  readonly requestTimes?: RequestLatencies;
   /** Told which topic was deleted, and by whom, for the log. */
   readonly onTopicDeleted?: (topic: string, by: string) => void;
 }
@@ -44,9 +44,9 @@ export interface RequestContext extends KafkaServices {
   /** Null: the client gave none. */
   readonly clientId: string | null;
   /** Of the memory that the request's byte strings are views of, held while this request is in work; null: not used again. */
-  readonly lease: Lease | null;
+  readonly lease: RefCount | null;
   /** Releases memory that the answer has views of when the answer has been sent; if it never is, never. */
-  releaseWhenSent(lease: Lease): void;
+  releaseWhenSent(lease: RefCount): void;
   /** `host:port` of the client. */
   readonly peer: string;
   /** What this connection advertises, for ApiVersions. */
@@ -82,13 +82,13 @@ export class CloseConnection {
 }
 
 /** Null: this request has no response (Produce with acks 0). */
-export type HandlerAnswer<A> = A | CloseConnection | null;
+export type HandlerResult<A> = A | CloseConnection | null;
 
 export interface HandlerOptions<Q, A> {
   /** Called when it is this request's turn on its connection. */
-  handle(request: Q, context: RequestContext): HandlerAnswer<A> | Promise<HandlerAnswer<A>>;
+  handle(request: Q, context: RequestContext): HandlerResult<A> | Promise<HandlerResult<A>>;
   /** The response when `handle` failed as a whole: the error wherever this API has room for it. */
-  fail(request: Q, error: ErrorAnswer, context: RequestContext): HandlerAnswer<A>;
+  fail(request: Q, error: ApiError, context: RequestContext): HandlerResult<A>;
   /** Versions that are served; default: all that are declared. */
   readonly versions?: VersionRange;
   /** Versions that ApiVersions says, where they are others. */
@@ -97,14 +97,14 @@ export interface HandlerOptions<Q, A> {
    * Whether the next request of the connection may begin while this one waits, if it is of the same kind. What it does
    * before its first wait still happens in the order of the requests.
    */
-  readonly overlaps?: boolean;
+  readonly pipelined?: boolean;
   /** The quota that its records count for: a client that has used it up is told to pause. */
   readonly quota?: QuotaKey;
   /**
    * Whether all views of the request's bytes are gone when it is answered, except those that hold its lease. Default:
    * no, and its memory is not used again.
    */
-  readonly leavesBody?: boolean;
+  readonly releasesBuffer?: boolean;
 }
 
 /** A handler, whatever its messages are. */
@@ -112,11 +112,11 @@ export interface KafkaHandler {
   readonly api: KafkaApi;
   readonly versions: VersionRange;
   readonly advertised: VersionRange;
-  readonly overlaps: boolean;
-  readonly leavesBody: boolean;
+  readonly pipelined: boolean;
+  readonly releasesBuffer: boolean;
   readonly quota: QuotaKey | null;
-  handle(request: object, context: RequestContext): HandlerAnswer<object> | Promise<HandlerAnswer<object>>;
-  fail(request: object, error: ErrorAnswer, context: RequestContext): HandlerAnswer<object>;
+  handle(request: object, context: RequestContext): HandlerResult<object> | Promise<HandlerResult<object>>;
+  fail(request: object, error: ApiError, context: RequestContext): HandlerResult<object>;
 }
 
 /** Ties a handler to its API; its messages have the API's types. */
@@ -129,13 +129,13 @@ export function defineHandler<Q extends AnySchema, A extends AnySchema>(
     api,
     versions,
     advertised: options.advertised ?? versions,
-    overlaps: options.overlaps ?? false,
-    leavesBody: options.leavesBody ?? false,
+    pipelined: options.pipelined ?? false,
+    releasesBuffer: options.releasesBuffer ?? false,
     quota: options.quota ?? null,
     // The session gives what this API's own schema has read.
-    handle: (request, context) => options.handle(request as MessageValue<Q>, context) as HandlerAnswer<object>,
+    handle: (request, context) => options.handle(request as MessageValue<Q>, context) as HandlerResult<object>,
     fail: (request, error, context) =>
-      options.fail(request as MessageValue<Q>, error, context) as HandlerAnswer<object>,
+      options.fail(request as MessageValue<Q>, error, context) as HandlerResult<object>,
   };
 }
 

@@ -3,15 +3,15 @@ import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { QuotaKey } from "../../base/quota.ts";
 import { ClientView } from "../../broker/client_view.ts";
-import type { Allowance } from "../../security/quotas.ts";
-import type { Lease } from "../../bytes/ref_count.ts";
+import type { ClientQuota } from "../../security/quotas.ts";
+import type { RefCount } from "../../bytes/ref_count.ts";
 import { isSchemaFault } from "../../schema/message_schema.ts";
-import { answerThrown } from "./errors.ts";
+import { toApiError } from "./errors.ts";
 import {
   CloseConnection,
   type ConnectionState,
-  type HandlerAnswer,
   type HandlerRegistry,
+  type HandlerResult,
   type KafkaHandler,
   type KafkaServices,
   type RequestContext,
@@ -37,7 +37,7 @@ interface AdmittedRequest {
   readonly handler: KafkaHandler;
   readonly body: Uint8Array;
   /** Of the body's memory. */
-  readonly lease: Lease | null;
+  readonly lease: RefCount | null;
 }
 
 interface QueuedRequest {
@@ -62,7 +62,7 @@ export class KafkaSession {
   readonly #waits = new Set<Cancelable>();
   readonly #queue: QueuedRequest[] = [];
   /** Bytes of answers that are not sent yet. */
-  readonly #sending = new WeakMap<readonly Uint8Array[], readonly Lease[]>();
+  readonly #sending = new WeakMap<readonly Uint8Array[], readonly RefCount[]>();
   #inWork = 0;
   /** Whether the requests in work let the next one of their kind begin. */
   #overlaps = false;
@@ -90,7 +90,7 @@ export class KafkaSession {
   }
 
   /** The response to one request; null for none. Fails where Kafka closes the connection. */
-  handle(body: Uint8Array, lease: Lease | null = null): Promise<Reply> {
+  handle(body: Uint8Array, lease: RefCount | null = null): Promise<Reply> {
     const request = this.#admit(body, lease);
     if (request instanceof SentinelError) return Promise.reject(request);
     if (this.#queue.length === 0 && this.#mayBegin(request)) return this.#begin(request);
@@ -110,7 +110,7 @@ export class KafkaSession {
   }
 
   /** Looks at what a request is before its turn comes: an unsupported one ends the connection. */
-  #admit(body: Uint8Array, lease: Lease | null): AdmittedRequest | SentinelError {
+  #admit(body: Uint8Array, lease: RefCount | null): AdmittedRequest | SentinelError {
     if (this.#refusal !== null) return this.#refusal;
     const key = readRequestKey(body);
     if (isSchemaFault(key)) return this.#refuse(key.fault);
@@ -126,13 +126,13 @@ export class KafkaSession {
   }
 
   #mayBegin({ handler }: AdmittedRequest): boolean {
-    return this.#inWork === 0 || (this.#overlaps && handler.overlaps);
+    return this.#inWork === 0 || (this.#overlaps && handler.pipelined);
   }
 
   /** Everything that a handler does before its first wait happens inside this call. */
   async #begin(request: AdmittedRequest): Promise<Reply> {
     this.#inWork += 1;
-    this.#overlaps = request.handler.overlaps;
+    this.#overlaps = request.handler.pipelined;
     try {
       return await this.#answer(request);
     } finally {
@@ -155,7 +155,7 @@ export class KafkaSession {
     if (apiVersion < handler.versions.min || apiVersion > handler.versions.max) return this.#answerVersions(key);
     const request = readRequest(body, handler.api, apiVersion);
     if (isSchemaFault(request)) throw this.#stop(request.fault);
-    const sending: Lease[] = [];
+    const sending: RefCount[] = [];
     const context = this.#contextOf(apiVersion, request.clientId, lease, sending);
     let reply: Reply | CloseConnection;
     const { clock, requestTimes } = this.#services;
@@ -167,11 +167,11 @@ export class KafkaSession {
       this.#pause(allowance, handler.quota);
       reply = this.#encode(handler, key, answer instanceof Promise ? await answer : answer, context);
     } catch (thrown) {
-      const error = answerThrown(thrown, this.#services.onInternalError);
+      const error = toApiError(thrown, this.#services.onInternalError);
       reply = this.#encode(handler, key, handler.fail(request.value, error, context), context);
     }
     requestTimes?.record("kafka", handler.api.name, clock.monotonicMs() - startedMs);
-    if (handler.leavesBody) lease?.release();
+    if (handler.releasesBuffer) lease?.release();
     if (reply instanceof CloseConnection) throw this.#stop(reply.reason);
     if (reply !== null && sending.length > 0) this.#sending.set(reply, sending);
     return reply;
@@ -186,8 +186,8 @@ export class KafkaSession {
   #contextOf(
     apiVersion: number,
     clientId: string | null,
-    lease: Lease | null,
-    sending: Lease[],
+    lease: RefCount | null,
+    sending: RefCount[],
   ): RequestContext {
     return {
       ...this.#services,
@@ -211,7 +211,7 @@ export class KafkaSession {
   #encode(
     { api, quota }: KafkaHandler,
     { apiVersion, correlationId }: RequestKey,
-    answer: HandlerAnswer<object>,
+    answer: HandlerResult<object>,
     { broker: { access: { allowance } } }: RequestContext,
   ): Reply | CloseConnection {
     const throttleTimeMs = this.#pause(allowance, quota);
@@ -221,9 +221,12 @@ export class KafkaSession {
   }
 
   /** As in Kafka, the answer goes out at once and says how long to pause, and nothing more is read meanwhile (KIP-219). */
-  #pause(allowance: Allowance, quota: QuotaKey | null): number {
-    const byBytes = quota === null ? 0 : allowance.pauseMs(quota);
-    const pauseMs = Math.min(Math.max(byBytes, allowance.pauseMs("request_percentage")), LIMITS.quotaPauseMsMax);
+  #pause(allowance: ClientQuota, quota: QuotaKey | null): number {
+    const byBytes = quota === null ? 0 : allowance.throttleTimeMs(quota);
+    const pauseMs = Math.min(
+      Math.max(byBytes, allowance.throttleTimeMs("request_percentage")),
+      LIMITS.throttleTimeMsMax,
+    );
     if (pauseMs > 0) this.#pausedUntilMs = this.#services.clock.monotonicMs() + pauseMs;
     return pauseMs;
   }

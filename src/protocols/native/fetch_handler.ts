@@ -6,7 +6,7 @@ import { LIMITS } from "../../base/limits.ts";
 import { encodeCbor } from "../../cbor/encode_cbor.ts";
 import type { FetchedPartition } from "../../partitions/types.ts";
 import type { Compression } from "../../platform/compression.ts";
-import { openBatch } from "../../records/compressed_batch.ts";
+import { decompressRecords } from "../../records/compressed_batch.ts";
 import { isRecordsFault, readRecords } from "../../records/read_records.ts";
 import type { StoredRecord } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
@@ -107,9 +107,10 @@ async function readBatch(
 ): Promise<StoredRecord[]> {
   if (batch.isControl) return [];
   const options = { from, recordsMax };
-  const records = batch.codec === "none"
-    ? readRecords(batch, options)
-    : readRecords(batch, { ...options, plain: await openBatch(batch, compression, LIMITS.decompressedBytesMax) });
+  const records = batch.codec === "none" ? readRecords(batch, options) : readRecords(batch, {
+    ...options,
+    plain: await decompressRecords(batch, compression, LIMITS.decompressedBytesMax),
+  });
   if (isRecordsFault(records)) {
     throw new SentinelError(
       "corrupt_batch",

@@ -11,7 +11,7 @@ import {
   writeSubscription,
 } from "../../coordinator/group/consumer_protocol.ts";
 import { assertNoGroupError, groupError, joinFailure, syncFailure } from "../../coordinator/group/types.ts";
-import { untilEnd } from "../../base/async.ts";
+import { withCancel } from "../../base/async.ts";
 import type { HandlerContext } from "./handler_context.ts";
 import {
   type CommitOffsetsReply,
@@ -50,7 +50,7 @@ export async function handleJoinGroup(context: HandlerContext, payload: Uint8Arr
     requiresKnownMemberId: false,
     supportsSkippingAssignment: false,
   });
-  const answer = await untilEnd(joining, joinFailure("not_coordinator", memberId), context);
+  const answer = await withCancel(joining, joinFailure("not_coordinator", memberId), context);
   assertNoGroupError(answer.error, group);
   return {
     memberId: answer.memberId,
@@ -74,7 +74,7 @@ export async function handleSyncGroup(context: HandlerContext, payload: Uint8Arr
     protocolName: RANGE,
     assignments: new Map(assignments.map((each) => [each.memberId, writeAssignment(each.partitions)])),
   });
-  const answer = await untilEnd(syncing, syncFailure("not_coordinator"), context);
+  const answer = await withCancel(syncing, syncFailure("not_coordinator"), context);
   assertNoGroupError(answer.error, group);
   const partitions = readAssignment(answer.assignment);
   if (partitions === null) throw new SentinelError("internal", "The leader's assignment cannot be read");

@@ -1,10 +1,10 @@
 /** What the handlers of native frames work with. */
-import type { WaitKeeper } from "../../base/async.ts";
+import type { WaitTracker } from "../../base/async.ts";
 import type { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { BrokerApi } from "../../broker/broker_api.ts";
-import type { SignIn } from "../../broker/sasl_session.ts";
-import type { RequestTimes } from "../../metrics/request_latencies.ts";
+import type { SaslSession } from "../../broker/sasl_session.ts";
+import type { RequestLatencies } from "../../metrics/request_latencies.ts";
 import type { ReadMemory } from "../../partitions/types.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
@@ -13,7 +13,7 @@ export interface NativeSessionOptions {
   /** As this connection may use it. */
   readonly broker: BrokerApi;
   /** How this connection signs in; it then gets its broker from there. Absent when no credentials are needed. */
-  readonly signIn?: SignIn | null;
+  readonly signIn?: SaslSession | null;
   readonly clock: Clock;
   readonly compression: Compression;
   /** Name and version of this program, as `hello` tells it. */
@@ -24,7 +24,7 @@ export interface NativeSessionOptions {
   readonly nodeId: NodeId;
   /** Told of every failure that is our bug, so that it reaches the log. */
   readonly onInternalError?: (error: SentinelError) => void;
-  readonly requestTimes?: RequestTimes;
+  readonly requestTimes?: RequestLatencies;
   /** What the reads of all connections share; each connection has its `replyBudget` besides. */
   readonly readMemory?: ReadMemory;
   /** Told which topic was deleted, and by whom, for the log. */
@@ -34,7 +34,7 @@ export interface NativeSessionOptions {
 }
 
 /** What a handler needs besides its request. */
-export interface HandlerContext extends NativeSessionOptions, WaitKeeper {
+export interface HandlerContext extends NativeSessionOptions, WaitTracker {
   /** What is known of the connection besides its requests. */
   readonly connection: { clientName: string };
   readonly replyBudget: ReplyBudget;

@@ -3,7 +3,7 @@ import type { Cancelable } from "../../base/async.ts";
 import { asSentinelError, type ErrorCode, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { ClientView } from "../../broker/client_view.ts";
-import type { Lease } from "../../bytes/ref_count.ts";
+import type { RefCount } from "../../bytes/ref_count.ts";
 import { workWithin } from "../../security/quotas.ts";
 import {
   handleBalance,
@@ -112,7 +112,7 @@ export class NativeSession {
   }
 
   /** The reply to one request. Never fails: a failure becomes an error reply, and the connection goes on. */
-  async handle(body: Uint8Array, lease: Lease | null = null): Promise<readonly Uint8Array[]> {
+  async handle(body: Uint8Array, lease: RefCount | null = null): Promise<readonly Uint8Array[]> {
     const { type, correlationId, payload } = readFrame(body);
     try {
       const name = messageName(type);
@@ -150,7 +150,7 @@ export class NativeSession {
     for (const wait of this.#waits) wait.cancel();
   }
 
-  #dispatch(name: MessageName, payload: Uint8Array, lease: Lease | null): Payload | Promise<Payload | Uint8Array> {
+  #dispatch(name: MessageName, payload: Uint8Array, lease: RefCount | null): Payload | Promise<Payload | Uint8Array> {
     const context = this.#context;
     switch (name) {
       case "hello":

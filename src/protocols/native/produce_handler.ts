@@ -1,7 +1,7 @@
-import { type FieldFault, SentinelError } from "../../base/errors.ts";
+import { type FieldError, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
-import type { Lease } from "../../bytes/ref_count.ts";
-import type { ProduceAck, ProduceOutcome, RoutedRecord } from "../../partitions/types.ts";
+import type { RefCount } from "../../bytes/ref_count.ts";
+import type { ProduceAck, ProduceOutcome, ProducerRecord } from "../../partitions/types.ts";
 import { isBatchFault, parseRecordBatch, type RecordBatch } from "../../records/record_batch.ts";
 import { recordFromCbor } from "../../records/record_encoding.ts";
 import type { HandlerContext } from "./handler_context.ts";
@@ -16,7 +16,7 @@ const FAULTS_MAX = 20;
  * Appends what the request brings, as records or as one of Kafka's batches. The hold of `lease`, of the payload's memory,
  * ends with the broker's work: records are copied into batches of our own, and a batch holds the memory that it lies in.
  */
-export function handleProduce(context: HandlerContext, payload: Uint8Array, lease: Lease | null): Promise<Payload> {
+export function handleProduce(context: HandlerContext, payload: Uint8Array, lease: RefCount | null): Promise<Payload> {
   const request = readPayload(payload, produceRequest);
   if (request.producer !== undefined && request.batch !== undefined) {
     throw new SentinelError("invalid_request", "a batch names its producer itself");
@@ -34,7 +34,7 @@ function produceRecords(
   context: HandlerContext,
   request: ProduceRequest,
   list: readonly unknown[],
-  lease: Lease | null,
+  lease: RefCount | null,
 ): Promise<Payload> {
   if (list.length > LIMITS.produceRecordsMax) {
     throw new SentinelError(
@@ -59,10 +59,10 @@ async function produceBatch(
   context: HandlerContext,
   request: ProduceRequest,
   bytes: Uint8Array,
-  lease: Lease | null,
+  lease: RefCount | null,
 ): Promise<Payload> {
   const batch = wholeBatch(bytes);
-  batch.lieIn(lease);
+  batch.setRefCount(lease);
   const ack = context.broker.produceBatch(request.topic, request.partition ?? null, batch, {
     acks: request.acks,
   });
@@ -76,7 +76,7 @@ export async function handleAllocateProducerId(context: HandlerContext, payload:
   return { producerId: Number(await context.broker.allocateProducerId()) } satisfies AllocateProducerIdReply;
 }
 
-function releaseAfter(work: Promise<unknown>, lease: Lease | null): void {
+function releaseAfter(work: Promise<unknown>, lease: RefCount | null): void {
   const release = (): void => lease?.release();
   work.then(release, release);
 }
@@ -104,9 +104,9 @@ function ackOf(outcome: ProduceOutcome): ProduceAck {
 }
 
 /** `partition`: of the request; a record may name another one. */
-function readRecordForms(list: readonly unknown[], partition: number | undefined): RoutedRecord[] {
-  const records: RoutedRecord[] = [];
-  const faults: FieldFault[] = [];
+function readRecordForms(list: readonly unknown[], partition: number | undefined): ProducerRecord[] {
+  const records: ProducerRecord[] = [];
+  const faults: FieldError[] = [];
   for (let index = 0; index < list.length && faults.length < FAULTS_MAX; index++) {
     const form = recordFromCbor(list[index], `/records/${index}`);
     if ("pointer" in form) {

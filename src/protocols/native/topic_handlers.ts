@@ -1,5 +1,5 @@
 import { SentinelError } from "../../base/errors.ts";
-import { wholeTopic } from "../../partitions/describe_topic.ts";
+import { withPartitionStates } from "../../partitions/describe_topic.ts";
 import { partitionMetadata } from "./cluster_handlers.ts";
 import type { HandlerContext } from "./handler_context.ts";
 import { type Payload, readPayload } from "./wire/payload.ts";
@@ -37,7 +37,7 @@ export async function handleDescribeTopic(context: HandlerContext, payload: Uint
   await context.broker.learnTopics([topic]);
   const known = context.broker.describeTopic(topic);
   if (known === null) throw new SentinelError("unknown_topic", `topic ${topic} does not exist`);
-  const description = await wholeTopic(context.broker, known);
+  const description = await withPartitionStates(context.broker, known);
   return {
     name: description.name,
     topicId: description.topicId,

@@ -19,9 +19,9 @@ import {
   storeMembership,
 } from "../../storage/data_directory.ts";
 import { isLoopbackHost, namesOtherMachines } from "../listener_validation.ts";
-import { RunningTime } from "./pause_aware_clock.ts";
+import { PauseAwareClock } from "./pause_aware_clock.ts";
 import {
-  type Founding,
+  type BootstrapInfo,
   identityMessage,
   joinedMessage,
   type NodeIdentity,
@@ -29,9 +29,9 @@ import {
   refusalMessage,
   writeMessage,
 } from "./peer_frames.ts";
-import { PeerPort } from "./peer_listener.ts";
+import { PeerListener } from "./peer_listener.ts";
 import { dialPeer, openPeerNetwork, type PeerDialing } from "./peer_network.ts";
-import { PeerLinks } from "./peer_pool.ts";
+import { PeerPool } from "./peer_pool.ts";
 
 export interface FormationHooks {
   readonly log: (level: "info" | "warn" | "error", message: string) => void;
@@ -55,9 +55,9 @@ export async function joinCluster(platform: Platform, settings: Settings, hooks:
   const network = await openPeerNetwork(platform, settings.secretFile);
   const directory = await openNodeDirectory(disk, random, settings.data);
   const buffers = new BufferPool({ spoils: platform.network.spoilsMemory ?? false });
-  const dialing = { network, clock, time: new RunningTime(clock), buffers };
+  const dialing = { network, clock, time: new PauseAwareClock(clock), buffers };
   try {
-    return await new Formation(platform, dialing, directory, settings.cluster ?? [], hooks).run(peerListener(settings));
+    return await new Bootstrap(platform, dialing, directory, settings.cluster ?? [], hooks).run(peerListener(settings));
   } catch (thrown) {
     await directory.lock.release();
     throw thrown;
@@ -70,7 +70,7 @@ function peerListener({ host, port, cluster = [] }: Settings): Address {
 }
 
 /** A node that came later knows who was there then. They must not take themselves for founders because of it. */
-function foundingOf({ clusterId, founders = [], hasJoined }: DirectoryIdentity): Founding {
+function foundingOf({ clusterId, founders = [], hasJoined }: DirectoryIdentity): BootstrapInfo {
   return { clusterId, founders: hasJoined === true ? [] : founders };
 }
 
@@ -78,7 +78,7 @@ const FOUNDING_RULE =
   "A cluster begins when all addresses of --cluster have answered once. To begin without a node, take it out of the list " +
   "on all others";
 
-class Formation {
+class Bootstrap {
   readonly #platform: Platform;
   readonly #dialing: PeerDialing;
   readonly #directory: NodeDirectory;
@@ -87,7 +87,7 @@ class Formation {
   readonly #hooks: FormationHooks;
   /** What others are told who ask for a cluster. */
   #me: NodeIdentity;
-  #links: PeerLinks | null = null;
+  #links: PeerPool | null = null;
   #told = "";
   #toldMs = -Infinity;
 
@@ -112,7 +112,7 @@ class Formation {
 
   async run(address: Address): Promise<FormedNode> {
     const { log } = this.#hooks;
-    const port = await PeerPort.open({
+    const port = await PeerListener.open({
       ...this.#dialing,
       address,
       log,
@@ -132,7 +132,7 @@ class Formation {
       const others = identity.hasJoined === true ? `in which it found ${names}` : `which began with ${names}`;
       log("info", `This is node ${nodeId} of cluster ${clusterId}, ${others}`);
       const own = founders.find(({ id }) => id === nodeId);
-      const links = new PeerLinks({
+      const links = new PeerPool({
         ...this.#dialing,
         log,
         onRemoved: (reason) => this.#hooks.onRemoved?.(`${reason}. Empty the directory ${path} to join again`),
@@ -159,9 +159,9 @@ class Formation {
   }
 
   async #assertNoStranger(): Promise<void> {
-    const late = this.#pause(LIMITS.strangerAskMsMax).then(() => ({ fault: "no answer" }));
+    const late = this.#pause(LIMITS.foreignClusterProbeMsMax).then(() => ({ fault: "no answer" }));
     const answers = await Promise.all(this.#addresses.map((address) => Promise.race([this.#ask(address), late])));
-    const fault = strangerFault(this.#me, this.#addresses, answers);
+    const fault = clusterIdMismatch(this.#me, this.#addresses, answers);
     if (fault !== null) {
       throw new SentinelError("invalid_parameter", `The data directory ${this.#directory.path} ${fault}`);
     }
@@ -192,7 +192,7 @@ class Formation {
         if (joined !== null) return joined;
         continue;
       }
-      const founding: Founding = step.kind === "founded"
+      const founding: BootstrapInfo = step.kind === "founded"
         ? step.founding
         : { clusterId: makeUuid((into) => random.fill(into)), founders: step.founders };
       const nodeId = founding.founders.find((founder) => founder.directoryId === directoryId)!.id;
@@ -236,7 +236,7 @@ class Formation {
     return null;
   }
 
-  #pause(durationMs: number = LIMITS.foundingAskMs): Promise<void> {
+  #pause(durationMs: number = LIMITS.bootstrapProbeMs): Promise<void> {
     return new Promise((resolve) => void this.#platform.clock.after(durationMs, resolve));
   }
 
@@ -258,7 +258,7 @@ class Formation {
   #tell(reasons: readonly string[], rule: string): void {
     const nowMs = this.#platform.clock.monotonicMs();
     const text = reasons.join("; ");
-    if (text === "" || (text === this.#told && nowMs - this.#toldMs < LIMITS.foundingTellMs)) return;
+    if (text === "" || (text === this.#told && nowMs - this.#toldMs < LIMITS.bootstrapLogMs)) return;
     this.#told = text;
     this.#toldMs = nowMs;
     this.#hooks.log("info", `Waiting for a cluster: ${text}. ${rule}`);
@@ -272,8 +272,8 @@ export type FoundingAnswer = NodeIdentity | { readonly fault: string };
 
 export type FoundingStep =
   /** This node is among the founders of a cluster that has begun, or begins one now. */
-  | { readonly kind: "founded"; readonly founding: Founding }
-  | { readonly kind: "begin"; readonly founders: Founding["founders"] }
+  | { readonly kind: "founded"; readonly founding: BootstrapInfo }
+  | { readonly kind: "begin"; readonly founders: BootstrapInfo["founders"] }
   /** There is a cluster: this node, which others reach at `address`, asks one of its nodes to let it in. */
   | { readonly kind: "join"; readonly address: Address; readonly members: readonly Address[] }
   /** This broker has data, and becomes a cluster of one that the others join at `address`. */
@@ -285,7 +285,7 @@ export type FoundingStep =
 /** Another node that is in a cluster, by its address. */
 interface Member {
   readonly name: string;
-  readonly founding: Founding;
+  readonly founding: BootstrapInfo;
 }
 
 const NOT_LISTED = "none of these addresses leads to this node";
@@ -327,7 +327,7 @@ export function nextStep(
  * Why a node that has a cluster must not start with this list, or null. One node of another cluster among three does
  * not stop the other two.
  */
-function strangerFault(
+function clusterIdMismatch(
   me: NodeIdentity,
   addresses: readonly Address[],
   answers: readonly FoundingAnswer[],

@@ -1,10 +1,10 @@
 import { LIMITS } from "../../base/limits.ts";
 import type { BufferPool } from "../../bytes/buffer_pool.ts";
-import { Lease } from "../../bytes/ref_count.ts";
+import { RefCount } from "../../bytes/ref_count.ts";
 import type { Connection } from "../../platform/network.ts";
 import { encodeFrameHead, type Frame, readFrame } from "../../protocols/native/wire/frame.ts";
 import { FrameDecoder, isFrameFault } from "../../protocols/native/wire/frame_decoder.ts";
-import type { RunningTime } from "./pause_aware_clock.ts";
+import type { PauseAwareClock } from "./pause_aware_clock.ts";
 
 /**
  * Frames in both directions of a connection between nodes. The other side is a stranger until `trust`: it may send little.
@@ -17,7 +17,7 @@ export class FrameStream {
   /** Called when less waits to be written than before. */
   onRoom: (() => void) | null = null;
   readonly #connection: Connection;
-  readonly #time: RunningTime;
+  readonly #time: PauseAwareClock;
   readonly #decoder: FrameDecoder;
   /** What it may still send before it is trusted. */
   #strangerBytes: number = LIMITS.peerHelloBytesMax;
@@ -31,7 +31,7 @@ export class FrameStream {
   #queuedBytes = 0;
   #end: string | null = null;
 
-  constructor(connection: Connection, time: RunningTime, buffers: BufferPool) {
+  constructor(connection: Connection, time: PauseAwareClock, buffers: BufferPool) {
     this.#decoder = new FrameDecoder({ bodyBytesMax: LIMITS.frameBytesMax, buffers });
     this.#connection = connection;
     this.peer = connection.peer;
@@ -54,7 +54,7 @@ export class FrameStream {
   }
 
   /** Of the frame that `next` gave last, held once for it. */
-  get lease(): Lease | null {
+  get lease(): RefCount | null {
     return this.#decoder.lease;
   }
 
@@ -81,7 +81,7 @@ export class FrameStream {
       this.heardMs = this.#time.now();
       this.#strangerBytes -= chunk.length;
       if (this.#strangerBytes < 0) return this.close("it sent too much before it said who it is");
-      this.#decoder.push(chunk, new Lease(() => this.#connection.recycle(chunk)));
+      this.#decoder.push(chunk, new RefCount(() => this.#connection.recycle(chunk)));
     } catch (thrown) {
       this.close(describe(thrown));
     }

@@ -5,7 +5,7 @@ import type { Clock } from "../../platform/clock.ts";
  * Milliseconds in which this process ran. What it did not hear while it was stopped, or its machine asleep, says nothing
  * about other nodes.
  */
-export class RunningTime {
+export class PauseAwareClock {
   readonly #clock: Clock;
   #lastMs: number;
   #ms = 0;

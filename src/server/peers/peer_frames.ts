@@ -8,7 +8,7 @@
  */
 import { z } from "zod";
 import type { NodeId } from "../../base/ids.ts";
-import type { Founder } from "../../storage/data_directory.ts";
+import type { InitialVoter } from "../../storage/data_directory.ts";
 import { integer, text, wrong } from "../../protocols/native/wire/fields.ts";
 import { type Payload, writePayload } from "../../protocols/native/wire/payload.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -96,7 +96,7 @@ export const identityMessage = z.lazy(() =>
     founding: z.object({
       clusterId: id,
       founders: z.array(founder, { error: wrong("a list of nodes") })
-        .max(LIMITS.foundersMax, { error: `has more than ${LIMITS.foundersMax} entries` }),
+        .max(LIMITS.initialVotersMax, { error: `has more than ${LIMITS.initialVotersMax} entries` }),
     }).nullable(),
   })
 );
@@ -112,10 +112,10 @@ export type Hello = z.output<typeof helloMessage>;
 export type LineKind = Hello["line"];
 
 /** How a cluster began. */
-export interface Founding {
+export interface BootstrapInfo {
   readonly clusterId: string;
   /** Empty: this node does not know them. It came later, or is a broker with data that is about to begin. */
-  readonly founders: readonly Founder[];
+  readonly founders: readonly InitialVoter[];
 }
 
 /** A node's identity, as shown to the nodes that found a cluster with it. */
@@ -126,20 +126,20 @@ export interface NodeIdentity {
   /** The addresses of `--cluster`, in their order. */
   readonly list: string;
   /** Null: it is in no cluster yet. */
-  readonly founding: Founding | null;
+  readonly founding: BootstrapInfo | null;
 }
 
 export function writeMessage(message: Payload): Uint8Array {
   return writePayload({ version: PROTOCOL_VERSION, ...message });
 }
 
-const plainFounder = (founder: Founder) => ({ ...founder, address: { ...founder.address } });
+const plainFounder = (founder: InitialVoter) => ({ ...founder, address: { ...founder.address } });
 
 /** What a newcomer must know. */
 export interface Joined {
   readonly clusterId: string;
   readonly nodeId: NodeId;
-  readonly nodes: readonly Founder[];
+  readonly nodes: readonly InitialVoter[];
 }
 
 export function writeJoined({ nodes, ...rest }: Joined): Uint8Array {

@@ -1,7 +1,7 @@
 import type { Address } from "../../base/address.ts";
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
-import type { Newcomer } from "../../cluster/peers.ts";
+import type { JoiningNode } from "../../cluster/peers.ts";
 import type { Connection, Listener } from "../../platform/network.ts";
 import { formatMessageType } from "../../protocols/native/wire/message_types.ts";
 import { readPayload } from "../../protocols/native/wire/payload.ts";
@@ -18,19 +18,19 @@ import {
 } from "./peer_frames.ts";
 import type { PeerDialing } from "./peer_network.ts";
 
-export interface PeerPortOptions extends PeerDialing {
+export interface PeerListenerOptions extends PeerDialing {
   readonly address: Address;
   readonly log: (level: "info" | "warn" | "error", message: string) => void;
   /** What others are told who ask for a cluster. */
   readonly whoAmI: () => NodeIdentity;
   /** An empty node wants to be in the cluster. Gives the answer, or fails with a `SentinelError`. */
-  readonly onJoin: (newcomer: Newcomer) => Promise<Uint8Array>;
+  readonly onJoin: (newcomer: JoiningNode) => Promise<Uint8Array>;
   /** Another node greets. Takes its connection over, or says why not. */
   readonly onHello: (hello: Hello, stream: FrameStream) => Refusal | null;
 }
 
 /** The port on which other nodes reach this one. A connection is a stranger's until it has said who it is. */
-export class PeerPort {
+export class PeerListener {
   readonly address: Address;
   readonly #listener: Listener;
   readonly #strangers: Set<FrameStream>;
@@ -42,13 +42,13 @@ export class PeerPort {
   }
 
   /** Fails with a `PlatformError` when it cannot listen. */
-  static async open(options: PeerPortOptions): Promise<PeerPort> {
+  static async open(options: PeerListenerOptions): Promise<PeerListener> {
     const strangers = new Set<FrameStream>();
     const listener = await options.network.listen(options.address, (connection) => {
-      if (strangers.size >= LIMITS.peerStrangersMax) return connection.close({ abort: true });
+      if (strangers.size >= LIMITS.unauthenticatedPeersMax) return connection.close({ abort: true });
       void meet(connection, strangers, options);
     });
-    return new PeerPort(listener, strangers);
+    return new PeerListener(listener, strangers);
   }
 
   async close(): Promise<void> {
@@ -57,7 +57,7 @@ export class PeerPort {
   }
 }
 
-async function meet(connection: Connection, strangers: Set<FrameStream>, options: PeerPortOptions): Promise<void> {
+async function meet(connection: Connection, strangers: Set<FrameStream>, options: PeerListenerOptions): Promise<void> {
   const stream = new FrameStream(connection, options.time, options.buffers);
   strangers.add(stream);
   const late = `it did not say who it is within ${LIMITS.peerHelloMsMax} ms`;
@@ -72,7 +72,7 @@ async function meet(connection: Connection, strangers: Set<FrameStream>, options
 }
 
 /** What is wrong with what came, or null. */
-async function greet(stream: FrameStream, { whoAmI, onJoin, onHello }: PeerPortOptions): Promise<string | null> {
+async function greet(stream: FrameStream, { whoAmI, onJoin, onHello }: PeerListenerOptions): Promise<string | null> {
   const first = await stream.next();
   // A health check only connects.
   if (first === null) return stream.hasHeard ? stream.end : null;

@@ -9,7 +9,7 @@ import { clusterSecrets } from "../../sasl/secret_file.ts";
 import type { Frame } from "../../protocols/native/wire/frame.ts";
 import { readSecretFile } from "../read_secret_file.ts";
 import { FrameStream } from "./frame_stream.ts";
-import type { RunningTime } from "./pause_aware_clock.ts";
+import type { PauseAwareClock } from "./pause_aware_clock.ts";
 
 /** How nodes connect: encrypted by the cluster's secret, or plainly where all of them are on this machine. */
 export interface PeerNetwork {
@@ -31,7 +31,7 @@ export async function openPeerNetwork(platform: Platform, secretFile: string | u
 export interface PeerDialing {
   readonly network: PeerNetwork;
   readonly clock: Clock;
-  readonly time: RunningTime;
+  readonly time: PauseAwareClock;
   /** For frames that come in pieces. */
   readonly buffers: BufferPool;
 }

@@ -5,9 +5,9 @@ import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { PeerEvents, PendingCall } from "../../cluster/peers.ts";
 import type { Frame } from "../../protocols/native/wire/frame.ts";
-import { DialedLine, type DialedLineOptions } from "./reconnecting_connection.ts";
+import { ReconnectingConnection, type ReconnectingConnectionOptions } from "./reconnecting_connection.ts";
 import type { FrameStream } from "./frame_stream.ts";
-import { failedCall, IncomingCalls, OutgoingCalls } from "./rpc.ts";
+import { failedCall, RpcClient, RpcServer } from "./rpc.ts";
 import { type Greeting, type LineKind, PEER_FRAMES, writeMessage } from "./peer_frames.ts";
 import type { PeerDialing } from "./peer_network.ts";
 
@@ -16,7 +16,7 @@ export interface PeerNodeOptions extends PeerDialing {
   readonly me: Greeting;
   /** Why a process can be no other node of this cluster, or null. */
   readonly refusalOf: (other: Greeting) => string | null;
-  readonly onRemoved: DialedLineOptions["onRemoved"];
+  readonly onRemoved: ReconnectingConnectionOptions["onRemoved"];
   readonly log: (level: "info" | "warn" | "error", message: string) => void;
 }
 
@@ -27,11 +27,11 @@ export interface PeerNodeOptions extends PeerDialing {
 export class PeerNode {
   readonly #options: PeerNodeOptions;
   #address: Address | null = null;
-  #raft: DialedLine | null = null;
-  #calls: DialedLine | null = null;
-  #outgoing: OutgoingCalls | null = null;
+  #raft: ReconnectingConnection | null = null;
+  #calls: ReconnectingConnection | null = null;
+  #outgoing: RpcClient | null = null;
   /** What it has dialled, with its questions where it is for those. */
-  readonly #accepted = new Map<FrameStream, IncomingCalls | null>();
+  readonly #accepted = new Map<FrameStream, RpcServer | null>();
   #events: PeerEvents | null = null;
   /** The process that we speak with. */
   #runId: string | null = null;
@@ -94,7 +94,7 @@ export class PeerNode {
     if (refusal !== null) return refusal;
     stream.trust();
     stream.send(PEER_FRAMES.welcome, 0, [writeMessage({ ...this.#options.me })]);
-    void this.#serve(stream, kind === "calls" ? new IncomingCalls(stream) : null);
+    void this.#serve(stream, kind === "calls" ? new RpcServer(stream) : null);
     this.#raft?.retryNow();
     this.#calls?.retryNow();
     return null;
@@ -135,8 +135,8 @@ export class PeerNode {
 
   // -- Connections that we dial -------------------------------------------------------------------------------------
 
-  #dial(address: Address, kind: LineKind): DialedLine {
-    return new DialedLine({
+  #dial(address: Address, kind: LineKind): ReconnectingConnection {
+    return new ReconnectingConnection({
       ...this.#options,
       address,
       kind,
@@ -145,7 +145,7 @@ export class PeerNode {
         this.#heard();
         this.#isRefused = false;
         this.#failure = "it is still starting";
-        if (kind === "calls") this.#outgoing = new OutgoingCalls(stream, this.#options.clock);
+        if (kind === "calls") this.#outgoing = new RpcClient(stream, this.#options.clock);
         this.#noteConnected();
       },
       onFrame: (frame) => {
@@ -186,7 +186,7 @@ export class PeerNode {
 
   // -- Connections that the other node dials ------------------------------------------------------------------------
 
-  async #serve(stream: FrameStream, calls: IncomingCalls | null): Promise<void> {
+  async #serve(stream: FrameStream, calls: RpcServer | null): Promise<void> {
     this.#accepted.set(stream, calls);
     if (this.#events !== null) this.#beginWith(stream, calls);
     this.#heard();
@@ -196,7 +196,7 @@ export class PeerNode {
     this.#noteStop();
   }
 
-  #take(frame: Frame, stream: FrameStream, calls: IncomingCalls | null): void {
+  #take(frame: Frame, stream: FrameStream, calls: RpcServer | null): void {
     this.#heard();
     if (frame.type === PEER_FRAMES.raft) {
       this.#events?.onFrame(this.#options.id, frame.payload, stream.lease);
@@ -205,7 +205,7 @@ export class PeerNode {
     else calls?.take(frame);
   }
 
-  #beginWith(stream: FrameStream, calls: IncomingCalls | null): void {
+  #beginWith(stream: FrameStream, calls: RpcServer | null): void {
     if (calls === null) stream.send(PEER_FRAMES.begun, 0);
     else calls.begin((request) => this.#events!.onCall(this.#options.id, request));
   }

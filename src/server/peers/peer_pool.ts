@@ -2,7 +2,7 @@ import { type Address, formatAddress } from "../../base/address.ts";
 import { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
-import type { Newcomer, PeerAddress, PeerEvents, Peers, PendingCall } from "../../cluster/peers.ts";
+import type { JoiningNode, PeerAddress, PeerEvents, Peers, PendingCall } from "../../cluster/peers.ts";
 import type { Cancel } from "../../platform/clock.ts";
 import type { FrameStream } from "./frame_stream.ts";
 import { failedCall } from "./rpc.ts";
@@ -10,15 +10,15 @@ import { type Greeting, type Hello, type Refusal, writeJoined } from "./peer_fra
 import type { PeerDialing } from "./peer_network.ts";
 import { PeerNode, type PeerNodeOptions } from "./peer_node.ts";
 
-export interface PeerLinksOptions extends PeerDialing {
+export interface PeerPoolOptions extends PeerDialing {
   readonly me: Greeting;
   readonly onRemoved: PeerNodeOptions["onRemoved"];
   readonly log: PeerNodeOptions["log"];
 }
 
 /** The connections between this node and all others of the cluster. */
-export class PeerLinks implements Peers {
-  readonly #options: PeerLinksOptions;
+export class PeerPool implements Peers {
+  readonly #options: PeerPoolOptions;
   readonly #nodes = new Map<NodeId, PeerNode>();
   /** Nodes that are dialled at the address in their hello, until the metadata lists them. */
   readonly #unlisted = new Set<NodeId>();
@@ -26,7 +26,7 @@ export class PeerLinks implements Peers {
   #events: PeerEvents | null = null;
   #cancelCheck: Cancel = () => {};
 
-  constructor(options: PeerLinksOptions) {
+  constructor(options: PeerPoolOptions) {
     this.#options = options;
     this.#scheduleCheck();
   }
@@ -57,7 +57,7 @@ export class PeerLinks implements Peers {
   }
 
   /** Makes a newcomer a node of the cluster, and gives what it must know. Fails with a `SentinelError`. */
-  async admit(newcomer: Newcomer): Promise<Uint8Array> {
+  async admit(newcomer: JoiningNode): Promise<Uint8Array> {
     if (this.#events === null) throw new SentinelError("not_leader", "the node is still starting");
     const { clusterId } = this.#options.me;
     return writeJoined({ clusterId, ...await this.#events.onJoin(newcomer) });

@@ -14,7 +14,7 @@ import {
 } from "./peer_frames.ts";
 import { dialPeer, type PeerDialing } from "./peer_network.ts";
 
-export interface DialedLineOptions extends PeerDialing {
+export interface ReconnectingConnectionOptions extends PeerDialing {
   readonly address: Address;
   readonly kind: LineKind;
   /** This node's identity. */
@@ -31,14 +31,14 @@ export interface DialedLineOptions extends PeerDialing {
 }
 
 /** A connection to another node that is made again whenever it is lost. */
-export class DialedLine {
+export class ReconnectingConnection {
   /** While both sides have greeted each other. */
   stream: FrameStream | null = null;
-  readonly #options: DialedLineOptions;
+  readonly #options: ReconnectingConnectionOptions;
   #isClosed = false;
   #endPause: () => void = () => {};
 
-  constructor(options: DialedLineOptions) {
+  constructor(options: ReconnectingConnectionOptions) {
     this.#options = options;
     void this.#keep();
   }

@@ -1,5 +1,5 @@
 import { LIMITS } from "../../base/limits.ts";
-import { CallFailed, type PendingCall } from "../../cluster/peers.ts";
+import { type PendingCall, RpcError } from "../../cluster/peers.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import { BODY_HEADER_BYTES, type Frame } from "../../protocols/native/wire/frame.ts";
 import type { FrameStream } from "./frame_stream.ts";
@@ -9,12 +9,12 @@ interface Question {
   readonly bytes: number;
   readonly place: number;
   readonly resolve: (answer: Uint8Array) => void;
-  readonly reject: (failure: CallFailed) => void;
+  readonly reject: (failure: RpcError) => void;
   readonly cancelTimeout: Cancel;
 }
 
 /** Questions over one connection to another node, until it ends. */
-export class OutgoingCalls {
+export class RpcClient {
   readonly #stream: FrameStream;
   readonly #clock: Clock;
   readonly #questions = new Map<number, Question>();
@@ -67,7 +67,7 @@ export class OutgoingCalls {
 
   #fail(id: number, detail: string): void {
     const question = this.#end(id);
-    question?.reject(new CallFailed(detail, this.#stream.mayHaveLeft(question.place)));
+    question?.reject(new RpcError(detail, this.#stream.mayHaveLeft(question.place)));
   }
 
   #end(id: number): Question | undefined {
@@ -82,7 +82,7 @@ export class OutgoingCalls {
 
 /** A question that was never sent. */
 export function failedCall(detail: string): PendingCall {
-  const result = Promise.reject(new CallFailed(detail, false));
+  const result = Promise.reject(new RpcError(detail, false));
   result.catch(() => {});
   return { result, cancel: () => {} };
 }
@@ -91,7 +91,7 @@ export function failedCall(detail: string): PendingCall {
  * Another node's questions over one connection, and their answers. A call waits while there is no handler, and while
  * many earlier answers are unread. How many there are is bounded where they come from.
  */
-export class IncomingCalls {
+export class RpcServer {
   readonly #stream: FrameStream;
   readonly #waiting = new Map<number, Uint8Array>();
   readonly #inWork = new Map<number, PendingCall>();

@@ -3,7 +3,7 @@ import type { Offset, TimestampMs } from "../../base/ids.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { OpenLog } from "../log_storage.ts";
 import type { LogSettings } from "../partition_log.ts";
-import type { CompactionPace } from "./log_compactor.ts";
+import type { CompactionThrottle } from "./log_compactor.ts";
 
 export interface CompactableSegment {
   readonly baseOffset: Offset;
@@ -35,11 +35,11 @@ export interface CompactableLog<Kind extends CompactableSegment> {
   /** What must be so before a pass changes anything below `endOffset`. */
   prepare(endOffset: Offset): Promise<void>;
   /** Gives every batch of a segment, and fails unless they are what was stored. A batch is valid until its call ends. */
-  scan(segment: Kind, pace: CompactionPace, onBatch: (batch: RecordBatch) => Promise<void>): Promise<void>;
+  scan(segment: Kind, pace: CompactionThrottle, onBatch: (batch: RecordBatch) => Promise<void>): Promise<void>;
   /** Begins to write a group of neighbours anew, as one segment. */
-  rewrite(group: readonly Kind[], pace: CompactionPace): Promise<GroupRewriter>;
+  rewrite(group: readonly Kind[], pace: CompactionThrottle): Promise<GroupRewriter>;
   /** Notes where the log is clean when nothing took anything's place. */
-  storeCompactedOffset(compactedOffset: Offset, pace: CompactionPace): Promise<void>;
+  storeCompactedOffset(compactedOffset: Offset, pace: CompactionThrottle): Promise<void>;
   /** Resolves when nothing is open any more that a pass has opened. */
   settle(): Promise<void>;
 }

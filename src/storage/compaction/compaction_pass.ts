@@ -28,7 +28,7 @@ import { LIMITS } from "../../base/limits.ts";
 import { RecordCursor } from "../../records/record_cursor.ts";
 import type { CompactionBounds, CompactionResult, CompactionSettings, CompactionTools } from "../log_compaction.ts";
 import type { CompactableLog, CompactableSegment } from "./compactable_log.ts";
-import type { CompactionPace } from "./log_compactor.ts";
+import type { CompactionThrottle } from "./log_compactor.ts";
 import { type CompactionPlan, groupSegments } from "./compaction_plan.ts";
 import {
   type BatchFilter,
@@ -38,7 +38,7 @@ import {
   unreadable,
   withoutRecords,
 } from "./filter_batch.ts";
-import { KeyMap } from "./offset_map.ts";
+import { OffsetMap } from "./offset_map.ts";
 
 /** A horizon lies so far away at most: as a number it and every delta from it are exact. */
 const DELETE_HORIZON_MS_MAX = 2 ** 52;
@@ -51,12 +51,12 @@ export interface PassOptions<Kind extends CompactableSegment> {
   /** Last offsets of the producers that are active: those batches survive, for their sequences' sake. */
   readonly producers: ReadonlyMap<ProducerId, Offset>;
   readonly tools: CompactionTools;
-  readonly pace: CompactionPace;
+  readonly pace: CompactionThrottle;
 }
 
 export class CompactionPass<Kind extends CompactableSegment> {
   readonly #options: PassOptions<Kind>;
-  readonly #keys: KeyMap;
+  readonly #keys: OffsetMap;
   #readBytes = 0;
   #writtenBytes = 0;
   #removedRecords = 0;
@@ -67,7 +67,7 @@ export class CompactionPass<Kind extends CompactableSegment> {
     const { firstDirty, segments } = options.plan;
     const dirtyCount = Math.max(0, segments.at(-1)!.endOffset - firstDirty);
     const marked = { from: firstDirty, count: Math.min(dirtyCount, LIMITS.compactionMarksMax) };
-    this.#keys = new KeyMap({ keysMax, bytesMax: keyBytesMax, marked }, seed);
+    this.#keys = new OffsetMap({ keysMax, bytesMax: keyBytesMax, marked }, seed);
   }
 
   /** Of what is done so far. */

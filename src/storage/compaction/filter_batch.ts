@@ -3,15 +3,15 @@ import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Offset, TimestampMs } from "../../base/ids.ts";
 import type { Compression } from "../../platform/compression.ts";
-import { openBatch } from "../../records/compressed_batch.ts";
+import { decompressRecords } from "../../records/compressed_batch.ts";
 import { emptyBatch, rebuiltBatch, RecordCopier } from "../../records/rebuild_batch.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { RecordCursor } from "../../records/record_cursor.ts";
-import type { CompactionPace } from "./log_compactor.ts";
-import type { KeyMap } from "./offset_map.ts";
+import type { CompactionThrottle } from "./log_compactor.ts";
+import type { OffsetMap } from "./offset_map.ts";
 
 export interface BatchFilter {
-  readonly keys: KeyMap;
+  readonly keys: OffsetMap;
   /** Records from here on were not put into the map: they stay. */
   readonly mapEnd: Offset;
   readonly nowMs: TimestampMs;
@@ -20,7 +20,7 @@ export interface BatchFilter {
   /** For tombstones that are met for the first time. */
   readonly deleteHorizonMs: TimestampMs;
   readonly compression: Compression;
-  readonly pace: CompactionPace;
+  readonly pace: CompactionThrottle;
 }
 
 export interface FilteredBatch {
@@ -41,7 +41,7 @@ export interface OpenedRecords {
 export async function openRecords(batch: RecordBatch, compression: Compression): Promise<OpenedRecords | null> {
   if (batch.codec === "none" || batch.recordCount === 0) return { plain: null };
   try {
-    return { plain: await openBatch(batch, compression, LIMITS.decompressedBytesMax) };
+    return { plain: await decompressRecords(batch, compression, LIMITS.decompressedBytesMax) };
   } catch (thrown) {
     if (!(thrown instanceof SentinelError)) throw thrown;
     return null;

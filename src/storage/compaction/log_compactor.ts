@@ -10,7 +10,7 @@ import type {
   CompactionTools,
   LogCompaction,
 } from "../log_compaction.ts";
-import { notStored } from "../write_errors.ts";
+import { appendError } from "../write_errors.ts";
 import type { CompactableLog, CompactableSegment } from "./compactable_log.ts";
 import { CompactionPass } from "./compaction_pass.ts";
 import { type CompactionPlan, planCompaction } from "./compaction_plan.ts";
@@ -64,7 +64,7 @@ export class LogCompactor<Kind extends CompactableSegment> implements LogCompact
     const isWanted = (): boolean => log.log.failure === null && isSame();
     const plan = await this.#plan(compaction, bounds);
     if (plan === null) return { outcome: "nothing", ...NOTHING };
-    const pace = new CompactionPace(clock, isWanted);
+    const pace = new CompactionThrottle(clock, isWanted);
     const producers = log.log.producers.lastOffsets(clock.monotonicMs());
     const pass = new CompactionPass({ log, settings: compaction, plan, bounds, producers, tools, pace });
     try {
@@ -74,7 +74,7 @@ export class LogCompactor<Kind extends CompactableSegment> implements LogCompact
     } catch (thrown) {
       // Sources that went away under it are no damage.
       if (pace.isStopped || !isWanted()) return pass.result("stopped");
-      throw thrown instanceof SentinelError ? thrown : notStored(log.name, thrown);
+      throw thrown instanceof SentinelError ? thrown : appendError(log.name, thrown);
     }
   }
 
@@ -102,7 +102,7 @@ export class LogCompactor<Kind extends CompactableSegment> implements LogCompact
 function ignore(): void {}
 
 /** Cuts compaction's work into slices, lets others have the event loop between them, and ends it when it is not wanted. */
-export class CompactionPace {
+export class CompactionThrottle {
   readonly #clock: Clock;
   readonly #isWanted: () => boolean;
   #spentBytes = 0;

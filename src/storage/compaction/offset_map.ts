@@ -26,7 +26,7 @@ const BYTES_MIN = 64 * 1_024;
 const ENTRY = { hash: 0, keyStart: 1, offsetLow: 2, offsetHigh: 3, numbers: 4 } as const;
 const TWO_POW_32 = 4_294_967_296;
 
-export class KeyMap {
+export class OffsetMap {
   readonly #bounds: KeyMapBounds;
   readonly #seed: HashSeed;
   readonly #markedFrom: Offset;

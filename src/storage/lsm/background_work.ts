@@ -24,12 +24,12 @@ import { Condition } from "../../base/async.ts";
 import { tableFileName } from "./file_names.ts";
 import type { TableMeta } from "./table_meta.ts";
 import type { TableReader } from "./table_reader.ts";
-import type { TreeState } from "./state.ts";
-import { WorkMeter } from "./throughput_estimator.ts";
-import { writeMemtable } from "./flush.ts";
+import type { LsmState } from "./state.ts";
+import { ThroughputEstimator } from "./throughput_estimator.ts";
+import { flushMemtable } from "./flush.ts";
 
 export class BackgroundWork {
-  readonly #state: TreeState;
+  readonly #state: LsmState;
   readonly #pointers: CompactionPointers = new Map();
   /** Noted after each flush and compaction, good or bad, and when the tree fails. */
   readonly progress = new Condition();
@@ -43,15 +43,15 @@ export class BackgroundWork {
   flushError: SentinelError | null = null;
   compactionError: SentinelError | null = null;
   #cancelRetry: Cancel | null = null;
-  readonly #flushMeter: WorkMeter;
-  readonly #compactionMeter: WorkMeter;
+  readonly #flushMeter: ThroughputEstimator;
+  readonly #compactionMeter: ThroughputEstimator;
   /** The compaction that is under way empties level 0. */
   #isLevel0Compacting = false;
 
-  constructor(state: TreeState) {
+  constructor(state: LsmState) {
     this.#state = state;
-    this.#flushMeter = new WorkMeter(state.location.clock);
-    this.#compactionMeter = new WorkMeter(state.location.clock);
+    this.#flushMeter = new ThroughputEstimator(state.location.clock);
+    this.#compactionMeter = new ThroughputEstimator(state.location.clock);
   }
 
   /** Until the oldest memtable that waits is a table; null: unknown. */
@@ -119,7 +119,7 @@ export class BackgroundWork {
         await compacting;
       } finally {
         this.#compacting = null;
-        this.progress.note();
+        this.progress.notifyAll();
       }
     }
   }
@@ -134,13 +134,13 @@ export class BackgroundWork {
       while (immutables.length > 0 && gate.failure === null && !this.#state.isClosing) {
         await this.#flush(immutables[0]!, false);
         this.flushError = null;
-        this.progress.note();
+        this.progress.notifyAll();
         this.#compacting ??= this.#compactAll();
       }
     } catch (thrown) {
       this.flushError = this.#told(thrown, this.flushError);
       this.#retryLater();
-      this.progress.note();
+      this.progress.notifyAll();
     }
     this.#flushing = null;
   }
@@ -156,7 +156,7 @@ export class BackgroundWork {
       const parts = { place: location, source: versions.source, snapshots, orFail: gate.orFail, onWritten };
       this.#flushMeter.begin(memtable.list.accountedBytes);
       try {
-        added.push({ level: 0, meta: await writeMemtable(memtable, versions.takeFileNumber(), parts) });
+        added.push({ level: 0, meta: await flushMemtable(memtable, versions.takeFileNumber(), parts) });
       } finally {
         this.#flushMeter.end();
       }
@@ -179,12 +179,12 @@ export class BackgroundWork {
         if (compaction === null) break;
         await this.#compact(compaction);
         this.compactionError = null;
-        this.progress.note();
+        this.progress.notifyAll();
       }
     } catch (thrown) {
       this.compactionError = this.#told(thrown, this.compactionError);
       this.#retryLater();
-      this.progress.note();
+      this.progress.notifyAll();
     }
     this.#compacting = null;
   }
@@ -245,7 +245,7 @@ export class BackgroundWork {
       throw this.#errorOf(thrown);
     }
     // A writer that waits for room in level 0 may have it now, without any merge.
-    this.progress.note();
+    this.progress.notifyAll();
     return removed.reduce((sum, { meta }) => sum + meta.sizeBytes, 0);
   }
 
@@ -261,7 +261,7 @@ export class BackgroundWork {
 
   // -- Both ---------------------------------------------------------------------------------------------------------
 
-  async #commit(change: Parameters<TreeState["versions"]["commit"]>[0], onSeen?: () => void): Promise<void> {
+  async #commit(change: Parameters<LsmState["versions"]["commit"]>[0], onSeen?: () => void): Promise<void> {
     const state = this.#state;
     try {
       await state.versions.commit(change, state.givenSequence, onSeen);
@@ -291,7 +291,7 @@ export class BackgroundWork {
   #errorOf(thrown: unknown): SentinelError {
     const { gate } = this.#state;
     try {
-      return gate.notStored(thrown);
+      return gate.appendError(thrown);
     } catch (known) {
       // A rule of our own that is broken ends the writes, as a failed sync does.
       return gate.failure ?? (isSentinelError(known) ? known : gate.fail(known));

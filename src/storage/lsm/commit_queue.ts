@@ -11,12 +11,12 @@ import { LIMITS } from "../../base/limits.ts";
 import type { Cancel } from "../../platform/clock.ts";
 import type { WriteBatch } from "../write_batch.ts";
 import type { BackgroundWork } from "./background_work.ts";
-import { createLog } from "./wal_writer.ts";
+import { createWal } from "./wal_writer.ts";
 import { forEachOperation } from "./wal_format.ts";
 import { Memtable } from "./memtable.ts";
 import type { SyncMode } from "./options.ts";
-import type { TreeState } from "./state.ts";
-import { WritePace } from "./write_throttle.ts";
+import type { LsmState } from "./state.ts";
+import { WriteThrottle } from "./write_throttle.ts";
 
 /** The log's buffer goes to the system when it has so many bytes. */
 const WRITE_AT_BYTES = 64 * 1024;
@@ -28,7 +28,7 @@ interface WaitingWrite {
 }
 
 export class CommitQueue {
-  readonly #state: TreeState;
+  readonly #state: LsmState;
   readonly #background: BackgroundWork;
   #waiting: WaitingWrite[] = [];
   #waitingBytes = 0;
@@ -42,12 +42,12 @@ export class CommitQueue {
   #pointMs: number;
   /** The log number and position of the last `checkpoint()`. */
   #checkpointed = "";
-  readonly #pace: WritePace;
+  readonly #pace: WriteThrottle;
 
-  constructor(state: TreeState, background: BackgroundWork) {
+  constructor(state: LsmState, background: BackgroundWork) {
     this.#state = state;
     this.#background = background;
-    this.#pace = new WritePace(state, background);
+    this.#pace = new WriteThrottle(state, background);
     this.#pointMs = state.location.clock.monotonicMs();
   }
 
@@ -127,7 +127,7 @@ export class CommitQueue {
     try {
       await (isAllWritten ? log.syncWritten() : log.sync());
     } catch (thrown) {
-      throw log.failure === null ? gate.notStored(thrown) : gate.fail(thrown);
+      throw log.failure === null ? gate.appendError(thrown) : gate.fail(thrown);
     }
     this.#maybeStorePoint();
   }
@@ -208,7 +208,7 @@ export class CommitQueue {
       try {
         await (syncMode === "always" ? log.sync(from) : log.write(from));
       } catch (thrown) {
-        throw log.failure === null ? gate.notStored(thrown) : gate.fail(thrown);
+        throw log.failure === null ? gate.appendError(thrown) : gate.fail(thrown);
       }
       if (syncMode === "always") this.#maybeStorePoint();
     }
@@ -264,7 +264,7 @@ export class CommitQueue {
     try {
       await work();
     } catch (thrown) {
-      throw log.failure === null ? gate.notStored(thrown) : gate.fail(thrown);
+      throw log.failure === null ? gate.appendError(thrown) : gate.fail(thrown);
     }
   }
 
@@ -278,9 +278,9 @@ export class CommitQueue {
     const header = { number, previousSequence: memtable.lastSequence };
     let next;
     try {
-      next = await createLog({ ...location, path: state.logPath(number) }, header, gate.orFail);
+      next = await createWal({ ...location, path: state.logPath(number) }, header, gate.orFail);
     } catch (thrown) {
-      throw gate.failure ?? gate.notStored(thrown);
+      throw gate.failure ?? gate.appendError(thrown);
     }
     memtable.freeze();
     state.immutables.push(memtable);

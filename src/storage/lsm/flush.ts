@@ -11,7 +11,7 @@ type OrFail = (sync: () => Promise<void>) => Promise<void>;
  * Writes a frozen memtable as a table of level 0, syncs it, and reads it back: only what was read may take the log's
  * place. A version goes along when it is the newest, or a live snapshot sees it. After a failure no file is left.
  */
-export async function writeMemtable(
+export async function flushMemtable(
   memtable: Memtable,
   number: number,
   parts: {

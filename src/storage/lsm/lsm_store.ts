@@ -54,19 +54,19 @@ import { checkKey, checkValue, WriteBatch } from "../write_batch.ts";
 import { BackgroundWork } from "./background_work.ts";
 import { CommitQueue } from "./commit_queue.ts";
 import type { EntryCursor } from "./cursor.ts";
-import { recoverTree, type TreeReport } from "./recovery.ts";
+import { recoverLsm, type TreeReport } from "./recovery.ts";
 import { SkipListCursor } from "./skip_list.ts";
 import { StoreScan } from "./store_scan.ts";
 import { TableCursor } from "./table_cursor.ts";
 import { firstReaching } from "./table_meta.ts";
 import type { TableReader } from "./table_reader.ts";
-import { checkTreeSettings, DEFAULT_TREE_SETTINGS, type TreeSettings } from "./options.ts";
-import { type TreeLocation, TreeState } from "./state.ts";
-import { TreeScrubber } from "./scrubber.ts";
+import { checkTreeSettings, DEFAULT_TREE_SETTINGS, type LsmOptions } from "./options.ts";
+import { LsmState, type TreeLocation } from "./state.ts";
+import { LsmScrubber } from "./scrubber.ts";
 import type { Version } from "./version.ts";
 
 export class LsmStore implements KeyValueStore {
-  readonly #state: TreeState;
+  readonly #state: LsmState;
   readonly #background: BackgroundWork;
   readonly #queue: CommitQueue;
   readonly report: TreeReport;
@@ -74,22 +74,22 @@ export class LsmStore implements KeyValueStore {
   readonly scrubbing: Scrubbing;
   #closing: Promise<void> | null = null;
 
-  private constructor(state: TreeState, report: TreeReport) {
+  private constructor(state: LsmState, report: TreeReport) {
     this.#state = state;
     this.report = report;
-    this.scrubbing = new TreeScrubber(state);
+    this.scrubbing = new LsmScrubber(state);
     this.#background = new BackgroundWork(state);
     this.#queue = new CommitQueue(state, this.#background);
-    state.gate.onFailure = () => this.#background.progress.note();
+    state.gate.onFailure = () => this.#background.progress.notifyAll();
     this.#background.kick();
   }
 
   /** Opens a tree, or makes one. Fails with a `storage_error` that names the file when it is damaged or in use. */
-  static async open(location: TreeLocation, settings: Partial<TreeSettings> = {}): Promise<LsmStore> {
+  static async open(location: TreeLocation, settings: Partial<LsmOptions> = {}): Promise<LsmStore> {
     const whole = { ...DEFAULT_TREE_SETTINGS, ...settings };
     checkTreeSettings(whole);
-    const { recovered, report } = await recoverTree(location, whole);
-    return new LsmStore(new TreeState(location, whole, recovered), report);
+    const { recovered, report } = await recoverLsm(location, whole);
+    return new LsmStore(new LsmState(location, whole, recovered), report);
   }
 
   get failure(): SentinelError | null {
@@ -102,7 +102,7 @@ export class LsmStore implements KeyValueStore {
   }
 
   /** Takes over changed settings. Fails with `invalid_config` and changes nothing. */
-  configure(settings: Partial<TreeSettings>): void {
+  configure(settings: Partial<LsmOptions>): void {
     const whole = { ...this.#state.settings, ...settings };
     checkTreeSettings(whole);
     this.#state.settings = whole;

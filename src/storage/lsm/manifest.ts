@@ -6,7 +6,7 @@
 import { LIMITS } from "../../base/limits.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { corruption } from "../corruption.ts";
-import { pacedFile, type ScrubPace } from "../scrub.ts";
+import { pacedFile, type ScrubThrottle } from "../scrub.ts";
 import { readSmallFile, rewriteRange } from "../file_io.ts";
 import { MANIFEST_FILE, TEMPORARY_SUFFIX } from "./file_names.ts";
 import { fileSeed } from "./checksum_seed.ts";
@@ -182,7 +182,7 @@ export class Manifest {
   }
 
   /** Reads what is good and synced again. Fails where it is not what was written. */
-  async verify(pace: ScrubPace): Promise<void> {
+  async verify(pace: ScrubThrottle): Promise<void> {
     const { disk, identity } = this.#place;
     const { sizeBytes, generation } = this;
     const seed = this.#seed;

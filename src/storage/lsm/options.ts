@@ -12,7 +12,7 @@ import { LEVELS_MAX } from "./manifest_edit.ts";
  */
 export type SyncMode = "none" | "batch" | "written" | "always";
 
-export interface TreeSettings {
+export interface LsmOptions {
   readonly syncMode: SyncMode;
   readonly syncIntervalMs: number;
   /** A memtable that has so many bytes in memory becomes a table. */
@@ -28,7 +28,7 @@ export interface TreeSettings {
   readonly blockCacheBytes: number;
 }
 
-export const DEFAULT_TREE_SETTINGS: TreeSettings = {
+export const DEFAULT_TREE_SETTINGS: LsmOptions = {
   syncMode: "batch",
   syncIntervalMs: 100,
   memtableBytes: 67_108_864,
@@ -41,8 +41,8 @@ export const DEFAULT_TREE_SETTINGS: TreeSettings = {
 };
 
 /** Fails with `invalid_config` and names what may not be so. */
-export function checkTreeSettings(settings: TreeSettings): void {
-  const bounds: readonly (readonly [keyof TreeSettings, number, number])[] = [
+export function checkTreeSettings(settings: LsmOptions): void {
+  const bounds: readonly (readonly [keyof LsmOptions, number, number])[] = [
     ["syncIntervalMs", 1, 60_000],
     ["memtableBytes", LIMITS.lsmMemtableBytesMin, LIMITS.lsmMemtableBytesMax],
     ["level0Trigger", 2, LIMITS.lsmLevel0TablesMax],

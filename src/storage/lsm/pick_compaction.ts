@@ -3,7 +3,7 @@ import { LIMITS } from "../../base/limits.ts";
 import { compareBytes } from "../../bytes/compare_bytes.ts";
 import { isInRange } from "./table_meta.ts";
 import type { TableReader } from "./table_reader.ts";
-import type { TreeSettings } from "./options.ts";
+import type { LsmOptions } from "./options.ts";
 import type { Version } from "./version.ts";
 
 export interface Compaction {
@@ -21,7 +21,7 @@ export type CompactionPointers = Map<number, Uint8Array>;
 /** The level that is most above its size, or null when all are within. */
 export function pickCompaction(
   version: Version,
-  settings: TreeSettings,
+  settings: LsmOptions,
   pointers: CompactionPointers,
 ): Compaction | null {
   let best = -1;
@@ -44,12 +44,12 @@ export function pickCompaction(
  * Bytes that compaction reads until it has emptied level 0, going by the sizes of levels as `pickCompaction` does: deeper
  * levels that are more above their size come first.
  */
-export function bytesBeforeLevel0({ levels }: Pick<Version, "levels">, settings: TreeSettings): number {
+export function bytesBeforeLevel0({ levels }: Pick<Version, "levels">, settings: LsmOptions): number {
   const { level0Trigger, levelBytesBase, levelMultiplier, levelsMax, tableBytes } = settings;
   const bytes = levels.map(bytesOf);
   const level0Score = levels[0]!.length / level0Trigger;
   let work = 0;
-  for (let step = 0; step < LIMITS.lsmPaceStepsMax; step++) {
+  for (let step = 0; step < LIMITS.lsmThrottleStepsMax; step++) {
     let best = 0;
     let bestScore = level0Score;
     for (let level = 1; level + 1 < levelsMax; level++) {

@@ -26,17 +26,17 @@ import {
 import { LiveSnapshots } from "./live_snapshots.ts";
 import { type LoadedManifest, loadManifest, Manifest, type ManifestState } from "./manifest.ts";
 import { Memtable } from "./memtable.ts";
-import type { TreeSettings } from "./options.ts";
-import { FailureGate, type RecoveredTree, type TreeLocation } from "./state.ts";
-import { type StorePoint, StorePointFile } from "./sync_point.ts";
-import { TableFiles } from "./table_cache.ts";
+import type { LsmOptions } from "./options.ts";
+import { BackgroundError, type RecoveredTree, type TreeLocation } from "./state.ts";
+import { type SyncPoint, SyncPointFile } from "./sync_point.ts";
+import { TableCache } from "./table_cache.ts";
 import { noTableCounts } from "./table_reader.ts";
 import { inLevels, levelsFaultOf } from "./version.ts";
 import { VersionSet } from "./version_set.ts";
 import { forEachOperation, LOG_HEADER_BYTES, type LogHeader } from "./wal_format.ts";
 import { type LogEnd, readLogHeader, scanLog } from "./wal_reader.ts";
-import { createLog, LogWriter } from "./wal_writer.ts";
-import { unmadeLog, WritesBeginning } from "./write_init.ts";
+import { createWal, WalWriter } from "./wal_writer.ts";
+import { unmadeLog, WriteInitializer } from "./write_init.ts";
 
 /** What a start did. */
 export interface TreeReport {
@@ -56,13 +56,13 @@ export interface TreeReport {
  * twice. The manifest keeps what was given, so that this holds from start to start.
  */
 const UNCLEAN_GAP = 2 ** 25;
-export async function recoverTree(
+export async function recoverLsm(
   location: TreeLocation,
-  settings: TreeSettings,
+  settings: LsmOptions,
 ): Promise<{ readonly recovered: RecoveredTree; readonly report: TreeReport }> {
   await makeTreeDirectory(location);
   const lock = await lockTree(location);
-  const recovery = new TreeRecovery(location, settings);
+  const recovery = new LsmRecovery(location, settings);
   try {
     return await recovery.run(lock);
   } catch (thrown) {
@@ -80,13 +80,13 @@ interface LiveLog {
   readonly header: LogHeader;
 }
 
-class TreeRecovery {
+class LsmRecovery {
   readonly #location: TreeLocation;
-  readonly #settings: TreeSettings;
-  readonly #gate: FailureGate;
+  readonly #settings: LsmOptions;
+  readonly #gate: BackgroundError;
   readonly #snapshots = new LiveSnapshots();
-  #pointFile: StorePointFile | null = null;
-  #point: StorePoint | null = null;
+  #pointFile: SyncPointFile | null = null;
+  #point: SyncPoint | null = null;
   #manifest: Manifest | null = null;
   #names: string[] = [];
   readonly #numbered = new Map<string, NumberedFile>();
@@ -97,12 +97,12 @@ class TreeRecovery {
   #cutBytes = 0;
   #rewrittenBytes = 0;
   #mustBeWhole = false;
-  #log: LogWriter | null = null;
+  #log: WalWriter | null = null;
 
-  constructor(location: TreeLocation, settings: TreeSettings) {
+  constructor(location: TreeLocation, settings: LsmOptions) {
     this.#location = location;
     this.#settings = settings;
-    this.#gate = new FailureGate(location.directory);
+    this.#gate = new BackgroundError(location.directory);
   }
 
   async run(
@@ -124,7 +124,7 @@ class TreeRecovery {
     await this.#storeManifest(manifest, loaded, state);
     if (isNew) await this.#openPoint();
     const cache = new BlockCache(this.#settings.blockCacheBytes);
-    const files = new TableFiles(disk);
+    const files = new TableCache(disk);
     const versions = new VersionSet(
       {
         disk,
@@ -174,7 +174,7 @@ class TreeRecovery {
 
   async #openPoint(): Promise<void> {
     const { disk, directory, identity } = this.#location;
-    this.#pointFile = await StorePointFile.open(disk, directory, identity);
+    this.#pointFile = await SyncPointFile.open(disk, directory, identity);
     this.#point = this.#pointFile.found;
     // It may have been made just now, and what is told to it must not go with its name.
     if (this.#point === null) await disk.syncDirectory(directory);
@@ -321,7 +321,7 @@ class TreeRecovery {
     newest: LiveLog | undefined,
     versions: VersionSet,
     state: { readonly flushedSequence: number; readonly lastSequence: number },
-  ): (() => Promise<LogWriter>) | null {
+  ): (() => Promise<WalWriter>) | null {
     const { identity, directory } = this.#location;
     if (newest !== undefined) {
       const { number, path, file } = newest;
@@ -329,7 +329,7 @@ class TreeRecovery {
         this.#memtables[this.#memtables.length - 1] = this.#emptyMemtable(newest.header, state.lastSequence);
       }
       const seed = fileSeed(identity, "log", number);
-      this.#log = new LogWriter({ number, path, file, seed, sizeBytes: this.#newestBytes });
+      this.#log = new WalWriter({ number, path, file, seed, sizeBytes: this.#newestBytes });
       return null;
     }
     const number = versions.takeFileNumber();
@@ -337,24 +337,24 @@ class TreeRecovery {
     this.#memtables.push(this.#emptyMemtable(header, state.lastSequence));
     const path = `${directory}/${logFileName(number)}`;
     this.#log = unmadeLog({ number, path });
-    return () => createLog({ ...this.#location, path }, header, this.#gate.orFail);
+    return () => createWal({ ...this.#location, path }, header, this.#gate.orFail);
   }
 
   /** Takes the clean mark back, then makes the log. A full disk is read as it is, and this is done when there is room. */
   async #begin(
     manifest: Manifest,
     logNumber: number,
-    makeLog: (() => Promise<LogWriter>) | null,
-  ): Promise<WritesBeginning> {
+    makeLog: (() => Promise<WalWriter>) | null,
+  ): Promise<WriteInitializer> {
     const logBytes = this.#newestBytes;
-    const point = (): StorePoint => ({
+    const point = (): SyncPoint => ({
       logNumber,
       logBytes,
       manifestGeneration: manifest.generation,
       manifestBytes: manifest.sizeBytes,
       clean: false,
     });
-    const beginning = new WritesBeginning({ pointFile: this.#pointFile!, point, makeLog });
+    const beginning = new WriteInitializer({ pointFile: this.#pointFile!, point, makeLog });
     beginning.onLog = (log) => void (this.#log = log);
     try {
       await beginning.run();

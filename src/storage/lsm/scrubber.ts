@@ -4,24 +4,24 @@
  * read; what is read from the disk again is checked again, so that damage is never served.
  */
 import { isPlatformError, PlatformError, SentinelError } from "../../base/errors.ts";
-import { damageOf } from "../corruption.ts";
-import { type Damage, pacedFile, type Scrubbing, type ScrubPace, type ScrubUnit } from "../scrub.ts";
+import { corruptionOf } from "../corruption.ts";
+import { type CorruptRange, pacedFile, type Scrubbing, type ScrubThrottle, type ScrubUnit } from "../scrub.ts";
 import { BlockCache } from "./block_cache.ts";
 import { MANIFEST_FILE } from "./file_names.ts";
-import { TableFiles } from "./table_cache.ts";
+import { TableCache } from "./table_cache.ts";
 import { noTableCounts, TableReader } from "./table_reader.ts";
-import type { TreeState } from "./state.ts";
+import type { LsmState } from "./state.ts";
 import type { Version } from "./version.ts";
 
 /** Caches no block: a scrub must read from the disk. */
 const NO_CACHE_BYTES = 0;
 
-export class TreeScrubber implements Scrubbing {
-  readonly #state: TreeState;
+export class LsmScrubber implements Scrubbing {
+  readonly #state: LsmState;
   /** By path. */
-  readonly #damage = new Map<string, Damage>();
+  readonly #damage = new Map<string, CorruptRange>();
 
-  constructor(state: TreeState) {
+  constructor(state: LsmState) {
     this.#state = state;
   }
 
@@ -29,7 +29,7 @@ export class TreeScrubber implements Scrubbing {
     return tablesOf(this.#state.versions.current).reduce((sum, { meta }) => sum + meta.sizeBytes, 0);
   }
 
-  get damage(): readonly Damage[] {
+  get damage(): readonly CorruptRange[] {
     const live = new Set([this.#manifestPath, ...tablesOf(this.#state.versions.current).map(({ path }) => path)]);
     for (const path of [...this.#damage.keys()]) if (!live.has(path)) this.#damage.delete(path);
     return [...this.#damage.values()];
@@ -54,7 +54,10 @@ export class TreeScrubber implements Scrubbing {
     return `${this.#state.location.directory}/${MANIFEST_FILE}`;
   }
 
-  async #noted(path: string, scrubbing: Promise<Damage | null | undefined>): Promise<readonly Damage[] | null> {
+  async #noted(
+    path: string,
+    scrubbing: Promise<CorruptRange | null | undefined>,
+  ): Promise<readonly CorruptRange[] | null> {
     const found = await scrubbing;
     if (found === undefined) return null;
     if (found === null) this.#damage.delete(path);
@@ -63,10 +66,10 @@ export class TreeScrubber implements Scrubbing {
   }
 
   /** What is wrong; null: nothing; undefined: it is no longer a table of the tree. */
-  async #scrubTable(table: TableReader, pace: ScrubPace): Promise<Damage | null | undefined> {
+  async #scrubTable(table: TableReader, pace: ScrubThrottle): Promise<CorruptRange | null | undefined> {
     const { versions, location } = this.#state;
     const version = versions.pin();
-    const files = new TableFiles(location.disk, 1);
+    const files = new TableCache(location.disk, 1);
     const paced = {
       readAt: (path: string, position: number, into: Uint8Array) =>
         pacedFile({ readAt: (at, piece) => files.readAt(path, at, piece) }, pace).readAt(position, into),
@@ -87,17 +90,17 @@ export class TreeScrubber implements Scrubbing {
     }
   }
 
-  async #scrubManifest(pace: ScrubPace): Promise<Damage | null | undefined> {
+  async #scrubManifest(pace: ScrubThrottle): Promise<CorruptRange | null | undefined> {
     return await this.#found(this.#manifestPath, () => this.#state.manifest.verify(pace));
   }
 
-  async #found(path: string, verify: () => Promise<void>): Promise<Damage | null | undefined> {
+  async #found(path: string, verify: () => Promise<void>): Promise<CorruptRange | null | undefined> {
     try {
       await verify();
       return null;
     } catch (thrown) {
       if (this.#state.isClosing) return undefined;
-      if (thrown instanceof SentinelError && thrown.code === "storage_error") return damageOf(thrown, path);
+      if (thrown instanceof SentinelError && thrown.code === "storage_error") return corruptionOf(thrown, path);
       if (!(thrown instanceof PlatformError)) throw thrown;
       const isLost = isPlatformError(thrown, "io") || isPlatformError(thrown, "not_found");
       if (!isLost) return undefined;

@@ -4,17 +4,17 @@ import { SentinelError } from "../../base/errors.ts";
 import type { RecoveryGuard } from "../recovery_guard.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Disk, DiskLock } from "../../platform/disk.ts";
-import { orWhenThereIsRoom, type WritesBeginning } from "./write_init.ts";
+import { deferIfDiskFull, type WriteInitializer } from "./write_init.ts";
 import { isFull } from "../write_errors.ts";
 import type { BlockCache } from "./block_cache.ts";
 import { logFileName } from "./file_names.ts";
 import type { LiveSnapshots } from "./live_snapshots.ts";
-import type { LogWriter } from "./wal_writer.ts";
+import type { WalWriter } from "./wal_writer.ts";
 import type { Manifest } from "./manifest.ts";
 import type { Memtable } from "./memtable.ts";
-import type { StorePoint, StorePointFile } from "./sync_point.ts";
-import type { TableFiles } from "./table_cache.ts";
-import type { TreeSettings } from "./options.ts";
+import type { SyncPoint, SyncPointFile } from "./sync_point.ts";
+import type { TableCache } from "./table_cache.ts";
+import type { LsmOptions } from "./options.ts";
 import type { VersionSet } from "./version_set.ts";
 
 export interface TreeLocation {
@@ -32,23 +32,23 @@ export interface TreeLocation {
 /** What a start hands over. */
 export interface RecoveredTree {
   readonly lock: DiskLock;
-  readonly pointFile: StorePointFile;
+  readonly pointFile: SyncPointFile;
   readonly manifest: Manifest;
   readonly versions: VersionSet;
-  readonly files: TableFiles;
+  readonly files: TableCache;
   readonly cache: BlockCache;
   readonly snapshots: LiveSnapshots;
   readonly memtable: Memtable;
   readonly immutables: Memtable[];
-  readonly log: LogWriter;
-  readonly beginning: WritesBeginning;
+  readonly log: WalWriter;
+  readonly beginning: WriteInitializer;
   /** The last sequence that was or may have been given. */
   readonly lastSequence: number;
-  readonly gate: FailureGate;
+  readonly gate: BackgroundError;
 }
 
 /** Keeps the first failure that ends the tree's writes. */
-export class FailureGate {
+export class BackgroundError {
   readonly #directory: string;
   failure: SentinelError | null = null;
   /** Told once. */
@@ -82,7 +82,7 @@ export class FailureGate {
   };
 
   /** The error for a write that was not stored and may be retried. */
-  notStored(thrown: unknown): SentinelError {
+  appendError(thrown: unknown): SentinelError {
     if (thrown instanceof AssertionError || thrown instanceof SentinelError) throw thrown;
     return new SentinelError("storage_error", `The tree ${this.#directory} could not store it: ${messageOf(thrown)}`, {
       cause: thrown,
@@ -91,31 +91,31 @@ export class FailureGate {
 }
 
 /** An open tree. Each field says which code changes it. */
-export class TreeState {
+export class LsmState {
   readonly location: TreeLocation;
   readonly lock: DiskLock;
-  readonly pointFile: StorePointFile;
+  readonly pointFile: SyncPointFile;
   readonly manifest: Manifest;
   readonly versions: VersionSet;
-  readonly files: TableFiles;
+  readonly files: TableCache;
   readonly cache: BlockCache;
   readonly snapshots: LiveSnapshots;
-  readonly gate: FailureGate;
+  readonly gate: BackgroundError;
   /** Before it is done nothing on the disk changes, and `log` need not be there. */
-  readonly beginning: WritesBeginning;
+  readonly beginning: WriteInitializer;
   /** Frozen memtables, oldest first: `CommitQueue` adds, `BackgroundWork` takes. */
   readonly immutables: Memtable[];
-  settings: TreeSettings;
+  settings: LsmOptions;
   /** The newest writes, and their log: `CommitQueue`. */
   memtable: Memtable;
-  log: LogWriter;
+  log: WalWriter;
   /** The last sequence that was given. */
   givenSequence: number;
   /** The last sequence that readers see; below `givenSequence` while a group waits for its sync. */
   seenSequence: number;
   isClosing = false;
 
-  constructor(location: TreeLocation, settings: TreeSettings, recovered: RecoveredTree) {
+  constructor(location: TreeLocation, settings: LsmOptions, recovered: RecoveredTree) {
     this.location = location;
     this.settings = settings;
     this.lock = recovered.lock;
@@ -140,18 +140,18 @@ export class TreeState {
     try {
       await this.beginning.run();
     } catch (thrown) {
-      throw isFull(thrown) ? this.gate.notStored(thrown) : this.gate.fail(thrown);
+      throw isFull(thrown) ? this.gate.appendError(thrown) : this.gate.fail(thrown);
     }
   }
 
   /** Makes durable what is known to be synced now. A failure is final, but for want of room. */
   async storePoint(options: { readonly clean?: boolean } = {}): Promise<void> {
     await this.gate.orFail(() =>
-      orWhenThereIsRoom(() => this.pointFile.write(() => this.#point(options.clean ?? false)))
+      deferIfDiskFull(() => this.pointFile.write(() => this.#point(options.clean ?? false)))
     );
   }
 
-  #point(clean: boolean): StorePoint {
+  #point(clean: boolean): SyncPoint {
     const { log, manifest } = this;
     return {
       logNumber: log.number,

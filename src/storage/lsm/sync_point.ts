@@ -7,7 +7,7 @@ import type { Disk } from "../../platform/disk.ts";
 import { type RecoveryPoint, RecoveryPointFile } from "../recovery_point.ts";
 import { Mutex } from "../../base/async.ts";
 
-export interface StorePoint {
+export interface SyncPoint {
   readonly logNumber: number;
   readonly logBytes: number;
   readonly manifestGeneration: number;
@@ -16,7 +16,7 @@ export interface StorePoint {
   readonly clean: boolean;
 }
 
-export function storePointOf(point: RecoveryPoint): StorePoint {
+export function storePointOf(point: RecoveryPoint): SyncPoint {
   return {
     logNumber: point.segmentBaseOffset,
     logBytes: point.position,
@@ -26,24 +26,24 @@ export function storePointOf(point: RecoveryPoint): StorePoint {
   };
 }
 
-export class StorePointFile {
+export class SyncPointFile {
   readonly #file: RecoveryPointFile;
   readonly #mutex = new Mutex();
   /** What the file held when it was opened; null: nothing that can be used. */
-  readonly found: StorePoint | null;
+  readonly found: SyncPoint | null;
 
-  private constructor(file: RecoveryPointFile, found: StorePoint | null) {
+  private constructor(file: RecoveryPointFile, found: SyncPoint | null) {
     this.#file = file;
     this.found = found;
   }
 
-  static async open(disk: Disk, directory: string, identity: Uint8Array): Promise<StorePointFile> {
+  static async open(disk: Disk, directory: string, identity: Uint8Array): Promise<SyncPointFile> {
     const { file, point } = await RecoveryPointFile.open(disk, directory, identity);
-    return new StorePointFile(file, point === null ? null : storePointOf(point));
+    return new SyncPointFile(file, point === null ? null : storePointOf(point));
   }
 
   /** Durable when it resolves. `make` is called when its turn has come: the newest moment goes last. */
-  async write(make: () => StorePoint, slots: "next" | "both" = "next"): Promise<void> {
+  async write(make: () => SyncPoint, slots: "next" | "both" = "next"): Promise<void> {
     await this.#mutex.run(async () => {
       const { logNumber, logBytes, manifestGeneration, manifestBytes, clean } = make();
       const point = {

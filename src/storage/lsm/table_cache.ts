@@ -9,7 +9,7 @@ interface OpenTable {
   users: number;
 }
 
-export class TableFiles {
+export class TableCache {
   readonly #disk: Disk;
   readonly #openMax: number;
   #isClosed = false;

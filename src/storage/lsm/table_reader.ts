@@ -14,7 +14,7 @@ import { type BloomFilter, decodeBloomFilter, filterHash } from "./bloom_filter.
 import { tableFileName } from "./file_names.ts";
 import { fileSeed, seedAt } from "./checksum_seed.ts";
 import { readUint64 } from "./int64_le.ts";
-import type { TableFiles } from "./table_cache.ts";
+import type { TableCache } from "./table_cache.ts";
 import { decodeTableFooter, FOOTER_END_BYTES, footerBytesOf, type TableFooter } from "./table_footer.ts";
 import type { TableMeta } from "./table_meta.ts";
 
@@ -27,7 +27,7 @@ interface BlockPlace {
 export interface TableSource {
   readonly directory: string;
   readonly identity: Uint8Array;
-  readonly files: Pick<TableFiles, "readAt" | "close">;
+  readonly files: Pick<TableCache, "readAt" | "close">;
   readonly cache: BlockCache;
   readonly counts: TableCounts;
 }

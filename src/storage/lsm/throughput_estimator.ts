@@ -6,7 +6,7 @@ const NEWEST_PART = 0.3;
 const MEASURED_MS_MIN = 20;
 
 /** How fast one kind of work in the background goes, and how long what is under way will still take. */
-export class WorkMeter {
+export class ThroughputEstimator {
   readonly #clock: Clock;
   /** Null: nothing was measured yet. */
   #bytesPerMs: number | null = null;

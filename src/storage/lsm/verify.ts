@@ -4,7 +4,7 @@
  */
 import { SentinelError } from "../../base/errors.ts";
 import type { Disk } from "../../platform/disk.ts";
-import { damageOf } from "../corruption.ts";
+import { corruptionOf } from "../corruption.ts";
 import { decodeSlot, RECOVERY_POINT_FILE } from "../recovery_point.ts";
 import { readSmallFile } from "../file_io.ts";
 import type { VerifyOptions } from "../scrub.ts";
@@ -14,8 +14,8 @@ import { fileSeed } from "./checksum_seed.ts";
 import { LOG_HEADER_BYTES } from "./wal_format.ts";
 import { readLogHeader, scanLog } from "./wal_reader.ts";
 import { type LoadedManifest, loadManifest } from "./manifest.ts";
-import { type StorePoint, storePointOf } from "./sync_point.ts";
-import { TableFiles } from "./table_cache.ts";
+import { storePointOf, type SyncPoint } from "./sync_point.ts";
+import { TableCache } from "./table_cache.ts";
 import type { TableMeta } from "./table_meta.ts";
 import { noTableCounts, TableReader } from "./table_reader.ts";
 import { inLevels, levelsFaultOf } from "./version.ts";
@@ -34,7 +34,7 @@ export interface VerifiedTree {
 }
 
 /** Fails as the disk does. */
-export async function verifyTree(tree: VerifiedTree, options: VerifyOptions): Promise<TreeSummary> {
+export async function verifyLsm(tree: VerifiedTree, options: VerifyOptions): Promise<TreeSummary> {
   return await new TreeVerifier(tree, options).run();
 }
 
@@ -42,7 +42,7 @@ class TreeVerifier {
   readonly #tree: VerifiedTree;
   readonly #options: VerifyOptions;
   readonly #summary: TreeSummary = { tables: 0, logs: 0, bytes: 0, damaged: 0 };
-  #point: StorePoint | null = null;
+  #point: SyncPoint | null = null;
 
   constructor(tree: VerifiedTree, options: VerifyOptions) {
     this.#tree = tree;
@@ -93,7 +93,7 @@ class TreeVerifier {
       this.#read(loaded.sizeBytes);
       return loaded;
     } catch (thrown) {
-      this.#damageOf(thrown, path);
+      this.#corruptionOf(thrown, path);
       return null;
     }
   }
@@ -107,13 +107,13 @@ class TreeVerifier {
     if (status.sizeBytes !== meta.sizeBytes) {
       return this.#damage(path, 0, `the file has ${status.sizeBytes} bytes, the manifest says ${meta.sizeBytes}`);
     }
-    const files = new TableFiles(disk, 1);
+    const files = new TableCache(disk, 1);
     try {
       const source = { directory, identity, files, cache: new BlockCache(0), counts: noTableCounts() };
       await new TableReader(source, meta).verify();
       this.#read(meta.sizeBytes);
     } catch (thrown) {
-      this.#damageOf(thrown, path);
+      this.#corruptionOf(thrown, path);
     } finally {
       await files.closeAll();
     }
@@ -176,9 +176,9 @@ class TreeVerifier {
     this.#options.onProgress?.(this.#summary.bytes);
   }
 
-  #damageOf(thrown: unknown, path: string): void {
+  #corruptionOf(thrown: unknown, path: string): void {
     if (!(thrown instanceof SentinelError) || thrown.code !== "storage_error") throw thrown;
-    const { path: file, position, detail } = damageOf(thrown, path);
+    const { path: file, position, detail } = corruptionOf(thrown, path);
     this.#damage(file, position, detail);
   }
 

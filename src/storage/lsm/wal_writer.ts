@@ -16,7 +16,7 @@ const FIRST_BYTES = 64 * 1024;
 /** A buffer that one large record has made is not kept. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024;
 
-export class LogWriter {
+export class WalWriter {
   readonly number: number;
   readonly path: string;
   readonly #file: DiskFile;
@@ -219,11 +219,11 @@ export class LogWriter {
  * Makes a new log. Durable, its name too, when it resolves; a file that is made only half is taken back, since the next
  * start would take it for the newest log.
  */
-export async function createLog(
+export async function createWal(
   place: { readonly disk: Disk; readonly directory: string; readonly identity: Uint8Array; readonly path: string },
   log: { readonly number: number; readonly previousSequence: number },
   orFail: (sync: () => Promise<void>) => Promise<void>,
-): Promise<LogWriter> {
+): Promise<WalWriter> {
   const { disk, directory, identity, path } = place;
   const seed = fileSeed(identity, "log", log.number);
   const file = await disk.open(path, "create");
@@ -239,5 +239,5 @@ export async function createLog(
     });
     throw thrown;
   }
-  return new LogWriter({ number: log.number, path, file, seed, sizeBytes: LOG_HEADER_BYTES });
+  return new WalWriter({ number: log.number, path, file, seed, sizeBytes: LOG_HEADER_BYTES });
 }

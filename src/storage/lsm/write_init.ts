@@ -8,25 +8,25 @@ import type { DiskFile } from "../../platform/disk.ts";
 import { isFull } from "../write_errors.ts";
 import { Mutex } from "../../base/async.ts";
 import { LOG_HEADER_BYTES } from "./wal_format.ts";
-import { LogWriter } from "./wal_writer.ts";
-import type { StorePoint, StorePointFile } from "./sync_point.ts";
+import { WalWriter } from "./wal_writer.ts";
+import type { SyncPoint, SyncPointFile } from "./sync_point.ts";
 
 interface Beginning {
-  readonly pointFile: StorePointFile;
+  readonly pointFile: SyncPointFile;
   /** What is known to be synced now, as a tree that takes writes has it. */
-  readonly point: () => StorePoint;
+  readonly point: () => SyncPoint;
   /** Makes the log that takes the first write, durably; null: there is one. */
-  readonly makeLog: (() => Promise<LogWriter>) | null;
+  readonly makeLog: (() => Promise<WalWriter>) | null;
 }
 
-export class WritesBeginning {
+export class WriteInitializer {
   readonly #beginning: Beginning;
   readonly #mutex = new Mutex();
   readonly #wasClean: boolean;
   #isMarkGone = false;
   isDone = false;
   /** Told of the log that was made. */
-  onLog: (log: LogWriter) => void = () => {};
+  onLog: (log: WalWriter) => void = () => {};
 
   constructor(beginning: Beginning) {
     this.#beginning = beginning;
@@ -43,8 +43,8 @@ export class WritesBeginning {
       if (makeLog !== null) {
         const log = await makeLog();
         this.onLog(log);
-        const first = (): StorePoint => ({ ...point(), logNumber: log.number, logBytes: LOG_HEADER_BYTES });
-        await orWhenThereIsRoom(() => pointFile.write(first));
+        const first = (): SyncPoint => ({ ...point(), logNumber: log.number, logBytes: LOG_HEADER_BYTES });
+        await deferIfDiskFull(() => pointFile.write(first));
       }
       this.isDone = true;
     });
@@ -54,12 +54,12 @@ export class WritesBeginning {
   async restoreMark(): Promise<void> {
     const { pointFile, point } = this.#beginning;
     if (!this.#wasClean || !this.#isMarkGone) return;
-    await orWhenThereIsRoom(() => pointFile.write(() => ({ ...point(), clean: true })));
+    await deferIfDiskFull(() => pointFile.write(() => ({ ...point(), clean: true })));
   }
 }
 
 /** A recovery point that a full disk does not take lies lower than it could; the next start reads and writes more. */
-export async function orWhenThereIsRoom(write: () => Promise<void>): Promise<void> {
+export async function deferIfDiskFull(write: () => Promise<void>): Promise<void> {
   try {
     await write();
   } catch (thrown) {
@@ -68,8 +68,8 @@ export async function orWhenThereIsRoom(write: () => Promise<void>): Promise<voi
 }
 
 /** Stands where the log will be; nothing is ever written to it. */
-export function unmadeLog(log: { readonly number: number; readonly path: string }): LogWriter {
-  return new LogWriter({ ...log, file: NO_FILE, seed: 0, sizeBytes: LOG_HEADER_BYTES });
+export function unmadeLog(log: { readonly number: number; readonly path: string }): WalWriter {
+  return new WalWriter({ ...log, file: NO_FILE, seed: 0, sizeBytes: LOG_HEADER_BYTES });
 }
 
 const refuse = (): Promise<never> => Promise.reject(new AssertionError("The log is not made"));

@@ -6,20 +6,20 @@
  */
 import { LIMITS } from "../../base/limits.ts";
 import type { BackgroundWork } from "./background_work.ts";
-import type { TreeState } from "./state.ts";
+import type { LsmState } from "./state.ts";
 
 /** Shorter waits are saved up: a timer has a millisecond. */
 const WAIT_MS_MIN = 2;
 
-export class WritePace {
-  readonly #state: TreeState;
+export class WriteThrottle {
+  readonly #state: LsmState;
   readonly #background: BackgroundWork;
   /** Until then what was written is paid for (monotonic). */
   #paidMs = 0;
   #wake: () => void = () => {};
   #isListening = false;
 
-  constructor(state: TreeState, background: BackgroundWork) {
+  constructor(state: LsmState, background: BackgroundWork) {
     this.#state = state;
     this.#background = background;
   }
@@ -40,8 +40,8 @@ export class WritePace {
     const nowMs = clock.monotonicMs();
     const owedMs = bytes / Math.max(bytesPerMs, Number.MIN_VALUE);
     // Bounded: a reckoning that is wrong must not keep a writer for longer than the room itself would.
-    this.#paidMs = Math.max(this.#paidMs, nowMs) + Math.min(owedMs, LIMITS.lsmPaceMsMax);
-    const waitMs = Math.min(this.#paidMs - nowMs, LIMITS.lsmPaceMsMax);
+    this.#paidMs = Math.max(this.#paidMs, nowMs) + Math.min(owedMs, LIMITS.lsmThrottleMsMax);
+    const waitMs = Math.min(this.#paidMs - nowMs, LIMITS.lsmThrottleMsMax);
     return waitMs < WAIT_MS_MIN ? null : this.#wait(waitMs);
   }
 

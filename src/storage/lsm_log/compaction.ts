@@ -10,19 +10,19 @@ import type { Offset, TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { CompactableLog, GroupRewriter, SegmentTimes } from "../compaction/compactable_log.ts";
-import type { CompactionPace } from "../compaction/log_compactor.ts";
+import type { CompactionThrottle } from "../compaction/log_compactor.ts";
 import type { OpenLog } from "../log_storage.ts";
 import type { LogSettings } from "../partition_log.ts";
 import type { WriteBatch } from "../write_batch.ts";
-import type { TreeStorage } from "./lsm_log_storage.ts";
+import type { LsmLogStorage } from "./lsm_log_storage.ts";
 import { encodeTimeEntry, type StoredTime } from "./time_index.ts";
-import { emptySegment, encodeTreeSegment, grown, type TreeSegment } from "./virtual_segments.ts";
+import { emptySegment, encodeTreeSegment, grown, type VirtualSegment } from "./virtual_segments.ts";
 
-export class TreeCompaction implements CompactableLog<TreeSegment> {
+export class LsmLogCompaction implements CompactableLog<VirtualSegment> {
   readonly log: OpenLog;
-  readonly #storage: TreeStorage;
+  readonly #storage: LsmLogStorage;
 
-  constructor(storage: TreeStorage, log: OpenLog) {
+  constructor(storage: LsmLogStorage, log: OpenLog) {
     this.#storage = storage;
     this.log = log;
   }
@@ -39,7 +39,7 @@ export class TreeCompaction implements CompactableLog<TreeSegment> {
     return this.#storage.startOffset;
   }
 
-  get segments(): readonly TreeSegment[] {
+  get segments(): readonly VirtualSegment[] {
     return this.#storage.segments;
   }
 
@@ -47,7 +47,7 @@ export class TreeCompaction implements CompactableLog<TreeSegment> {
     return this.#storage.compactedOffset;
   }
 
-  async timesOf({ firstTimestamp, maxTimestamp }: TreeSegment): Promise<SegmentTimes> {
+  async timesOf({ firstTimestamp, maxTimestamp }: VirtualSegment): Promise<SegmentTimes> {
     return { first: firstTimestamp, newest: maxTimestamp };
   }
 
@@ -58,8 +58,8 @@ export class TreeCompaction implements CompactableLog<TreeSegment> {
 
   /** In pieces: a walk over the store keeps what it sees from being removed. */
   async scan(
-    { baseOffset, endOffset }: TreeSegment,
-    pace: CompactionPace,
+    { baseOffset, endOffset }: VirtualSegment,
+    pace: CompactionThrottle,
     onBatch: (batch: RecordBatch) => Promise<void>,
   ): Promise<void> {
     const { stored, startOffset } = this.#storage;
@@ -83,14 +83,14 @@ export class TreeCompaction implements CompactableLog<TreeSegment> {
     }
   }
 
-  async rewrite(group: readonly TreeSegment[], pace: CompactionPace): Promise<GroupRewriter> {
-    return new TreeGroupRewriter(this.#storage, group, {
+  async rewrite(group: readonly VirtualSegment[], pace: CompactionThrottle): Promise<GroupRewriter> {
+    return new LsmSegmentRewriter(this.#storage, group, {
       apply: (change, onWritten) => this.#change(pace, change, onWritten),
       sync: () => this.#sync(),
     });
   }
 
-  async storeCompactedOffset(compactedOffset: Offset, pace: CompactionPace): Promise<void> {
+  async storeCompactedOffset(compactedOffset: Offset, pace: CompactionThrottle): Promise<void> {
     const storage = this.#storage;
     await this.#change(
       pace,
@@ -104,7 +104,7 @@ export class TreeCompaction implements CompactableLog<TreeSegment> {
 
   /** A store without room has changed nothing; when the store has failed, the log has. */
   async #change(
-    pace: CompactionPace,
+    pace: CompactionThrottle,
     change: (write: WriteBatch) => Promise<void> | void,
     onWritten: () => void,
   ): Promise<void> {
@@ -143,13 +143,13 @@ export interface LogChanges {
 }
 
 /** Writes neighbours among a log's segments anew, in their places, and makes one segment of them. */
-class TreeGroupRewriter implements GroupRewriter {
-  readonly #storage: TreeStorage;
+class LsmSegmentRewriter implements GroupRewriter {
+  readonly #storage: LsmLogStorage;
   readonly #log: LogChanges;
   /** As the log has them now: their sizes shrink with each write. */
-  #sources: readonly TreeSegment[];
+  #sources: readonly VirtualSegment[];
   readonly #endOffset: Offset;
-  #rewritten: TreeSegment;
+  #rewritten: VirtualSegment;
   readonly #times: StoredTime[] = [];
   readonly #timesIntervalBytes: number;
   #bytesAboveTime = 0;
@@ -157,7 +157,7 @@ class TreeGroupRewriter implements GroupRewriter {
   #changes: { readonly lastOffset: Offset; readonly kept: RecordBatch | null; readonly goneBytes: number }[] = [];
   #changeBytes = 0;
 
-  constructor(storage: TreeStorage, group: readonly TreeSegment[], log: LogChanges) {
+  constructor(storage: LsmLogStorage, group: readonly VirtualSegment[], log: LogChanges) {
     this.#storage = storage;
     this.#log = log;
     this.#sources = group;
@@ -259,9 +259,9 @@ class TreeGroupRewriter implements GroupRewriter {
 
 /** The segments' records when these changes, which come in the order of their offsets, are in place. */
 function shrunkBy(
-  segments: readonly TreeSegment[],
+  segments: readonly VirtualSegment[],
   changes: readonly { readonly lastOffset: Offset; readonly goneBytes: number }[],
-): TreeSegment[] {
+): VirtualSegment[] {
   let at = 0;
   return segments.map((segment) => {
     let goneBytes = 0;

@@ -26,21 +26,21 @@ import { type LogSettings, PartitionLog } from "../partition_log.ts";
 import { type ProducerBudget, type ProducerState, ProducerStates } from "../producer_states.ts";
 import { TailCache, type TailCacheBudget } from "../tail_cache.ts";
 import { WriteBatch } from "../write_batch.ts";
-import { writesEnded } from "../write_errors.ts";
+import { logFailedError } from "../write_errors.ts";
 import { PartitionKeys } from "./partition_keys.ts";
 import { decodePartitionState, encodePartitionState, type PartitionState } from "./partition_state.ts";
 import { StoredBatches } from "./stored_batches.ts";
-import { StoredProducers } from "./producer_snapshots.ts";
-import { StoredTimes } from "./time_index.ts";
-import { TreeCompaction } from "./compaction.ts";
+import { LsmProducerSnapshots } from "./producer_snapshots.ts";
+import { LsmTimeIndex } from "./time_index.ts";
+import { LsmLogCompaction } from "./compaction.ts";
 import {
   decodeTreeSegment,
   emptySegment,
   encodeTreeSegment,
   grown,
   SegmentGrowth,
-  type TreeSegment,
-  TreeSegments,
+  type VirtualSegment,
+  VirtualSegments,
 } from "./virtual_segments.ts";
 
 /** Records of an old tree's segments go into the store in steps of so many operations. */
@@ -72,7 +72,7 @@ const NEW_LOG: PartitionState = {
 };
 
 /** Opens a partition's log, a new one when the store has nothing of it. Fails with `storage_error` when it is damaged. */
-export async function openTreeLog(
+export async function openLsmLog(
   place: TreeLogPlace,
   settings: LogSettings,
   budgets: TreeLogBudgets,
@@ -81,7 +81,7 @@ export async function openTreeLog(
   const stored = bytes === null ? { ...NEW_LOG, isOld: false } : decodePartitionState(bytes);
   if (stored === null) throw new SentinelError("storage_error", `The state of ${place.name} in the store is damaged`);
   const producers = new ProducerStates(budgets.producers);
-  const storage = new TreeStorage(place, settings, producers, stored);
+  const storage = new LsmLogStorage(place, settings, producers, stored);
   const committedOffset = await storage.recover(stored.isOld);
   const epochs = stored.epochs.copy();
   const { endOffset } = stored;
@@ -91,13 +91,13 @@ export async function openTreeLog(
   );
 }
 
-export class TreeStorage implements LogStorage {
+export class LsmLogStorage implements LogStorage {
   readonly name: string;
   readonly place: TreeLogPlace;
   readonly keys: PartitionKeys;
   readonly stored: StoredBatches;
-  readonly times: StoredTimes;
-  readonly parts: TreeSegments;
+  readonly times: LsmTimeIndex;
+  readonly parts: VirtualSegments;
   settings: LogSettings;
   /** Compacted up to this offset. */
   compactedOffset: Offset;
@@ -112,7 +112,7 @@ export class TreeStorage implements LogStorage {
   /** Nothing is left of segments that begin below it. */
   #removedBase: Offset = 0;
   readonly #producers: ProducerStates;
-  readonly #snapshots: StoredProducers;
+  readonly #snapshots: LsmProducerSnapshots;
   /** Bytes above the producers' snapshot: a start reads them. */
   #bytesAboveSnapshot = 0;
   /** A reset has not yet removed all keys of the log before it. */
@@ -129,8 +129,8 @@ export class TreeStorage implements LogStorage {
     this.keys = new PartitionKeys(place.topicId, place.partition);
     this.stored = new StoredBatches(place.store, this.keys, place.name);
     this.stored.gapsEnd = state.rewrittenEnd;
-    this.times = new StoredTimes(place.store, this.keys, place.name);
-    this.parts = new TreeSegments([], state.active);
+    this.times = new LsmTimeIndex(place.store, this.keys, place.name);
+    this.parts = new VirtualSegments([], state.active);
     this.startOffset = state.startOffset;
     this.compactedOffset = state.compactedOffset;
     this.rewrittenEnd = state.rewrittenEnd;
@@ -138,10 +138,10 @@ export class TreeStorage implements LogStorage {
     this.#epochs = state.epochs;
     this.#removedTo = state.removedTo;
     this.#producers = producers;
-    this.#snapshots = new StoredProducers(place.store, this.keys, place.name);
+    this.#snapshots = new LsmProducerSnapshots(place.store, this.keys, place.name);
   }
 
-  get segments(): readonly TreeSegment[] {
+  get segments(): readonly VirtualSegment[] {
     return this.parts.all;
   }
 
@@ -225,7 +225,7 @@ export class TreeStorage implements LogStorage {
   }
 
   /** What a cut at `boundary` leaves of the segment that holds it. */
-  async #cutSegment(boundary: Offset): Promise<TreeSegment> {
+  async #cutSegment(boundary: Offset): Promise<VirtualSegment> {
     const segment = this.parts.of(boundary);
     if (boundary === segment.baseOffset) return emptySegment(boundary);
     let goneBytes = 0;
@@ -234,7 +234,7 @@ export class TreeStorage implements LogStorage {
       return true;
     });
     const last = await this.times.lastBelow(segment.baseOffset, boundary);
-    let cut: TreeSegment = { ...segment, maxTimestamp: last?.timestamp ?? -1 };
+    let cut: VirtualSegment = { ...segment, maxTimestamp: last?.timestamp ?? -1 };
     const from = Math.max(this.startOffset, segment.baseOffset, (last?.lastOffset ?? -1) + 1);
     if (from < boundary) {
       await this.stored.forEach(from, boundary, (batch) => {
@@ -271,7 +271,7 @@ export class TreeStorage implements LogStorage {
   }
 
   /** The segment that holds `offset`, without the batches that end at or before it. */
-  async #trimmedSegment(offset: Offset): Promise<TreeSegment> {
+  async #trimmedSegment(offset: Offset): Promise<VirtualSegment> {
     const segment = this.parts.of(offset);
     const from = Math.max(this.startOffset, segment.baseOffset);
     let goneBytes = 0;
@@ -414,12 +414,12 @@ export class TreeStorage implements LogStorage {
     return null;
   }
 
-  async newestOf({ maxTimestamp }: TreeSegment): Promise<TimestampMs> {
+  async newestOf({ maxTimestamp }: VirtualSegment): Promise<TimestampMs> {
     return maxTimestamp;
   }
 
-  compaction(log: OpenLog): LogCompactor<TreeSegment> {
-    return new LogCompactor(new TreeCompaction(this, log));
+  compaction(log: OpenLog): LogCompactor<VirtualSegment> {
+    return new LogCompactor(new LsmLogCompaction(this, log));
   }
 
   /** The tree's files are scrubbed as a whole. */
@@ -451,7 +451,7 @@ export class TreeStorage implements LogStorage {
     try {
       await work();
     } catch (thrown) {
-      throw this.#failure ??= writesEnded(this.name, thrown);
+      throw this.#failure ??= logFailedError(this.name, thrown);
     }
   }
 
@@ -474,9 +474,9 @@ export class TreeStorage implements LogStorage {
   }
 
   /** The sealed segments that are not trimmed. */
-  async #loadSegments(): Promise<TreeSegment[]> {
+  async #loadSegments(): Promise<VirtualSegment[]> {
     const { place, keys, parts: { active }, startOffset } = this;
-    const found: TreeSegment[] = [];
+    const found: VirtualSegment[] = [];
     const damage = (): SentinelError =>
       new SentinelError("storage_error", `The segments of ${this.name} in the store are damaged`);
     const scan = place.store.scan(keys.segments(0, active.baseOffset));

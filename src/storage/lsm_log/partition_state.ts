@@ -22,7 +22,7 @@ import {
   emptySegment,
   encodeTreeSegment,
   SEGMENT_RECORD_BYTES,
-  type TreeSegment,
+  type VirtualSegment,
 } from "./virtual_segments.ts";
 
 const VERSION = 2;
@@ -40,7 +40,7 @@ export interface PartitionState {
   readonly rewrittenEnd: Offset;
   /** Nothing is left of the batches below it, which are trimmed. A start need not look there, where it may be long. */
   readonly removedTo: Offset;
-  readonly active: TreeSegment;
+  readonly active: VirtualSegment;
   readonly epochs: LeaderEpochs;
 }
 

@@ -15,7 +15,7 @@ import { PartitionKeys } from "./partition_keys.ts";
 /** A truncation is short as a rule: the one before the newest is below it. */
 const SNAPSHOTS_MAX = 2;
 
-export class StoredProducers {
+export class LsmProducerSnapshots {
   readonly #store: KeyValueStore;
   readonly #keys: PartitionKeys;
   readonly #name: string;

@@ -18,7 +18,7 @@ export interface StoredTime {
   readonly lastOffset: Offset;
 }
 
-export class StoredTimes {
+export class LsmTimeIndex {
   readonly #store: KeyValueStore;
   readonly #keys: PartitionKeys;
   readonly #name: string;

@@ -4,7 +4,7 @@ import type { Offset, TimestampMs } from "../../base/ids.ts";
 import { int64At, putInt64 } from "../../bytes/big_endian.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { LogSettings } from "../partition_log.ts";
-import { mustRollBefore } from "../roll_policy.ts";
+import { shouldRoll } from "../roll_policy.ts";
 import type { WriteBatch } from "../write_batch.ts";
 import type { PartitionKeys } from "./partition_keys.ts";
 import { encodeTimeEntry } from "./time_index.ts";
@@ -21,18 +21,18 @@ export interface TimedPoint {
  * Invariant: each one's base offset is the end offset of the one before it, and the active one ends at `writtenOffset`.
  * Lists are replaced, never changed: a reader sees a consistent state.
  */
-export class TreeSegments {
-  sealed: readonly TreeSegment[];
+export class VirtualSegments {
+  sealed: readonly VirtualSegment[];
   /** Takes what is appended; compaction and retention never touch it. */
-  active: TreeSegment;
+  active: VirtualSegment;
   timed: TimedPoint = { timestamp: -1, bytesAbove: 0 };
 
-  constructor(sealed: readonly TreeSegment[], active: TreeSegment) {
+  constructor(sealed: readonly VirtualSegment[], active: VirtualSegment) {
     this.sealed = sealed;
     this.active = active;
   }
 
-  get all(): readonly TreeSegment[] {
+  get all(): readonly VirtualSegment[] {
     return [...this.sealed, this.active];
   }
 
@@ -41,7 +41,7 @@ export class TreeSegments {
   }
 
   /** The segment that holds `offset`, or would. */
-  of(offset: Offset): TreeSegment {
+  of(offset: Offset): VirtualSegment {
     if (offset >= this.active.baseOffset || this.sealed.length === 0) return this.active;
     let low = 0;
     let high = this.sealed.length - 1;
@@ -61,28 +61,28 @@ export class TreeSegments {
   }
 
   /** Puts others in the place of sealed neighbours. */
-  replace(sources: readonly TreeSegment[], others: readonly TreeSegment[]): void {
+  replace(sources: readonly VirtualSegment[], others: readonly VirtualSegment[]): void {
     const at = this.sealed.indexOf(sources[0]!);
     assert(at >= 0 && this.sealed[at + sources.length - 1] === sources.at(-1), "What is replaced is not in the log");
     this.sealed = [...this.sealed.slice(0, at), ...others, ...this.sealed.slice(at + sources.length)];
   }
 
   /** Ends with `active`, which is what a truncation leaves of one of them. */
-  cutTo(active: TreeSegment, timestamp: TimestampMs): void {
+  cutTo(active: VirtualSegment, timestamp: TimestampMs): void {
     this.sealed = this.sealed.filter(({ baseOffset }) => baseOffset < active.baseOffset);
     this.active = active;
     this.timed = { timestamp, bytesAbove: 0 };
   }
 
   /** Of a log that begins anew. */
-  restart(active: TreeSegment): void {
+  restart(active: VirtualSegment): void {
     this.sealed = [];
     this.active = active;
     this.timed = { timestamp: -1, bytesAbove: 0 };
   }
 
   /** Begins with `first`, which is what a trim leaves of one of them. */
-  trimTo(first: TreeSegment): void {
+  trimTo(first: VirtualSegment): void {
     const behind = this.sealed.filter(({ baseOffset }) => baseOffset > first.baseOffset);
     if (first.baseOffset === this.active.baseOffset) this.active = first;
     else behind.unshift(first);
@@ -93,13 +93,13 @@ export class TreeSegments {
 /** What batches that come next make of a log's segments; nothing of it counts before it is written. */
 export class SegmentGrowth {
   /** Those that are full now. */
-  readonly sealed: TreeSegment[] = [];
-  active: TreeSegment;
+  readonly sealed: VirtualSegment[] = [];
+  active: VirtualSegment;
   timed: TimedPoint;
   readonly #settings: LogSettings;
   readonly #keys: PartitionKeys;
 
-  constructor({ active, timed }: TreeSegments, settings: LogSettings, keys: PartitionKeys) {
+  constructor({ active, timed }: VirtualSegments, settings: LogSettings, keys: PartitionKeys) {
     this.active = active;
     this.timed = timed;
     this.#settings = settings;
@@ -108,7 +108,7 @@ export class SegmentGrowth {
 
   /** Takes the next batch, and puts into `write` what it makes new: a sealed segment's record, an entry by time. */
   add(batch: RecordBatch, write: WriteBatch): void {
-    if (mustRollBefore(batch, this.active, this.#settings)) {
+    if (shouldRoll(batch, this.active, this.#settings)) {
       this.sealed.push(this.active);
       write.put(this.#keys.segment(this.active.baseOffset), encodeTreeSegment(this.active));
       this.active = emptySegment(batch.baseOffset);
@@ -135,7 +135,7 @@ export class SegmentGrowth {
 
 export const SEGMENT_RECORD_BYTES = 32;
 
-export interface TreeSegment {
+export interface VirtualSegment {
   readonly baseOffset: Offset;
   /** The next segment's base offset. */
   readonly endOffset: Offset;
@@ -147,12 +147,12 @@ export interface TreeSegment {
   readonly maxTimestamp: TimestampMs;
 }
 
-export function emptySegment(baseOffset: Offset): TreeSegment {
+export function emptySegment(baseOffset: Offset): VirtualSegment {
   return { baseOffset, endOffset: baseOffset, sizeBytes: 0, firstTimestamp: -1, maxTimestamp: -1 };
 }
 
 /** The segment with one more batch at its end. */
-export function grown(segment: TreeSegment, batch: RecordBatch): TreeSegment {
+export function grown(segment: VirtualSegment, batch: RecordBatch): VirtualSegment {
   return {
     baseOffset: segment.baseOffset,
     endOffset: batch.endOffset,
@@ -171,7 +171,7 @@ function newer(one: TimestampMs, other: TimestampMs): TimestampMs {
   return Math.max(one, timeOf(other));
 }
 
-export function encodeTreeSegment({ endOffset, sizeBytes, firstTimestamp, maxTimestamp }: TreeSegment): Uint8Array {
+export function encodeTreeSegment({ endOffset, sizeBytes, firstTimestamp, maxTimestamp }: VirtualSegment): Uint8Array {
   const bytes = new Uint8Array(SEGMENT_RECORD_BYTES);
   for (const [at, number] of [endOffset, sizeBytes, firstTimestamp, maxTimestamp].entries()) {
     putInt64(bytes, 8 * at, number);
@@ -180,7 +180,7 @@ export function encodeTreeSegment({ endOffset, sizeBytes, firstTimestamp, maxTim
 }
 
 /** Null: these bytes are no such record. */
-export function decodeTreeSegment(baseOffset: Offset, bytes: Uint8Array): TreeSegment | null {
+export function decodeTreeSegment(baseOffset: Offset, bytes: Uint8Array): VirtualSegment | null {
   if (bytes.length !== SEGMENT_RECORD_BYTES) return null;
   const [endOffset, sizeBytes, firstTimestamp, maxTimestamp] = [0, 8, 16, 24].map((at) => int64At(bytes, at)) as [
     number,

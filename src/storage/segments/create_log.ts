@@ -14,7 +14,7 @@ import { decodeLogSnapshot, encodeLogSnapshot, type LogSnapshot, NEW_LOG } from 
 import { readSmallFile, replaceFile } from "../file_io.ts";
 import { encodeProducerSnapshot } from "../producer_snapshot.ts";
 import type { RecoveryGuard } from "../recovery_guard.ts";
-import { RecoveryPointFile, type Run } from "../recovery_point.ts";
+import { type BootId, RecoveryPointFile } from "../recovery_point.ts";
 import { COMPACTION_CHECKPOINT_FILES } from "./compaction_checkpoint.ts";
 import { Segment } from "./segment.ts";
 import {
@@ -27,7 +27,7 @@ import {
 const LOG_SNAPSHOT_FILE = "log-snapshot";
 
 /** The first step. Until it is done nothing has changed; from then on there is no way back. */
-export function announceReset({ disk, directory }: LogLocation, snapshot: LogSnapshot): Promise<void> {
+export function writeResetMarker({ disk, directory }: LogLocation, snapshot: LogSnapshot): Promise<void> {
   return replaceFile(disk, directory, LOG_SNAPSHOT_FILE, encodeLogSnapshot(snapshot));
 }
 
@@ -44,7 +44,7 @@ export async function finishReset(location: LogLocation): Promise<void> {
   const snapshot = bytes === null ? null : decodeLogSnapshot(bytes);
   if (snapshot === null) throw corruption(path, 0, "the log was about to begin anew, and the file does not say where");
   for (const name of await disk.list(directory)) if (isOfOldLog(name)) await disk.remove(`${directory}/${name}`);
-  await createLog(location, snapshot);
+  await createWal(location, snapshot);
   await disk.remove(path);
   await disk.syncDirectory(directory);
 }
@@ -63,13 +63,13 @@ export interface LogLocation {
   /** Topic id and partition: what the log's own files are bound to. */
   readonly identity: Uint8Array;
   /** Left out: `ONE_RUN`. */
-  readonly run?: Run;
+  readonly run?: BootId;
   /** Absent for a log that has no other replica. */
   readonly guard?: RecoveryGuard | undefined;
 }
 
 /** Makes the directory and files of an empty log that begins where the snapshot says. Durable but for the directory's own entry. */
-export async function createLog(location: LogLocation, snapshot: LogSnapshot = NEW_LOG): Promise<void> {
+export async function createWal(location: LogLocation, snapshot: LogSnapshot = NEW_LOG): Promise<void> {
   const { disk, directory, identity } = location;
   const { startOffset, producers } = snapshot;
   await disk.makeDirectory(directory);

@@ -6,7 +6,7 @@ import { isPlatformError, PlatformError, SentinelError } from "../../base/errors
 import type { DiskFile } from "../../platform/disk.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { OpenLog } from "../log_storage.ts";
-import { type Damage, pacedFile, type Scrubbing, type ScrubPace, type ScrubUnit } from "../scrub.ts";
+import { type CorruptRange, pacedFile, type Scrubbing, type ScrubThrottle, type ScrubUnit } from "../scrub.ts";
 import { readSmallFile } from "../file_io.ts";
 import { OffsetIndex } from "./offset_index.ts";
 import { type ScrubbedSegment, scrubSegment, type StoredIndexes } from "./scrub_segment.ts";
@@ -20,7 +20,7 @@ type IndexKind = "index" | "timeindex";
 export class LogScrubber implements Scrubbing {
   readonly #storage: SegmentStorage;
   readonly #log: OpenLog;
-  readonly #damage = new Map<Segment, readonly Damage[]>();
+  readonly #damage = new Map<Segment, readonly CorruptRange[]>();
 
   constructor(storage: SegmentStorage, log: OpenLog) {
     this.#storage = storage;
@@ -31,7 +31,7 @@ export class LogScrubber implements Scrubbing {
     return this.#sealed().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   }
 
-  get damage(): readonly Damage[] {
+  get damage(): readonly CorruptRange[] {
     const { segments } = this.#storage;
     for (const segment of [...this.#damage.keys()]) if (!segments.includes(segment)) this.#damage.delete(segment);
     return [...this.#damage.values()].flat();
@@ -50,7 +50,7 @@ export class LogScrubber implements Scrubbing {
     return this.#log.failure === null ? this.#storage.segments.slice(0, -1) : [];
   }
 
-  async #scrub(segment: Segment, pace: ScrubPace): Promise<readonly Damage[] | null> {
+  async #scrub(segment: Segment, pace: ScrubThrottle): Promise<readonly CorruptRange[] | null> {
     const storage = this.#storage;
     const { cuts } = storage;
     const found = await this.#read(segment, pace);
@@ -71,7 +71,7 @@ export class LogScrubber implements Scrubbing {
     return !segment.isRetired && this.#sealed().includes(segment);
   }
 
-  async #read(segment: Segment, pace: ScrubPace): Promise<Damage[] | null> {
+  async #read(segment: Segment, pace: ScrubThrottle): Promise<CorruptRange[] | null> {
     const { logPath } = segment;
     let file: DiskFile | null = null;
     try {
@@ -117,7 +117,7 @@ export class LogScrubber implements Scrubbing {
   }
 
   /** The index files; null: missing, which is no damage. */
-  async #indexBytes(segment: Segment, pace: ScrubPace): Promise<Record<IndexKind, Uint8Array | null>> {
+  async #indexBytes(segment: Segment, pace: ScrubThrottle): Promise<Record<IndexKind, Uint8Array | null>> {
     const { disk } = this.#storage;
     const bytes: Record<IndexKind, Uint8Array | null> = { index: null, timeindex: null };
     for (const kind of ["index", "timeindex"] as const) {
@@ -170,7 +170,7 @@ function indexFault(
   return times === null ? "it is no time index of this segment" : timeFault;
 }
 
-function damageAt(path: string, position: number, detail: string): Damage {
+function damageAt(path: string, position: number, detail: string): CorruptRange {
   return { path, position, detail, isMended: false };
 }
 

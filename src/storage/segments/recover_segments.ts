@@ -17,7 +17,7 @@ import { corruption } from "../corruption.ts";
 import { LEADER_EPOCH_FILE, LeaderEpochs, loadLeaderEpochs, storeLeaderEpochs } from "../leader_epochs.ts";
 import type { LogSettings } from "../partition_log.ts";
 import { type ProducerBudget, ProducerStates } from "../producer_states.ts";
-import { isCleanStopOf, ONE_RUN, type RecoveryPoint, RecoveryPointFile } from "../recovery_point.ts";
+import { isCleanShutdownOf, ONE_RUN, type RecoveryPoint, RecoveryPointFile } from "../recovery_point.ts";
 import { hasCorruptEpoch } from "../voters_batch.ts";
 import { checkSegmentEnd } from "./check_segment.ts";
 import { CompactionCheckpointFiles } from "./compaction_checkpoint.ts";
@@ -28,7 +28,7 @@ import { type ScanEnd, scanSegment } from "./scan_segment.ts";
 import { type ReplayStart, Segment } from "./segment.ts";
 import { parseSegmentFileName } from "./segment_file_name.ts";
 import type { RecoveredSegments } from "./segment_storage.ts";
-import { settleCompaction } from "./swap_compacted.ts";
+import { recoverSwap } from "./swap_compacted.ts";
 
 /** What recovery did, for the start's report. */
 export interface RecoveryReport {
@@ -221,7 +221,7 @@ class SegmentRecovery {
     const { segmentBaseOffset, position, clean } = this.#trusted;
     const marked = this.#segments.find((segment) => segment.baseOffset === segmentBaseOffset)!;
     if (!clean || (marked === this.#segments.at(-1) && marked.sizeBytes === position)) return;
-    if (isCleanStopOf((this.#location.run ?? ONE_RUN).previousId, this.#trusted)) {
+    if (isCleanShutdownOf((this.#location.run ?? ONE_RUN).previousId, this.#trusted)) {
       throw corruption(marked.logPath, position, "there are bytes behind the end that the clean stop noted");
     }
     // Before anything is cut: a log that ends at its mark is taken to be on the disk as it is.
@@ -403,7 +403,7 @@ async function scanDirectory(
   directory: string,
   checkpoint: CompactionCheckpointFiles,
 ): Promise<Segment[]> {
-  await settleCompaction(disk, directory, checkpoint);
+  await recoverSwap(disk, directory, checkpoint);
   const names = await disk.list(directory);
   const bases = new Set<Offset>();
   for (const name of names) {

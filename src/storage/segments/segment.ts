@@ -18,7 +18,7 @@ import { BATCH_HEADER_BYTES, type RecordBatch } from "../../records/record_batch
 import { checkCompacted } from "./check_segment.ts";
 import type { CompactedSegment } from "./compaction_checkpoint.ts";
 import { corruption } from "../corruption.ts";
-import { unlessFull } from "../write_errors.ts";
+import { ignoreDiskFull } from "../write_errors.ts";
 import { scanSegment } from "./scan_segment.ts";
 import { segmentFileName } from "./segment_file_name.ts";
 import { SegmentIndexes } from "./segment_indexes.ts";
@@ -344,7 +344,7 @@ export class Segment {
         return null;
       },
     );
-    await unlessFull(() => this.indexes.store({ durable: false }));
+    await ignoreDiskFull(() => this.indexes.store({ durable: false }));
   }
 
   get #largest(): { readonly timestamp: TimestampMs; readonly lastOffset: Offset } {

@@ -7,7 +7,7 @@ import { ByteWriter } from "../../bytes/byte_writer.ts";
 import type { DiskFile } from "../../platform/disk.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { CompactableLog, GroupRewriter, SegmentTimes } from "../compaction/compactable_log.ts";
-import type { CompactionPace } from "../compaction/log_compactor.ts";
+import type { CompactionThrottle } from "../compaction/log_compactor.ts";
 import { corruption } from "../corruption.ts";
 import type { OpenLog } from "../log_storage.ts";
 import type { LogSettings } from "../partition_log.ts";
@@ -63,7 +63,11 @@ export class SegmentCompaction implements CompactableLog<Segment> {
   }
 
   /** Fails unless the batches are what was stored: offsets, epochs, gaps, end. */
-  async scan(segment: Segment, pace: CompactionPace, onBatch: (batch: RecordBatch) => Promise<void>): Promise<void> {
+  async scan(
+    segment: Segment,
+    pace: CompactionThrottle,
+    onBatch: (batch: RecordBatch) => Promise<void>,
+  ): Promise<void> {
     const { disk, epochs, startOffset } = this.#storage;
     const { compacted, baseOffset, endOffset, sizeBytes, logPath } = segment;
     pace.check();
@@ -103,7 +107,7 @@ export class SegmentCompaction implements CompactableLog<Segment> {
     }
   }
 
-  async rewrite(group: readonly Segment[], pace: CompactionPace): Promise<GroupRewriter> {
+  async rewrite(group: readonly Segment[], pace: CompactionThrottle): Promise<GroupRewriter> {
     const writer = new CompactedSegmentWriter(this.#storage, group[0]!.baseOffset, group.at(-1)!.endOffset);
     try {
       await writer.open();
@@ -128,7 +132,7 @@ export class SegmentCompaction implements CompactableLog<Segment> {
     sources: readonly Segment[],
     written: CompactedSegmentWriter,
     compactedOffset: Offset,
-    pace: CompactionPace,
+    pace: CompactionThrottle,
   ): Promise<void> {
     const storage = this.#storage;
     await storage.segmentsMutex.run(async () => {
@@ -146,7 +150,7 @@ export class SegmentCompaction implements CompactableLog<Segment> {
     });
   }
 
-  async storeCompactedOffset(compactedOffset: Offset, pace: CompactionPace): Promise<void> {
+  async storeCompactedOffset(compactedOffset: Offset, pace: CompactionThrottle): Promise<void> {
     const storage = this.#storage;
     await storage.segmentsMutex.run(async () => {
       pace.check();

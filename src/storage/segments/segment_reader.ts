@@ -1,7 +1,7 @@
 /** Reading one segment: from an offset to whole batches, through the index, checking all that is returned. */
 import type { Offset, TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
-import { Lease } from "../../bytes/ref_count.ts";
+import { RefCount } from "../../bytes/ref_count.ts";
 import { BATCH_LENGTH_END, isBatchFault, parseRecordBatch } from "../../records/record_batch.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { corruption } from "../corruption.ts";
@@ -57,7 +57,7 @@ export class SegmentReader {
     let expectedOffset: Offset | null = null;
     while (position < segment.sizeBytes) {
       const wanted = new Uint8Array(Math.min(readBytes, segment.sizeBytes - position));
-      const lease = new Lease(() => void wanted.buffer.transfer(0));
+      const lease = new RefCount(() => void wanted.buffer.transfer(0));
       const count = await segment.file.readAt(position, wanted);
       const piece = wanted.subarray(0, count);
       let at = 0;
@@ -81,7 +81,7 @@ export class SegmentReader {
         }
         at += parsed.sizeBytes;
         if (parsed.lastOffset < from) continue;
-        parsed.lieIn(lease);
+        parsed.setRefCount(lease);
         found.push(parsed);
         foundBytes += parsed.sizeBytes;
         // The bytes behind it are unknown: they may be truncated at this moment.

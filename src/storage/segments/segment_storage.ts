@@ -21,19 +21,19 @@ import { corruption } from "../corruption.ts";
 import { encodeLeaderEpochs, type LeaderEpochs, storeLeaderEpochs } from "../leader_epochs.ts";
 import type { LogSnapshot } from "../log_snapshot.ts";
 import { LogChanged, type LogStorage, type OpenLog } from "../log_storage.ts";
-import { mustRollBefore } from "../roll_policy.ts";
+import { shouldRoll } from "../roll_policy.ts";
 import { Mutex } from "../../base/async.ts";
 import { type LogSettings, PartitionLog } from "../partition_log.ts";
 import { ProducerBudget, type ProducerState, type ProducerStates } from "../producer_states.ts";
-import { isCleanStopOf, ONE_RUN, type RecoveryPoint, RecoveryPointFile } from "../recovery_point.ts";
+import { isCleanShutdownOf, ONE_RUN, type RecoveryPoint, RecoveryPointFile } from "../recovery_point.ts";
 import { replaceFile } from "../file_io.ts";
 import { TailCache, type TailCacheBudget } from "../tail_cache.ts";
-import { isFull, unlessFull, writesEnded } from "../write_errors.ts";
+import { ignoreDiskFull, isFull, logFailedError } from "../write_errors.ts";
 import { CompactionCheckpointFiles } from "./compaction_checkpoint.ts";
 import { LogScrubber } from "./log_scrubber.ts";
 import { ProducerSnapshots } from "./producer_snapshots.ts";
 import { recoverSegments, type RecoveryReport } from "./recover_segments.ts";
-import { announceReset, finishReset, type LogLocation } from "./create_log.ts";
+import { finishReset, type LogLocation, writeResetMarker } from "./create_log.ts";
 import { Segment } from "./segment.ts";
 import { segmentFileName } from "./segment_file_name.ts";
 import { SegmentCompaction } from "./segment_compaction.ts";
@@ -52,7 +52,7 @@ export interface RecoveredSegments extends LogLocation {
   readonly committedOffset: Offset;
 }
 
-/** Opens the log of a directory that `createLog` made. Fails with a `storage_error` that names file and position when it is damaged. */
+/** Opens the log of a directory that `createWal` made. Fails with a `storage_error` that names file and position when it is damaged. */
 export async function openSegmentLog(
   location: LogLocation,
   settings: LogSettings,
@@ -161,8 +161,8 @@ export class SegmentStorage implements LogStorage {
 
   async write(batches: readonly RecordBatch[]): Promise<number> {
     // The next run would believe a mark that names this one.
-    if (isCleanStopOf(this.#runId, this.#point)) await this.#exclusively(() => this.#takeBackCleanMark());
-    if (mustRollBefore(batches[0]!, this.active, this.settings)) await this.#exclusively(() => this.#roll());
+    if (isCleanShutdownOf(this.#runId, this.#point)) await this.#exclusively(() => this.#takeBackCleanMark());
+    if (shouldRoll(batches[0]!, this.active, this.settings)) await this.#exclusively(() => this.#roll());
     const { active } = this;
     const group = batches.slice(0, this.#countOf(batches, active));
     await active.file.writeAt(active.sizeBytes, group.map((batch) => batch.bytes));
@@ -183,7 +183,7 @@ export class SegmentStorage implements LogStorage {
     for (; count < batches.length; count += 1) {
       const next = batches[count]!;
       if (bytes + next.sizeBytes > LIMITS.logWriteBytesMax) break;
-      if (mustRollBefore(next, active, this.settings, { bytes, firstTimestamp })) break;
+      if (shouldRoll(next, active, this.settings, { bytes, firstTimestamp })) break;
       bytes += next.sizeBytes;
     }
     return count;
@@ -296,7 +296,7 @@ export class SegmentStorage implements LogStorage {
       this.#exclusively(async () => {
         await this.#orFailUnlessFull(async () => {
           await this.#orFail(() => this.active.file.sync());
-          await unlessFull(() => this.#storeProducers(checkpointOffset, producers));
+          await ignoreDiskFull(() => this.#storeProducers(checkpointOffset, producers));
           const knownOffset = this.#snapshots.newest ?? 0;
           if (knownOffset < goneOffset && producers !== null && producers.length > 0) {
             // The disk is full. What may go without the snapshot makes room for it.
@@ -306,10 +306,10 @@ export class SegmentStorage implements LogStorage {
           // Nothing of the active segment is left: it goes, too, when there is another one.
           if (isEmptied) {
             await this.#takeBackCleanMark();
-            await unlessFull(() => this.#roll());
+            await ignoreDiskFull(() => this.#roll());
           }
           await this.#beginAt(startOffset, checkpointOffset);
-          if (isSplit) await unlessFull(() => this.#splitFirstSegment());
+          if (isSplit) await ignoreDiskFull(() => this.#splitFirstSegment());
         });
         this.assertContiguous();
       })
@@ -384,7 +384,7 @@ export class SegmentStorage implements LogStorage {
 
   async #resetTo(snapshot: LogSnapshot, epochs: LeaderEpochs): Promise<void> {
     const { disk, directory, identity } = this.#location;
-    await announceReset(this.#location, snapshot);
+    await writeResetMarker(this.#location, snapshot);
     // Readers that are inside keep their files, and then hear that the log has changed.
     for (const segment of this.segments.splice(0)) segment.retire().catch(ignore);
     this.#openSealed.clear();
@@ -430,7 +430,7 @@ export class SegmentStorage implements LogStorage {
       await this.#storeCheckpoint(endOffset, {}, isWanted ? "both" : "next");
     };
     // If the disk is full, the next one tries again.
-    await this.#exclusively(() => this.#orFailUnlessFull(isWanted ? store : () => unlessFull(store)));
+    await this.#exclusively(() => this.#orFailUnlessFull(isWanted ? store : () => ignoreDiskFull(store)));
   }
 
   async #storeProducers(endOffset: Offset, producers: readonly ProducerState[] | null): Promise<void> {
@@ -598,7 +598,7 @@ export class SegmentStorage implements LogStorage {
   async #finish(checkpointOffset: Offset): Promise<void> {
     await this.active.finishIndexes();
     const mark = { clean: checkpointOffset === this.active.endOffset, runId: this.#runId };
-    await unlessFull(() => this.#storeProducers(checkpointOffset, this.#producers.statesAt(checkpointOffset)));
+    await ignoreDiskFull(() => this.#storeProducers(checkpointOffset, this.#producers.statesAt(checkpointOffset)));
     await this.#storeCheckpoint(checkpointOffset, mark, "next");
   }
 
@@ -615,7 +615,7 @@ export class SegmentStorage implements LogStorage {
     try {
       await work();
     } catch (thrown) {
-      throw this.failure ??= writesEnded(this.name, thrown);
+      throw this.failure ??= logFailedError(this.name, thrown);
     }
   }
 
@@ -624,7 +624,7 @@ export class SegmentStorage implements LogStorage {
     try {
       await work();
     } catch (thrown) {
-      throw isFull(thrown) ? thrown : this.failure ??= writesEnded(this.name, thrown);
+      throw isFull(thrown) ? thrown : this.failure ??= logFailedError(this.name, thrown);
     }
   }
 }

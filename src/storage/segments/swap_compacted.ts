@@ -113,7 +113,7 @@ async function removeSources(disk: Disk, directory: string, bases: readonly Offs
 }
 
 /** At a start: finishes what the checkpoint has announced, and removes what it has not. */
-export async function settleCompaction(
+export async function recoverSwap(
   disk: Disk,
   directory: string,
   checkpoint: CompactionCheckpointFiles,

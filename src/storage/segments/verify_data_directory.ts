@@ -14,7 +14,7 @@ import { LEADER_EPOCH_FILE, type LeaderEpochs, loadLeaderEpochs } from "../leade
 import { NodeState } from "../node_state.ts";
 import { loadPartitionMetadata, PARTITION_METADATA_FILE } from "../partition_metadata.ts";
 import { decodeProducerSnapshot } from "../producer_snapshot.ts";
-import { decodeSlot, isCleanStopOf, RECOVERY_POINT_FILE, type RecoveryPoint } from "../recovery_point.ts";
+import { decodeSlot, isCleanShutdownOf, RECOVERY_POINT_FILE, type RecoveryPoint } from "../recovery_point.ts";
 import type { VerifyOptions } from "../scrub.ts";
 import {
   type CompactedSegment,
@@ -288,7 +288,7 @@ class PartitionVerifier {
     if (point === null) return next === null ? 0 : sizeBytes;
     if (base < point.segmentBaseOffset) return sizeBytes;
     if (base > point.segmentBaseOffset) return 0;
-    return isCleanStopOf(this.#options.runId, point) ? Math.max(sizeBytes, point.position) : point.position;
+    return isCleanShutdownOf(this.#options.runId, point) ? Math.max(sizeBytes, point.position) : point.position;
   }
 
   #path(base: Offset): string {
@@ -314,7 +314,7 @@ export interface InspectedCompaction {
   readonly replaced: ReadonlySet<Offset>;
 }
 
-/** As `settleCompaction`, but that it tells what it would do. */
+/** As `recoverSwap`, but that it tells what it would do. */
 async function inspectCompaction(
   disk: Disk,
   directory: string,

@@ -4,7 +4,7 @@ import { immediateMacrotask } from "../../../adapters/simulation/macrotask.ts";
 import { SimulatedNetworks } from "../../../adapters/simulation/network.ts";
 import { startProcess } from "../../../adapters/simulation/platform.ts";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
-import { ScheduledPace } from "../../../adapters/simulation/disk_latency.ts";
+import { ScheduledLatency } from "../../../adapters/simulation/disk_latency.ts";
 import { Scheduler } from "../../../adapters/simulation/scheduler.ts";
 import { Volume } from "../../../adapters/simulation/volume.ts";
 
@@ -29,7 +29,7 @@ function startParts() {
     networks: new SimulatedNetworks(scheduler, random.stream("network")),
     hostName: "n1",
     volume: new Volume(),
-    pace: new ScheduledPace(scheduler, random.stream("disk"), timing),
+    pace: new ScheduledLatency(scheduler, random.stream("disk"), timing),
     random,
     pieceBytesMax: Infinity,
     onEffect: () => {},

@@ -5,15 +5,15 @@ import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { decodeOutcome, encodeCall, encodeOutcome } from "../../../src/broker/forwarding/rpc_codec.ts";
-import { NodeCalls } from "../../../src/broker/forwarding/forwarder.ts";
+import { Forwarder } from "../../../src/broker/forwarding/forwarder.ts";
 import { NodeService, type NodeServiceOptions } from "../../../src/broker/node_service.ts";
-import { CallFailed } from "../../../src/cluster/peers.ts";
+import { RpcError } from "../../../src/cluster/peers.ts";
 import { ManualClock } from "../../manual_clock.ts";
 
-const REPEATABLE = { isRepeatable: true };
-const ONCE = { isRepeatable: false };
-const LOST = new CallFailed("The connection has ended", true);
-const UNSENT = new CallFailed("Node 2 cannot be reached", false);
+const REPEATABLE = { idempotent: true };
+const ONCE = { idempotent: false };
+const LOST = new RpcError("The connection has ended", true);
+const UNSENT = new RpcError("Node 2 cannot be reached", false);
 const ELSEWHERE = new SentinelError("not_leader", "Node 3 leads orders-0");
 const MAYBE_DONE = new SentinelError("not_leader", "orders-0 has another leader", { facts: { outcome: "unknown" } });
 
@@ -30,7 +30,7 @@ function open(answers: (Error | { readonly value: unknown })[] = []) {
     call: (node: number) => {
       asked.push(node);
       const answer = answers.shift()!;
-      const result = answer instanceof CallFailed ? Promise.reject(answer) : Promise.resolve(encodeOutcome(
+      const result = answer instanceof RpcError ? Promise.reject(answer) : Promise.resolve(encodeOutcome(
         answer instanceof SentinelError
           ? { error: answer }
           : { value: (answer as { value: unknown }).value, metadataOffset: 12 },
@@ -39,7 +39,7 @@ function open(answers: (Error | { readonly value: unknown })[] = []) {
     },
   };
   const service = new NodeService({ metadata: { whenCurrent: async () => {} } } as unknown as NodeServiceOptions);
-  const calls = new NodeCalls({ node: 1, peers, metadata, clock, service });
+  const calls = new Forwarder({ node: 1, peers, metadata, clock, service });
   /** Lets time pass until the promise is settled. */
   const settled = async <Result>(result: Promise<Result>): Promise<Result> => {
     let isOver = false;
@@ -62,19 +62,19 @@ const ownedBy = (...nodes: (number | null)[]) => ({
 test("each next leader is asked until the call is done", async () => {
   const { calls, asked, settled } = open([ELSEWHERE, UNSENT, { value: 5 }]);
   const args = ["orders", 0, 5] as const;
-  equal(await settled(calls.ask(ownedBy(2, null, 2, 3), "deleteRecordsBefore", [...args], ONCE)), 5);
+  equal(await settled(calls.forward(ownedBy(2, null, 2, 3), "deleteRecordsBefore", [...args], ONCE)), 5);
   deepEqual(asked, [2, 2, 3]);
 });
 
 test("without a leader it is refused in the end", async () => {
   const { calls, clock, settled } = open();
-  await rejects(settled(calls.ask(ownedBy(null), "allocateProducerId", [], REPEATABLE)), { code: "not_leader" });
-  ok(clock.monotonicMs() <= LIMITS.passedOnMsMax + LIMITS.ownerRetryMs);
+  await rejects(settled(calls.forward(ownedBy(null), "allocateProducerId", [], REPEATABLE)), { code: "not_leader" });
+  ok(clock.monotonicMs() <= LIMITS.forwardTimeoutMs + LIMITS.ownerRetryMs);
 });
 
 test("a broker that has closed does not wait for a leader", async () => {
   const { calls, clock, settled } = open();
-  const asking = calls.ask(ownedBy(null), "allocateProducerId", [], REPEATABLE);
+  const asking = calls.forward(ownedBy(null), "allocateProducerId", [], REPEATABLE);
   calls.isClosed = true;
   await rejects(settled(asking), { code: "not_leader" });
   ok(clock.monotonicMs() <= 3 * LIMITS.ownerRetryMs);
@@ -83,25 +83,28 @@ test("a broker that has closed does not wait for a leader", async () => {
 for (const [what, lost] of Object.entries({ "the answer": LOST, "the lead": MAYBE_DONE })) {
   test(`when ${what} is lost, only what does no harm is asked again`, async () => {
     const again = open([lost, { value: 7n }]);
-    equal(await again.settled(again.calls.ask(ownedBy(2), "allocateProducerId", [], REPEATABLE)), 7n);
+    equal(await again.settled(again.calls.forward(ownedBy(2), "allocateProducerId", [], REPEATABLE)), 7n);
     const once = open([lost, { value: 7n }]);
-    await rejects(once.settled(once.calls.ask(ownedBy(2), "allocateProducerId", [], ONCE)), (thrown: SentinelError) => {
-      deepEqual([thrown.code, thrown.facts], ["timed_out", { outcome: "unknown" }]);
-      return true;
-    });
+    await rejects(
+      once.settled(once.calls.forward(ownedBy(2), "allocateProducerId", [], ONCE)),
+      (thrown: SentinelError) => {
+        deepEqual([thrown.code, thrown.facts], ["timed_out", { outcome: "unknown" }]);
+        return true;
+      },
+    );
     deepEqual(once.asked, [2]);
   });
 }
 
 test("a refusal is passed on as it is", async () => {
   const { calls, settled } = open([new SentinelError("topic_exists", "It is there")]);
-  await rejects(settled(calls.ask(ownedBy(2), "createTopic", ["orders", {}], ONCE)), { code: "topic_exists" });
+  await rejects(settled(calls.forward(ownedBy(2), "createTopic", ["orders", {}], ONCE)), { code: "topic_exists" });
 });
 
 test("a change is known here before its caller hears of it", async () => {
   const { calls, metadata } = open([{ value: undefined }]);
   let isOver = false;
-  const changed = calls.ask(ownedBy(2), "createTopic", ["orders", {}], ONCE).then(() => void (isOver = true));
+  const changed = calls.forward(ownedBy(2), "createTopic", ["orders", {}], ONCE).then(() => void (isOver = true));
   while (metadata.waiting.length === 0) await nextTurn();
   await nextTurn();
   equal(isOver, false);
@@ -113,7 +116,7 @@ test("a node that knows less than the caller waits, and then sends the caller el
   const { calls, metadata, settled } = open();
   const ask = async () =>
     decodeOutcome(
-      await settled(calls.answer(encodeCall({ method: "learnMetadata", args: [], metadataOffset: 11 })).result),
+      await settled(calls.handleRpc(encodeCall({ method: "learnMetadata", args: [], metadataOffset: 11 })).result),
     );
   const late = await ask();
   ok("error" in late && late.error.code === "not_leader");
@@ -124,7 +127,7 @@ test("a node that knows less than the caller waits, and then sends the caller el
 test("unknown and unreadable calls are refused", async () => {
   const { calls, settled } = open();
   const ask = async (request: Uint8Array) => {
-    const outcome = decodeOutcome(await settled(calls.answer(request).result));
+    const outcome = decodeOutcome(await settled(calls.handleRpc(request).result));
     return "error" in outcome ? outcome.error.code : null;
   };
   for (const method of ["constructor", "toString", "nothing"]) {

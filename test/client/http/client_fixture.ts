@@ -5,7 +5,7 @@ import { webWorld } from "../../../adapters/web/platform.ts";
 import type { ClientOptions } from "../../../src/client/http/client_interface.ts";
 import { HttpClient } from "../../../src/client/http/http_client.ts";
 import { jsonCodec } from "../../../src/client/http/json_codec.ts";
-import type { ClientWorld } from "../../../src/client/http/transport.ts";
+import type { ClientPlatform } from "../../../src/client/http/transport.ts";
 import { startTestBroker } from "../../server/any_node.ts";
 import type { TestBroker, TestBrokerOptions } from "../../../src/server/test_broker_interface.ts";
 import { currentPlatform } from "../../adapters/current.ts";
@@ -27,7 +27,7 @@ export interface TestClient {
 export function testClient(url: string, options: ClientOptions = {}, codec = jsonCodec): TestClient {
   let timers = 0;
   const requests: string[] = [];
-  const world: ClientWorld = {
+  const world: ClientPlatform = {
     ...webWorld,
     fetch(target, init) {
       requests.push(`${init.method} ${new URL(target).pathname}`);

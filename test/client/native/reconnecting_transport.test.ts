@@ -1,8 +1,8 @@
 import { deepEqual, equal, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
-import { LastingPipe } from "../../../src/client/native/reconnecting_transport.ts";
-import type { Pipe } from "../../../src/client/native/transport.ts";
+import { ReconnectingTransport } from "../../../src/client/native/reconnecting_transport.ts";
+import type { Transport } from "../../../src/client/native/transport.ts";
 import { MESSAGE_TYPES } from "../../../src/protocols/native/wire/message_types.ts";
 import { ManualClock } from "../../manual_clock.ts";
 
@@ -13,7 +13,7 @@ test("a request that a quota refuses is sent again when the broker said, unless 
   const asked: number[] = [];
   const answer = new Uint8Array(1);
   let refusals = 2;
-  const pipe: Pipe = {
+  const pipe: Transport = {
     isConnected: true,
     request: (type) => {
       asked.push(type);
@@ -23,7 +23,7 @@ test("a request that a quota refuses is sent again when the broker said, unless 
     close: () => {},
   };
   const opened = { pipe, clusterId: "a" };
-  const lasting = new LastingPipe(opened, () => Promise.resolve(opened), clock, {});
+  const lasting = new ReconnectingTransport(opened, () => Promise.resolve(opened), clock, {});
   const { fetch, produce } = MESSAGE_TYPES;
   await rejects(lasting.request(produce, answer, 1_000), { code: "overloaded" });
   const fetched = lasting.request(fetch, answer, 1_000);

@@ -4,7 +4,7 @@ import {
   writeAssignment,
   writeSubscription,
 } from "../../../src/coordinator/group/consumer_protocol.ts";
-import type { JoinAnswer } from "../../../src/coordinator/group/types.ts";
+import type { JoinResult } from "../../../src/coordinator/group/types.ts";
 import type { GroupsApi } from "../../../src/coordinator/group/groups_api.ts";
 import type { SeededRandom } from "../../seeded_random.ts";
 import { GROUP, GROUP_PARTITIONS, GROUP_TOPIC, GroupModel } from "../../simulation/group_model.ts";
@@ -65,7 +65,7 @@ export class MovingMembers {
     return offset ?? 0;
   }
 
-  #join(memberId: string): Promise<JoinAnswer> {
+  #join(memberId: string): Promise<JoinResult> {
     return this.#world.coordinator().groups.join(GROUP, {
       memberId,
       instanceId: null,
@@ -81,7 +81,7 @@ export class MovingMembers {
   }
 
   /** The member's partitions, or null without any: then it joins again. */
-  async #sync(name: string, { memberId, generation, members }: JoinAnswer): Promise<readonly number[] | null> {
+  async #sync(name: string, { memberId, generation, members }: JoinResult): Promise<readonly number[] | null> {
     const before = this.#model.moment;
     const owned = new Map(members.map((member, at) => [member.memberId, partitionsOf(at, members.length)]));
     const assignments = new Map(
@@ -96,7 +96,7 @@ export class MovingMembers {
     return partitions;
   }
 
-  async #read({ memberId, generation }: JoinAnswer, partitions: readonly number[]): Promise<void> {
+  async #read({ memberId, generation }: JoinResult, partitions: readonly number[]): Promise<void> {
     const { random } = this.#world;
     const claim = { memberId, instanceId: null, generation };
     for (let steps = random.below(20); steps > 0 && !this.#world.isOver; steps--) {

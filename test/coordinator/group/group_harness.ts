@@ -7,15 +7,15 @@ import {
   writeAssignment,
   writeSubscription,
 } from "../../../src/coordinator/group/consumer_protocol.ts";
-import { Group } from "../../../src/coordinator/group/classic_group.ts";
+import { ClassicGroup } from "../../../src/coordinator/group/classic_group.ts";
 import type {
   GroupAnswer,
   GroupEffect,
   GroupRecord,
   GroupSettings,
   JoinRequest,
-  Moment,
-  Ticket,
+  Now,
+  RequestId,
   TopicPartition,
 } from "../../../src/coordinator/group/types.ts";
 
@@ -41,14 +41,14 @@ export interface JoinOptions {
 
 const WALL_MS = 1_700_000_000_000;
 
-export class GroupDriver {
-  group: Group;
+export class RaftDriver {
+  group: ClassicGroup;
   readonly settings: GroupSettings;
   readonly records: GroupRecord[] = [];
   /** Appends that have not come back. */
   readonly pending = new Map<number, readonly GroupRecord[]>();
   /** Called for each answer. */
-  onAnswer: (ticket: Ticket, answer: GroupAnswer) => void = () => {};
+  onAnswer: (ticket: RequestId, answer: GroupAnswer) => void = () => {};
   nowMs = 0;
   /** Somebody sets the clock. */
   clockSetMs = 0;
@@ -57,14 +57,14 @@ export class GroupDriver {
 
   constructor(settings: GroupSettings = GROUP_SETTINGS) {
     this.settings = settings;
-    this.group = new Group("g", settings);
+    this.group = new ClassicGroup("g", settings);
   }
 
-  get now(): Moment {
+  get now(): Now {
     return { monotonicMs: this.nowMs, wallMs: WALL_MS + this.nowMs + this.clockSetMs };
   }
 
-  join(name: string, options: JoinOptions): Ticket {
+  join(name: string, options: JoinOptions): RequestId {
     const metadata = writeSubscription(options.topics ?? ["t"]);
     const sessionMs = options.sessionMs ?? 10_000;
     const request: JoinRequest = {
@@ -86,13 +86,13 @@ export class GroupDriver {
   sync(
     claim: { memberId: string; generation: number; instanceId?: string | null },
     assignments: ReadonlyMap<string, readonly TopicPartition[]>,
-  ): Ticket {
+  ): RequestId {
     const encoded = new Map([...assignments].map(([memberId, partitions]) => [memberId, writeAssignment(partitions)]));
     const request = { instanceId: null, ...claim, protocolType: null, protocolName: null, assignments: encoded };
     return this.ask((ticket) => this.group.sync(request, ticket, this.now));
   }
 
-  commit(claim: { memberId: string; generation: number }, partition: TopicPartition, offset: number): Ticket {
+  commit(claim: { memberId: string; generation: number }, partition: TopicPartition, offset: number): RequestId {
     const committed = {
       offset,
       leaderEpoch: -1,
@@ -106,7 +106,7 @@ export class GroupDriver {
     );
   }
 
-  ask(request: (ticket: Ticket) => void): Ticket {
+  ask(request: (ticket: RequestId) => void): RequestId {
     const ticket = this.#nextTicket++;
     request(ticket);
     return ticket;
@@ -146,7 +146,7 @@ export class GroupDriver {
   /** The process is gone, and a new one reads what was stored. */
   restart(): void {
     this.pending.clear();
-    this.group = new Group("g", this.settings);
+    this.group = new ClassicGroup("g", this.settings);
     for (const record of this.records) this.group.restore(record, this.now);
   }
 }

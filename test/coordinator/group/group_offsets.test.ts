@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { noGroups } from "../../../src/coordinator/group/classic_group.ts";
+import { emptyTotals } from "../../../src/coordinator/group/classic_group.ts";
 import { GroupOffsets } from "../../../src/coordinator/group/group_offsets.ts";
 import type { CommittedOffset } from "../../../src/coordinator/group/types.ts";
 
@@ -14,7 +14,7 @@ const COMMITTED: CommittedOffset = {
 };
 
 test("a topic's groups are those with a position of it or with a commit under way", () => {
-  const totals = noGroups();
+  const totals = emptyTotals();
   const groupsOf = (topic: string): string[] => [...totals.groupsOf.get(topic) ?? []];
   const [one, other] = [new GroupOffsets("one", totals), new GroupOffsets("other", totals)];
   one.apply("orders", 0, COMMITTED);
@@ -29,5 +29,5 @@ test("a topic's groups are those with a position of it or with a commit under wa
   assert.deepEqual(groupsOf("orders"), ["one"]);
   one.apply("orders", 1, null);
   one.apply("clicks", 0, null);
-  assert.deepEqual(totals, noGroups());
+  assert.deepEqual(totals, emptyTotals());
 });

@@ -4,7 +4,7 @@ import type { Broker } from "../../../src/broker/broker.ts";
 import type { Settings } from "../../../src/base/settings.ts";
 import { writeAssignment, writeSubscription } from "../../../src/coordinator/group/consumer_protocol.ts";
 import type { GroupsApi, JoinGroupRequest } from "../../../src/coordinator/group/groups_api.ts";
-import type { JoinAnswer, MemberClaim } from "../../../src/coordinator/group/types.ts";
+import type { JoinResult, MemberIdentity } from "../../../src/coordinator/group/types.ts";
 import { OFFSETS_TOPIC } from "../../../src/metadata/internal_topics.ts";
 import { openBroker, type OpenedBroker, produce, values } from "../../broker/broker_fixture.ts";
 import type { ManualClock } from "../../manual_clock.ts";
@@ -16,7 +16,7 @@ const OPTIONS: Partial<Settings> = {
   offsetsExpiryCheckMs: 60_000,
   offsetsRetentionMinutes: 60,
 };
-const NOBODY: MemberClaim = { memberId: "", instanceId: null, generation: -1 };
+const NOBODY: MemberIdentity = { memberId: "", instanceId: null, generation: -1 };
 
 function joinRequest(memberId = "", changes: Partial<JoinGroupRequest> = {}): JoinGroupRequest {
   return {
@@ -38,7 +38,7 @@ function position(topic: string, partition: number, offset: number, metadata = "
   return { topic, partition, offset, leaderEpoch: -1, metadata };
 }
 
-async function commit(groups: GroupsApi, groupId: string, claim: MemberClaim, partition: number, offset: number) {
+async function commit(groups: GroupsApi, groupId: string, claim: MemberIdentity, partition: number, offset: number) {
   const [outcome] = await groups.commitOffsets(groupId, claim, [position("t", partition, offset)]);
   return outcome!.error;
 }
@@ -50,7 +50,7 @@ async function offsetOf(groups: GroupsApi, groupId: string, partition: number): 
 }
 
 /** One member alone, in a generation of its own, with all four partitions. */
-async function joinAlone(groups: GroupsApi, groupId = "g"): Promise<JoinAnswer> {
+async function joinAlone(groups: GroupsApi, groupId = "g"): Promise<JoinResult> {
   const joined = await groups.join(groupId, joinRequest());
   assert.equal(joined.error, null);
   const assignment = writeAssignment([0, 1, 2, 3].map((partition) => ({ topic: "t", partition })));
@@ -67,7 +67,7 @@ async function joinAlone(groups: GroupsApi, groupId = "g"): Promise<JoinAnswer> 
   return joined;
 }
 
-function claimOf({ memberId, generation }: JoinAnswer): MemberClaim {
+function claimOf({ memberId, generation }: JoinResult): MemberIdentity {
   return { memberId, instanceId: null, generation };
 }
 

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../src/base/limits.ts";
 import type { GroupLag } from "../../../src/coordinator/group/groups_api.ts";
-import { LagTimes } from "../../../src/coordinator/group/lag.ts";
-import type { Topics } from "../../../src/partitions/topic_registry.ts";
+import { TimeLag } from "../../../src/coordinator/group/lag.ts";
+import type { TopicRegistry } from "../../../src/partitions/topic_registry.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
 import { ManualClock } from "../../manual_clock.ts";
 
@@ -26,8 +26,8 @@ function open() {
     return [batch];
   };
   const topic = { replicas: [{ startOffset: 5, visibleHighWatermark: Infinity, read }] };
-  const topics = { get: () => topic } as unknown as Topics;
-  return { times: new LagTimes(topics, new ManualClock(100_000)), reads };
+  const topics = { get: () => topic } as unknown as TopicRegistry;
+  return { times: new TimeLag(topics, new ManualClock(100_000)), reads };
 }
 
 test("a lag is as old as its first record; where there is none it is 0, and a trimmed record is not waited for", async () => {

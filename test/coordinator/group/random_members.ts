@@ -1,9 +1,9 @@
 /** Members that do at random what clients do, right and wrong, and a model that says what they may be told. */
 import assert from "node:assert/strict";
 import { readAssignment } from "../../../src/coordinator/group/consumer_protocol.ts";
-import type { GroupAnswer, JoinAnswer, SyncAnswer, TopicPartition } from "../../../src/coordinator/group/types.ts";
+import type { GroupAnswer, JoinResult, SyncResult, TopicPartition } from "../../../src/coordinator/group/types.ts";
 import { SeededRandom } from "../../seeded_random.ts";
-import { GROUP_SETTINGS, GroupDriver } from "./group_harness.ts";
+import { GROUP_SETTINGS, RaftDriver } from "./group_harness.ts";
 
 const PARTITIONS: readonly TopicPartition[] = [0, 1, 2, 3, 4].map((partition) => ({ topic: "t", partition }));
 const SESSION_MS = 10_000;
@@ -19,7 +19,7 @@ interface Member {
   generation: number;
   /** `owner`: it has an assignment and believes in it. */
   state: "out" | "joining" | "joined" | "syncing" | "owner" | "silent";
-  joined: JoinAnswer | null;
+  joined: JoinResult | null;
   isNewStyle: boolean;
 }
 
@@ -29,7 +29,7 @@ interface Commit {
 }
 
 export class RandomMembers {
-  readonly #driver = new GroupDriver({ ...GROUP_SETTINGS, groupMaxSize: 8 });
+  readonly #driver = new RaftDriver({ ...GROUP_SETTINGS, groupMaxSize: 8 });
   readonly #random: SeededRandom;
   readonly #members: Member[];
   readonly #asked = new Map<number, (answer: GroupAnswer) => void>();
@@ -111,10 +111,10 @@ export class RandomMembers {
       requiresKnownMemberId: member.isNewStyle,
       supportsSkippingAssignment: this.#random.below(2) === 0,
     });
-    this.#asked.set(ticket, (answer) => this.#onJoined(member, answer as JoinAnswer));
+    this.#asked.set(ticket, (answer) => this.#onJoined(member, answer as JoinResult));
   }
 
-  #onJoined(member: Member, answer: JoinAnswer): void {
+  #onJoined(member: Member, answer: JoinResult): void {
     if (member.state !== "joining") return;
     member.state = "out";
     if (answer.error === "member_id_required") member.memberId = answer.memberId;
@@ -141,11 +141,11 @@ export class RandomMembers {
     const { generation } = member;
     this.#asked.set(
       this.#driver.sync(claim, assignments),
-      (answer) => this.#onSynced(member, generation, answer as SyncAnswer),
+      (answer) => this.#onSynced(member, generation, answer as SyncResult),
     );
   }
 
-  #onSynced(member: Member, generation: number, answer: SyncAnswer): void {
+  #onSynced(member: Member, generation: number, answer: SyncResult): void {
     if (answer.error === null) this.#own(member, generation, answer);
     if (member.state !== "syncing" || member.generation !== generation) return;
     member.state = answer.error === null ? "owner" : "out";
@@ -153,7 +153,7 @@ export class RandomMembers {
   }
 
   /** I29: at most one owner of a partition in a generation, and it is a member; the generation is one that is stored. */
-  #own(member: Member, generation: number, answer: SyncAnswer): void {
+  #own(member: Member, generation: number, answer: SyncResult): void {
     this.#generationMax = Math.max(this.#generationMax, generation);
     const partitions = readAssignment(answer.assignment);
     assert.ok(partitions !== null);

@@ -5,7 +5,7 @@ import { PlatformError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import type { Broker } from "../../../src/broker/broker.ts";
 import { IDEMPOTENCY_TOPIC } from "../../../src/metadata/internal_topics.ts";
-import type { KeyedOutcome, ProduceOptions, RoutedRecord } from "../../../src/partitions/types.ts";
+import type { IdempotentResult, ProduceOptions, ProducerRecord } from "../../../src/partitions/types.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { FaultyDisk } from "../../storage/faulty_disk.ts";
@@ -15,7 +15,7 @@ import { IN_DIRECTORIES, openBroker, produce, values } from "../../broker/broker
 const ALL: ProduceOptions = { acks: "all" };
 
 /** Records by value; `p:text` goes to partition p. */
-function recordsOf(...texts: string[]): RoutedRecord[] {
+function recordsOf(...texts: string[]): ProducerRecord[] {
   return texts.map((text) => {
     const partition = /^(\d):/.exec(text)?.[1];
     const record = { key: null, value: new TextEncoder().encode(text), headers: [] };
@@ -24,7 +24,7 @@ function recordsOf(...texts: string[]): RoutedRecord[] {
 }
 
 /** `partition:first+count` of each piece. */
-function piecesOf({ outcomes }: KeyedOutcome): string[] {
+function piecesOf({ outcomes }: IdempotentResult): string[] {
   return outcomes.map((outcome) =>
     outcome.ok ? `${outcome.ack.partition}:${outcome.ack.first}+${outcome.ack.count}` : `${outcome.partition}:failed`
   );
@@ -226,7 +226,7 @@ test("producer ids serve one request after another", async () => {
 });
 
 /** The requests of the crash test: several batches, two partitions, several records. */
-const REQUESTS: readonly { readonly key: string; readonly records: RoutedRecord[] }[] = [
+const REQUESTS: readonly { readonly key: string; readonly records: ProducerRecord[] }[] = [
   { key: "one", records: recordsOf("0:a", "1:b", "0:c") },
   { key: "two", records: recordsOf(...["d", "e", "f", "g"].map((text) => `0:${text.repeat(150)}`)) },
   { key: "three", records: recordsOf("1:h", "0:i") },

@@ -13,7 +13,7 @@ import type {
   KeyedAnswer,
 } from "../../../src/coordinator/idempotency/idempotency_records.ts";
 import { IdempotencyTable } from "../../../src/coordinator/idempotency/idempotency_table.ts";
-import type { RoutedRecord } from "../../../src/partitions/types.ts";
+import type { ProducerRecord } from "../../../src/partitions/types.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 
 const answer = (hash: string): KeyedAnswer => (
@@ -105,10 +105,10 @@ test("decodeIdempotencyRecord() reads encoded records and refuses other bytes", 
 
 test("requestHash() tells requests apart by everything that they say", () => {
   const bytes = (text: string) => new TextEncoder().encode(text);
-  const base: RoutedRecord = {
+  const base: ProducerRecord = {
     record: { key: bytes("k"), value: bytes("v"), headers: [{ key: "h", value: bytes("x") }] },
   };
-  const requests: RoutedRecord[][] = [
+  const requests: ProducerRecord[][] = [
     [],
     [base],
     [base, base],

@@ -8,9 +8,9 @@ import type { Acl, AclRule } from "../../../src/base/acl_rule.ts";
 import { ERRORS, SentinelError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import type { BrokerApi } from "../../../src/broker/broker_api.ts";
-import type { JoinAnswer } from "../../../src/coordinator/group/types.ts";
+import type { JoinResult } from "../../../src/coordinator/group/types.ts";
 import { type LeaseChange, parseLeaseToken } from "../../../src/coordinator/group/lease/types.ts";
-import type { ProduceOutcome, RoutedRecord } from "../../../src/partitions/types.ts";
+import type { ProduceOutcome, ProducerRecord } from "../../../src/partitions/types.ts";
 import type { SeededRandom } from "../../seeded_random.ts";
 
 export const TOPIC = "orders";
@@ -25,8 +25,8 @@ const NUMBERS = [0, 1, -1, -2, 0.5, NaN, Infinity, -Infinity, INT32_MAX, 2 ** 31
 /** Long enough that no session, rebalance or lease times out during a test. */
 const LONG_MS = LIMITS.groupSessionTimeoutMsMax;
 
-interface KeyedRequest {
-  readonly records: readonly RoutedRecord[];
+interface IdempotentRequest {
+  readonly records: readonly ProducerRecord[];
   readonly offsets: unknown;
 }
 
@@ -38,7 +38,7 @@ export class HostileClient {
   readonly #groups = new Set<string>();
   /** By group and partition. An entry is removed when a request may have changed it in an unknown way. */
   readonly #offsets = new Map<string, Map<number, unknown>>();
-  readonly #keys = new Map<string, KeyedRequest>();
+  readonly #keys = new Map<string, IdempotentRequest>();
   #count = 0;
 
   /** Calls between nodes cannot carry lone surrogates, so a client of a cluster leaves them out. */
@@ -141,7 +141,7 @@ export class HostileClient {
     const protocols = [{ name: this.#text("range"), metadata: random.bytes(random.below(9)) }];
     const ids: string[] = [];
     let inFlight = 0;
-    const join = async (memberId: string, instanceId: string | null): Promise<JoinAnswer> => {
+    const join = async (memberId: string, instanceId: string | null): Promise<JoinResult> => {
       inFlight += 1;
       const result = await groups.join(group, {
         ...{ memberId, instanceId, protocolType, protocols, clientId: this.#text("client"), clientHost: "/host" },

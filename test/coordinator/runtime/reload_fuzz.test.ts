@@ -60,7 +60,7 @@ for (let seed = 1; seed <= bySize(0, 2, 50); seed++) {
       const offset = Math.max(...cluster.brokers.map(({ metadataOffset }) => metadataOffset));
       await Promise.all(cluster.brokers.map((broker) => broker.whenMetadata(offset)));
       const metadata = metadataOf(cluster.broker(node));
-      await cluster.broker(node).handOver(1_000);
+      await cluster.broker(node).transferLeadership(1_000);
       await cluster.stopNode(node);
       deepEqual(await verify(), before);
       const restarted = await cluster.startNode(node);

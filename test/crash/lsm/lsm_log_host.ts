@@ -2,10 +2,10 @@
 import type { Platform } from "../../../src/platform/platform.ts";
 import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
 import type { LsmStore } from "../../../src/storage/lsm/lsm_store.ts";
-import type { TreeSettings } from "../../../src/storage/lsm/options.ts";
+import type { LsmOptions } from "../../../src/storage/lsm/options.ts";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
 import { ProducerBudget } from "../../../src/storage/producer_states.ts";
-import { openTreeLog } from "../../../src/storage/lsm_log/lsm_log_storage.ts";
+import { openLsmLog } from "../../../src/storage/lsm_log/lsm_log_storage.ts";
 import { own } from "../../storage/log_fixture.ts";
 import type { LogHost } from "../log_sut.ts";
 import { openTree } from "./lsm_script.ts";
@@ -13,7 +13,7 @@ import { openTree } from "./lsm_script.ts";
 const KIND_AT = 20;
 const TOPIC_ID = Uint8Array.from({ length: 16 }, (_, index) => 7 * index);
 
-export function treeLogHost(settings: Partial<TreeSettings>): LogHost {
+export function treeLogHost(settings: Partial<LsmOptions>): LogHost {
   return {
     make: async (platform) => {
       await (await openTree(platform, settings)).close();
@@ -22,7 +22,7 @@ export function treeLogHost(settings: Partial<TreeSettings>): LogHost {
       const store = await openTree(platform, settings);
       const place = { store, clock: platform.clock, name: "log-0", topicId: TOPIC_ID, partition: 0 };
       const budgets = { tail: new TailCacheBudget(0), producers: new ProducerBudget() };
-      const log = own(await openTreeLog(place, logSettings, budgets), false);
+      const log = own(await openLsmLog(place, logSettings, budgets), false);
       return {
         log,
         inspect: () => leftovers(store, log),

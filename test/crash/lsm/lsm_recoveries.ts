@@ -2,28 +2,28 @@
 import { afterPowerLoss } from "../../../adapters/simulation/power_loss.ts";
 import type { Volume } from "../../../adapters/simulation/volume.ts";
 import type { LsmStore } from "../../../src/storage/lsm/lsm_store.ts";
-import type { TreeSettings } from "../../../src/storage/lsm/options.ts";
-import type { Damage, ScrubPace } from "../../../src/storage/scrub.ts";
+import type { LsmOptions } from "../../../src/storage/lsm/options.ts";
+import type { CorruptRange, ScrubThrottle } from "../../../src/storage/scrub.ts";
 import { settled, startCrashProcess } from "../crash_process.ts";
 import { textOfPairs } from "./lsm_expectation.ts";
 import { openTree, TREE_PATH } from "./lsm_script.ts";
 
-const AT_ONCE: ScrubPace = { take: () => Promise.resolve() };
+const AT_ONCE: ScrubThrottle = { take: () => Promise.resolve() };
 const ROOM_BYTES = 2 ** 40;
 const decoder = new TextDecoder();
 
 /** What a start finds, or why there is none; and what the scrub tells of its files, which comes before any reader. */
-export type TreeRecovery =
-  & { readonly scrubbed: readonly Damage[]; readonly faults: readonly string[] }
+export type LsmRecovery =
+  & { readonly scrubbed: readonly CorruptRange[]; readonly faults: readonly string[] }
   & ({ readonly text: string } | { readonly failure: string });
 
 export class TreeRecoveries {
-  readonly #settings: Partial<TreeSettings>;
-  readonly #byHash = new Map<string, TreeRecovery>();
+  readonly #settings: Partial<LsmOptions>;
+  readonly #byHash = new Map<string, LsmRecovery>();
   readonly #followed = new Set<string>();
   starts = 0;
 
-  constructor(settings: Partial<TreeSettings>) {
+  constructor(settings: Partial<LsmOptions>) {
     this.#settings = settings;
   }
 
@@ -32,7 +32,7 @@ export class TreeRecoveries {
   }
 
   /** What a start over this image finds. The image is left alone. */
-  async of(image: Volume): Promise<TreeRecovery> {
+  async of(image: Volume): Promise<LsmRecovery> {
     const hash = image.hash();
     const known = this.#byHash.get(hash);
     if (known !== undefined) return known;
@@ -88,11 +88,11 @@ export class TreeRecoveries {
     volume: Volume,
     onEffect?: () => void,
     then: (store: LsmStore) => Promise<void> = async () => {},
-  ): Promise<TreeRecovery> {
+  ): Promise<LsmRecovery> {
     this.starts += 1;
     const before = volume.filePaths();
     const process = startCrashProcess(volume, onEffect === undefined ? {} : { onEffect });
-    const scrubbed: Damage[] = [];
+    const scrubbed: CorruptRange[] = [];
     let isScrubbed = false;
     try {
       return await settled((async () => {

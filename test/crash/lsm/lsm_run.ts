@@ -2,7 +2,7 @@
 import { crashEverywhere, type CrashReport, type CrashRunOptions } from "../crash_matrix.ts";
 import { shortened, statesAfter } from "./lsm_expectation.ts";
 import { TreeRecoveries } from "./lsm_recoveries.ts";
-import type { TreeRecovery } from "./lsm_recoveries.ts";
+import type { LsmRecovery } from "./lsm_recoveries.ts";
 import type { TreeScript } from "./lsm_script.ts";
 
 export interface TreeScenario {
@@ -22,7 +22,7 @@ export async function runTreeCrashes(scenario: TreeScenario, options: CrashRunOp
   }, options);
 }
 
-function faultsOf(recovery: TreeRecovery, states: ReadonlySet<string>): readonly string[] {
+function faultsOf(recovery: LsmRecovery, states: ReadonlySet<string>): readonly string[] {
   const faults = recovery.scrubbed.map(({ path, detail }) =>
     `I42: nothing was damaged, and the scrub tells of ${path}: ${detail}`
   );

@@ -1,12 +1,12 @@
 /** A scenario's script over one LSM tree, and the ledger of what its writers were told. */
 import { afterPowerLoss, type PowerLoss } from "../../../adapters/simulation/power_loss.ts";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
-import { ScheduledPace } from "../../../adapters/simulation/disk_latency.ts";
+import { ScheduledLatency } from "../../../adapters/simulation/disk_latency.ts";
 import { Scheduler } from "../../../adapters/simulation/scheduler.ts";
 import { Volume } from "../../../adapters/simulation/volume.ts";
 import type { Platform } from "../../../src/platform/platform.ts";
 import { LsmStore } from "../../../src/storage/lsm/lsm_store.ts";
-import type { TreeSettings } from "../../../src/storage/lsm/options.ts";
+import type { LsmOptions } from "../../../src/storage/lsm/options.ts";
 import { WriteBatch } from "../../../src/storage/write_batch.ts";
 import { CrashPointRecorder } from "../crash_point.ts";
 import { type CrashProcess, startCrashProcess } from "../crash_process.ts";
@@ -14,7 +14,7 @@ import { type CrashProcess, startCrashProcess } from "../crash_process.ts";
 export const TREE_PATH = "/data/tree";
 const IDENTITY = Uint8Array.from({ length: 16 }, (_, index) => 3 * index);
 const TIMING = { cachedUs: 20, syncUs: 400, stallOneIn: 40, stallUs: 3_000 };
-const SETTINGS: Partial<TreeSettings> = {
+const SETTINGS: Partial<LsmOptions> = {
   memtableBytes: 4_096,
   tableBytes: 4_096,
   levelBytesBase: 8_192,
@@ -35,7 +35,7 @@ export type TreeEvent =
   | { readonly kind: "refused"; readonly number: number };
 
 /** With the directory above it, as its owner makes that at each start. */
-export async function openTree(platform: Platform, settings: Partial<TreeSettings>): Promise<LsmStore> {
+export async function openTree(platform: Platform, settings: Partial<LsmOptions>): Promise<LsmStore> {
   const { disk, clock } = platform;
   await disk.makeDirectory("/data");
   await disk.syncDirectory("/");
@@ -49,14 +49,14 @@ export class TreeScript {
   readonly scheduler = new Scheduler();
   readonly recorder = new CrashPointRecorder(this.ledger);
   readonly random: SimulatedRandom;
-  readonly settings: Partial<TreeSettings>;
+  readonly settings: Partial<LsmOptions>;
   volume = new Volume();
   store!: LsmStore;
   #process: CrashProcess | null = null;
   #starts = 0;
   #asked = 0;
 
-  constructor(seed: number, settings: Partial<TreeSettings>) {
+  constructor(seed: number, settings: Partial<LsmOptions>) {
     this.random = new SimulatedRandom(seed);
     this.settings = settings;
   }
@@ -72,7 +72,7 @@ export class TreeScript {
     this.#process = startCrashProcess(volume, {
       scheduler,
       random: this.random.stream(`process ${this.#starts}`),
-      pace: new ScheduledPace(scheduler, this.random.stream(`disk ${this.#starts}`), TIMING),
+      pace: new ScheduledLatency(scheduler, this.random.stream(`disk ${this.#starts}`), TIMING),
       onEffect: (effect) => this.recorder.note(effect, volume),
     });
     this.store = await openTree(this.#process.platform, this.settings);

@@ -1,17 +1,17 @@
 import { BrokerScript } from "../broker_script.ts";
-import { KeyedRequest, keyedSubject } from "../idempotency_key_request.ts";
+import { IdempotentRequest, keyedSubject } from "../idempotency_key_request.ts";
 import type { Scenario } from "../scenario.ts";
 
 /** Requests with keys over two partitions, in several batches, at once, interrupted by a full disk and a power loss. */
 export const idempotencyKey: Scenario = {
   name: "idempotency_key",
   prepare: (seed, engine) => {
-    const requests: KeyedRequest[] = [];
+    const requests: IdempotentRequest[] = [];
     const script = Object.assign(new BrokerScript(seed, engine), { opens: keyedSubject(requests, engine) });
-    const request = (key: string, partitions: readonly number[], valueBytes: number): KeyedRequest => {
+    const request = (key: string, partitions: readonly number[], valueBytes: number): IdempotentRequest => {
       const records = script.records(key, partitions.length, valueBytes)
         .map((record, index) => ({ record, partition: partitions[index]! }));
-      const made = new KeyedRequest("orders", key, records);
+      const made = new IdempotentRequest("orders", key, records);
       requests.push(made);
       return made;
     };

@@ -3,7 +3,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { KAFKA_ERRORS } from "../../../src/protocols/kafka/wire/error_codes.ts";
 import { fetchApi } from "../../../src/protocols/kafka/wire/messages/fetch.ts";
-import { openBatch } from "../../../src/records/compressed_batch.ts";
+import { decompressRecords } from "../../../src/records/compressed_batch.ts";
 import { isRecordsFault, readRecords } from "../../../src/records/read_records.ts";
 import { isBatchFault, parseRecordBatch } from "../../../src/records/record_batch.ts";
 import { currentPlatform } from "../../adapters/current.ts";
@@ -81,7 +81,7 @@ export class PartitionConsumer {
     for (let at = 0; at < bytes.length;) {
       const batch = parseRecordBatch(bytes, at, { verifyCrc: true, batchBytesMax: FETCH_BYTES });
       assert.ok(!isBatchFault(batch), `changed: ${topic}-${partition} has no whole batch behind ${this.offset}`);
-      const plain = await openBatch(batch, currentPlatform().compression, LIMITS.decompressedBytesMax);
+      const plain = await decompressRecords(batch, currentPlatform().compression, LIMITS.decompressedBytesMax);
       const records = readRecords(batch, { from: this.offset, plain });
       assert.ok(!isRecordsFault(records), `changed: ${topic}-${partition} has a bad batch at ${batch.baseOffset}`);
       if (records.length > 0) {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { Codec } from "../../../src/platform/compression.ts";
 import { crc32c } from "../../../src/bytes/crc32c.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
-import { compressBatch, openBatch, openSmallBatch } from "../../../src/records/compressed_batch.ts";
+import { compressBatch, decompressRecords, decompressRecordsSync } from "../../../src/records/compressed_batch.ts";
 import { isRecordsFault, readRecords } from "../../../src/records/read_records.ts";
 import { isBatchFault, parseRecordBatch, type RecordBatch } from "../../../src/records/record_batch.ts";
 import { isBatchRefusal, refuseHeader } from "../../../src/records/validate_batch.ts";
@@ -131,13 +131,13 @@ export const compressedBatches: FuzzTarget = {
         let small: Uint8Array | null = null;
         let isDamaged = false;
         try {
-          small = openSmallBatch(batch, compression, OPENED_BYTES_MAX);
+          small = decompressRecordsSync(batch, compression, OPENED_BYTES_MAX);
         } catch (thrown) {
           allowRefusals(thrown, ["corrupt_batch"]);
           isDamaged = true;
         }
         try {
-          plain = await openBatch(batch, compression, OPENED_BYTES_MAX);
+          plain = await decompressRecords(batch, compression, OPENED_BYTES_MAX);
         } catch (thrown) {
           assert.equal(small, null, "A batch was opened at once that cannot be opened");
           return allowRefusals(thrown, ["corrupt_batch", "too_large"]);

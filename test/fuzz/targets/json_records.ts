@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readJsonLine } from "../../../src/cli/input.ts";
 import { jsonDepthExceeds } from "../../../src/http/request_body.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
-import { findValueText } from "../../../src/records/raw_json.ts";
+import { findRawValue } from "../../../src/records/raw_json.ts";
 import { isFieldFault, recordFromJson, recordToJson } from "../../../src/records/record_encoding.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
 import { anyValue, hostileJson, nearlyRecord } from "../grammar.ts";
@@ -50,7 +50,7 @@ export const jsonRecords: FuzzTarget = {
         return;
       }
       if (!isDeep) assert.ok(depthOf(value) <= LIMITS.bodyDepthMax, "A depth above the limit was let through");
-      const formed = recordFromJson(value, "/records/0", () => findValueText(input));
+      const formed = recordFromJson(value, "/records/0", () => findRawValue(input));
       if (isFieldFault(formed)) return;
       const { record } = formed;
       checkValueText(value, record.value);

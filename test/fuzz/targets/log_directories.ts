@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { scanSegment } from "../../../src/storage/segments/scan_segment.ts";
 import { RecordBatch } from "../../../src/records/record_batch.ts";
 import { FaultyDisk } from "../../storage/faulty_disk.ts";
-import { batchOf, DIRECTORY, newLog, openLog, readAll } from "../../storage/log_fixture.ts";
+import { batchOf, createLogger, DIRECTORY, newLog, readAll } from "../../storage/log_fixture.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
 import { mutate } from "../mutation.ts";
 import { refusalsAllowed } from "./documented_errors.ts";
@@ -78,7 +78,7 @@ export const logDirectories: FuzzTarget = {
         await disk.makeDirectory(DIRECTORY);
         files.forEach(([name, bytes], at) => disk.put(`${DIRECTORY}/${name}`, at === damaged ? input.slice(2) : bytes));
         const openAndRead = async (): Promise<void> => {
-          const { log } = await openLog(disk, SETTINGS);
+          const { log } = await createLogger(disk, SETTINGS);
           try {
             for (const batch of await readAll(log)) {
               const bytes = which === 0 ? batch.bytes : withoutEpoch(batch.bytes);

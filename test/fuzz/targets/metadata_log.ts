@@ -1,7 +1,7 @@
 /** The metadata log's records: whatever they hold, the table is built from them or the log is called damaged. */
 import assert from "node:assert/strict";
 import { LIMITS } from "../../../src/base/limits.ts";
-import { ProducerIds } from "../../../src/metadata/producer_ids.ts";
+import { ProducerIdAllocator } from "../../../src/metadata/producer_ids.ts";
 import { topicNameFault } from "../../../src/metadata/topic_name.ts";
 import { TopicTable } from "../../../src/metadata/topic_table.ts";
 import { topicSettings } from "../../../src/metadata/topic_config.ts";
@@ -58,7 +58,7 @@ export const metadataLog: FuzzTarget = {
     async check(input) {
       const values = decodeUtf8Leniently(input).split("\n").map((line) => new TextEncoder().encode(line));
       const table = new TopicTable();
-      const producerIds = new ProducerIds({ append: neverCalled, whenCurrent: neverCalled }, 0);
+      const producerIds = new ProducerIdAllocator({ append: neverCalled, whenCurrent: neverCalled }, 0);
       const replay = new MetadataLog(partitionOf(values), new ManualClock()).follow((records) => {
         for (const record of records) if (!producerIds.apply(record)) table.apply(record);
       });

@@ -14,7 +14,7 @@ function anyMessage(random: SeededRandom): RaftMessage {
   const isSo = random.below(2) === 0;
   const input = { key: null, value: randomBytes(random, random.below(30)), headers: [] };
   const batches = isSo ? [] : [buildRecordBatch([input], { nowMs: 1, baseOffset: endOffset })];
-  const offsets = { prevOffset: endOffset, prevEpoch: epoch, commitOffset: 0, startOffset, everywhereOffset: 0 };
+  const offsets = { prevOffset: endOffset, prevEpoch: epoch, commitOffset: 0, startOffset, minMatchOffset: 0 };
   const diverging = isSo ? null : { epoch, endOffset };
   const messages: RaftMessage[] = [
     { kind: "AppendEntries", epoch, ...offsets, batches, round },

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { AwaitedBytes } from "../../../src/partitions/fetch/fetch_service.ts";
+import { AccumulatedBytes } from "../../../src/partitions/fetch/fetch_service.ts";
 import type { Replica } from "../../../src/cluster/replica.ts";
 import type { RecordBatch } from "../../../src/records/record_batch.ts";
 import { batchOf } from "../../storage/log_fixture.ts";
@@ -36,8 +36,8 @@ class CountedReplica {
     return read;
   }
 
-  awaited(maxBytes = 1_000_000): AwaitedBytes {
-    return new AwaitedBytes([{ replica: this as unknown as Replica, offset: 0, maxBytes, batches: [] }]);
+  awaited(maxBytes = 1_000_000): AccumulatedBytes {
+    return new AccumulatedBytes([{ replica: this as unknown as Replica, offset: 0, maxBytes, batches: [] }]);
   }
 }
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
-import { ByteBudget } from "../../../src/server/memory_budget.ts";
+import { MemoryBudget } from "../../../src/server/memory_budget.ts";
 import { fetchOne, isLogOf, openBroker, produce, values, valuesOf } from "../../broker/broker_fixture.ts";
 import { ManualClock } from "../../manual_clock.ts";
 
@@ -204,7 +204,7 @@ test("a fetch of a whole topic ends its wait when the topic gets partitions; oth
 test("while answers have no room, a reader that lacks up to 64 KiB is served from a reserve, and others wait", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
-  const { answers: memory } = new ByteBudget(new ManualClock(), 8_000_000, 4_000_000);
+  const { answers: memory } = new MemoryBudget(new ManualClock(), 8_000_000, 4_000_000);
   const fetch = (...partitions: ReturnType<typeof one>[]) =>
     broker.fetch({ partitions, minBytes: 1, waitMs: 1_000, maxBytes: 1_000_000, memory });
   const isServed = async (...partitions: ReturnType<typeof one>[]): Promise<boolean> => {

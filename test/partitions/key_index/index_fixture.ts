@@ -1,9 +1,9 @@
 /** An index over a partition in memory and a store in memory. */
 import { nodeCompression } from "../../../adapters/node/compression.ts";
 import type { SentinelError } from "../../../src/base/errors.ts";
-import { noCounts } from "../../../src/partitions/counters.ts";
+import { emptyCounters } from "../../../src/partitions/counters.ts";
 import { KeyIndexStore } from "../../../src/partitions/key_index/key_index_store.ts";
-import { type FoundRecord, KeyLookupRun } from "../../../src/partitions/key_index/key_lookup.ts";
+import { type FoundRecord, KeyLookupTask } from "../../../src/partitions/key_index/key_lookup.ts";
 import { PartitionIndex } from "../../../src/partitions/key_index/partition_index.ts";
 import { Semaphore } from "../../../src/base/async.ts";
 import type { Clock } from "../../../src/platform/clock.ts";
@@ -18,7 +18,7 @@ export const memoryStore = (): MemoryStore => new MemoryStore(() => 0);
 
 export interface IndexUnderTest {
   readonly index: PartitionIndex;
-  readonly counters: ReturnType<typeof noCounts>;
+  readonly counters: ReturnType<typeof emptyCounters>;
   readonly failures: SentinelError[];
   readonly clock: Clock;
   find(key: string | Uint8Array, waitMs?: number): Promise<FoundRecord>;
@@ -27,7 +27,7 @@ export interface IndexUnderTest {
 }
 
 export function indexOver(replica: TableReplica, store: KeyValueStore, clock: Clock): IndexUnderTest {
-  const counters = noCounts();
+  const counters = emptyCounters();
   const failures: SentinelError[] = [];
   const index = new PartitionIndex({
     replica,
@@ -41,7 +41,7 @@ export function indexOver(replica: TableReplica, store: KeyValueStore, clock: Cl
   const reads = new Semaphore(8);
   const find = (key: string | Uint8Array, waitMs = 10_000) => {
     const wanted = typeof key === "string" ? bytes(key) : key;
-    return new KeyLookupRun({ index, key: wanted, waitMs, clock, compression: nodeCompression, reads }).run();
+    return new KeyLookupTask({ index, key: wanted, waitMs, clock, compression: nodeCompression, reads }).run();
   };
   return {
     index,

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Compactor } from "../../../src/partitions/maintenance/compactor.ts";
-import type { Topic, Topics } from "../../../src/partitions/topic_registry.ts";
-import { noCounts } from "../../../src/partitions/counters.ts";
+import type { Topic, TopicRegistry } from "../../../src/partitions/topic_registry.ts";
+import { emptyCounters } from "../../../src/partitions/counters.ts";
 import type { Replica } from "../../../src/cluster/replica.ts";
 import { currentPlatform } from "../../adapters/current.ts";
 import { ManualClock } from "../../manual_clock.ts";
@@ -31,11 +31,11 @@ test("all partitions that are due are compacted in the order of their dirt, and 
     } as unknown as Replica;
   });
   const topic = { settings: { isCompacted: true }, replicas } as unknown as Topic;
-  const topics = { values: () => [topic].values() } as unknown as Topics;
+  const topics = { values: () => [topic].values() } as unknown as TopicRegistry;
   const { compression, random } = currentPlatform({ memory: true });
   const compactor = new Compactor({ clock, compression, random }, {
     topics,
-    counters: noCounts(),
+    counters: emptyCounters(),
     everyMs: 1_000,
     onFailure: (error) => assert.fail(error),
   });

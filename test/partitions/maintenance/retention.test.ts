@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PlatformError } from "../../../src/base/errors.ts";
 import { Retention } from "../../../src/partitions/maintenance/maintenance.ts";
-import type { Topics } from "../../../src/partitions/topic_registry.ts";
+import type { TopicRegistry } from "../../../src/partitions/topic_registry.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { openBroker, produce } from "../../broker/broker_fixture.ts";
 
@@ -20,7 +20,7 @@ test("a changed retention counts at once, without a tick of the clock", async ()
 
 test("a read that the disk refuses is reported, and the next partition has its turn", async () => {
   const failing = { applyRetention: () => Promise.reject(new PlatformError("io", "read", "a table")) };
-  const topics = { onChange: new Set(), values: () => [{ replicas: [failing, failing] }] } as unknown as Topics;
+  const topics = { onChange: new Set(), values: () => [{ replicas: [failing, failing] }] } as unknown as TopicRegistry;
   const clock = new ManualClock();
   const codes: string[] = [];
   const retention = new Retention({ topics, clock, everyMs: 1, onError: ({ code }) => codes.push(code) });

@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
-import { noCounts } from "../../../src/partitions/counters.ts";
+import { emptyCounters } from "../../../src/partitions/counters.ts";
 import type { Broker } from "../../../src/broker/broker.ts";
 import type { Settings } from "../../../src/base/settings.ts";
 import { Scrubber, ScrubBudget, type ScrubSource } from "../../../src/partitions/maintenance/scrubber.ts";
 import { renderMetrics } from "../../../src/metrics/render_metrics.ts";
 import {
-  type Damage,
+  type CorruptRange,
   decodeScrubCheckpoint,
   encodeScrubCheckpoint,
   SCRUB_CHECKPOINT_FILE,
@@ -46,11 +46,11 @@ class Fixture {
   readonly files: Readonly<Record<string, readonly string[]>>;
   readonly disk: FaultyDisk;
   readonly clock: ManualClock;
-  readonly counters = noCounts();
+  readonly counters = emptyCounters();
   readonly read: Reading[] = [];
   readonly slices: number[] = [];
   readonly told: SentinelError[] = [];
-  readonly damaged = new Map<string, Damage[]>();
+  readonly damaged = new Map<string, CorruptRange[]>();
   readonly scrubber: Scrubber;
 
   constructor(
@@ -106,7 +106,7 @@ class Fixture {
   }
 }
 
-const damageAt = (path: string, position = 7): Damage => ({ path, position, detail: "bad", isMended: false });
+const damageAt = (path: string, position = 7): CorruptRange => ({ path, position, detail: "bad", isMended: false });
 
 test("a pass goes through everything by name, within its budget, and the next comes a week later", async () => {
   const fixture = await Fixture.make({ "orders-1": ["b", "c"], "orders-0": ["a"], "tree": ["d"] });

@@ -140,8 +140,8 @@ deepTest("a batch may expand up to the limit, and is too large above it", async 
     return broker.produceBatch("orders", 0, await compressBatch(exact, codec, compression), ACKS);
   };
   for (const codec of ["gzip", "lz4"] as const) {
-    await expanding(codec, LIMITS.decompressedAtOnceBytesMax);
-    await expanding(codec, LIMITS.decompressedAtOnceBytesMax + 1);
+    await expanding(codec, LIMITS.syncDecompressBytesMax);
+    await expanding(codec, LIMITS.syncDecompressBytesMax + 1);
   }
   await expanding("gzip", LIMITS.decompressedBytesMax);
   await assert.rejects(expanding("gzip", LIMITS.decompressedBytesMax + 1), { code: "too_large" });

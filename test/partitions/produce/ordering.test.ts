@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../src/base/limits.ts";
-import { ProduceLanes } from "../../../src/partitions/produce/ordering.ts";
+import { ConversionQueue } from "../../../src/partitions/produce/ordering.ts";
 
 /** Work that ends when the test says so. */
 class Work {
   readonly begun: string[] = [];
   readonly #ends = new Map<string, () => void>();
-  readonly #lanes = new ProduceLanes();
+  readonly #lanes = new ConversionQueue();
 
-  get lanes(): ProduceLanes {
+  get lanes(): ConversionQueue {
     return this.#lanes;
   }
 
@@ -29,7 +29,7 @@ class Work {
 
 const turns = () => new Promise((resolve) => setTimeout(resolve));
 
-test("ProduceLanes runs one partition's work in order, and that of others beside it", async () => {
+test("ConversionQueue runs one partition's work in order, and that of others beside it", async () => {
   const work = new Work();
   const all = [work.start("a", "a1"), work.start("a", "a2"), work.start("b", "b1")];
   await turns();
@@ -43,7 +43,7 @@ test("ProduceLanes runs one partition's work in order, and that of others beside
   assert.ok(!work.lanes.isBusy("a"));
 });
 
-test("ProduceLanes has a few places, and a partition with much work takes one at a time", async () => {
+test("ConversionQueue has a few places, and a partition with much work takes one at a time", async () => {
   const work = new Work();
   const max = LIMITS.produceConversionsMax;
   const all = Array.from({ length: max }, (_, at) => work.start(`p${at}`, `p${at}`));
@@ -59,8 +59,8 @@ test("ProduceLanes has a few places, and a partition with much work takes one at
   assert.equal((await Promise.all(all)).length, max + 2);
 });
 
-test("ProduceLanes goes on after work that fails", async () => {
-  const lanes = new ProduceLanes();
+test("ConversionQueue goes on after work that fails", async () => {
+  const lanes = new ConversionQueue();
   const fail = () => lanes.run("a", () => Promise.reject(new Error("no")));
   for (let round = 0; round <= LIMITS.produceConversionsMax; round += 1) await assert.rejects(fail(), /no/);
   assert.equal(await lanes.run("a", () => Promise.resolve({ begun: Promise.resolve(1) })), 1);

@@ -1,16 +1,16 @@
 import { equal, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../src/base/limits.ts";
-import { Gate } from "../../../src/broker/authenticator.ts";
+import { Authenticator } from "../../../src/broker/authenticator.ts";
 import { PendingRecords } from "../../../src/partitions/produce/pending_records.ts";
-import type { RoutedRecord } from "../../../src/partitions/types.ts";
+import type { ProducerRecord } from "../../../src/partitions/types.ts";
 import { currentPlatform } from "../../adapters/current.ts";
 import { openBroker } from "../../broker/broker_fixture.ts";
 
 const MAX = LIMITS.brokerPendingObjectsMax;
 
 /** One record that counts for so many objects. */
-function objects(count: number): RoutedRecord[] {
+function objects(count: number): ProducerRecord[] {
   return [{ record: { key: null, value: null, headers: Array(count - 1).fill({ key: "", value: null }) } }];
 }
 
@@ -33,7 +33,7 @@ test("all callers share that bound, with a key or without", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   const platform = currentPlatform({ memory: true });
-  const { anonymous } = await Gate.open({ broker, access: broker.accounts, platform, adminPasswords: [] });
+  const { anonymous } = await Authenticator.open({ broker, access: broker.accounts, platform, adminPasswords: [] });
   const records = Array(400).fill(objects(1_000)[0]);
   const first = anonymous.produceRecords("t", records, { acks: "all" });
   await rejects(anonymous.withClientId("other").produceOnce("t", "key", records, { acks: "all" }), {

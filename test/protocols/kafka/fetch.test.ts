@@ -175,9 +175,9 @@ test("a fetch waits for its bytes, and answers when they come, when its time is 
   kafka.clock.advance(1_000);
   deepEqual(baseOffsets((await untilTime)[0]!.records), []);
 
-  const untilEnd = fetchPartitions(kafka, request([{ fetchOffset: 1 }], { maxWaitMs: 1_000 }));
+  const withCancel = fetchPartitions(kafka, request([{ fetchOffset: 1 }], { maxWaitMs: 1_000 }));
   kafka.session.endWaits();
-  deepEqual(baseOffsets((await untilEnd)[0]!.records), []);
+  deepEqual(baseOffsets((await withCancel)[0]!.records), []);
 });
 
 test("a session that is not there is not found", async () => {

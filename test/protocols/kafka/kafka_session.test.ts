@@ -5,8 +5,8 @@ import { decodeHex } from "../../bytes/hex.ts";
 import {
   CloseConnection,
   defineHandler,
-  type HandlerAnswer,
   HandlerRegistry,
+  type HandlerResult,
   type KafkaHandler,
 } from "../../../src/protocols/kafka/handler.ts";
 import { apiVersionsHandler } from "../../../src/protocols/kafka/handlers/api_versions.ts";
@@ -22,25 +22,25 @@ import { requestFrame } from "./request_frame.ts";
 /** Requests that the test answers; what began is told by correlation-like group names. */
 class Held {
   readonly begun: string[] = [];
-  readonly #answers = new Map<string, (answer: HandlerAnswer<HeartbeatResponse & ProduceResponse>) => void>();
+  readonly #answers = new Map<string, (answer: HandlerResult<HeartbeatResponse & ProduceResponse>) => void>();
 
   readonly heartbeat = defineHandler(heartbeatApi, {
     handle: (request) => this.#hold(request.groupId),
     fail: (_request, { errorCode }) => ({ errorCode }),
   });
   readonly produce = defineHandler(produceApi, {
-    overlaps: true,
+    pipelined: true,
     handle: (request) => this.#hold(request.transactionalId ?? "?"),
     fail: () => ({ responses: [] }),
   });
 
-  answer(name: string, answer: HandlerAnswer<HeartbeatResponse> = { errorCode: 0 }): void {
+  answer(name: string, answer: HandlerResult<HeartbeatResponse> = { errorCode: 0 }): void {
     this.#answers.get(name)!(
       answer === null || answer instanceof CloseConnection ? answer : { ...answer, responses: [] },
     );
   }
 
-  #hold(name: string): Promise<HandlerAnswer<HeartbeatResponse & ProduceResponse>> {
+  #hold(name: string): Promise<HandlerResult<HeartbeatResponse & ProduceResponse>> {
     this.begun.push(name);
     return new Promise((resolve) => this.#answers.set(name, resolve));
   }

@@ -2,7 +2,7 @@
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../src/base/limits.ts";
-import { Lease } from "../../../src/bytes/ref_count.ts";
+import { RefCount } from "../../../src/bytes/ref_count.ts";
 import { fetchApi } from "../../../src/protocols/kafka/wire/messages/fetch.ts";
 import { produceApi } from "../../../src/protocols/kafka/wire/messages/produce.ts";
 import type { StorageEngine } from "../../../src/cluster/partition_store.ts";
@@ -28,12 +28,12 @@ function fetchBody(fetchOffset: number): Uint8Array {
 }
 
 interface Lent {
-  readonly lease: Lease;
+  readonly lease: RefCount;
   hasEnded: boolean;
 }
 
 function lend(): Lent {
-  const lent: Lent = { lease: new Lease(() => lent.hasEnded = true), hasEnded: false };
+  const lent: Lent = { lease: new RefCount(() => lent.hasEnded = true), hasEnded: false };
   return lent;
 }
 

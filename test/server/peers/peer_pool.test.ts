@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { SPOILED } from "../../../src/bytes/buffer_pool.ts";
-import { CallFailed, type PeerEvents } from "../../../src/cluster/peers.ts";
+import { type PeerEvents, RpcError } from "../../../src/cluster/peers.ts";
 import { bytesOf, textOf } from "./recording_peer.ts";
 import { PeerWorld } from "./peer_world.ts";
 
@@ -14,7 +14,7 @@ async function outcome(result: Promise<Uint8Array>): Promise<string> {
   try {
     return textOf(await result);
   } catch (thrown) {
-    if (!(thrown instanceof CallFailed)) throw thrown;
+    if (!(thrown instanceof RpcError)) throw thrown;
     return `${thrown.wasSent ? "sent" : "not sent"}: ${thrown.message}`;
   }
 }

@@ -6,7 +6,7 @@ import { type SimulatedHost, SimulatedNetworks } from "../../../adapters/simulat
 import { noHttpServer, noTls } from "../../../adapters/simulation/platform.ts";
 import { simulatedCompression } from "../../../adapters/simulation/compression.ts";
 import { simulatedPbkdf2 } from "../../../adapters/simulation/pbkdf2.ts";
-import { ProcessGate } from "../../../adapters/simulation/process_events.ts";
+import { ProcessEventQueue } from "../../../adapters/simulation/process_events.ts";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import { Scheduler } from "../../../adapters/simulation/scheduler.ts";
 import { type Address, parseAddress } from "../../../src/base/address.ts";
@@ -22,7 +22,7 @@ export const addressesOf = (list: string): Address[] => list.split(",").map((eac
 export interface TestProcess {
   readonly name: string;
   /** Stops its timers and its connections, as SIGSTOP does. */
-  readonly gate: ProcessGate;
+  readonly gate: ProcessEventQueue;
   readonly host: SimulatedHost;
   readonly clock: SimulatedClock;
   readonly disk: FaultyDisk;
@@ -54,7 +54,7 @@ export class PeerWorld {
   /** What a new process on the host of this name has of the world. */
   process(name: string, disk: FaultyDisk): TestProcess {
     this.#starts += 1;
-    const gate = new ProcessGate(this.scheduler);
+    const gate = new ProcessEventQueue(this.scheduler);
     const host = this.networks.host(name, gate);
     const clock = new SimulatedClock(this.scheduler, gate);
     const random = this.#random.stream(`process ${this.#starts}`);

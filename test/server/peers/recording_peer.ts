@@ -1,7 +1,7 @@
 import { SentinelError } from "../../../src/base/errors.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
-import type { Newcomer, PeerEvents, PendingCall } from "../../../src/cluster/peers.ts";
-import type { Founder } from "../../../src/storage/data_directory.ts";
+import type { JoiningNode, PeerEvents, PendingCall } from "../../../src/cluster/peers.ts";
+import type { InitialVoter } from "../../../src/storage/data_directory.ts";
 
 const [encoder, decoder] = [new TextEncoder(), new TextDecoder()];
 
@@ -17,9 +17,9 @@ export class Heard implements PeerEvents {
   readonly stopped: NodeId[] = [];
 
   /** Those that are in the cluster, for newcomers; null: nobody is let in. */
-  nodes: readonly Founder[] | null = null;
+  nodes: readonly InitialVoter[] | null = null;
 
-  async onJoin(newcomer: Newcomer): ReturnType<PeerEvents["onJoin"]> {
+  async onJoin(newcomer: JoiningNode): ReturnType<PeerEvents["onJoin"]> {
     if (this.nodes === null) throw new SentinelError("not_leader", "Nobody is let in");
     const nodeId = this.nodes.length + 1;
     return { nodeId, nodes: [...this.nodes, { id: nodeId, ...newcomer }] };

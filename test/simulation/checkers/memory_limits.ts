@@ -10,7 +10,7 @@ export interface HeldConnection {
 }
 
 export interface HeldBounds {
-  readonly connectionRequestsInWorkMax: number;
+  readonly connectionRequestsInFlightMax: number;
   readonly connectionBytesMax: number;
 }
 
@@ -18,11 +18,11 @@ export interface HeldBounds {
 export const MESSAGE_BYTES_MAX = 2_100_000;
 
 export function checkBytesHeld({ requestsInWork, heldBytes }: HeldConnection, bounds: HeldBounds): void {
-  const { connectionRequestsInWorkMax, connectionBytesMax } = bounds;
-  if (requestsInWork > connectionRequestsInWorkMax) {
-    throw new Violation("I47", `${requestsInWork} requests in work; the limit is ${connectionRequestsInWorkMax}`);
+  const { connectionRequestsInFlightMax, connectionBytesMax } = bounds;
+  if (requestsInWork > connectionRequestsInFlightMax) {
+    throw new Violation("I47", `${requestsInWork} requests in work; the limit is ${connectionRequestsInFlightMax}`);
   }
-  const bytesMax = connectionBytesMax + (1 + connectionRequestsInWorkMax) * MESSAGE_BYTES_MAX;
+  const bytesMax = connectionBytesMax + (1 + connectionRequestsInFlightMax) * MESSAGE_BYTES_MAX;
   if (heldBytes < 0 || heldBytes > bytesMax) {
     throw new Violation("I47", `${heldBytes} bytes held; the limit and what is in work make ${bytesMax}`);
   }

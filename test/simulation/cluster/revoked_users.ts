@@ -5,8 +5,8 @@
 import { aclSchema, principalOf } from "../../../src/base/acl_rule.ts";
 import type { Offset } from "../../../src/base/ids.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
-import type { AccessApi } from "../../../src/security/types.ts";
-import { Gate } from "../../../src/broker/authenticator.ts";
+import type { SecurityApi } from "../../../src/security/types.ts";
+import { Authenticator } from "../../../src/broker/authenticator.ts";
 import type { BrokerApi } from "../../../src/broker/broker_api.ts";
 import { ClusterClient, NoAnswer } from "./cluster_client.ts";
 import type { ClusterWorld } from "./cluster_world.ts";
@@ -59,7 +59,7 @@ export class BarredUsers {
   }
 
   /** Tries until a node acknowledges. Returns how far that node knew the metadata then. */
-  async #change(change: (access: AccessApi) => Promise<void>): Promise<Offset> {
+  async #change(change: (access: SecurityApi) => Promise<void>): Promise<Offset> {
     const { world, random } = this.#client;
     while (!world.isEnding) {
       const host = random.pick(world.hosts);
@@ -94,7 +94,7 @@ export class BarredUsers {
     if (!user.connections.has(broker)) {
       if (host.broker === null || host.process === null) throw new NoAnswer(`${host.name} has ended`);
       const { platform } = host.process;
-      const gate = await Gate.open({ broker, access: host.broker.accounts, platform, adminPasswords: [] });
+      const gate = await Authenticator.open({ broker, access: host.broker.accounts, platform, adminPasswords: [] });
       user.connections.set(broker, gate.byUser(user.name, "10.0.0.1"));
     }
     const isBarred = host.knownOffset >= user.barredOffset;

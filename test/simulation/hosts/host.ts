@@ -1,7 +1,7 @@
 /** One machine of several: its disk outlives its processes, which start, stop, die and lose their power. */
 import { type SimulatedProcess, startProcess } from "../../../adapters/simulation/platform.ts";
 import { afterPowerLoss, pendingSequences, type PowerLoss } from "../../../adapters/simulation/power_loss.ts";
-import { ScheduledPace } from "../../../adapters/simulation/disk_latency.ts";
+import { ScheduledLatency } from "../../../adapters/simulation/disk_latency.ts";
 import { Volume } from "../../../adapters/simulation/volume.ts";
 import type { HostsRun } from "./hosts_run.ts";
 
@@ -25,13 +25,17 @@ export abstract class Host<Running> {
   wallOffsetMs = 0;
   /** Called after each change of the disk, before the process hears of it. */
   onEffect: (() => void) | null = null;
-  readonly pace: ScheduledPace;
+  readonly pace: ScheduledLatency;
   readonly #world: HostsRun;
 
   constructor(world: HostsRun, name: string) {
     this.#world = world;
     this.name = name;
-    this.pace = new ScheduledPace(world.scheduler, world.random.stream(`disk ${name}`), world.configuration.diskTiming);
+    this.pace = new ScheduledLatency(
+      world.scheduler,
+      world.random.stream(`disk ${name}`),
+      world.configuration.diskTiming,
+    );
   }
 
   /** Whether it leads something that clients use. */

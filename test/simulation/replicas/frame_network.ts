@@ -1,7 +1,7 @@
 /** The worst network that Raft must bear: frames are lost, overtake each other, and come again seconds later. */
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import { crc32c } from "../../../src/bytes/crc32c.ts";
-import type { GroupDriver } from "../../../src/cluster/raft_driver.ts";
+import type { RaftDriver } from "../../../src/cluster/raft_driver.ts";
 import type { ReplicaHost } from "./replica_host.ts";
 import type { ReplicasWorld } from "./replicas_world.ts";
 
@@ -22,7 +22,7 @@ export class FrameNetwork {
 
   send(from: ReplicaHost, to: ReplicaHost, frame: Uint8Array): void {
     const { configuration: { lossOneIn }, networks, isEnding } = this.#world;
-    const hear = (driver: GroupDriver): void => driver.receive(from.node, frame.slice());
+    const hear = (driver: RaftDriver): void => driver.receive(from.node, frame.slice());
     const fate = isEnding ? -1 : this.#random.below(lossOneIn);
     if (fate === 0 || !this.reaches(from, to)) return;
     this.#deliver(to, networks.delayUs(), hear, crc32c(frame));
@@ -37,7 +37,7 @@ export class FrameNetwork {
     }
   }
 
-  #deliver(to: ReplicaHost, delayUs: number, hear: (driver: GroupDriver) => void, payload = 0): void {
+  #deliver(to: ReplicaHost, delayUs: number, hear: (driver: RaftDriver) => void, payload = 0): void {
     const arrive = (): void => {
       if (to.isListening) hear(to.driver!);
     };

@@ -1,6 +1,6 @@
 import type { Offset, ReplicaId } from "../../../src/base/ids.ts";
 import type { Replica } from "../../../src/cluster/replica.ts";
-import type { Addressed, Present, RaftMessage, StoredVote } from "../../../src/raft/messages.ts";
+import type { Envelope, RaftMessage, ReplicaReplaced, StoredVote } from "../../../src/raft/messages.ts";
 import type { RecordBatch } from "../../../src/records/record_batch.ts";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
 import type { Entry } from "./ledger.ts";
@@ -18,9 +18,14 @@ export interface ReplicaChecker {
   copied?(follower: WatchedReplica, batch: RecordBatch): void;
   truncates?(replica: WatchedReplica, offset: Offset): void;
   commits?(replica: WatchedReplica, offset: Offset): void;
-  sent?(from: WatchedReplica, sent: Addressed): void;
+  sent?(from: WatchedReplica, sent: Envelope): void;
   /** A message of an election, or the first of an epoch. `durable`: the vote that the sender's device had at that moment. */
-  promised?(from: ReplicaId, to: ReplicaId, message: Exclude<RaftMessage, Present>, durable: StoredVote | null): void;
+  promised?(
+    from: ReplicaId,
+    to: ReplicaId,
+    message: Exclude<RaftMessage, ReplicaReplaced>,
+    durable: StoredVote | null,
+  ): void;
   /**
    * A start has found `log` where `replica` has ended, or would if the power failed now. `isSuspect`: the start has
    * recorded that the replica may have lost records.

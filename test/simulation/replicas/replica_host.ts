@@ -8,7 +8,7 @@ import { BLOCK_BYTES, Volume } from "../../../adapters/simulation/volume.ts";
 import { SentinelError } from "../../../src/base/errors.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
-import { GroupDriver } from "../../../src/cluster/raft_driver.ts";
+import { RaftDriver } from "../../../src/cluster/raft_driver.ts";
 import { firstReplica, newReplica, recoveryGuardOf, type VoteStore } from "../../../src/cluster/vote_store.ts";
 import { LocalReplica } from "../../../src/cluster/local_replica.ts";
 import { decodeRaftFrame } from "../../../src/cluster/raft_frames.ts";
@@ -29,7 +29,7 @@ const ROTTEN_PAGE = new Uint8Array(BLOCK_BYTES).fill(0xaa);
 
 export interface RunningReplica {
   readonly engine: OpenEngine;
-  readonly driver: GroupDriver;
+  readonly driver: RaftDriver;
   readonly replica: LocalReplica;
   readonly watched: WatchedReplica;
 }
@@ -42,7 +42,7 @@ export class ReplicaHost extends Host<RunningReplica> {
   /** The epoch of the last message that this process has sent. */
   #toldEpoch = -1;
   /** Of the running process. It exists before `running` does, while a corrupt replica waits for a leader. */
-  driver: GroupDriver | null = null;
+  driver: RaftDriver | null = null;
   /** Its files may be corrupt. Cleared when they are replaced by a rebuild. */
   isCorrupt = false;
   /** The replica of the newest process that has opened this disk. */
@@ -120,24 +120,24 @@ export class ReplicaHost extends Host<RunningReplica> {
       },
     };
     const leaderHeard = Promise.withResolvers<void>();
-    const driver = this.driver = new GroupDriver({
+    const driver = this.driver = new RaftDriver({
       ...{ node, clock, random, peers, votes: this.#watchVotes(votes, () => watched) },
       // A replica that found corruption while it ran is rebuilt by the next process.
       onRebuild: () => watched === null ? leaderHeard.resolve() : void world.guard(() => this.#restart(votes)),
       onError: (error) => error.code === "internal" ? world.fail(error.cause) : undefined,
     });
-    const openLog = () => {
+    const createLogger = () => {
       const guard = recoveryGuardOf(votes, GROUP.id);
       return world.configuration.engine.open(disk, settings, { clock, cacheBytes, commits: false, guard });
     };
-    let engine = votes.get(GROUP.id)!.integrity === "corrupt" ? null : await openLog().catch((thrown: unknown) => {
+    let engine = votes.get(GROUP.id)!.integrity === "corrupt" ? null : await createLogger().catch((thrown: unknown) => {
       if (this.isCorrupt && thrown instanceof SentinelError && !this.needsRestart) return null;
       throw thrown;
     });
     if (engine === null) {
       driver.markCorrupt(GROUP.id, 0);
       await leaderHeard.promise;
-      engine = await this.#rebuild(process, votes).then(openLog).catch((thrown: unknown) => {
+      engine = await this.#rebuild(process, votes).then(createLogger).catch((thrown: unknown) => {
         // The new files were corrupted too. The next process starts over.
         this.needsRestart ||= this.isCorrupt;
         throw thrown;
@@ -155,7 +155,7 @@ export class ReplicaHost extends Host<RunningReplica> {
   }
 
   protected async close({ engine, driver, replica, watched }: RunningReplica): Promise<void> {
-    await driver.handOver(LIMITS.raftElectionMs);
+    await driver.transferLeadership(LIMITS.raftElectionMs);
     watched.isClosed = true;
     await replica.close(new SentinelError("not_leader", "The node stops"));
     await engine.close();

@@ -1,6 +1,6 @@
 /** One replica during the life of one process. Whatever changes its log is shown to the checkers. */
 import type { Epoch, ReplicaId } from "../../../src/base/ids.ts";
-import type { CommitRule } from "../../../src/cluster/commit_policy.ts";
+import type { CommitPolicy } from "../../../src/cluster/commit_policy.ts";
 import type { VoterSet } from "../../../src/raft/raft_log.ts";
 import type { StoredReplica } from "../../../src/storage/node_state.ts";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
@@ -13,7 +13,7 @@ export class WatchedReplica {
   name: string;
   readonly log: PartitionLog;
   /** Null: it stands alone. */
-  rule: CommitRule | null = null;
+  rule: CommitPolicy | null = null;
   isClosed = false;
   readonly #firstVoters: VoterSet;
 

@@ -4,9 +4,9 @@
  */
 import {
   REFUSED,
-  type RequestFate,
+  type RequestOutcome,
   SERVED,
-  SimulatedBucket,
+  SimulatedObjectStore,
   SimulatedStore,
 } from "../../../adapters/simulation/object_store.ts";
 import { Volume } from "../../../adapters/simulation/volume.ts";
@@ -14,7 +14,7 @@ import { asSentinelError } from "../../../src/base/errors.ts";
 import type { Settings } from "../../../src/base/settings.ts";
 import { Broker } from "../../../src/broker/broker.ts";
 import type { BrokerHooks } from "../../../src/partitions/types.ts";
-import { BucketTier } from "../../../src/tiered_storage/tiered_storage.ts";
+import { TieredStorage } from "../../../src/tiered_storage/tiered_storage.ts";
 import { CATALOG_KEY } from "../../../src/tiered_storage/manifests.ts";
 import type { Platform } from "../../../src/platform/platform.ts";
 import { Membership } from "../cluster/checkers/membership.ts";
@@ -50,7 +50,7 @@ export class BucketWorld extends ClusterWorld {
     ...{ bucketBlockBytes: this.#random.pick([500, 4_000]), bucketCacheBytes: 16_000, retentionCheckMs: 1_000 },
     restore: false,
   };
-  readonly #tiers = new WeakMap<Broker, BucketTier>();
+  readonly #tiers = new WeakMap<Broker, TieredStorage>();
   #goneUntilMs = 0;
   #lookMs = 0;
   override readonly topicConfig = {
@@ -83,9 +83,14 @@ export class BucketWorld extends ClusterWorld {
 
   override async openBroker(platform: Platform, given: Settings, hooks: BrokerHooks): ReturnType<typeof Broker.open> {
     const settings = { ...given, ...this.#settings, nodeId: hooks.cluster!.directory.nodeId };
-    const tier = new BucketTier(platform, new SimulatedBucket(this.#store, platform.clock), settings, (level, line) => {
-      if (level === "error" || line.includes("old copy")) this.violate("I48", `${settings.host} has a bug: ${line}`);
-    });
+    const tier = new TieredStorage(
+      platform,
+      new SimulatedObjectStore(this.#store, platform.clock),
+      settings,
+      (level, line) => {
+        if (level === "error" || line.includes("old copy")) this.violate("I48", `${settings.host} has a bug: ${line}`);
+      },
+    );
     const opened = await Broker.open(platform, settings, { ...hooks, tier });
     this.#tiers.set(opened.broker, tier);
     await tier.start(opened.broker).catch((thrown: unknown) => {
@@ -100,13 +105,13 @@ export class BucketWorld extends ClusterWorld {
     await Promise.all([this.#tiers.get(broker)!.close(), broker.close()]);
   }
 
-  #drawFate(): RequestFate {
+  #drawFate(): RequestOutcome {
     const random = this.#random;
     if (this.isEnding) return SERVED;
     if (this.nowMs < this.#goneUntilMs) return REFUSED;
     const [soonMs, lateMs] = [random.between(1, 20), 100 + random.skewed(1_000, 15_000)];
     if (!random.chance(1, this.#faultOneIn)) return { doneMs: soonMs, answerMs: 2 * soonMs };
-    const [fault, fate] = random.pick(Object.entries<RequestFate>({
+    const [fault, fate] = random.pick(Object.entries<RequestOutcome>({
       "refused": REFUSED,
       "was gone": REFUSED,
       "was slow": { doneMs: random.pick([soonMs, lateMs]), answerMs: lateMs + soonMs },

@@ -16,7 +16,7 @@ import {
   settingsOf,
 } from "../../conformance/log_compaction.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { DIRECTORY, newLog, NOW_MS, openLog, readAll, segmentPath, settled } from "../log_fixture.ts";
+import { createLogger, DIRECTORY, newLog, NOW_MS, readAll, segmentPath, settled } from "../log_fixture.ts";
 import { boundsOf, COMPACTION, YieldingClock } from "./compaction_fixture.ts";
 
 async function logOf(disk: FaultyDisk, settings: Partial<LogSettings> = ONE_BATCH_EACH): Promise<PartitionLog> {
@@ -24,7 +24,7 @@ async function logOf(disk: FaultyDisk, settings: Partial<LogSettings> = ONE_BATC
 }
 
 async function reopened(disk: FaultyDisk, settings: Partial<LogSettings> = ONE_BATCH_EACH): Promise<PartitionLog> {
-  return (await openLog(disk, settings, new YieldingClock())).log;
+  return (await createLogger(disk, settings, new YieldingClock())).log;
 }
 
 function flip(disk: FaultyDisk, path: string, at: number): void {

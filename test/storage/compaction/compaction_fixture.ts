@@ -2,7 +2,7 @@
 import { nodeCompression } from "../../../adapters/node/compression.ts";
 import type { Codec } from "../../../src/platform/compression.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
-import { compressBatch, openBatch } from "../../../src/records/compressed_batch.ts";
+import { compressBatch, decompressRecords } from "../../../src/records/compressed_batch.ts";
 import { isRecordsFault, readRecords } from "../../../src/records/read_records.ts";
 import type { StoredRecord } from "../../../src/records/record.ts";
 import type { RecordBatch } from "../../../src/records/record_batch.ts";
@@ -66,7 +66,7 @@ export async function keyedBatch(records: readonly KeyedRecord[], options: Batch
 export async function recordsOf(batches: readonly RecordBatch[]): Promise<StoredRecord[]> {
   const found: StoredRecord[] = [];
   for (const batch of batches) {
-    const plain = batch.codec === "none" ? {} : { plain: await openBatch(batch, nodeCompression, 1_000_000) };
+    const plain = batch.codec === "none" ? {} : { plain: await decompressRecords(batch, nodeCompression, 1_000_000) };
     const records = readRecords(batch, plain);
     if (isRecordsFault(records)) throw new Error(records.fault);
     if (records.length !== batch.recordCount && !batch.isControl) throw new Error("A batch of another count");

@@ -1,22 +1,22 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { halfSipHash } from "../../../src/bytes/half_sip_hash.ts";
-import { KeyMap } from "../../../src/storage/compaction/offset_map.ts";
+import { OffsetMap } from "../../../src/storage/compaction/offset_map.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 
 const encoder = new TextEncoder();
-const put = (map: KeyMap, key: string, offset: number): boolean => {
+const put = (map: OffsetMap, key: string, offset: number): boolean => {
   const bytes = encoder.encode(`<${key}>`);
   return map.put(bytes, 1, bytes.length - 1, offset);
 };
-const get = (map: KeyMap, key: string): number => {
+const get = (map: OffsetMap, key: string): number => {
   const bytes = encoder.encode(key);
   return map.get(bytes, 0, bytes.length);
 };
 
 test("a key map does what a Map does, over its growth", () => {
   const random = new SeededRandom(1);
-  const map = new KeyMap({ keysMax: 100_000, bytesMax: 10_000_000 }, [7, 8]);
+  const map = new OffsetMap({ keysMax: 100_000, bytesMax: 10_000_000 }, [7, 8]);
   const model = new Map<string, number>();
   for (let offset = 0; offset < 40_000; offset++) {
     const key = `${random.below(20_000)}`.repeat(random.below(3));
@@ -33,7 +33,7 @@ test("a record is superseded by a newer one of its key: before, among and behind
   const base = 2 ** 40;
   const keys = Array.from({ length: 300 }, () => String(random.below(150)));
   for (const count of [0, 1, 7, 8, 9, 100, 200, 201]) {
-    const map = new KeyMap({ keysMax: 1_000, bytesMax: 10_000, marked: { from: base + 100, count } }, [7, 8]);
+    const map = new OffsetMap({ keysMax: 1_000, bytesMax: 10_000, marked: { from: base + 100, count } }, [7, 8]);
     for (let at = 100; at < keys.length; at++) put(map, keys[at]!, base + at);
     assert.deepEqual(
       keys.map((key, at) => map.isSuperseded(encoder.encode(key), 0, key.length, base + at)),
@@ -43,17 +43,17 @@ test("a record is superseded by a newer one of its key: before, among and behind
 });
 
 test("a full key map refuses new keys, by count and by bytes, and goes on with those it has", () => {
-  const byCount = new KeyMap({ keysMax: 2, bytesMax: 1_000 }, [1, 2]);
+  const byCount = new OffsetMap({ keysMax: 2, bytesMax: 1_000 }, [1, 2]);
   assert.deepEqual([put(byCount, "a", 0), put(byCount, "b", 1), put(byCount, "c", 2)], [true, true, false]);
   assert.ok(put(byCount, "a", 3));
   assert.deepEqual([get(byCount, "a"), get(byCount, "b"), get(byCount, "c")], [3, 1, -1]);
-  const byBytes = new KeyMap({ keysMax: 10, bytesMax: 5 }, [1, 2]);
+  const byBytes = new OffsetMap({ keysMax: 10, bytesMax: 5 }, [1, 2]);
   assert.deepEqual([put(byBytes, "abc", 0), put(byBytes, "de", 1), put(byBytes, "f", 2)], [true, true, false]);
   assert.ok(put(byBytes, "", 3), "an empty key takes no bytes");
 });
 
 test("keys with the same hash are told apart: they are compared", () => {
-  const map = new KeyMap({ keysMax: 10, bytesMax: 1_000 }, [1, 2]);
+  const map = new OffsetMap({ keysMax: 10, bytesMax: 1_000 }, [1, 2]);
   // A table that trusted its hash would be found out by any two of many keys that share one.
   const twins = collidingKeys();
   assert.ok(put(map, twins[0], 1) && put(map, twins[1], 2));

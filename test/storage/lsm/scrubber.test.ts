@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { loadManifest, Manifest } from "../../../src/storage/lsm/manifest.ts";
 import type { LsmStore } from "../../../src/storage/lsm/lsm_store.ts";
-import type { Damage, ScrubPace } from "../../../src/storage/scrub.ts";
+import type { CorruptRange, ScrubThrottle } from "../../../src/storage/scrub.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
 import { openTree, pairsOf, putText, TREE_DIRECTORY, TREE_IDENTITY, valueOf } from "../lsm_fixture.ts";
 import { bySize } from "../../test_size.ts";
@@ -12,7 +12,7 @@ import { bySize } from "../../test_size.ts";
 const BYTES_BETWEEN = bySize(11, 1);
 const EFFECTS_BETWEEN = bySize(10, 1);
 
-const AT_ONCE: ScrubPace = { take: () => Promise.resolve() };
+const AT_ONCE: ScrubThrottle = { take: () => Promise.resolve() };
 const MANIFEST = `${TREE_DIRECTORY}/MANIFEST`;
 
 async function filled(disk: FaultyDisk, keys = 120): Promise<LsmStore> {
@@ -24,8 +24,8 @@ async function filled(disk: FaultyDisk, keys = 120): Promise<LsmStore> {
   return store;
 }
 
-async function scrubAll(store: LsmStore, pace: ScrubPace = AT_ONCE): Promise<Damage[]> {
-  const found: Damage[] = [];
+async function scrubAll(store: LsmStore, pace: ScrubThrottle = AT_ONCE): Promise<CorruptRange[]> {
+  const found: CorruptRange[] = [];
   for (const unit of store.scrubbing.units()) found.push(...await unit.scrub(pace) ?? []);
   return found;
 }
@@ -127,7 +127,7 @@ test("each effect of a flush and a compaction may meet a scrub", async () => {
     const disk = new FaultyDisk();
     const store = await filled(disk);
     let left = skip;
-    let scrub: Promise<Damage[]> | null = null;
+    let scrub: Promise<CorruptRange[]> | null = null;
     disk.after = () => {
       if (left-- === 0) scrub = scrubAll(store);
     };

@@ -2,14 +2,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
-import { ScheduledPace } from "../../../adapters/simulation/disk_latency.ts";
+import { ScheduledLatency } from "../../../adapters/simulation/disk_latency.ts";
 import { Scheduler } from "../../../adapters/simulation/scheduler.ts";
 import { Volume } from "../../../adapters/simulation/volume.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { LsmStore } from "../../../src/storage/lsm/lsm_store.ts";
-import { WorkMeter } from "../../../src/storage/lsm/throughput_estimator.ts";
+import { ThroughputEstimator } from "../../../src/storage/lsm/throughput_estimator.ts";
 import { bytesBeforeLevel0 } from "../../../src/storage/lsm/pick_compaction.ts";
-import { WritePace } from "../../../src/storage/lsm/write_throttle.ts";
+import { WriteThrottle } from "../../../src/storage/lsm/write_throttle.ts";
 import { drive, startCrashProcess } from "../../crash/crash_process.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
@@ -25,7 +25,7 @@ async function fill(): Promise<{ readonly waitsMs: number[]; readonly level0Max:
   const scheduler = new Scheduler();
   const random = new SimulatedRandom(4);
   const timing = { cachedUs: 15_000, syncUs: 20_000, stallOneIn: 1_000, stallUs: 0 };
-  const pace = new ScheduledPace(scheduler, random.stream("disk"), timing);
+  const pace = new ScheduledLatency(scheduler, random.stream("disk"), timing);
   const { platform } = startCrashProcess(new Volume(), { scheduler, random, pace });
   const { disk, clock } = platform;
   const waitsMs: number[] = [];
@@ -60,23 +60,26 @@ const longest = (waitsMs: readonly number[]): number => Math.max(...waitsMs);
 deepTest("writers that are faster than compaction wait often and little", async () => {
   const { waitsMs, level0Max, totalMs } = await fill();
   assert.ok(level0Max >= LIMITS.lsmLevel0SlowTables, `level 0 had ${level0Max} tables: nobody had to be slowed down`);
-  assert.ok(longest(waitsMs) < 2 * LIMITS.lsmPaceMsMax, `a put waited ${longest(waitsMs)} of ${totalMs} ms`);
+  assert.ok(longest(waitsMs) < 2 * LIMITS.lsmThrottleMsMax, `a put waited ${longest(waitsMs)} of ${totalMs} ms`);
 });
 
 deepTest("without the pace one of them waits for a merge of levels", async () => {
-  const { isOn } = Object.getOwnPropertyDescriptors(WritePace.prototype);
-  Object.defineProperty(WritePace.prototype, "isOn", { configurable: true, get: () => false });
+  const { isOn } = Object.getOwnPropertyDescriptors(WriteThrottle.prototype);
+  Object.defineProperty(WriteThrottle.prototype, "isOn", { configurable: true, get: () => false });
   try {
     const { waitsMs, totalMs } = await fill();
-    assert.ok(longest(waitsMs) > 4 * LIMITS.lsmPaceMsMax, `the longest wait was ${longest(waitsMs)} of ${totalMs} ms`);
+    assert.ok(
+      longest(waitsMs) > 4 * LIMITS.lsmThrottleMsMax,
+      `the longest wait was ${longest(waitsMs)} of ${totalMs} ms`,
+    );
   } finally {
-    Object.defineProperty(WritePace.prototype, "isOn", isOn!);
+    Object.defineProperty(WriteThrottle.prototype, "isOn", isOn!);
   }
 });
 
-test("WorkMeter knows nothing before it has measured, and goes by what it has measured then", () => {
+test("ThroughputEstimator knows nothing before it has measured, and goes by what it has measured then", () => {
   const clock = new ManualClock();
-  const meter = new WorkMeter(clock);
+  const meter = new ThroughputEstimator(clock);
   assert.equal(meter.leftMs(100), null);
   meter.begin(1_000);
   meter.note(500);

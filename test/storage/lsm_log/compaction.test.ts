@@ -23,7 +23,7 @@ import { boundsOf, keyedBatch, YieldingClock } from "../compaction/compaction_fi
 import { NOW_MS, readAll, settled, store as storeBatch } from "../log_fixture.ts";
 import { openTree } from "../lsm_fixture.ts";
 import { keysOfKind } from "./counting_store.ts";
-import { openTreeLog, placeOf } from "./lsm_log_fixture.ts";
+import { openLsmLog, placeOf } from "./lsm_log_fixture.ts";
 
 const SEGMENT_KIND = 4;
 const TIME_KIND = 5;
@@ -33,7 +33,7 @@ function logOf(
   settings: Partial<LogSettings> = ONE_BATCH_EACH,
   cacheBytes = 0,
 ): Promise<PartitionLog> {
-  return openTreeLog(store, settingsOf(settings), { clock: new YieldingClock(), cacheBytes });
+  return openLsmLog(store, settingsOf(settings), { clock: new YieldingClock(), cacheBytes });
 }
 
 async function underTest(store: KeyValueStore, settings: LogSettings, cacheBytes: number): Promise<LogUnderTest> {

@@ -15,7 +15,7 @@ import { FaultyDisk } from "../faulty_disk.ts";
 import { boundsOf, COMPACTION, keyedBatch, recordsOf, TOOLS, YieldingClock } from "../compaction/compaction_fixture.ts";
 import { NOW_MS, readAll, SETTINGS } from "../log_fixture.ts";
 import { openTree } from "../lsm_fixture.ts";
-import { openTreeLog } from "./lsm_log_fixture.ts";
+import { openLsmLog } from "./lsm_log_fixture.ts";
 
 const SEEDS = bySize(2, 30, 300);
 const APPENDS = 120;
@@ -164,7 +164,7 @@ for (let seed = 1; seed <= SEEDS; seed++) {
       compaction: { ...COMPACTION, deleteRetentionMs: 0 },
     };
     const options = { clock: new YieldingClock(), cacheBytes: random.pick([0, 1_000]), commits: false };
-    const actors = new Actors(await openTreeLog(store, settings, options), random);
+    const actors = new Actors(await openLsmLog(store, settings, options), random);
     await actors.run();
     const { log } = actors;
     await log.flushToSystem();
@@ -172,7 +172,7 @@ for (let seed = 1; seed <= SEEDS; seed++) {
     const batches = await readAll(log);
     await recordsOf(batches);
     assert.equal(log.sizeBytes, batches.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0));
-    const again = await openTreeLog(store, settings, options);
+    const again = await openLsmLog(store, settings, options);
     assert.deepEqual([again.startOffset, again.endOffset, again.sizeBytes], [
       log.startOffset,
       log.endOffset,

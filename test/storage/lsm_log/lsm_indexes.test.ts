@@ -8,7 +8,7 @@ import type { PartitionLog } from "../../../src/storage/partition_log.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { batchOf, NOW_MS, readAll, sequencedBatch, SETTINGS, store as storeBatch, textOf } from "../log_fixture.ts";
 import { CountingStore, keysOfKind } from "./counting_store.ts";
-import { openTreeLog, placeOf, SMALL_SEGMENTS } from "./lsm_log_fixture.ts";
+import { openLsmLog, placeOf, SMALL_SEGMENTS } from "./lsm_log_fixture.ts";
 
 const SEGMENT_KIND = 4;
 const TIME_KIND = 5;
@@ -34,7 +34,7 @@ test("a search by time is right whatever order times come in, and after truncati
     const random = new SeededRandom(7);
     const store = new CountingStore();
     const settings = { ...SMALL_SEGMENTS, indexIntervalBytes };
-    let log = await openTreeLog(store, settings, { commits: false });
+    let log = await openLsmLog(store, settings, { commits: false });
     const times = new Map<number, number>();
     for (let round = 0; round < 8; round++) {
       for (let count = 0; count < 25; count++) {
@@ -53,7 +53,7 @@ test("a search by time is right whatever order times come in, and after truncati
       }
       await log.flushToSystem();
       // A kill: nobody says that the log is closed.
-      log = await openTreeLog(store, settings, { commits: false });
+      log = await openLsmLog(store, settings, { commits: false });
       await checkTimes(log, times);
     }
   }
@@ -62,7 +62,7 @@ test("a search by time is right whatever order times come in, and after truncati
 test("a search by time reads few batches, and retention none", async () => {
   const store = new CountingStore();
   const settings = { ...SETTINGS, segmentBytes: 10_000, indexIntervalBytes: 500 };
-  const log = await openTreeLog(store, settings);
+  const log = await openLsmLog(store, settings);
   for (let seed = 0; seed < 1_000; seed++) await storeBatch(log, batchOf(seed, { timestamp: 10 * seed }));
   const perInterval = Math.ceil(500 / batchOf(0).sizeBytes) + 2;
   for (const timestamp of [0, 1, 2_345, 9_990]) {
@@ -82,7 +82,7 @@ test("a search by time reads few batches, and retention none", async () => {
 
 test("no record of a segment or time outlives what it speaks of", async () => {
   const store = new CountingStore();
-  const log = await openTreeLog(store, { ...SMALL_SEGMENTS, indexIntervalBytes: 0 }, { commits: false });
+  const log = await openLsmLog(store, { ...SMALL_SEGMENTS, indexIntervalBytes: 0 }, { commits: false });
   for (let seed = 0; seed < 100; seed++) await storeBatch(log, batchOf(seed));
   assert.ok((await keysOfKind(store, SEGMENT_KIND)).length > 5);
   log.truncateFrom(55);
@@ -115,7 +115,7 @@ test("a tree of the first form, without segments and times, opens and is brought
   store.put(keys.state, state);
   store.put(keys.allProducers.from!, new Uint8Array(18));
   for (const open of ["first", "second"]) {
-    const log = await openTreeLog(store);
+    const log = await openLsmLog(store);
     assert.deepEqual([log.startOffset, log.endOffset, log.epochAt(99)], [5, 100, 3], open);
     const kept = batches.slice(2, 50);
     assert.deepEqual(textOf(await readAll(log)), textOf(kept));
@@ -140,11 +140,11 @@ const sequences = (log: PartitionLog): (number | undefined)[] =>
 
 test("a start after a kill reads what is above the snapshot, not the whole log", async () => {
   const store = new CountingStore();
-  const log = await openTreeLog(store);
+  const log = await openLsmLog(store);
   await appendSequenced(log, 300);
   const inSegment = Math.ceil(SMALL_SEGMENTS.segmentBytes / sequencedBatch(0, { id: 0, sequence: 0 }).sizeBytes);
   store.reset();
-  const reopened = await openTreeLog(store);
+  const reopened = await openLsmLog(store);
   assert.deepEqual(sequences(reopened), [99, 99, 99]);
   assert.ok(store.batchesRead <= inSegment + 1, `${store.batchesRead} batches read`);
   assert.ok((await keysOfKind(store, 2)).length <= 2);
@@ -152,7 +152,7 @@ test("a start after a kill reads what is above the snapshot, not the whole log",
 
 test("a truncation takes back what producers sent, and reads little for it", async () => {
   const store = new CountingStore();
-  const log = await openTreeLog(store, SMALL_SEGMENTS, { commits: false });
+  const log = await openLsmLog(store, SMALL_SEGMENTS, { commits: false });
   await appendSequenced(log, 300);
   const boundary = 270;
   store.reset();
@@ -163,13 +163,13 @@ test("a truncation takes back what producers sent, and reads little for it", asy
   assert.deepEqual(sequences(log), expected);
   await appendSequenced(log, 40, boundary);
   const after = sequences(log);
-  assert.deepEqual(sequences(await openTreeLog(store)), after);
+  assert.deepEqual(sequences(await openLsmLog(store)), after);
 });
 
 test("producers of trimmed batches are still known after a kill", async () => {
   const store = new CountingStore();
-  const log = await openTreeLog(store, { ...SETTINGS });
+  const log = await openLsmLog(store, { ...SETTINGS });
   await appendSequenced(log, 9);
   await log.trimBefore(9);
-  assert.deepEqual(sequences(await openTreeLog(store)), [2, 2, 2]);
+  assert.deepEqual(sequences(await openLsmLog(store)), [2, 2, 2]);
 });

@@ -11,10 +11,10 @@ import { FaultyDisk } from "../faulty_disk.ts";
 import { batchOf, NOW_MS, readAll, SETTINGS, store as storeBatch, textOf } from "../log_fixture.ts";
 import { openTree } from "../lsm_fixture.ts";
 import { keysOfKind } from "./counting_store.ts";
-import { openTreeLog, placeOf, SMALL_SEGMENTS } from "./lsm_log_fixture.ts";
+import { openLsmLog, placeOf, SMALL_SEGMENTS } from "./lsm_log_fixture.ts";
 
 async function makeLog(store: KeyValueStore, cacheBytes: number): Promise<LogUnderTest> {
-  const open = () => openTreeLog(store, SMALL_SEGMENTS, { cacheBytes, commits: false });
+  const open = () => openLsmLog(store, SMALL_SEGMENTS, { cacheBytes, commits: false });
   let log = await open();
   return {
     log,
@@ -37,7 +37,7 @@ describePartitionLog("a log in a tree with a tail cache", async () => {
 
 test("partitions of one tree do not see each other, and a removed one is empty", async () => {
   const store = await openTree(new FaultyDisk(), { syncMode: "always" });
-  const logs = await Promise.all([0, 1, 2].map((partition) => openTreeLog(store, SMALL_SEGMENTS, { partition })));
+  const logs = await Promise.all([0, 1, 2].map((partition) => openLsmLog(store, SMALL_SEGMENTS, { partition })));
   for (const [at, log] of logs.entries()) {
     for (let seed = 0; seed < 5; seed++) await storeBatch(log, batchOf(10 * at + seed));
   }
@@ -47,7 +47,7 @@ test("partitions of one tree do not see each other, and a removed one is empty",
     assert.ok(at < 3);
   }
   await removePartitions(store, placeOf(store).topicId, 1, 2);
-  const [first, removed] = [await openTreeLog(store), await openTreeLog(store, SMALL_SEGMENTS, { partition: 1 })];
+  const [first, removed] = [await openLsmLog(store), await openLsmLog(store, SMALL_SEGMENTS, { partition: 1 })];
   assert.equal(first.endOffset, 5);
   assert.deepEqual([removed.startOffset, removed.endOffset, removed.sizeBytes], [0, 0, 0]);
 });
@@ -57,7 +57,7 @@ for (const syncMode of ["written", "always"] as const) {
     const disk = new FaultyDisk();
     const store = await openTree(disk, { syncMode, memtableBytes: 1_000_000 });
     const logs = await Promise.all(
-      Array.from({ length: 20 }, (_, partition) => openTreeLog(store, SMALL_SEGMENTS, { partition })),
+      Array.from({ length: 20 }, (_, partition) => openLsmLog(store, SMALL_SEGMENTS, { partition })),
     );
     const before = disk.count("sync", ".log");
     for (const [at, log] of logs.entries()) log.appendAsLeader(batchOf(at), 0);
@@ -70,18 +70,18 @@ for (const syncMode of ["written", "always"] as const) {
 test("batches that were reported as written outlive a kill", async () => {
   const disk = new FaultyDisk();
   const store = await openTree(disk, { syncMode: "written" });
-  const log = await openTreeLog(store);
+  const log = await openLsmLog(store);
   log.appendAsLeader(batchOf(1), 0);
   await log.flushToSystem();
   assert.deepEqual([log.writtenOffset, log.durableOffset], [1, 0]);
-  assert.equal((await openTreeLog(await openTree(disk.crash("kill")))).endOffset, 1);
-  assert.equal((await openTreeLog(await openTree(disk.crash("lost")))).endOffset, 0);
+  assert.equal((await openLsmLog(await openTree(disk.crash("kill")))).endOffset, 1);
+  assert.equal((await openLsmLog(await openTree(disk.crash("lost")))).endOffset, 0);
 });
 
 test("a full disk takes back what was not stored, and the log goes on with the same offset", async () => {
   const disk = new FaultyDisk();
   const store = await openTree(disk, { syncMode: "always" });
-  const log = await openTreeLog(store);
+  const log = await openLsmLog(store);
   await storeBatch(log, batchOf(1), 3);
   disk.failNext("write", "no_space", { suffix: ".log" });
   log.appendAsLeader(batchOf(2), 5);
@@ -95,7 +95,7 @@ test("a full disk takes back what was not stored, and the log goes on with the s
 test("a full disk refuses a trim, and the log goes on as it was until there is room", async () => {
   const disk = new FaultyDisk();
   const store = await openTree(disk, { syncMode: "always", memtableBytes: 1_000_000 });
-  const log = await openTreeLog(store);
+  const log = await openLsmLog(store);
   for (let seed = 0; seed < 40; seed++) await storeBatch(log, batchOf(seed), 2);
   const before = textOf(await readAll(log));
   disk.failNext("write", "no_space", { suffix: ".log" });
@@ -116,7 +116,7 @@ test("a full disk refuses a trim, and the log goes on as it was until there is r
 test("a truncation takes effect at once, and the store follows when it has room", async () => {
   const disk = new FaultyDisk();
   const store = await openTree(disk, { syncMode: "always", memtableBytes: 1_000_000 });
-  const log = await openTreeLog(store, SMALL_SEGMENTS, { commits: false });
+  const log = await openLsmLog(store, SMALL_SEGMENTS, { commits: false });
   for (let seed = 0; seed < 40; seed++) await storeBatch(log, batchOf(seed), 2);
   const refused: string[] = [];
   log.owner = {
@@ -137,15 +137,15 @@ test("a truncation takes effect at once, and the store follows when it has room"
 test("a log opens where there is no room to remove what a crash has left below its start", async () => {
   const disk = new FaultyDisk();
   const store = await openTree(disk, { syncMode: "always", memtableBytes: 1_000_000 });
-  const log = await openTreeLog(store);
+  const log = await openLsmLog(store);
   for (let seed = 0; seed < 40; seed++) await storeBatch(log, batchOf(seed));
   disk.failNext("write", "no_space", { suffix: ".log", skip: 1 });
   await log.trimBefore(30);
   assert.equal((await keysOfKind(store, 3)).length, 40);
   disk.failNext("write", "no_space", { suffix: ".log" });
-  const again = await openTreeLog(store);
+  const again = await openLsmLog(store);
   assert.deepEqual([again.startOffset, (await readAll(again)).length], [30, 10]);
-  assert.equal((await openTreeLog(store)).sizeBytes, again.sizeBytes);
+  assert.equal((await openLsmLog(store)).sizeBytes, again.sizeBytes);
   assert.equal((await keysOfKind(store, 3)).length, 10);
 });
 
@@ -153,7 +153,7 @@ test("retention removes whole segments that are too old or too much, from the st
   const store = await openTree(new FaultyDisk(), { syncMode: "always" });
   const batchBytes = batchOf(0).sizeBytes;
   const settings = { ...SETTINGS, segmentBytes: 2 * batchBytes };
-  const log = await openTreeLog(store, settings);
+  const log = await openLsmLog(store, settings);
   for (let seed = 0; seed < 10; seed++) await storeBatch(log, batchOf(seed, { timestamp: 1_000 * seed }));
   log.configure({ ...settings, retentionMs: 5_000 });
   // What is too old but lies beside something newer stays with it.
@@ -172,7 +172,7 @@ test("a crash after any effect of truncations and trims leaves a log without hol
   const random = new SeededRandom(3);
   const disk = new FaultyDisk();
   const store = await openTree(disk, { syncMode: "always" });
-  const log = await openTreeLog(store, SMALL_SEGMENTS, { commits: false });
+  const log = await openLsmLog(store, SMALL_SEGMENTS, { commits: false });
   const images: { image: FaultyDisk; start: number; end: number }[] = [];
   let [start, end] = [0, 0];
   disk.after = () => {
@@ -191,7 +191,7 @@ test("a crash after any effect of truncations and trims leaves a log without hol
   }
   assert.ok(images.length > 150);
   for (const { image, start: startMin, end: endMin } of images.filter((_, at) => at % 3 === 0)) {
-    const reopened = await openTreeLog(await openTree(image, { syncMode: "always" }));
+    const reopened = await openLsmLog(await openTree(image, { syncMode: "always" }));
     assert.ok(reopened.startOffset >= startMin && reopened.endOffset >= endMin, `${reopened.endOffset} of ${endMin}`);
     const found = reopened.endOffset === reopened.startOffset ? [] : await readAll(reopened);
     assert.equal(found.at(-1)?.endOffset ?? reopened.endOffset, reopened.endOffset);

@@ -4,7 +4,7 @@ import type { KeyValueStore } from "../../../src/storage/key_value_store.ts";
 import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
 import type { LogSettings, PartitionLog } from "../../../src/storage/partition_log.ts";
 import { ProducerBudget } from "../../../src/storage/producer_states.ts";
-import { openTreeLog as openOwnerless, type TreeLogPlace } from "../../../src/storage/lsm_log/lsm_log_storage.ts";
+import { openLsmLog as openOwnerless, type TreeLogPlace } from "../../../src/storage/lsm_log/lsm_log_storage.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { own, SETTINGS } from "../log_fixture.ts";
 
@@ -26,7 +26,7 @@ export function placeOf(
   return { store, clock, name: `orders-${partition}`, topicId, partition };
 }
 
-export async function openTreeLog(
+export async function openLsmLog(
   store: KeyValueStore,
   settings: LogSettings = SMALL_SEGMENTS,
   options: TreeLogOptions = {},

@@ -6,7 +6,7 @@ import { SeededRandom } from "../../seeded_random.ts";
 import { bySize } from "../../test_size.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
 import type { CrashMode } from "../faulty_disk.ts";
-import { batchOf, newLog, openLog, readAll, store, textOf } from "../log_fixture.ts";
+import { batchOf, createLogger, newLog, readAll, store, textOf } from "../log_fixture.ts";
 
 /** The crashes that are checked. Three modes follow each other: 7 takes them in turn. */
 const ONE_IN = bySize(7, 1);
@@ -81,7 +81,7 @@ async function check({ disk, mode, effect, promised }: Crash): Promise<void> {
   const where = `after effect ${effect}, ${mode}`;
   let before: string[] | null = null;
   for (let start = 0; start < 3; start++) {
-    const { log } = await openLog(disk, { segmentBytes: 600, indexIntervalBytes: 100 });
+    const { log } = await createLogger(disk, { segmentBytes: 600, indexIntervalBytes: 100 });
     assert.ok(log.endOffset >= promised.durable, `${where}: ends at ${log.endOffset}, ${promised.durable} was durable`);
     assert.ok(
       promised.starts.includes(log.startOffset),
@@ -104,7 +104,7 @@ async function check({ disk, mode, effect, promised }: Crash): Promise<void> {
     if (start === 1) await log.close();
     else disk = disk.crash("lost");
   }
-  const { log } = await openLog(disk, { segmentBytes: 600 });
+  const { log } = await createLogger(disk, { segmentBytes: 600 });
   const { baseOffset } = log.appendAsLeader(batchOf(1_000), 9);
   await log.flush();
   assert.equal((await readAll(log, baseOffset)).length, 1, where);
@@ -137,7 +137,7 @@ const SCENARIOS: Readonly<Record<string, (scenario: Scenario) => Promise<void>>>
   "close, open, append": async (scenario) => {
     for (let seed = 0; seed < 3; seed++) await scenario.append(seed);
     await scenario.log.close();
-    scenario.log = (await openLog(scenario.disk, { segmentBytes: 600 })).log;
+    scenario.log = (await createLogger(scenario.disk, { segmentBytes: 600 })).log;
     for (let seed = 3; seed < 6; seed++) await scenario.append(seed, 1);
   },
 };
@@ -165,7 +165,7 @@ test("a crash at every byte of the last batch's write cuts that batch alone", as
     for (const padding of [0, 100]) {
       const crashed = disk.crash("kill");
       crashed.put(path, Uint8Array.from([...whole, ...torn.bytes.subarray(0, kept), ...new Uint8Array(padding)]));
-      const { log: reopened, report } = await openLog(crashed);
+      const { log: reopened, report } = await createLogger(crashed);
       // Zeros that stand where zeros belong make the batch whole.
       const isWhole = kept === torn.sizeBytes || (padding > 0 && torn.bytes.subarray(kept).every((byte) => byte === 0));
       assert.deepEqual(

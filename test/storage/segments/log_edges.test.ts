@@ -6,7 +6,7 @@ import { PlatformError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { RecordBatch } from "../../../src/records/record_batch.ts";
 import { RecoveryPointFile } from "../../../src/storage/recovery_point.ts";
-import { createLog } from "../../../src/storage/segments/create_log.ts";
+import { createWal } from "../../../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../../../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
 import { currentDisk } from "../../adapters/current.ts";
@@ -16,11 +16,11 @@ import { deepTest } from "../../test_size.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
 import {
   batchOf,
+  createLogger,
   DIRECTORY,
   IDENTITY,
   newLog,
   NOW_MS,
-  openLog,
   sequencedBatch,
   SETTINGS,
   store,
@@ -48,7 +48,7 @@ test("without room for the producers, a trim removes only what their last snapsh
   await assert.rejects(log.checkpointAt(8), { code: "no_space" }, "compaction must not begin");
   await assert.rejects(log.trimBefore(8), { code: "storage_error" });
   assert.deepEqual([log.failure, log.startOffset], [null, 4]);
-  const { log: recovered } = await openLog(disk.crash("lost"));
+  const { log: recovered } = await createLogger(disk.crash("lost"));
   assert.equal(recovered.producers.get(7n, 0)!.batches.at(-1)!.lastSequence, 7);
   disk.before = () => {};
   await log.trimBefore(8);
@@ -75,7 +75,7 @@ test("a start reads little of a log in which one record has a time in the far fu
   }
   await log.close();
   const read = countReads(disk);
-  await (await openLog(disk, { segmentBytes: 10_000_000 })).log.close();
+  await (await createLogger(disk, { segmentBytes: 10_000_000 })).log.close();
   assert.ok(read.bytes < 100_000, `${read.bytes} bytes were read`);
 });
 
@@ -83,7 +83,7 @@ deepTest("a start after a kill rewrites a bounded tail, also when no sync was as
   await using directory = await makeTemporaryDirectory();
   const disk = currentDisk();
   const location = { disk, clock: new ManualClock(), directory: join(directory.path, "orders-0"), identity: IDENTITY };
-  await createLog(location);
+  await createWal(location);
   const open = () => openSegmentLog(location, { ...SETTINGS, segmentBytes: 1024 ** 3 }, new TailCacheBudget(0));
   const { log } = await open();
   const { bytes } = batchOf(1, { valueBytes: 8_000_000 });
@@ -173,7 +173,7 @@ test("a start syncs a clean recovery point before it finishes a trim, which vers
   await file.write({ ...point!, logStartOffset: 6 });
   const effects: string[] = [];
   disk.before = ({ operation, path }) => void effects.push(`${operation} ${path}`);
-  await openLog(disk);
+  await createLogger(disk);
   assert.match(effects.filter((each) => /^sync .*point$|^remove .*log$/.test(each)).join(), /^sync .*,remove /);
 });
 

@@ -7,7 +7,7 @@ import { LIMITS } from "../../../src/base/limits.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { batchOf, newLog, NOW_MS, openLog, readAll, segmentPath, store, textOf } from "../log_fixture.ts";
+import { batchOf, createLogger, newLog, NOW_MS, readAll, segmentPath, store, textOf } from "../log_fixture.ts";
 import { deepTest } from "../../test_size.ts";
 
 const isStorageError = (thrown: unknown): boolean => thrown instanceof SentinelError && thrown.code === "storage_error";
@@ -68,7 +68,7 @@ test("a failed sync is final: no second sync, no clean mark, no writes; reads of
   assert.deepEqual(textOf(await log.read(0, { maxBytes: 1, upTo: log.durableOffset })), textOf([first]));
   await log.close();
   assert.equal(disk.count("sync", ".log"), syncs, "a sync after a failed one may succeed and prove nothing");
-  const { log: opened, report } = await openLog(disk.crash("lost"));
+  const { log: opened, report } = await createLogger(disk.crash("lost"));
   assert.ok(report.rewrittenBytes >= 0);
   assert.deepEqual(textOf(await readAll(opened)), textOf([first]));
   await store(opened, batchOf(4));
@@ -94,7 +94,7 @@ test("a sync that fails while a roll waits for it is not followed by another", a
   assert.ok(log.failure !== null);
   assert.ok(disk.count("sync", ".log") <= syncs + 1);
   assert.ok(log.durableOffset <= 3);
-  const { log: opened } = await openLog(disk.crash("lost"), { segmentBytes: 300 });
+  const { log: opened } = await createLogger(disk.crash("lost"), { segmentBytes: 300 });
   assert.ok(opened.endOffset >= log.durableOffset);
 });
 
@@ -109,7 +109,7 @@ test("a full disk refuses the append, leaves no hole, and the log goes on when t
   stored.push(await store(log, batchOf(3)), await store(log, batchOf(4)));
   assert.deepEqual(textOf(await readAll(log)), textOf(stored));
   await log.close();
-  const { log: opened } = await openLog(disk.crash("lost"));
+  const { log: opened } = await createLogger(disk.crash("lost"));
   assert.deepEqual(textOf(await readAll(opened)), textOf(stored));
 });
 
@@ -134,7 +134,7 @@ test("a roll without free descriptors or room refuses what needs the new segment
     assert.deepEqual(textOf(await readAll(log)), textOf(stored), `${operation} ${code}`);
     await log.close();
     assert.equal(disk.openFiles, 0);
-    const { log: opened } = await openLog(disk.crash("lost"), { segmentBytes: 300 });
+    const { log: opened } = await createLogger(disk.crash("lost"), { segmentBytes: 300 });
     assert.deepEqual(textOf(await readAll(opened)), textOf(stored));
   }
 });
@@ -190,7 +190,7 @@ deepTest(
     for (let count = 0; count < 5; count++) await store(log, batch());
     await log.flush();
     // Not closed: as a kill leaves it.
-    const { report } = await openLog(disk, { segmentBytes: 1 << 30 });
+    const { report } = await createLogger(disk, { segmentBytes: 1 << 30 });
     assert.ok(
       report.rewrittenBytes <= LIMITS.recoveryPointBytesMax / 2,
       `${report.rewrittenBytes} bytes were written again`,
@@ -213,7 +213,7 @@ test("the time index is synced before the offset index is written: no entry of o
   ) => (operation === "write" && path.endsWith(".index") ? [at] : []));
   assert.ok(written.length > 0);
   for (const at of written) assert.deepEqual(inPlace[at - 2], { operation: "sync", path: segmentPath(0, "timeindex") });
-  const { log: opened } = await openLog(disk.crash("lost"), { indexIntervalBytes: 0 });
+  const { log: opened } = await createLogger(disk.crash("lost"), { indexIntervalBytes: 0 });
   for (const offset of [1, 255, 256, 300, 511, 512, 600, 799]) {
     assert.equal((await opened.batchForTimestamp(1_700_000_000_000 + offset, 800))!.baseOffset, offset);
   }

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { PlatformError, SentinelError } from "../../../src/base/errors.ts";
 import type { Disk, DiskFile, OpenMode } from "../../../src/platform/disk.ts";
 import type { LogSettings, PartitionLog } from "../../../src/storage/partition_log.ts";
-import type { Damage, ScrubPace } from "../../../src/storage/scrub.ts";
+import type { CorruptRange, ScrubThrottle } from "../../../src/storage/scrub.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
 import { batchOf, newLog, readAll, segmentPath, SETTINGS, store, textOf } from "../log_fixture.ts";
 import { bySize } from "../../test_size.ts";
@@ -14,10 +14,10 @@ import { boundsOf, COMPACTION, keyedBatch, TOOLS, YieldingClock } from "../compa
 const EFFECTS_BETWEEN = bySize(10, 1);
 
 const SMALL: Partial<LogSettings> = { segmentBytes: 1_000, indexIntervalBytes: 200 };
-const AT_ONCE: ScrubPace = { take: () => Promise.resolve() };
+const AT_ONCE: ScrubThrottle = { take: () => Promise.resolve() };
 
 /** Runs `work` at the first read, or at a later one, of a scrub that goes on afterwards. */
-function interrupted(work: () => Promise<void>, at = 0): ScrubPace & { readonly isDone: boolean } {
+function interrupted(work: () => Promise<void>, at = 0): ScrubThrottle & { readonly isDone: boolean } {
   let takes = 0;
   let isDone = false;
   return {
@@ -38,8 +38,8 @@ async function filled(disk: Disk, settings = SMALL, batches = 40, commits = true
   return log;
 }
 
-async function scrubAll(log: PartitionLog, pace: ScrubPace = AT_ONCE): Promise<Damage[]> {
-  const found: Damage[] = [];
+async function scrubAll(log: PartitionLog, pace: ScrubThrottle = AT_ONCE): Promise<CorruptRange[]> {
+  const found: CorruptRange[] = [];
   for (const unit of log.scrubbing!.units()) found.push(...await unit.scrub(pace) ?? []);
   return found;
 }
@@ -328,7 +328,7 @@ test("each effect of a compaction may meet a scrub", async () => {
     const disk = new FaultyDisk();
     const log = await compacted(disk);
     let left = skip;
-    let scrub: Promise<Damage[]> | null = null;
+    let scrub: Promise<CorruptRange[]> | null = null;
     disk.after = () => {
       if (left-- === 0) scrub = scrubAll(log);
     };

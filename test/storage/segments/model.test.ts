@@ -5,7 +5,7 @@ import type { PartitionLog } from "../../../src/storage/partition_log.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { bySize } from "../../test_size.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { batchOf, newLog, openLog, textOf } from "../log_fixture.ts";
+import { batchOf, createLogger, newLog, textOf } from "../log_fixture.ts";
 
 const SEEDS = bySize(30, 200, 2_000);
 const STEPS = 40;
@@ -126,13 +126,13 @@ class Model {
 
   async #restart(): Promise<void> {
     await this.#log.close();
-    this.#log = (await openLog(this.#disk, this.#settings, undefined, this.#cacheBytes, false)).log;
+    this.#log = (await createLogger(this.#disk, this.#settings, undefined, this.#cacheBytes, false)).log;
   }
 
   async #crash(): Promise<void> {
     const durable = this.#log.durableOffset;
     this.#disk = this.#disk.crash(this.#random.pick(["kill", "lost", "some"] as const), this.#random);
-    this.#log = (await openLog(this.#disk, this.#settings, undefined, this.#cacheBytes, false)).log;
+    this.#log = (await createLogger(this.#disk, this.#settings, undefined, this.#cacheBytes, false)).log;
     const { endOffset } = this.#log;
     assert.ok(endOffset >= durable && endOffset <= this.#end, `${endOffset} is not within ${durable}–${this.#end}`);
     this.#batches = this.#batches.filter((batch) => batch.end <= endOffset);

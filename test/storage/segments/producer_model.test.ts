@@ -11,7 +11,7 @@ import type { PartitionLog } from "../../../src/storage/partition_log.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { bySize } from "../../test_size.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { DIRECTORY, newLog, openLog, sequencedBatch } from "../log_fixture.ts";
+import { createLogger, DIRECTORY, newLog, sequencedBatch } from "../log_fixture.ts";
 
 const SEEDS = bySize(20, 150, 1_500);
 const STEPS = 60;
@@ -102,12 +102,12 @@ class Model {
   async #restart(): Promise<void> {
     await this.#log.close();
     await this.#maybeDamageNewest();
-    this.#log = (await openLog(this.#disk, this.#settings, undefined, 0, false)).log;
+    this.#log = (await createLogger(this.#disk, this.#settings, undefined, 0, false)).log;
   }
 
   async #crash(): Promise<void> {
     this.#disk = this.#disk.crash(this.#random.pick(["kill", "lost", "some"] as const), this.#random);
-    this.#log = (await openLog(this.#disk, this.#settings, undefined, 0, false)).log;
+    this.#log = (await createLogger(this.#disk, this.#settings, undefined, 0, false)).log;
     this.#sent = this.#sent.filter(({ base }) => base < this.#log.endOffset);
   }
 

@@ -2,7 +2,17 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { batchOf, DIRECTORY, newLog, openLog, readAll, segmentPath, settled, store, textOf } from "../log_fixture.ts";
+import {
+  batchOf,
+  createLogger,
+  DIRECTORY,
+  newLog,
+  readAll,
+  segmentPath,
+  settled,
+  store,
+  textOf,
+} from "../log_fixture.ts";
 
 const SMALL = { segmentBytes: 600, indexIntervalBytes: 100 };
 const RECOVERY_POINT = `${DIRECTORY}/recovery-point`;
@@ -22,7 +32,7 @@ async function madeDisk(stop: "clean" | "kill", settings = SMALL, epochOf = (_: 
 }
 
 async function reopened(disk: FaultyDisk, settings = SMALL): Promise<string[]> {
-  const { log } = await openLog(disk, settings);
+  const { log } = await createLogger(disk, settings);
   return textOf(await readAll(log));
 }
 
@@ -55,7 +65,7 @@ test("a bit flip above the recovery point cuts the log there, whatever follows",
   const { disk, stored } = await madeDisk("kill", { ...SMALL, segmentBytes: 1_000_000 });
   const batchBytes = disk.bytesOf(segmentPath(0)).length / 20;
   flip(disk, segmentPath(0), 12 * batchBytes + 70);
-  const { log, report } = await openLog(disk);
+  const { log, report } = await createLogger(disk);
   assert.deepEqual(textOf(await readAll(log)), stored.slice(0, 12));
   assert.equal(report.cutBytes, 8 * batchBytes);
   assert.equal(disk.bytesOf(segmentPath(0)).length, 12 * batchBytes);
@@ -136,7 +146,7 @@ test("indexes that are missing, short, garbage or plausible but wrong are rebuil
         else damaged.put(segmentPath(base, "index"), bytes);
       }
       assert.deepEqual(await reopened(damaged), stored, `${stop}, index ${name}`);
-      const { log } = await openLog(damaged, SMALL);
+      const { log } = await createLogger(damaged, SMALL);
       // Backwards: a reader in sequence needs no index.
       for (let offset = 19; offset >= 0; offset--) {
         assert.deepEqual(textOf(await log.read(offset, { maxBytes: 1, upTo: 20 })), [stored[offset]]);
@@ -168,7 +178,7 @@ test("a time index that is missing, cut off or wrong misleads neither searches n
     for (const base of bases) {
       damaged.put(segmentPath(base, "timeindex"), damage(damaged.bytesOf(segmentPath(base, "timeindex"))));
     }
-    const { log } = await openLog(damaged, SMALL);
+    const { log } = await createLogger(damaged, SMALL);
     for (let offset = 0; offset < 20; offset++) {
       assert.equal((await log.batchForTimestamp(1_700_000_000_000 + offset, 20))?.baseOffset, offset, name);
     }
@@ -212,7 +222,7 @@ test("one bad recovery slot after a trim does not ask for segments that are gone
     await log.trimBefore(15);
     const crashed = disk.crash("lost");
     flip(crashed, RECOVERY_POINT, at + 20);
-    const { log: opened } = await openLog(crashed, SMALL);
+    const { log: opened } = await createLogger(crashed, SMALL);
     assert.deepEqual([opened.startOffset, opened.endOffset], [15, 20]);
   }
 });
@@ -224,7 +234,7 @@ test("a trim inside the first segment survives a restart, with and without a cle
     for (let seed = 0; seed < 3; seed++) await store(log, batchOf(seed, { records: 10 }));
     await log.trimBefore(15);
     if (stop === "clean") await log.close();
-    const { log: opened } = await openLog(disk.crash("kill"));
+    const { log: opened } = await createLogger(disk.crash("kill"));
     assert.deepEqual([opened.startOffset, opened.endOffset], [15, 30]);
     assert.equal((await readAll(opened)).length, 2);
   }
@@ -254,7 +264,7 @@ test("the tail above the recovery point is written again and synced before it is
   const { disk } = await madeDisk("kill", { ...SMALL, segmentBytes: 1_000_000 });
   const sizeBytes = disk.bytesOf(segmentPath(0)).length;
   disk.effects.length = 0;
-  const { log, report } = await openLog(disk);
+  const { log, report } = await createLogger(disk);
   await settled(log);
   assert.equal(report.rewrittenBytes, sizeBytes);
   const writes = disk.effects.findIndex(({ operation, path }) => operation === "write" && path === segmentPath(0));
@@ -273,7 +283,7 @@ test("a start that fails after a failed sync does not serve pages that were neve
   log.appendAsLeader(batchOf(2), 0);
   await assert.rejects(log.flush());
   // The page cache still shows the second batch; the disk does not hold it. Either end is right, if it is durable.
-  const { log: opened } = await openLog(disk.crash("kill"));
+  const { log: opened } = await createLogger(disk.crash("kill"));
   assert.equal(opened.durableOffset, opened.endOffset);
   assert.deepEqual(textOf(await readAll(opened)).slice(0, 1), textOf([first]));
 });
@@ -292,6 +302,6 @@ test("leftovers of a crash are removed: .tmp files and indexes without a log", a
 test("a log that does not open leaves no file open", async () => {
   const { disk, bases } = await madeDisk("clean");
   flip(disk, segmentPath(bases[1]!), -1);
-  await assert.rejects(openLog(disk, SMALL));
+  await assert.rejects(createLogger(disk, SMALL));
   assert.equal(disk.openFiles, 0);
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { batchOf, DIRECTORY, newLog, openLog, store } from "../log_fixture.ts";
+import { batchOf, createLogger, DIRECTORY, newLog, store } from "../log_fixture.ts";
 
 const SETTINGS = { segmentMs: 100 };
 
@@ -25,7 +25,7 @@ test("a sealed segment that a truncation makes the active one rolls in time afte
   for (const timestamp of [1_000, 1_050, 1_200]) await store(log, batchOf(1, { timestamp }));
   assert.deepEqual(await basesOf(disk), [0, 2]);
   await log.close();
-  log = (await openLog(disk, SETTINGS, undefined, 0, false)).log;
+  log = (await createLogger(disk, SETTINGS, undefined, 0, false)).log;
   log.truncateFrom(1);
   await store(log, batchOf(1, { timestamp: 1_300 }));
   assert.deepEqual(await basesOf(disk), [0, 1]);

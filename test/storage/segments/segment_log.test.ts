@@ -1,7 +1,7 @@
 import { memoryDisk } from "../../../adapters/memory/disk.ts";
 import type { Disk } from "../../../src/platform/disk.ts";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
-import { createLog } from "../../../src/storage/segments/create_log.ts";
+import { createWal } from "../../../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../../../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
 import { currentDisk, currentRuntime } from "../../adapters/current.ts";
@@ -17,7 +17,7 @@ async function makeLog(
   indexIntervalBytes: number,
 ): Promise<LogUnderTest> {
   const location = { disk, clock: new ManualClock(), directory: `${root}/orders-0`, identity: IDENTITY };
-  await createLog(location);
+  await createWal(location);
   const settings = { ...SETTINGS, segmentBytes: 1_000, indexIntervalBytes };
   const open = async (): Promise<PartitionLog> =>
     own((await openSegmentLog(location, settings, new TailCacheBudget(cacheBytes))).log, false);

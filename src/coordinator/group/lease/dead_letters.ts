@@ -6,21 +6,21 @@ import { SentinelError } from "../../../base/errors.ts";
 import { partitionName } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import { crc32c } from "../../../bytes/crc32c.ts";
-import type { RoutedRecord } from "../../../partitions/types.ts";
+import type { ProducerRecord } from "../../../partitions/types.ts";
 import type { Compression } from "../../../platform/compression.ts";
 import { recordBytes } from "../../../records/build_batch.ts";
 import type { RecordHeader, StoredRecord } from "../../../records/record.ts";
-import { quotaRefusal, type Quotas, sum } from "../../../security/quotas.ts";
-import { leaderLogs, type Leaders } from "../../runtime/partition_client.ts";
+import { quotaError, type Quotas, sum } from "../../../security/quotas.ts";
+import { leaderLogs, type PartitionClient } from "../../runtime/partition_client.ts";
 import type { TopicPartition } from "../types.ts";
-import { replicaOf, type Topics } from "../../../partitions/topic_registry.ts";
+import { replicaOf, type TopicRegistry } from "../../../partitions/topic_registry.ts";
 import type { DeadLetterCaller, QuotaOwner } from "./leases_api.ts";
-import { readRun } from "./read_range.ts";
+import { readRange } from "./read_range.ts";
 
 export interface DeadLettersOptions {
-  readonly topics: Topics;
+  readonly topics: TopicRegistry;
   readonly compression: Compression;
-  readonly leaders: () => Leaders;
+  readonly leaders: () => PartitionClient;
   readonly access: Pick<Quotas, "allowanceOf">;
 }
 
@@ -60,7 +60,7 @@ export class DeadLetters {
     if ((exists ? caller.writable : caller.creatable).includes(name)) {
       const owner = caller.quotaOwner;
       if (owner === null) return null;
-      return quotaRefusal(this.#options.access.allowanceOf(owner.user, owner.clientId), "producer_byte_rate");
+      return quotaError(this.#options.access.allowanceOf(owner.user, owner.clientId), "producer_byte_rate");
     }
     const detail = `Cannot move dead letters of group ${JSON.stringify(groupId.slice(0, 100))}: the worker needs ` +
       `${exists ? "Write" : "Write and Create"} on topic ${name}. The records stay in ${topic} until then`;
@@ -111,7 +111,7 @@ export class DeadLetters {
     let count = 0;
     const to = log.visibleHighWatermark;
     for (let from = log.startOffset; from < to;) {
-      const { records, end } = await readRun(log, compression, {
+      const { records, end } = await readRange(log, compression, {
         from,
         to,
         recordsMax: LIMITS.leaseRecordsMax,
@@ -125,11 +125,11 @@ export class DeadLetters {
     return count;
   }
 
-  async #append(topic: string, records: readonly RoutedRecord[], quotaOwner: QuotaOwner | null): Promise<void> {
+  async #append(topic: string, records: readonly ProducerRecord[], quotaOwner: QuotaOwner | null): Promise<void> {
     if (quotaOwner !== null) {
       // Quotas are enforced per node, and this node does the work.
       const quota = this.#options.access.allowanceOf(quotaOwner.user, quotaOwner.clientId);
-      const rejection = quotaRefusal(quota, "producer_byte_rate");
+      const rejection = quotaError(quota, "producer_byte_rate");
       if (rejection !== null) throw rejection;
       quota.use("producer_byte_rate", sum(records.map(({ record }) => recordBytes(record, 0, 0))));
     }
@@ -142,7 +142,7 @@ export class DeadLetters {
 function letterOf(
   { key, value, headers }: StoredRecord,
   facts: Readonly<Record<(typeof ADDED_HEADERS)[number], string | number>>,
-): RoutedRecord {
+): ProducerRecord {
   const added = ADDED_HEADERS.map((name): RecordHeader => ({
     key: PREFIX + name,
     value: ENCODER.encode(String(facts[name])),
@@ -151,7 +151,7 @@ function letterOf(
 }
 
 /** The record as it was. Its partition follows from its key, as at first. */
-function recordOf({ key, value, headers }: StoredRecord): RoutedRecord {
+function recordOf({ key, value, headers }: StoredRecord): ProducerRecord {
   // Other `dead-letter-*` headers belong to the application, which may also write to the dead-letter topic itself.
   const ownCount = headers.length - ADDED_HEADERS.length;
   const hasAdded = ADDED_HEADERS.every((name, at) => headers[ownCount + at]?.key === PREFIX + name);

@@ -11,11 +11,11 @@ import { LIMITS } from "../../../base/limits.ts";
 import type { GroupOffsets } from "../group_offsets.ts";
 import {
   done,
-  type GroupOutbox,
+  type GroupEffects,
   type GroupRecord,
-  type Moment,
+  type Now,
   type OffsetToCommit,
-  type Ticket,
+  type RequestId,
   type TopicPartition,
 } from "../types.ts";
 import { type Lease, LeasedPartition, type LeaseTotals, type Offer, type OfferRead } from "./leased_partition.ts";
@@ -42,7 +42,7 @@ export interface LeasesReset {
   settle(isStored: boolean): void;
 }
 
-type Settled = (failure: ErrorCode | null, now: Moment) => void;
+type Settled = (failure: ErrorCode | null, now: Now) => void;
 
 /** What is told to the log and then to those who wait for it. */
 interface Round {
@@ -52,7 +52,7 @@ interface Round {
 
 export class GroupLeases {
   readonly #groupId: string;
-  readonly #outbox: GroupOutbox;
+  readonly #outbox: GroupEffects;
   readonly #offsets: GroupOffsets;
   readonly #totals: LeaseTotals;
   readonly #partitions = new Map<string, Map<PartitionId, LeasedPartition>>();
@@ -63,7 +63,7 @@ export class GroupLeases {
   #round: Round | null = null;
   #resets = 0;
 
-  constructor(groupId: string, outbox: GroupOutbox, offsets: GroupOffsets, totals: LeaseTotals) {
+  constructor(groupId: string, outbox: GroupEffects, offsets: GroupOffsets, totals: LeaseTotals) {
     this.#groupId = groupId;
     this.#outbox = outbox;
     this.#offsets = offsets;
@@ -80,17 +80,17 @@ export class GroupLeases {
   }
 
   /** Whether workers have leases, of one topic or of any: then no other protocol may use the group. */
-  isHeld(now: Moment, topic?: string): boolean {
+  isHeld(now: Now, topic?: string): boolean {
     return this.#round !== null || this.heldPartitions(now).some((each) => topic === undefined || each.topic === topic);
   }
 
-  heldPartitions(now: Moment): TopicPartition[] {
+  heldPartitions(now: Now): TopicPartition[] {
     return [...this.#all()].filter((each) => each.heldUntilMs(now) > now.monotonicMs)
       .map(({ topic, partition }) => ({ topic, partition }));
   }
 
   /** What can be taken of a partition now, or `conflict` while workers have leases of the other mode there. */
-  offers(topic: string, partition: PartitionId, mode: LeaseMode, now: Moment): Offer[] | "conflict" {
+  offers(topic: string, partition: PartitionId, mode: LeaseMode, now: Now): Offer[] | "conflict" {
     const leased = this.#partitions.get(topic)?.get(partition);
     if (leased === undefined) return [this.#firstOffer(topic, partition)];
     if (leased.mode !== mode && leased.heldUntilMs(now) > now.monotonicMs) return "conflict";
@@ -98,7 +98,7 @@ export class GroupLeases {
   }
 
   /** When a lease of these topics ends or is free again, by the monotonic clock; Infinity: not by itself. */
-  nextChangeMs(topics: readonly string[], now: Moment): number {
+  nextChangeMs(topics: readonly string[], now: Now): number {
     let next = Infinity;
     for (const topic of topics) {
       for (const leased of this.#partitions.get(topic)?.values() ?? []) next = Math.min(next, leased.nextChangeMs(now));
@@ -107,7 +107,7 @@ export class GroupLeases {
   }
 
   /** Gives out what was read. The ticket is answered when the log has it; if that fails, nothing was given out. */
-  grant(offers: readonly ReadOffer[], terms: LeaseTerms, ticket: Ticket, now: Moment): Granted[] {
+  grant(offers: readonly ReadOffer[], terms: LeaseTerms, ticket: RequestId, now: Now): Granted[] {
     const leases: { readonly leased: LeasedPartition; readonly lease: Lease }[] = [];
     const granted = offers.map(({ topic, partition, topicId, offer, read, secret }): Granted => {
       this.#topicIds.set(topic, topicId);
@@ -133,7 +133,7 @@ export class GroupLeases {
   }
 
   /** Each change's outcome, which holds when the ticket is answered without an error. */
-  change(changes: readonly LeaseChange[], ticket: Ticket, now: Moment): ChangeOutcome[] {
+  change(changes: readonly LeaseChange[], ticket: RequestId, now: Now): ChangeOutcome[] {
     const outcomes = changes.map((change) => this.#apply(change, now));
     this.#waiting.push((failure) => this.#outbox.reply(ticket, done(failure)));
     this.#write(now);
@@ -141,7 +141,7 @@ export class GroupLeases {
   }
 
   /** Records of a spent lease up to `end` are in the dead-letter topic, or are gone. */
-  bury(place: TopicPartition, generation: number, end: number, ticket: Ticket, now: Moment): void {
+  bury(place: TopicPartition, generation: number, end: number, ticket: RequestId, now: Now): void {
     const leased = this.#partitions.get(place.topic)?.get(place.partition);
     if (leased !== undefined) {
       leased.bury(generation, end);
@@ -157,7 +157,7 @@ export class GroupLeases {
   }
 
   /** Sorted by partition; no more than `describedLeasesMax`. */
-  describe(now: Moment): LeaseDescription[] {
+  describe(now: Now): LeaseDescription[] {
     const described: LeaseDescription[] = [];
     for (const leased of this.#all()) {
       described.push(...leased.describe(now));
@@ -193,7 +193,7 @@ export class GroupLeases {
     return [...this.#all()].map(({ topic, partition }) => ({ topic, partition }));
   }
 
-  restore(record: LeaseRecord, now: Moment): void {
+  restore(record: LeaseRecord, now: Now): void {
     const leased = this.#getOrMake(record.topic, record.partition);
     if (record.type === "lease") leased.restoreLease(record.generation, record.value, now);
     else if (record.value === null) this.#drop(leased);
@@ -241,7 +241,7 @@ export class GroupLeases {
     this.#topicIds.delete(leased.topic);
   }
 
-  #apply(change: LeaseChange, now: Moment): ChangeOutcome {
+  #apply(change: LeaseChange, now: Now): ChangeOutcome {
     const { claim } = change;
     const leased = claim === null ? undefined : this.#partitions.get(claim.topic)?.get(claim.partition);
     if (change.kind === "ack" && leased?.isFinished(claim!)) return { error: null };
@@ -267,7 +267,7 @@ export class GroupLeases {
     if (isCurrent && leased.hasChanges) this.#changed.add(leased);
   }
 
-  #write(now: Moment): void {
+  #write(now: Now): void {
     if (this.#round !== null || this.#waiting.length === 0) return;
     this.#round = { left: [...this.#changed].filter(({ hasChanges }) => hasChanges), waiting: this.#waiting };
     this.#changed.clear();
@@ -276,7 +276,7 @@ export class GroupLeases {
   }
 
   /** Partition by partition, as many as fit into one batch. */
-  #writeNext(round: Round, now: Moment): void {
+  #writeNext(round: Round, now: Now): void {
     const taken: { readonly leased: LeasedPartition; readonly changed: ReadonlySet<number> }[] = [];
     const positions: OffsetToCommit[] = [];
     const records: GroupRecord[] = [];
@@ -301,13 +301,13 @@ export class GroupLeases {
     });
   }
 
-  #endRound({ waiting }: Round, failure: ErrorCode | null, now: Moment): void {
+  #endRound({ waiting }: Round, failure: ErrorCode | null, now: Now): void {
     this.#round = null;
     for (const settled of waiting) settled(failure, now);
     this.#write(now);
   }
 
-  #positionOf(leased: LeasedPartition, now: Moment): OffsetToCommit {
+  #positionOf(leased: LeasedPartition, now: Now): OffsetToCommit {
     const { topic, partition, floor } = leased;
     const committed = {
       offset: floor,

@@ -11,21 +11,21 @@ import type { Compression } from "../../../platform/compression.ts";
 import type { Random } from "../../../platform/random.ts";
 import type { StoredRecord } from "../../../records/record.ts";
 import { leaderLogs, type ReadableLog, watchLeaderLogs } from "../../runtime/partition_client.ts";
-import type { Group } from "../classic_group.ts";
+import type { ClassicGroup } from "../classic_group.ts";
 import type { GroupCoordinator } from "../group_coordinator.ts";
-import type { GroupMachine } from "../group_state_machine.ts";
+import type { GroupStateMachine } from "../group_state_machine.ts";
 import { groupError, type TopicPartition } from "../types.ts";
-import type { Topics } from "../../../partitions/topic_registry.ts";
+import type { TopicRegistry } from "../../../partitions/topic_registry.ts";
 import type { BrokerCounters } from "../../../partitions/types.ts";
 import { DeadLetters, type DeadLettersOptions, isRejectedRecord } from "./dead_letters.ts";
 import type { ChangeOutcome, Granted, ReadOffer } from "./group_leases.ts";
 import type { Offer } from "./leased_partition.ts";
 import { formatLeaseToken, type LeaseChange } from "./types.ts";
-import type { LeasesApi, PendingLeases, QuotaOwner, TakenLease, TakeRequest } from "./leases_api.ts";
-import { readRun } from "./read_range.ts";
+import type { AcquiredLease, LeasesApi, PendingLeases, QuotaOwner, TakeRequest } from "./leases_api.ts";
+import { readRange } from "./read_range.ts";
 
-export interface LeasingOptions extends DeadLettersOptions {
-  readonly topics: Topics;
+export interface LeaseServiceOptions extends DeadLettersOptions {
+  readonly topics: TopicRegistry;
   readonly clock: Clock;
   readonly random: Random;
   readonly compression: Compression;
@@ -82,8 +82,8 @@ class Wait {
   }
 }
 
-export class Leasing implements LeasesApi {
-  readonly #options: LeasingOptions;
+export class LeaseService implements LeasesApi {
+  readonly #options: LeaseServiceOptions;
   readonly #deadLetters: DeadLetters;
   /** The last call of each group that reads or will. */
   readonly #turns = new Map<string, Promise<void>>();
@@ -94,14 +94,14 @@ export class Leasing implements LeasesApi {
   #first = 0;
   #isStopping = false;
 
-  constructor(options: LeasingOptions) {
+  constructor(options: LeaseServiceOptions) {
     this.#options = options;
     this.#deadLetters = new DeadLetters(options);
   }
 
   take(groupId: string, request: TakeRequest): PendingLeases {
     const wait = new Wait();
-    return { result: this.#take(groupId, request, wait), cancel: () => wait.end() };
+    return { result: this.#acquire(groupId, request, wait), cancel: () => wait.end() };
   }
 
   async change(groupId: string, changes: readonly LeaseChange[]): Promise<readonly ChangeOutcome[]> {
@@ -129,7 +129,7 @@ export class Leasing implements LeasesApi {
 
   // -- Waiting --------------------------------------------------------------------------------------------------------
 
-  async #take(groupId: string, request: TakeRequest, wait: Wait): Promise<readonly TakenLease[]> {
+  async #acquire(groupId: string, request: TakeRequest, wait: Wait): Promise<readonly AcquiredLease[]> {
     const { clock } = this.#options;
     const machine = await this.#ready(groupId);
     const deadlineMs = clock.monotonicMs() + request.waitMs;
@@ -180,7 +180,7 @@ export class Leasing implements LeasesApi {
 
   // -- Taking ---------------------------------------------------------------------------------------------------------
 
-  async #takeNow(machine: GroupMachine, groupId: string, request: TakeRequest): Promise<readonly TakenLease[]> {
+  async #takeNow(machine: GroupStateMachine, groupId: string, request: TakeRequest): Promise<readonly AcquiredLease[]> {
     const { found, granted, stored } = await this.#inTurn(groupId, async () => {
       const read = await this.#readOffers(machine, groupId, request);
       if (machine.isEnded) throw groupError("not_coordinator", groupId);
@@ -192,7 +192,7 @@ export class Leasing implements LeasesApi {
       return { found: read, granted: leases, stored: asked };
     });
     await stored;
-    const taken = found.flatMap(({ topic, partition, secret, records }, at): TakenLease[] => {
+    const taken = found.flatMap(({ topic, partition, secret, records }, at): AcquiredLease[] => {
       const lease = granted[at] ?? null;
       if (lease === null) return [];
       const token = formatLeaseToken({ topic, partition, secret, generation: lease.generation });
@@ -204,7 +204,7 @@ export class Leasing implements LeasesApi {
     return taken.length === 0 && found.length > 0 ? await this.#takeNow(machine, groupId, request) : taken;
   }
 
-  async #readOffers(machine: GroupMachine, groupId: string, request: TakeRequest): Promise<readonly Found[]> {
+  async #readOffers(machine: GroupStateMachine, groupId: string, request: TakeRequest): Promise<readonly Found[]> {
     assertFree(machine, groupId);
     const targets = await this.#targets(request.topics);
     this.#assertRoom(machine, groupId, targets);
@@ -256,7 +256,7 @@ export class Leasing implements LeasesApi {
     // A log that lost its end: new records get these offsets again.
     if (offer.kind === "new" && from > to) return { ...place, read: { offsets: [], end: to }, records: [] };
     if (from >= to) return null;
-    const { records, end } = await readRun(log, this.#options.compression, {
+    const { records, end } = await readRange(log, this.#options.compression, {
       from,
       to,
       isWanted: (offset) => wanted === null || wanted.has(offset),
@@ -272,7 +272,7 @@ export class Leasing implements LeasesApi {
 
   /** Moves what was tried too often to the dead-letter topic. A failed move is tried again later. */
   async #buryDead(
-    machine: GroupMachine,
+    machine: GroupStateMachine,
     groupId: string,
     target: Target,
     { mode, caller }: TakeRequest,
@@ -290,7 +290,7 @@ export class Leasing implements LeasesApi {
       const { generation, offsets, attempt } = dead;
       const wanted = new Set(offsets);
       try {
-        const { records, end } = await readRun(log, compression, {
+        const { records, end } = await readRange(log, compression, {
           from: offsets[0]!,
           to: offsets.at(-1)! + 1,
           isWanted: (offset) => wanted.has(offset),
@@ -337,7 +337,7 @@ export class Leasing implements LeasesApi {
   // -- Inside -------------------------------------------------------------------------------------------------------
 
   /** What coordinates the group, when its records are read. A call keeps it to its end: the next one has a different state. */
-  async #ready(groupId: string): Promise<GroupMachine> {
+  async #ready(groupId: string): Promise<GroupStateMachine> {
     await this.#options.whenLoaded(groupId);
     const machine = this.#options.coordinator.of(groupId);
     if (typeof machine === "string") throw groupError(machine, groupId);
@@ -345,7 +345,11 @@ export class Leasing implements LeasesApi {
   }
 
   /** Runs `ask` on the group. Resolves when the log has what it changed. */
-  async #ask(machine: GroupMachine, groupId: string, ask: (group: Group, ticket: number) => void): Promise<void> {
+  async #ask(
+    machine: GroupStateMachine,
+    groupId: string,
+    ask: (group: ClassicGroup, ticket: number) => void,
+  ): Promise<void> {
     const { error } = await machine.change(groupId, true, (group, ticket) => {
       const fault = group.leaseFault();
       if (fault === null) ask(group, ticket);
@@ -375,7 +379,7 @@ export class Leasing implements LeasesApi {
     });
   }
 
-  #assertRoom(machine: GroupMachine, groupId: string, targets: readonly Target[]): void {
+  #assertRoom(machine: GroupStateMachine, groupId: string, targets: readonly Target[]): void {
     const { totals } = this.#options.coordinator;
     if (totals.leasedRecords >= LIMITS.leasedRecordsMax) {
       const detail = `${totals.leasedRecords} records are given out and not acknowledged, and the limit is`;
@@ -410,7 +414,7 @@ export class Leasing implements LeasesApi {
 }
 
 /** Fails while the group has members, with who they are, and while its positions are being set. */
-function assertFree(machine: GroupMachine, groupId: string): void {
+function assertFree(machine: GroupStateMachine, groupId: string): void {
   const group = machine.get(groupId);
   const fault = group?.leaseFault() ?? null;
   if (group === undefined || fault === null) return;

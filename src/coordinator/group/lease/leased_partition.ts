@@ -8,7 +8,7 @@
 import { assert } from "../../../base/assert.ts";
 import type { Offset, PartitionId } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
-import type { Moment } from "../types.ts";
+import type { Now } from "../types.ts";
 import type {
   LeaseClaim,
   LeaseDescription,
@@ -93,20 +93,20 @@ export class LeasedPartition {
   }
 
   /** When the last live lease ends, by the monotonic clock; −Infinity without one. */
-  heldUntilMs(now: Moment): number {
+  heldUntilMs(now: Now): number {
     let until = -Infinity;
     for (const lease of this.#leases.values()) if (isHeld(lease, now)) until = Math.max(until, lease.untilMs);
     return until;
   }
 
   /** When the next lease ends or is free again; Infinity: not by itself. */
-  nextChangeMs(now: Moment): number {
+  nextChangeMs(now: Now): number {
     let next = Infinity;
     for (const { untilMs } of this.#leases.values()) if (untilMs > now.monotonicMs) next = Math.min(next, untilMs);
     return next;
   }
 
-  offers(mode: LeaseMode, now: Moment): Offer[] {
+  offers(mode: LeaseMode, now: Now): Offer[] {
     const all = [...this.#leases.values()].sort((left, right) => left.offsets[0]! - right.offsets[0]!);
     if (mode === "ordered") {
       if (all.some((lease) => isHeld(lease, now))) return [];
@@ -120,7 +120,7 @@ export class LeasedPartition {
   }
 
   /** Takes what was read of an offer. Null when nothing is left of it: the records are gone, or the leases were reset. */
-  grant(offer: Offer, read: OfferRead, terms: LeaseTerms & { readonly secret: string }, now: Moment): Lease | null {
+  grant(offer: Offer, read: OfferRead, terms: LeaseTerms & { readonly secret: string }, now: Now): Lease | null {
     let attempt = 1;
     if (offer.kind === "new") {
       if (offer.from !== this.#next) return null;
@@ -146,7 +146,7 @@ export class LeasedPartition {
   }
 
   /** The worker was never told of this lease: it is free, and does not count as an attempt. */
-  takeBack({ generation }: Lease, now: Moment): void {
+  takeBack({ generation }: Lease, now: Now): void {
     const lease = this.#leases.get(generation);
     if (lease === undefined) return;
     lease.attempt -= 1;
@@ -154,7 +154,7 @@ export class LeasedPartition {
   }
 
   /** The lease of a worker, if it still has it. */
-  claimed({ generation, secret }: LeaseClaim, now: Moment): Lease | null {
+  claimed({ generation, secret }: LeaseClaim, now: Now): Lease | null {
     const lease = this.#leases.get(generation);
     return lease !== undefined && lease.secret === secret && isHeld(lease, now) ? lease : null;
   }
@@ -182,7 +182,7 @@ export class LeasedPartition {
     lease: Lease,
     isBack: (offset: Offset) => boolean,
     { delayMs, isDead }: { readonly delayMs: number; readonly isDead: boolean },
-    now: Moment,
+    now: Now,
   ): void {
     const back = lease.offsets.filter(isBack);
     if (back.length === 0) return;
@@ -196,7 +196,7 @@ export class LeasedPartition {
     this.#add({ ...lease, offsets: back, attemptsMax, secret: "", isLive: false, untilMs, lengthMs: delayMs });
   }
 
-  extend(lease: Lease, ms: number, now: Moment): void {
+  extend(lease: Lease, ms: number, now: Now): void {
     lease.untilMs = now.monotonicMs + ms;
     lease.lengthMs = ms;
     this.#changed.add(lease.generation);
@@ -210,7 +210,7 @@ export class LeasedPartition {
     lease.untilMs = untilMs;
   }
 
-  describe(now: Moment): LeaseDescription[] {
+  describe(now: Now): LeaseDescription[] {
     return [...this.#leases.values()].map((lease) => ({
       topic: this.topic,
       partition: this.partition,
@@ -231,7 +231,7 @@ export class LeasedPartition {
   }
 
   /** The records to append, in one batch: without a lease's record, `next` would say that its records are done. */
-  takeChanges(group: string, now: Moment): { readonly changed: ReadonlySet<number>; readonly records: LeaseRecord[] } {
+  takeChanges(group: string, now: Now): { readonly changed: ReadonlySet<number>; readonly records: LeaseRecord[] } {
     const changed = this.#changed;
     this.#changed = new Set();
     const place = { group, topic: this.topic, partition: this.partition };
@@ -269,7 +269,7 @@ export class LeasedPartition {
   }
 
   /** A live lease has what is left of its time, and never more than it was given: the clock may have been set. */
-  restoreLease(generation: number, stored: StoredLease | null, now: Moment): void {
+  restoreLease(generation: number, stored: StoredLease | null, now: Now): void {
     const known = this.#leases.get(generation);
     if (known !== undefined) this.#remove(known);
     if (stored === null) return;
@@ -326,7 +326,7 @@ export class LeasedPartition {
     this.#count(-lease.offsets.length);
   }
 
-  #return(lease: Lease, now: Moment, delayMs: number): void {
+  #return(lease: Lease, now: Now, delayMs: number): void {
     lease.isLive = false;
     lease.secret = "";
     lease.untilMs = now.monotonicMs + delayMs;
@@ -345,11 +345,11 @@ function nameOf({ generation, secret }: Lease | LeaseClaim): string {
 }
 
 /** A worker has it. */
-function isHeld({ isLive, untilMs }: Lease, now: Moment): boolean {
+function isHeld({ isLive, untilMs }: Lease, now: Now): boolean {
   return isLive && untilMs > now.monotonicMs;
 }
 
-function isFree({ untilMs }: Lease, now: Moment): boolean {
+function isFree({ untilMs }: Lease, now: Now): boolean {
   return untilMs <= now.monotonicMs;
 }
 
@@ -364,10 +364,10 @@ function offerOf(lease: Lease): Offer {
   return { kind: "again", generation, offsets: isLastAttempt ? offsets.slice(0, 1) : offsets, isLastAttempt };
 }
 
-function storedOf({ generation: _, ...lease }: Lease, now: Moment): StoredLease {
+function storedOf({ generation: _, ...lease }: Lease, now: Now): StoredLease {
   return { ...lease, untilMs: wallOf(lease.untilMs, now) };
 }
 
-function wallOf(monotonicMs: number, now: Moment): number {
+function wallOf(monotonicMs: number, now: Now): number {
   return Math.max(0, Math.round(now.wallMs + monotonicMs - now.monotonicMs));
 }

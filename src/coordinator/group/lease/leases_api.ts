@@ -36,7 +36,7 @@ export interface TakeRequest extends LeaseTerms {
   readonly caller?: DeadLetterCaller;
 }
 
-export interface TakenLease extends TopicPartition {
+export interface AcquiredLease extends TopicPartition {
   /** What the worker shows to acknowledge. */
   readonly token: string;
   readonly attempt: number;
@@ -45,7 +45,7 @@ export interface TakenLease extends TopicPartition {
 }
 
 /** A wait that its caller may end early. */
-export type PendingLeases = Pending<readonly TakenLease[]>;
+export type PendingLeases = Pending<readonly AcquiredLease[]>;
 
 export interface LeasesApi {
   /**

@@ -3,7 +3,7 @@ import { SentinelError } from "../../../base/errors.ts";
 import { type Offset, partitionName } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import type { Compression } from "../../../platform/compression.ts";
-import { openBatch } from "../../../records/compressed_batch.ts";
+import { decompressRecords } from "../../../records/compressed_batch.ts";
 import { isRecordsFault, readRecords } from "../../../records/read_records.ts";
 import type { StoredRecord } from "../../../records/record.ts";
 import type { RecordBatch } from "../../../records/record_batch.ts";
@@ -15,7 +15,7 @@ export interface Run {
   readonly end: Offset;
 }
 
-export interface RunBounds {
+export interface RangeLimits {
   readonly from: Offset;
   /** Exclusive. */
   readonly to: Offset;
@@ -27,7 +27,7 @@ export interface RunBounds {
   readonly takesFirst: boolean;
 }
 
-export async function readRun(log: ReadableLog, compression: Compression, bounds: RunBounds): Promise<Run> {
+export async function readRange(log: ReadableLog, compression: Compression, bounds: RangeLimits): Promise<Run> {
   const { to, isWanted = () => true, recordsMax, bytesMax, takesFirst } = bounds;
   const records: StoredRecord[] = [];
   let bytes = 0;
@@ -65,7 +65,7 @@ async function recordsOf(
     batch,
     batch.codec === "none"
       ? options
-      : { ...options, plain: await openBatch(batch, compression, LIMITS.decompressedBytesMax) },
+      : { ...options, plain: await decompressRecords(batch, compression, LIMITS.decompressedBytesMax) },
   );
   if (!isRecordsFault(records)) return records.filter(({ offset }) => offset < to);
   const where = partitionName(log.topic, log.partition);

@@ -5,7 +5,7 @@
 import { type Acl, type AclFilter, aclSchema, CLUSTER } from "../../../base/acl_rule.ts";
 import { SentinelError } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
-import { numberOf, OPERATION_WORDS, PATTERN_WORDS, PERMISSION_WORDS, RESOURCE_WORDS, wordOf } from "../acl_codes.ts";
+import { fromCode, OPERATION_WORDS, PATTERN_WORDS, PERMISSION_WORDS, RESOURCE_WORDS, toCode } from "../acl_codes.ts";
 import type { Fault } from "../admin_error.ts";
 import { CloseConnection, defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
@@ -89,10 +89,10 @@ function assertFewEnough(changes: readonly unknown[]): void {
 
 /** Null: it has an unknown code, and so finds nothing. */
 function filterOf(filter: Filter): AclFilter | null {
-  const resource = wordOf(RESOURCE_WORDS, filter.resourceTypeFilter);
-  const pattern = wordOf(PATTERN_WORDS, filter.patternTypeFilter);
-  const operation = wordOf(OPERATION_WORDS, filter.operation);
-  const permission = wordOf(PERMISSION_WORDS, filter.permissionType);
+  const resource = fromCode(RESOURCE_WORDS, filter.resourceTypeFilter);
+  const pattern = fromCode(PATTERN_WORDS, filter.patternTypeFilter);
+  const operation = fromCode(OPERATION_WORDS, filter.operation);
+  const permission = fromCode(PERMISSION_WORDS, filter.permissionType);
   if (resource === "unknown" || pattern === "unknown" || operation === "unknown" || permission === "unknown") {
     return null;
   }
@@ -110,10 +110,10 @@ function filterOf(filter: Filter): AclFilter | null {
 
 function aclOf(creation: Creation): Acl | Fault {
   const { principal, host, resourceName: name } = creation;
-  const resource = wordOf(RESOURCE_WORDS, creation.resourceType);
-  const pattern = wordOf(PATTERN_WORDS, creation.resourcePatternType);
-  const operation = wordOf(OPERATION_WORDS, creation.operation);
-  const permission = wordOf(PERMISSION_WORDS, creation.permissionType);
+  const resource = fromCode(RESOURCE_WORDS, creation.resourceType);
+  const pattern = fromCode(PATTERN_WORDS, creation.resourcePatternType);
+  const operation = fromCode(OPERATION_WORDS, creation.operation);
+  const permission = fromCode(PERMISSION_WORDS, creation.permissionType);
   if (resource === "cluster" && name !== CLUSTER) {
     return invalid(`The only valid name for the CLUSTER resource is ${CLUSTER}`);
   }
@@ -146,9 +146,9 @@ function disabledOr(error: Fault): Fault {
 
 function patternOf({ resource, name, pattern }: Acl) {
   return {
-    resourceType: numberOf(RESOURCE_WORDS, resource),
+    resourceType: toCode(RESOURCE_WORDS, resource),
     resourceName: name,
-    patternType: numberOf(PATTERN_WORDS, pattern),
+    patternType: toCode(PATTERN_WORDS, pattern),
   };
 }
 
@@ -156,8 +156,8 @@ function entryOf({ principal, host, operation, permission }: Acl) {
   return {
     principal,
     host,
-    operation: numberOf(OPERATION_WORDS, operation),
-    permissionType: numberOf(PERMISSION_WORDS, permission),
+    operation: toCode(OPERATION_WORDS, operation),
+    permissionType: toCode(PERMISSION_WORDS, permission),
   };
 }
 

@@ -4,7 +4,7 @@
  * (ReplicationControlManager).
  */
 import type { BrokerApi } from "../../../broker/broker_api.ts";
-import { adminFault, type Fault, NO_FAULT } from "../admin_error.ts";
+import { adminError, type Fault, NO_FAULT } from "../admin_error.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { nodesOf, replicasFault } from "../replica_assignment.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
@@ -48,7 +48,7 @@ async function reassign(context: RequestContext, topic: string, partitions: read
     await context.broker.placement.reassign(topic, wanted);
     return NO_FAULT;
   } catch (thrown) {
-    return adminFault(thrown, context);
+    return adminError(thrown, context);
   }
 }
 

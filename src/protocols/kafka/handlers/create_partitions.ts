@@ -1,12 +1,12 @@
 /** CreatePartitions (API 37): a topic's partitions can only become more. Faults in Kafka's words. */
 import type { BrokerApi } from "../../../broker/broker_api.ts";
-import { adminFault, type Fault, NO_FAULT } from "../admin_error.ts";
+import { adminError, type Fault, NO_FAULT } from "../admin_error.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { repeated } from "../errors.ts";
 import { nodesOf, replicasFault } from "../replica_assignment.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { createPartitionsApi, type CreatePartitionsRequest } from "../wire/messages/create_partitions.ts";
-import { withinTimeout } from "../../../base/async.ts";
+import { withTimeout } from "../../../base/async.ts";
 
 const FORBIDDEN: Fault = { errorCode: KAFKA_ERRORS.TOPIC_AUTHORIZATION_FAILED, errorMessage: null };
 
@@ -46,14 +46,14 @@ async function createPartitions(
     if (fault !== null) return { name, ...fault };
     const added = assignments?.map(({ brokerIds }) => brokerIds);
     const change = { partitions: count, ...(added === undefined ? {} : { added }) };
-    await withinTimeout<unknown>(
+    await withTimeout<unknown>(
       clock,
       timeoutMs,
       () => validateOnly ? broker.checkTopicChange(name, change) : broker.alterTopic(name, change),
     );
     return { name, ...NO_FAULT };
   } catch (thrown) {
-    return { name, ...adminFault(thrown, context) };
+    return { name, ...adminError(thrown, context) };
   }
 }
 

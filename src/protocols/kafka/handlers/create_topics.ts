@@ -3,7 +3,7 @@ import type { NodeId } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import type { CreateTopicOptions, TopicDescription, TopicPlan } from "../../../partitions/types.ts";
 import { configValue } from "../configs.ts";
-import { adminFault, type Fault } from "../admin_error.ts";
+import { adminError, type Fault } from "../admin_error.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { repeated } from "../errors.ts";
 import { assignmentsFault, nodesOf } from "../replica_assignment.ts";
@@ -13,7 +13,7 @@ import {
   type CreateTopicsRequest,
   type CreateTopicsResponse,
 } from "../wire/messages/create_topics.ts";
-import { withinTimeout } from "../../../base/async.ts";
+import { withTimeout } from "../../../base/async.ts";
 
 type AskedTopic = CreateTopicsRequest["topics"][number];
 type TopicAnswer = CreateTopicsResponse["topics"][number];
@@ -62,11 +62,11 @@ async function createTopic(
     if (fault !== null) return failed(topic.name, fault);
     const options = optionsOf(topic);
     const plan = validateOnly
-      ? await withinTimeout(clock, timeoutMs, () => broker.checkNewTopic(topic.name, options))
-      : planOf(await withinTimeout(clock, timeoutMs, () => broker.createTopic(topic.name, options)));
+      ? await withTimeout(clock, timeoutMs, () => broker.checkNewTopic(topic.name, options))
+      : planOf(await withTimeout(clock, timeoutMs, () => broker.createTopic(topic.name, options)));
     return made(topic.name, plan, context);
   } catch (thrown) {
-    return failed(topic.name, adminFault(thrown, context));
+    return failed(topic.name, adminError(thrown, context));
   }
 }
 

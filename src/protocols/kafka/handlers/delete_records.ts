@@ -1,6 +1,6 @@
 /** DeleteRecords (API 21): everything before an offset goes; −1 is the high watermark. */
 import { isInternalTopic } from "../../../metadata/internal_topics.ts";
-import { answerThrown } from "../errors.ts";
+import { toApiError } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import {
@@ -59,7 +59,7 @@ async function deleteBefore(
     const lowWatermark = await broker.deleteRecordsBefore(topic, partition, before);
     return { partitionIndex: partition, lowWatermark, errorCode: KAFKA_ERRORS.NONE };
   } catch (thrown) {
-    return refused(partition, answerThrown(thrown, context.onInternalError).errorCode);
+    return refused(partition, toApiError(thrown, context.onInternalError).errorCode);
   }
 }
 

@@ -1,5 +1,5 @@
 /** DeleteTopics (API 20): by name, or from version 6 by topic id. Faults in Kafka's words (ControllerApis). */
-import { adminFault, type Fault, NO_FAULT } from "../admin_error.ts";
+import { adminError, type Fault, NO_FAULT } from "../admin_error.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { repeated } from "../errors.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
@@ -8,7 +8,7 @@ import {
   type DeleteTopicsRequest,
   type DeleteTopicsResponse,
 } from "../wire/messages/delete_topics.ts";
-import { withinTimeout } from "../../../base/async.ts";
+import { withTimeout } from "../../../base/async.ts";
 
 type TopicAnswer = DeleteTopicsResponse["responses"][number];
 
@@ -81,11 +81,11 @@ async function deleteTopic(
     if (targets.has(name)) {
       return answer(asked, invalid("The provided topic name maps to an ID that was already supplied."));
     }
-    await withinTimeout(clock, timeoutMs, () => broker.deleteTopic(name, topicId));
+    await withTimeout(clock, timeoutMs, () => broker.deleteTopic(name, topicId));
     context.onTopicDeleted?.(name, `${context.peer}, Kafka client ${context.clientId ?? "without a name"}`);
     return answer({ name, topicId }, NO_FAULT);
   } catch (thrown) {
-    return answer({ name, topicId: topicId ?? asked.topicId }, adminFault(thrown, context));
+    return answer({ name, topicId: topicId ?? asked.topicId }, adminError(thrown, context));
   }
 }
 

@@ -6,7 +6,7 @@ import { LIMITS } from "../../../base/limits.ts";
 import type { ConfigEntry } from "../../../metadata/config_entry.ts";
 import { clusterWideConfigs } from "../../../metadata/describe_config.ts";
 import { topicNameFault } from "../../../metadata/topic_name.ts";
-import { adminFault, type Fault, NO_FAULT } from "../admin_error.ts";
+import { adminError, type Fault, NO_FAULT } from "../admin_error.ts";
 import { CONFIG_SOURCES, CONFIG_TYPES, configValue, nodeIdOf, RESOURCE_TYPES } from "../configs.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
@@ -17,7 +17,7 @@ import {
 } from "../wire/messages/describe_configs.ts";
 
 type Resource = DescribeConfigsRequest["resources"][number];
-type ResourceAnswer = DescribeConfigsResponse["results"][number];
+type ResourceResult = DescribeConfigsResponse["results"][number];
 
 /** Kafka's text for a request that it cannot make sense of. */
 const MALFORMED =
@@ -49,7 +49,7 @@ export const describeConfigsHandler = defineHandler(describeConfigsApi, {
   }),
 });
 
-function describe(resource: Resource, request: DescribeConfigsRequest, context: RequestContext): ResourceAnswer {
+function describe(resource: Resource, request: DescribeConfigsRequest, context: RequestContext): ResourceResult {
   const found = entriesOrFault(resource, context);
   if (!Array.isArray(found)) return answer(resource, found as Fault, []);
   const { configurationKeys } = resource;
@@ -64,7 +64,7 @@ function entriesOrFault(resource: Resource, context: RequestContext): ConfigEntr
   try {
     return entriesOf(resource, context);
   } catch (thrown) {
-    return adminFault(thrown, context);
+    return adminError(thrown, context);
   }
 }
 
@@ -121,7 +121,7 @@ function configOf(entry: ConfigEntry, { includeSynonyms, includeDocumentation }:
 function answer(
   { resourceType, resourceName }: Resource,
   { errorCode, errorMessage }: Fault,
-  configs: ResourceAnswer["configs"],
-): ResourceAnswer {
+  configs: ResourceResult["configs"],
+): ResourceResult {
   return { errorCode, errorMessage: errorMessage ?? "", resourceType, resourceName, configs };
 }

@@ -1,7 +1,7 @@
 import { SentinelError } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import type { BrokerApi } from "../../../broker/broker_api.ts";
-import { answerThrown } from "../errors.ts";
+import { toApiError } from "../errors.ts";
 import { defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { describeProducersApi, type DescribeProducersResponse } from "../wire/messages/describe_producers.ts";
@@ -21,7 +21,7 @@ export const describeProducersHandler = defineHandler(describeProducersApi, {
           const activeProducers = await producersOf(broker, name, partitionIndex, room);
           partitions.push({ partitionIndex, errorCode: KAFKA_ERRORS.NONE, errorMessage: null, activeProducers });
         } catch (thrown) {
-          partitions.push({ partitionIndex, ...answerThrown(thrown, onInternalError), activeProducers: [] });
+          partitions.push({ partitionIndex, ...toApiError(thrown, onInternalError), activeProducers: [] });
         }
       }
       topics.push({ name, partitions });

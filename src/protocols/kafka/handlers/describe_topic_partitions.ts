@@ -4,7 +4,7 @@ import { isInternalTopic } from "../../../metadata/internal_topics.ts";
 import { assertTopicName } from "../../../metadata/topic_name.ts";
 import { UUID_NONE } from "../../../schema/schema_reader.ts";
 import { operationsOn } from "../acl_codes.ts";
-import { answerThrown } from "../errors.ts";
+import { toApiError } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import {
@@ -88,7 +88,7 @@ function missing(name: string, { broker, onInternalError }: RequestContext): Top
     assertTopicName(name);
     throw new SentinelError("unknown_topic", `The topic ${name} does not exist`);
   } catch (thrown) {
-    const { errorCode } = answerThrown(thrown, onInternalError);
+    const { errorCode } = toApiError(thrown, onInternalError);
     return without(name, errorCode, broker);
   }
 }

@@ -1,7 +1,7 @@
 import { LIMITS } from "../../../base/limits.ts";
 import type { FetchedPartition, FetchPartition } from "../../../partitions/types.ts";
 import type { RecordBatch } from "../../../records/record_batch.ts";
-import { answerThrown, type ErrorAnswer } from "../errors.ts";
+import { type ApiError, toApiError } from "../errors.ts";
 import {
   type AskedPartition,
   type FetchPlan,
@@ -36,7 +36,7 @@ export const fetchHandler = defineHandler(fetchApi, {
     }
     const plan = planOf(request, context);
     if (isFetchPlanFault(plan)) return { errorCode: plan.errorCode, responses: [] };
-    if (context.broker.access.allowance.pauseMs("consumer_byte_rate") === 0) {
+    if (context.broker.access.allowance.throttleTimeMs("consumer_byte_rate") === 0) {
       return fetchPlanned(request, plan, context);
     }
     // As Kafka says it: nothing now, and no session that did not begin before.
@@ -138,7 +138,7 @@ function toBroker(topic: string, { requested }: AskedPartition): FetchPartition 
 
 function toResponse(fetched: FetchedPartition, committedOnly: boolean, context: RequestContext): PartitionResponse {
   if (fetched.error !== undefined) {
-    return failed(fetched.partition, answerThrown(fetched.error, context.onInternalError).errorCode);
+    return failed(fetched.partition, toApiError(fetched.error, context.onInternalError).errorCode);
   }
   for (const { lease } of fetched.batches) if (lease !== null) context.releaseWhenSent(lease);
   return {
@@ -176,7 +176,7 @@ function failed(partitionIndex: number, errorCode: number): PartitionResponse {
   };
 }
 
-function failAll(request: FetchRequest, { errorCode }: ErrorAnswer, { apiVersion }: RequestContext): FetchResponse {
+function failAll(request: FetchRequest, { errorCode }: ApiError, { apiVersion }: RequestContext): FetchResponse {
   if (apiVersion >= TOP_LEVEL_ERROR_VERSION) return { errorCode, responses: [] };
   const responses = request.topics.map(({ topic, topicId, partitions }) => ({
     topic,

@@ -1,8 +1,8 @@
-import { type JoinAnswer, joinFailure } from "../../../coordinator/group/types.ts";
+import { joinFailure, type JoinResult } from "../../../coordinator/group/types.ts";
 import { errorCodeOf } from "../errors.ts";
 import { clientHostOf } from "../endpoints.ts";
 import { defineHandler } from "../handler.ts";
-import { untilEnd } from "../../../base/async.ts";
+import { withCancel } from "../../../base/async.ts";
 import { joinGroupApi, type JoinGroupResponse } from "../wire/messages/join_group.ts";
 
 /** KIP-394: from here on a newcomer is told its id first. */
@@ -31,7 +31,7 @@ export const joinGroupHandler = defineHandler(joinGroupApi, {
       requiresKnownMemberId: apiVersion >= KNOWN_MEMBER_ID_VERSION,
       supportsSkippingAssignment: apiVersion >= SKIP_ASSIGNMENT_VERSION,
     });
-    return responseOf(await untilEnd(joining, joinFailure("not_coordinator", memberId), context), apiVersion);
+    return responseOf(await withCancel(joining, joinFailure("not_coordinator", memberId), context), apiVersion);
   },
   fail: ({ memberId }, { errorCode }, { apiVersion }) => ({
     ...responseOf(joinFailure("internal", memberId), apiVersion),
@@ -39,7 +39,7 @@ export const joinGroupHandler = defineHandler(joinGroupApi, {
   }),
 });
 
-function responseOf(answer: JoinAnswer, apiVersion: number): JoinGroupResponse {
+function responseOf(answer: JoinResult, apiVersion: number): JoinGroupResponse {
   const { error, generation, protocolType, protocolName, leader, skipAssignment, memberId, members } = answer;
   return {
     throttleTimeMs: 0,

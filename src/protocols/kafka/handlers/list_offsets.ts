@@ -1,5 +1,5 @@
 import type { OffsetSpec } from "../../../partitions/types.ts";
-import { answerThrown } from "../errors.ts";
+import { toApiError } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { listOffsetsApi, type ListOffsetsRequest, type ListOffsetsResponse } from "../wire/messages/list_offsets.ts";
@@ -62,7 +62,7 @@ async function listOne(
     const leaderEpoch = apiVersion < LEADER_EPOCH_VERSION ? undefined : epoch;
     return { ...answer, timestamp: foundTimestamp, offset, leaderEpoch };
   } catch (thrown) {
-    return failed(partition, answerThrown(thrown, onInternalError).errorCode);
+    return failed(partition, toApiError(thrown, onInternalError).errorCode);
   }
 }
 

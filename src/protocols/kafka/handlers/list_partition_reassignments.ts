@@ -1,12 +1,12 @@
 /** ListPartitionReassignments (API 46): the partitions that are on their way to other nodes. */
-import type { PartitionOnItsWay } from "../../../metadata/cluster_status.ts";
+import type { OngoingReassignment } from "../../../metadata/cluster_status.ts";
 import { defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { listPartitionReassignmentsApi } from "../wire/messages/list_partition_reassignments.ts";
 
 export const listPartitionReassignmentsHandler = defineHandler(listPartitionReassignmentsApi, {
   handle({ topics }, { broker }) {
-    const isAsked = ({ topic, partition }: PartitionOnItsWay): boolean =>
+    const isAsked = ({ topic, partition }: OngoingReassignment): boolean =>
       topics?.some(({ name, partitionIndexes }) => name === topic && partitionIndexes.includes(partition)) ?? true;
     const moves = Map.groupBy(broker.placement.moves().filter(isAsked), ({ topic }) => topic);
     return {
@@ -19,7 +19,7 @@ export const listPartitionReassignmentsHandler = defineHandler(listPartitionReas
   fail: (_request, error) => ({ throttleTimeMs: 0, ...error, topics: [] }),
 });
 
-function described({ partition, nodes, before }: PartitionOnItsWay) {
+function described({ partition, nodes, before }: OngoingReassignment) {
   const addingReplicas = nodes.filter((node) => !before.includes(node));
   const removingReplicas = before.filter((node) => !nodes.includes(node));
   return { partitionIndex: partition, replicas: [...nodes, ...removingReplicas], addingReplicas, removingReplicas };

@@ -6,7 +6,7 @@ import { assertTopicName } from "../../../metadata/topic_name.ts";
 import type { PartitionDescription, TopicDescription } from "../../../partitions/types.ts";
 import { UUID_NONE } from "../../../schema/schema_reader.ts";
 import { OPERATIONS_OMITTED, operationsOn, operationsOnCluster } from "../acl_codes.ts";
-import { answerThrown } from "../errors.ts";
+import { toApiError } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { reachableNodes } from "../endpoints.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
@@ -107,7 +107,7 @@ async function describe(
     }
     return known(await broker.getOrCreateTopic(name), request, broker);
   } catch (thrown) {
-    return unknown(name, topicId, answerThrown(thrown, context.onInternalError).errorCode);
+    return unknown(name, topicId, toApiError(thrown, context.onInternalError).errorCode);
   }
 }
 

@@ -1,4 +1,4 @@
-import { answerThrown } from "../errors.ts";
+import { toApiError } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import {
@@ -36,6 +36,6 @@ async function findOne(
     const answer = { partition, errorCode: KAFKA_ERRORS.NONE };
     return end === null ? answer : { ...answer, leaderEpoch: end.epoch, endOffset: end.endOffset };
   } catch (thrown) {
-    return { partition, errorCode: answerThrown(thrown, onInternalError).errorCode };
+    return { partition, errorCode: toApiError(thrown, onInternalError).errorCode };
   }
 }

@@ -9,8 +9,8 @@ import {
   parseRecordBatch,
   type RecordBatch,
 } from "../../../records/record_batch.ts";
-import { answerThrown, type ErrorAnswer } from "../errors.ts";
-import { CloseConnection, defineHandler, type HandlerAnswer, type RequestContext } from "../handler.ts";
+import { type ApiError, toApiError } from "../errors.ts";
+import { CloseConnection, defineHandler, type HandlerResult, type RequestContext } from "../handler.ts";
 import { currentLeaders, reachableNodes } from "../endpoints.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { produceApi, type ProduceRequest, type ProduceResponse } from "../wire/messages/produce.ts";
@@ -20,7 +20,7 @@ type PartitionData = TopicData["partitionData"][number];
 type PartitionResponse = ProduceResponse["responses"][number]["partitionResponses"][number];
 
 /** What an acknowledgement is waited for, and how long. */
-interface Patience {
+interface AckOptions {
   readonly acks: Acks;
   readonly timeoutMs: number;
   /** Refused records that the answer may still name. */
@@ -45,8 +45,8 @@ const ZSTD_VERSION = 7;
  * it compresses.
  */
 export const produceHandler = defineHandler(produceApi, {
-  overlaps: true,
-  leavesBody: true,
+  pipelined: true,
+  releasesBuffer: true,
   quota: "producer_byte_rate",
   advertised: { min: 0, max: produceApi.request.versions.max },
   async handle(request, context) {
@@ -57,10 +57,10 @@ export const produceHandler = defineHandler(produceApi, {
         errorMessage: `acks ${request.acks} is none of -1, 0 and 1`,
       });
     }
-    const patience: Patience = {
+    const patience: AckOptions = {
       acks,
       timeoutMs: clampTimeout(request.timeoutMs),
-      recordErrorsLeft: LIMITS.refusedRecordsOfRequestMax,
+      recordErrorsLeft: LIMITS.recordErrorsOfRequestMax,
     };
     const topics = request.topicData.map((topic) => ({ topic, appends: appendAll(topic, patience, context) }));
     const responses = [];
@@ -69,15 +69,15 @@ export const produceHandler = defineHandler(produceApi, {
       responses.push({ name: topic.name, topicId: topic.topicId, partitionResponses });
     }
     if (acks === "none") return answerNothing(responses);
-    const isMisled = responses.some(({ partitionResponses }) => partitionResponses.some(isElsewhere));
-    return isMisled && context.apiVersion >= LEADER_HINT_VERSION
+    const hasStaleLeader = responses.some(({ partitionResponses }) => partitionResponses.some(isWrongNode));
+    return hasStaleLeader && context.apiVersion >= LEADER_HINT_VERSION
       ? await withLeaders(responses, context)
       : { responses };
   },
   fail: failAll,
 });
 
-function isElsewhere({ errorCode }: PartitionResponse): boolean {
+function isWrongNode({ errorCode }: PartitionResponse): boolean {
   return errorCode === KAFKA_ERRORS.NOT_LEADER_OR_FOLLOWER;
 }
 
@@ -85,7 +85,7 @@ async function withLeaders(answered: ProduceResponse["responses"], context: Requ
   const untilMs = context.clock.monotonicMs() + LIMITS.raftHeartbeatMs;
   const responses = [];
   for (const topic of answered) {
-    const refused = topic.partitionResponses.filter(isElsewhere).map(({ index }) => index);
+    const refused = topic.partitionResponses.filter(isWrongNode).map(({ index }) => index);
     const name = refused.length === 0 ? null : topic.name || context.broker.topicNameById(topic.topicId!);
     // The other answers stand, also when the caller has lost its right to this topic meanwhile.
     const leaders = name === null ? null : await currentLeaders(context, name, refused, untilMs).catch(() => null);
@@ -101,7 +101,7 @@ async function withLeaders(answered: ProduceResponse["responses"], context: Requ
   };
 }
 
-function failAll(request: ProduceRequest, error: ErrorAnswer): HandlerAnswer<ProduceResponse> {
+function failAll(request: ProduceRequest, error: ApiError): HandlerResult<ProduceResponse> {
   const responses = request.topicData.map(({ name, topicId, partitionData }) => ({
     name,
     topicId,
@@ -111,7 +111,7 @@ function failAll(request: ProduceRequest, error: ErrorAnswer): HandlerAnswer<Pro
 }
 
 /** The client reads no answer: a failure can only be told by the end of the connection. */
-function answerNothing(responses: ProduceResponse["responses"]): HandlerAnswer<ProduceResponse> {
+function answerNothing(responses: ProduceResponse["responses"]): HandlerResult<ProduceResponse> {
   for (const { partitionResponses } of responses) {
     for (const { errorCode } of partitionResponses) {
       if (errorCode !== KAFKA_ERRORS.NONE) {
@@ -122,11 +122,11 @@ function answerNothing(responses: ProduceResponse["responses"]): HandlerAnswer<P
   return null;
 }
 
-function appendAll(topic: TopicData, patience: Patience, context: RequestContext): Promise<PartitionResponse>[] {
+function appendAll(topic: TopicData, patience: AckOptions, context: RequestContext): Promise<PartitionResponse>[] {
   const { broker, apiVersion } = context;
   const byId = apiVersion >= TOPIC_ID_VERSION;
   const name = byId ? broker.topicNameById(topic.topicId) : topic.name;
-  let error: ErrorAnswer = byId
+  let error: ApiError = byId
     ? { errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_ID, errorMessage: "No topic has this id" }
     : { errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage: "The topic does not exist" };
   let partitionCount: number | null = null;
@@ -134,7 +134,7 @@ function appendAll(topic: TopicData, patience: Patience, context: RequestContext
     partitionCount = name === null ? null : broker.partitionCount(name);
   } catch (thrown) {
     // The topic is not for this caller; the request's other topics may be.
-    error = answerThrown(thrown, context.onInternalError);
+    error = toApiError(thrown, context.onInternalError);
   }
   if (name === null || partitionCount === null) {
     return topic.partitionData.map(({ index }) => Promise.resolve(failed(index, error)));
@@ -147,7 +147,7 @@ async function append(
   topic: string,
   partitionCount: number,
   { index, records }: PartitionData,
-  patience: Patience,
+  patience: AckOptions,
   context: RequestContext,
 ): Promise<PartitionResponse> {
   const { acks, timeoutMs } = patience;
@@ -162,13 +162,13 @@ async function append(
         errorMessage: `Produce v${context.apiVersion} has no zstd`,
       });
     }
-    batch.lieIn(context.lease);
+    batch.setRefCount(context.lease);
     const ack = context.broker.produceBatch(topic, index, batch, { acks });
     // The answer may be that it took too long: the broker goes on with the batch all the same.
     context.lease?.holdWhile(ack);
     return stored(index, await withinTime(ack, timeoutMs, context.clock));
   } catch (thrown) {
-    const answer = failed(index, answerThrown(thrown, context.onInternalError));
+    const answer = failed(index, toApiError(thrown, context.onInternalError));
     if (!(thrown instanceof SentinelError)) return answer;
     const errors = recordErrors(thrown).slice(0, patience.recordErrorsLeft);
     patience.recordErrorsLeft -= errors.length;
@@ -207,7 +207,7 @@ function stored(index: number, ack: ProduceAck): PartitionResponse {
   };
 }
 
-function failed(index: number, { errorCode, errorMessage }: ErrorAnswer): PartitionResponse {
+function failed(index: number, { errorCode, errorMessage }: ApiError): PartitionResponse {
   return { index, errorCode, baseOffset: -1, errorMessage };
 }
 

@@ -1,7 +1,7 @@
 import { syncFailure } from "../../../coordinator/group/types.ts";
 import { errorCodeOf } from "../errors.ts";
 import { defineHandler } from "../handler.ts";
-import { untilEnd } from "../../../base/async.ts";
+import { withCancel } from "../../../base/async.ts";
 import { syncGroupApi } from "../wire/messages/sync_group.ts";
 
 /** The leader brings the assignment, the others wait for it; each gets its own part when it is stored. */
@@ -16,7 +16,7 @@ export const syncGroupHandler = defineHandler(syncGroupApi, {
       protocolName,
       assignments: new Map(assignments.map((each) => [each.memberId, each.assignment])),
     });
-    const answer = await untilEnd(syncing, syncFailure("not_coordinator"), context);
+    const answer = await withCancel(syncing, syncFailure("not_coordinator"), context);
     return {
       throttleTimeMs: 0,
       errorCode: errorCodeOf(answer.error),

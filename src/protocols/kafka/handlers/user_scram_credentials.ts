@@ -1,6 +1,6 @@
 /** DescribeUserScramCredentials and AlterUserScramCredentials (APIs 50 and 51). Faults in Kafka's words (ScramControlManager). */
 import { SCRAM_MECHANISMS, type ScramMechanism } from "../../../sasl/scram.ts";
-import { adminFault, type Fault, NO_FAULT } from "../admin_error.ts";
+import { adminError, type Fault, NO_FAULT } from "../admin_error.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { repeated } from "../errors.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
@@ -87,7 +87,7 @@ async function alter(change: Deletion | Upsertion, context: RequestContext): Pro
     else await access.setPasswords(change.name, [{ ...change, mechanism }]);
     return NO_FAULT;
   } catch (thrown) {
-    const fault = adminFault(thrown, context);
+    const fault = adminError(thrown, context);
     return fault.errorCode === KAFKA_ERRORS.RESOURCE_NOT_FOUND ? { ...fault, errorMessage: NOTHING_TO_DELETE } : fault;
   }
 }

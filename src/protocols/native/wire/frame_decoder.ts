@@ -1,7 +1,7 @@
 import { assert } from "../../../base/assert.ts";
 import { int32At } from "../../../bytes/big_endian.ts";
 import type { BufferPool } from "../../../bytes/buffer_pool.ts";
-import type { Lease } from "../../../bytes/ref_count.ts";
+import type { RefCount } from "../../../bytes/ref_count.ts";
 import { BODY_HEADER_BYTES, FRAME_LENGTH_BYTES } from "./frame.ts";
 
 /** Why no more frames can be found in a stream: where the next one begins is unknown, so the connection must end. */
@@ -26,9 +26,9 @@ const GROWTH = 4;
 export class FrameDecoder {
   readonly #bodyBytesMax: number;
   readonly #buffers: BufferPool | null;
-  #chunkLease: Lease | null = null;
-  #bodyLease: Lease | null = null;
-  #lease: Lease | null = null;
+  #chunkLease: RefCount | null = null;
+  #bodyLease: RefCount | null = null;
+  #lease: RefCount | null = null;
   #chunk: Uint8Array = EMPTY;
   #at = 0;
   /** The length field of the frame in work, filled byte by byte where a chunk ended inside it. */
@@ -61,12 +61,12 @@ export class FrameDecoder {
    * The lease of the memory in which the body lies that `next` answered with last: held once for that body. Null: the
    * body's memory is not used again.
    */
-  get lease(): Lease | null {
+  get lease(): RefCount | null {
     return this.#lease;
   }
 
   /** Takes the next bytes of the stream, which belong to the decoder from now on, with its hold of their lease. */
-  push(chunk: Uint8Array, lease: Lease | null = null): void {
+  push(chunk: Uint8Array, lease: RefCount | null = null): void {
     assert(this.#at === this.#chunk.length, "The last chunk must be used up before the next one comes");
     this.#dropChunk();
     this.#chunk = chunk;

@@ -1,6 +1,6 @@
 /** A payload between bytes and a checked value. */
 import type { z } from "zod";
-import { type FieldFault, SentinelError } from "../../../base/errors.ts";
+import { type FieldError, SentinelError } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import { decodeCbor, isCborFault } from "../../../cbor/decode_cbor.ts";
 import { type CborInput, encodeCbor } from "../../../cbor/encode_cbor.ts";
@@ -30,7 +30,7 @@ export function readPayload<Schema extends z.ZodType>(
   }
   const parsed = schema.safeParse(value);
   if (parsed.success) return parsed.data;
-  const faults: FieldFault[] = parsed.error.issues.slice(0, FAULTS_MAX).map((issue) => ({
+  const faults: FieldError[] = parsed.error.issues.slice(0, FAULTS_MAX).map((issue) => ({
     pointer: issue.path.map((step) => `/${String(step)}`).join(""),
     detail: issue.message,
   }));

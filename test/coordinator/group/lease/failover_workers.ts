@@ -2,7 +2,7 @@
 import { SentinelError } from "../../../../src/base/errors.ts";
 import type { Broker } from "../../../../src/broker/broker.ts";
 import { type LeaseChange, type LeaseMode, parseLeaseToken } from "../../../../src/coordinator/group/lease/types.ts";
-import type { TakenLease } from "../../../../src/coordinator/group/lease/leases_api.ts";
+import type { AcquiredLease } from "../../../../src/coordinator/group/lease/leases_api.ts";
 import { LEASE_GROUP, LEASE_TOPIC, LeaseModel } from "../../../simulation/lease_model.ts";
 import { produce } from "../../../broker/broker_fixture.ts";
 import type { MembersWorld } from "../failover_members.ts";
@@ -54,7 +54,7 @@ export class MovingWorkers {
     }
   }
 
-  async take(waitMs: number): Promise<readonly TakenLease[]> {
+  async take(waitMs: number): Promise<readonly AcquiredLease[]> {
     const { leases } = this.#world.coordinator().groups;
     const terms = { mode: this.#mode, leaseMs: this.#leaseMs, attemptsMax: null, recordsMax: 5, bytesMax: 100_000 };
     const taken = await this.#unlessMoved(leases.take(LEASE_GROUP, { topics: [LEASE_TOPIC], ...terms, waitMs }).result);
@@ -65,7 +65,7 @@ export class MovingWorkers {
     return taken ?? [];
   }
 
-  async acknowledge({ token, records }: TakenLease): Promise<void> {
+  async acknowledge({ token, records }: AcquiredLease): Promise<void> {
     const claim = parseLeaseToken(token)!;
     const offsets = records.map(({ offset }) => offset);
     this.#model.work(offsets, 0);

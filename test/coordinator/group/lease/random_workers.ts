@@ -61,7 +61,7 @@ export class RandomWorkers {
       if (typeof leases === "string") return;
       for (const lease of leases) this.#hold({ ...lease, untilMs, left: lease.offsets, isAsking: false });
     });
-    this.#handOver();
+    this.#transferLeadership();
   }
 
   /** Nobody else has these records now, they are not done, and no two leases have one generation. */
@@ -117,7 +117,7 @@ export class RandomWorkers {
       held.left = held.left.filter((offset) => !offsets.includes(offset));
       this.seen.acknowledged += 1;
     });
-    this.#handOver();
+    this.#transferLeadership();
   }
 
   /** Someone whose lease has ended, or who makes one up. */
@@ -130,7 +130,7 @@ export class RandomWorkers {
       assert.notEqual(error, null, `an old claim on lease ${claim.generation} was taken`);
       this.seen.fenced += 1;
     });
-    this.#handOver();
+    this.#transferLeadership();
   }
 
   #endLate(): void {
@@ -143,7 +143,7 @@ export class RandomWorkers {
     if (this.#driver.groups.pending.size === 0) return;
     if (failure !== null) this.seen.refused += 1;
     this.#driver.groups.settle(failure);
-    this.#handOver();
+    this.#transferLeadership();
   }
 
   /** Who was told of a lease still has it. Who waited for an answer does not know, and gives up. */
@@ -154,7 +154,7 @@ export class RandomWorkers {
     this.seen.restarts += 1;
   }
 
-  #handOver(): void {
+  #transferLeadership(): void {
     while (this.#driver.groups.take().length > 0);
   }
 
@@ -183,7 +183,7 @@ export class RandomWorkers {
       this.#settleAll();
       for (const held of this.#held) {
         this.#driver.change({ kind: "ack", claim: held.claim }, ({ error }) => assert.equal(error, null));
-        this.#handOver();
+        this.#transferLeadership();
         this.#settleAll();
         for (const offset of held.left) this.#acknowledged.add(offset);
         held.left = [];

@@ -2,7 +2,7 @@
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../../src/base/limits.ts";
-import { Gate } from "../../../../src/broker/authenticator.ts";
+import { Authenticator } from "../../../../src/broker/authenticator.ts";
 import { HandlerRegistry } from "../../../../src/protocols/kafka/handler.ts";
 import { KAFKA_HANDLERS } from "../../../../src/protocols/kafka/handlers.ts";
 import { KafkaSession } from "../../../../src/protocols/kafka/kafka_session.ts";
@@ -134,7 +134,7 @@ test("a client that has used up its quota is told to pause, and gets no records 
   const { broker, clock } = opened;
   await broker.createTopic("orders", { partitions: 1 });
   const platform = { ...currentPlatform({ memory: true }), clock };
-  const { anonymous } = await Gate.open({ broker, access: broker.accounts, platform, adminPasswords: [] });
+  const { anonymous } = await Authenticator.open({ broker, access: broker.accounts, platform, adminPasswords: [] });
   const connect = () => sessionOf(anonymous, 1, clock, opened.internal);
   const [ask, askElsewhere] = [connect(), connect()];
   const produce = async () => {
@@ -176,7 +176,7 @@ test("a client whose requests take too much time is told to pause, whatever it a
   await using opened = await openAdminSession();
   const { broker, clock } = opened;
   const platform = { ...currentPlatform({ memory: true }), clock };
-  const { anonymous } = await Gate.open({ broker, access: broker.accounts, platform, adminPasswords: [] });
+  const { anonymous } = await Authenticator.open({ broker, access: broker.accounts, platform, adminPasswords: [] });
   const ask = sessionOf(anonymous, 1, clock, opened.internal);
   const throttleTimeMs = async () =>
     (await ask(describeClientQuotasApi, 1, { components: [], strict: false })).throttleTimeMs;
@@ -191,7 +191,7 @@ test("a client that sends many requests ahead is to pause before the first of th
   const { broker, clock } = opened;
   await broker.createTopic("orders", { partitions: 1 });
   const platform = { ...currentPlatform({ memory: true }), clock };
-  const { anonymous } = await Gate.open({ broker, access: broker.accounts, platform, adminPasswords: [] });
+  const { anonymous } = await Authenticator.open({ broker, access: broker.accounts, platform, adminPasswords: [] });
   await broker.access.alterQuotas([{ user: "ANONYMOUS", limits: { producer_byte_rate: 900 } }]);
   const services = { broker: anonymous, clock, nodeId: 1, onInternalError: (error: Error) => ok(false, error.message) };
   const session = new KafkaSession(services, new HandlerRegistry(KAFKA_HANDLERS), "10.0.0.1:1");

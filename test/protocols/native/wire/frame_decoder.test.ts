@@ -2,7 +2,7 @@ import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { encodeFrame, readFrame } from "../../../../src/protocols/native/wire/frame.ts";
 import { BufferPool, SPOILED } from "../../../../src/bytes/buffer_pool.ts";
-import { Lease } from "../../../../src/bytes/ref_count.ts";
+import { RefCount } from "../../../../src/bytes/ref_count.ts";
 import { FrameDecoder, isFrameFault } from "../../../../src/protocols/native/wire/frame_decoder.ts";
 
 function joined(...slices: Uint8Array[]): Uint8Array {
@@ -102,9 +102,9 @@ test("FrameDecoder allocates by what came and not by what was declared", () => {
 });
 
 /** A chunk of the stream whose memory is overwritten when nobody holds it. */
-function leased(chunk: Uint8Array): { readonly chunk: Uint8Array; readonly lease: Lease } {
+function leased(chunk: Uint8Array): { readonly chunk: Uint8Array; readonly lease: RefCount } {
   const own = chunk.slice();
-  return { chunk: own, lease: new Lease(() => own.fill(SPOILED)) };
+  return { chunk: own, lease: new RefCount(() => own.fill(SPOILED)) };
 }
 
 test("FrameDecoder holds a chunk for itself while it reads it, and once for each body that lies in it", () => {
@@ -129,11 +129,11 @@ test("FrameDecoder gives a chunk back as soon as it is copied, and a body's buff
   const stream = joined(...encodeFrame(0x5302, 1, payload), ...encodeFrame(0x5302, 2, payload));
   const buffers = new BufferPool({ spoils: true });
   const decoder = new FrameDecoder({ bodyBytesMax: 1_000_000, buffers });
-  const bodies: { body: Uint8Array; lease: Lease }[] = [];
+  const bodies: { body: Uint8Array; lease: RefCount }[] = [];
   let spoiled = 0;
   for (let at = 0; at < stream.length; at += 99_999) {
     const chunk = stream.slice(at, at + 99_999);
-    decoder.push(chunk, new Lease(() => (chunk.fill(SPOILED), spoiled += 1)));
+    decoder.push(chunk, new RefCount(() => (chunk.fill(SPOILED), spoiled += 1)));
     for (let body = decoder.next(); body !== null; body = decoder.next()) {
       if (!isFrameFault(body)) bodies.push({ body, lease: decoder.lease! });
     }
