@@ -61,12 +61,14 @@ test("no regular expression repeats without end what repeats without end", async
   deepEqual(found, []);
 });
 
-test("docs/security.md names tests that there are", async () => {
+test("docs/security.md names a test file that exists for each defense", async () => {
   const page = await readFile(new URL("../../docs/security.md", import.meta.url), "utf8");
-  const named = [...page.replace(/\s+/g, " ").matchAll(/(\d+)\. [^`]+ `(test\/[^`]+)`: "([^"]+)"/g)];
-  deepEqual(named.map(([, number]) => Number(number)), Array.from({ length: 30 }, (_, at) => at + 1));
-  for (const [, , path, title] of named) {
-    const text = await readFile(new URL(`../../${path}`, import.meta.url), "utf8");
-    ok(text.includes(title!), `${path} has no test "${title}"`);
+  const defenses = page.split("\n").filter((line) => /^\| (?!Defense |-)/.test(line));
+  equal(defenses.length, 30);
+  const testFiles = new Set((await readSourceFiles("test")).map(({ path }) => path));
+  for (const defense of defenses) {
+    const paths = defense.match(/(?<=`)test\/[^`]+/g) ?? [];
+    ok(paths.length > 0, `No test file is named in: ${defense}`);
+    for (const path of paths) ok(testFiles.has(path), `${path} does not exist`);
   }
 });

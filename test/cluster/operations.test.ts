@@ -1,4 +1,4 @@
-/** Fear: what docs/operations.md tells an operator to do loses records, or never ends. */
+/** Fear: what docs/cluster.md tells an operator to do loses records, or never ends. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PlatformError } from "../../src/base/errors.ts";

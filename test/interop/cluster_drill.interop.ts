@@ -1,4 +1,4 @@
-/** The drill of docs/operations.md in a shell, as it stands there but for the ports. */
+/** The drill of docs/cluster.md in a shell, as it stands there but for the ports. */
 import assert from "node:assert/strict";
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -15,7 +15,7 @@ async function drill(kind: ProgramKind): Promise<void> {
   await using directory = await makeTemporaryDirectory();
   const { path } = directory;
   const ports = await freeClusterPorts(currentPlatform().network, 3);
-  const [lines] = /^nodes=[^`]+/m.exec(await readFile(join(ROOT, "docs/operations.md"), "utf8"))!;
+  const [lines] = /^nodes=[^`]+/m.exec(await readFile(join(ROOT, "docs/cluster.md"), "utf8"))!;
   await writeFile(join(path, "drill"), lines.replace(/8\d80/g, "0").replace(/9(\d)92/g, (_, at) => String(ports[at])));
   await writeFile(join(path, "sentinel"), `#!/bin/sh\nexec ${shellWord(kind)} "$@"\n`, { mode: 0o755 });
   const variables = `PATH="$PWD:$PATH" SENTINEL_BROKER=localhost:${ports[0]}`;

@@ -25,7 +25,7 @@ const IS_NAMED = process.env["SENTINEL_INTEROP_NAMED"] === "1";
 const KIND = (process.env["SENTINEL_INTEROP_RUNTIME"] ?? "bun") as ProgramKind;
 const GONE_MS = 1_000 * Number(process.env["SENTINEL_BUCKET_GONE_SECONDS"] ?? 0);
 /** The checks that run when the suite is not asked for by name. */
-const ALWAYS_REGEXP = /ignores|in parts|is gone|backup\.md/;
+const ALWAYS_REGEXP = /ignores|in parts|is gone|tiered-storage\.md/;
 const MOMENTS = IS_NAMED ? ["before", "after"] as const : ["after"] as const;
 const ORDERS = "/v1/topics/orders";
 const CONFIG = { "local.retention.bytes": "0", "max.message.bytes": "10000000" };
@@ -332,7 +332,7 @@ const CHECKS: Readonly<Record<string, (site: Site) => Promise<void>>> = {
     const typed = [...page.matchAll(/```sh\n(.*?)```/gs)].slice(1).map(([, block]) => block).join("").replaceAll(
       "8080",
       `${http}`,
-    );
+    ).replace(/^ +/gm, "");
     const variables = {
       ...store.environment,
       ...{

@@ -1,6 +1,6 @@
 /**
- * Known bug: with tiered storage, retention uses the leader's local clock, although docs/operations.md promises that a
- * wrong clock on one node deletes nothing. Without tiered storage the same scenario passes. An object store that
+ * Known bug: with tiered storage, retention uses the leader's local clock, although a wrong clock on one node
+ * should delete nothing (docs/cluster.md). Without tiered storage the same scenario passes. An object store that
  * validates request dates limits the loss, because it rejects the manifest once the skew exceeds 15 minutes.
  */
 import { deepEqual } from "node:assert/strict";
