@@ -1,14 +1,16 @@
 /** The one door to every npm script: sets the tree up, then does what was asked for. */
 import { spawnSync } from "node:child_process";
+import { join } from "node:path";
 import { compile } from "./compile.mjs";
 import { crash } from "./crash.mjs";
 import { buildDashboard, takePicture } from "./dashboard.mjs";
 import { faults } from "./faults.mjs";
+import { runInForeground } from "./foreground.mjs";
 import { fuzz } from "./fuzz.mjs";
 import { runInterop } from "./interop.mjs";
 import { mutants } from "./mutants.mjs";
 import { buildPackage } from "./package.mjs";
-import { DENO, ROOT } from "./paths.mjs";
+import { BUN, DENO, ROOT } from "./paths.mjs";
 import { release } from "./release.mjs";
 import { setUp } from "./setup.mjs";
 import { simulate } from "./simulate.mjs";
@@ -25,6 +27,7 @@ const COMMANDS = {
   mutants,
   compile: () => process.exit(compile()),
   dashboard: ([option]) => process.exit(option === "--picture" ? takePicture() : buildDashboard()),
+  docs: () => runInForeground(BUN, [join(ROOT, "tools/docs/main.ts")]),
   package: () => console.log(buildPackage()),
   release: () => process.exit(release()),
   test: async (args) => process.exit(await runTests("quick", args)),
