@@ -1,15 +1,15 @@
 /**
- * The directory that a broker owns: its lock, its identity and its format version.
+ * The broker's data directory: its lock, identity and format version.
  *
- * `meta.properties` is Kafka's file, one `name=value` a line: `version=1`, `cluster.id`, `node.id`, `directory.id`, and
- * our own `sentinel.format`, the version of everything below the directory. It is written last when the directory of a
- * broker that stands alone is initialised: one without it was never used.
+ * `meta.properties` is Kafka's file, with one `name=value` per line: `version=1`, `cluster.id`, `node.id`,
+ * `directory.id`, and Sentinel's own `sentinel.format`, the format version of everything in the directory. A standalone
+ * broker writes it last during initialization, so a directory without it was never used.
  *
- * The directory of a cluster's node has the file earlier, with `sentinel.empty=true` until it is initialised: first with
- * its directory id alone, then with the cluster and its founders (`controller.quorum.voters`, as in Kafka).
+ * A cluster node writes the file earlier, with `sentinel.empty=true` until the directory is initialized: first with
+ * only the directory id, then with the cluster id and the initial voters (`controller.quorum.voters`, as in Kafka).
  */
 import { type Address, formatAddress, parseAddress } from "../base/address.ts";
-import { makeUuid, type NodeId, parseUuid } from "../base/ids.ts";
+import { type NodeId, parseUuid, randomUuid } from "../base/ids.ts";
 import { isPlatformError, SentinelError } from "../base/errors.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Disk, DiskLock } from "../platform/disk.ts";
@@ -20,13 +20,17 @@ import { readSmallFile, replaceFile } from "./file_io.ts";
 const META_FILE = "meta.properties";
 const META_BYTES_MAX = 64 * 1024;
 const LOCK_FILE = ".lock";
-/** Raised with every change that an older build cannot read. 2: `node-state`, and clean marks that name their run. */
+/**
+ * Incremented for every change that an older build cannot read. Version 2 added `node-state` and the boot id in clean
+ * shutdown markers.
+ */
 const FORMAT_VERSION = 2;
+const EMPTY_LINE = "sentinel.empty=true";
 
-/** One of the nodes that founded a cluster. */
+/** One of the nodes that bootstrapped a cluster. */
 export interface InitialVoter {
   readonly id: NodeId;
-  /** Where other nodes reach it. */
+  /** The node's peer address. */
   readonly address: Address;
   readonly directoryId: string;
 }
@@ -35,37 +39,37 @@ export interface DirectoryIdentity {
   readonly clusterId: string;
   readonly nodeId: NodeId;
   readonly directoryId: string;
-  /** The nodes that founded the cluster, in the order of their ids. Left out: the broker stands alone. */
+  /** The initial voters of the cluster, sorted by id. Absent for a standalone broker. */
   readonly founders?: readonly InitialVoter[];
-  /** The cluster was there before this node; `founders` are those that were in it then. */
+  /** Set if this node joined an existing cluster. `founders` then lists the members at the time it joined. */
   readonly hasJoined?: true;
 }
 
 export interface DataDirectory extends DirectoryIdentity {
   readonly path: string;
-  /** Not initialised before: nothing may be expected in it. */
-  readonly isNew: boolean;
+  /** True if the directory has not been initialized, so no file can be expected in it. */
+  readonly isNonceValid: boolean;
   readonly lock: DiskLock;
-  /** Its files are those of a broker that stands alone, and this start makes it the first node of a cluster. */
-  readonly wasAlone?: true;
+  /** Set if this startup converts the directory of a standalone broker into the first node of a cluster. */
+  readonly wasStandalone?: true;
 }
 
-/** The directory of a node that may not have a cluster yet. */
+/** The data directory of a node that may not belong to a cluster yet. */
 export interface NodeDirectory {
   readonly path: string;
   readonly lock: DiskLock;
   readonly directoryId: string;
-  readonly isNew: boolean;
-  /** Null: it belongs to no cluster yet. */
+  readonly isNonceValid: boolean;
+  /** Null if the directory does not belong to a cluster yet. */
   readonly identity: (DirectoryIdentity & { readonly founders: readonly InitialVoter[] }) | null;
-  /** Set when it is the directory of a broker that has stood alone so far. */
-  readonly alone?: DirectoryIdentity;
+  /** Set if the directory has so far belonged to a standalone broker. */
+  readonly standalone?: DirectoryIdentity;
 }
 
 /**
- * Makes, locks and identifies the directory of a broker that stands alone. Fails with `storage_error` when another
- * process has it, when it belongs to another node or to a cluster, when its format is newer, or when it holds something
- * and has no identity.
+ * Creates and locks the data directory of a standalone broker and reads its identity. Rejects with `storage_error` if
+ * another process holds the lock, if the directory belongs to another node or to a cluster, if its format is too new,
+ * or if it contains files but no `meta.properties`.
  */
 export async function openDataDirectory(
   disk: Disk,
@@ -77,50 +81,55 @@ export async function openDataDirectory(
     const identity = meta?.identity ?? null;
     if (identity === null) {
       const directoryId = meta?.directoryId ?? newUuid(random);
-      return { path, isNew: true, lock, clusterId: newUuid(random), nodeId, directoryId };
+      return { path, isNonceValid: true, lock, clusterId: newUuid(random), nodeId, directoryId };
     }
     if (identity.founders !== undefined) {
-      const detail = `The data directory ${path} belongs to node ${identity.nodeId} of the cluster ` +
-        `${identity.clusterId}: start it with --cluster, or use another directory`;
+      const detail = `The data directory ${path} belongs to node ${identity.nodeId} of cluster ` +
+        `${identity.clusterId}. Start the node with --cluster, or use another directory`;
       throw new SentinelError("storage_error", detail);
     }
     if (identity.nodeId !== nodeId) {
       throw new SentinelError(
         "storage_error",
-        `The data directory ${path} belongs to node ${identity.nodeId}, this is node ${nodeId}`,
+        `The data directory ${path} belongs to node ${identity.nodeId}, but this is node ${nodeId}`,
       );
     }
-    return { path, isNew: false, lock, ...identity };
+    return { path, isNonceValid: false, lock, ...identity };
   });
 }
 
-/** The same for a node of a cluster. A new directory has its id durably before anybody hears of it. */
+/** Like `openDataDirectory`, for a cluster node. The id of a new directory is durable before any peer can learn it. */
 export async function openNodeDirectory(disk: Disk, random: Random, path: string): Promise<NodeDirectory> {
   return await openLocked(disk, path, async (lock, meta) => {
     if (meta === null) {
       const directoryId = newUuid(random);
       await writeMeta(disk, path, [`directory.id=${directoryId}`, EMPTY_LINE]);
-      return { path, lock, directoryId, isNew: true, identity: null };
+      return { path, lock, directoryId, isNonceValid: true, identity: null };
     }
     const { directoryId, identity, isEmpty } = meta;
-    if (identity === null) return { path, lock, directoryId, isNew: true, identity };
+    if (identity === null) return { path, lock, directoryId, isNonceValid: true, identity };
     const { founders } = identity;
-    if (founders === undefined) return { path, lock, directoryId, isNew: false, identity: null, alone: identity };
-    return { path, lock, directoryId, isNew: isEmpty, identity: { ...identity, founders } };
+    if (founders === undefined) {
+      return { path, lock, directoryId, isNonceValid: false, identity: null, standalone: identity };
+    }
+    return { path, lock, directoryId, isNonceValid: isEmpty, identity: { ...identity, founders } };
   });
 }
 
-/** Writes the identity: from now on the directory is initialised. Durable when it resolves. */
+/** Durably writes the identity, which marks the directory as initialized. */
 export function storeIdentity(disk: Disk, path: string, identity: DirectoryIdentity): Promise<void> {
   return writeMeta(disk, path, linesOf(identity));
 }
 
-/** Writes to which cluster a new directory belongs. There is still nothing in it. Durable when it resolves. */
+/** Durably records the cluster of a new directory, which remains marked as empty. */
 export function storeMembership(disk: Disk, path: string, identity: DirectoryIdentity): Promise<void> {
   return writeMeta(disk, path, [...linesOf(identity), EMPTY_LINE]);
 }
 
-/** Keeps older programs out of a directory that one of them has made, after `convert`. True: it was such a one. */
+/**
+ * If the directory has format 1, runs `convert` and raises the format so that older versions no longer open it. Returns
+ * true if the directory had format 1.
+ */
 export async function raiseFormat(disk: Disk, path: string, convert: () => Promise<void>): Promise<boolean> {
   const bytes = await readSmallFile(disk, `${path}/${META_FILE}`, META_BYTES_MAX);
   const text = (bytes && decodeUtf8(bytes)) ?? "";
@@ -130,13 +139,11 @@ export async function raiseFormat(disk: Disk, path: string, convert: () => Promi
   try {
     await replaceFile(disk, path, META_FILE, new TextEncoder().encode(raised));
   } catch (thrown) {
-    // A full disk is served all the same, and the next start tries again.
+    // The broker must start even with a full disk. The next startup retries.
     if (!isPlatformError(thrown, "no_space")) throw thrown;
   }
   return true;
 }
-
-const EMPTY_LINE = "sentinel.empty=true";
 
 function writeMeta(disk: Disk, path: string, lines: readonly string[]): Promise<void> {
   const text = ["version=1", ...lines, `sentinel.format=${FORMAT_VERSION}`].map((line) => `${line}\n`).join("");
@@ -155,18 +162,18 @@ function linesOf({ clusterId, nodeId, directoryId, founders, hasJoined }: Direct
   ];
 }
 
-/** Whose directory it is, as it says; null: it does not. Nothing is locked or changed. */
+/** Reads the directory's identity without locking or modifying it. Returns null if it has none. */
 export async function readIdentity(disk: Disk, path: string): Promise<DirectoryIdentity | null> {
   return (await readMeta(disk, path))?.identity ?? null;
 }
 
-/** `use` gets the lock and what the directory says of itself; the lock is free again when it fails. */
+/** Calls `use` with the lock and the parsed `meta.properties`. Releases the lock on failure. */
 async function openLocked<Opened>(
   disk: Disk,
   path: string,
   use: (lock: DiskLock, meta: Meta | null) => Opened | Promise<Opened>,
 ): Promise<Opened> {
-  await makeRoot(disk, path);
+  await createRoot(disk, path);
   const lock = await lockDirectory(disk, path);
   try {
     const meta = await readMeta(disk, path);
@@ -178,22 +185,22 @@ async function openLocked<Opened>(
   }
 }
 
-const newUuid = (random: Random): string => makeUuid((into) => random.fill(into));
+const newUuid = (random: Random): string => randomUuid((into) => random.fill(into));
 
-async function makeRoot(disk: Disk, path: string): Promise<void> {
+async function createRoot(disk: Disk, path: string): Promise<void> {
   const status = await disk.status(path);
   if (status !== null && status.kind !== "directory") {
-    // A symbolic link too: what it points to may change while the broker runs.
+    // Symbolic links are rejected too, because the target could change while the broker runs.
     throw new SentinelError("storage_error", `The data directory ${path} is not a directory`);
   }
   if (status !== null) return;
-  // The directory's own name must outlive a power loss too, and those of the parents that are made with it.
-  const made: string[] = [];
+  // The directory entries of the new directory, and of any parents created with it, must survive a power loss.
+  const parentsToSync: string[] = [];
   for (let missing = path; await disk.status(missing) === null; missing = parentOf(missing)) {
-    made.push(parentOf(missing));
+    parentsToSync.push(parentOf(missing));
   }
   await disk.makeDirectory(path);
-  for (const parent of made) await disk.syncDirectory(parent);
+  for (const parent of parentsToSync) await disk.syncDirectory(parent);
 }
 
 function parentOf(path: string): string {
@@ -214,20 +221,20 @@ async function lockDirectory(disk: Disk, path: string): Promise<DiskLock> {
 
 async function assertUnused(disk: Disk, path: string): Promise<void> {
   for (const name of await disk.list(path)) {
-    // The metadata log and its row are made before the identity; a crash in between leaves them alone here.
+    // The metadata log and its node state entry are created before the identity, so a crash can leave only them.
     const isEarly = name === NODE_STATE_FILE || name.startsWith("__cluster_metadata-");
     if (isEarly || name === LOCK_FILE || name === "lost+found" || name.endsWith(".tmp")) continue;
     const detail =
-      `The data directory ${path} holds ${name} and no ${META_FILE}: it is not a new one, and not a broker's`;
+      `The data directory ${path} contains ${name} but no ${META_FILE}. Use an empty directory or a broker's data directory`;
     throw new SentinelError("storage_error", detail);
   }
 }
 
-/** What `meta.properties` says. */
+/** The parsed contents of `meta.properties`. */
 interface Meta {
   readonly directoryId: string;
   readonly identity: DirectoryIdentity | null;
-  /** Nothing was made in the directory yet. */
+  /** True if the directory has not been initialized yet. */
   readonly isEmpty: boolean;
 }
 
@@ -243,38 +250,40 @@ async function readMeta(disk: Disk, path: string): Promise<Meta | null> {
   if (format !== undefined && /^\d{1,9}$/.test(format) && Number(format) > FORMAT_VERSION) {
     throw new SentinelError(
       "storage_error",
-      `The data directory ${path} has format ${format}; this program reads up to ${FORMAT_VERSION}`,
+      `The data directory ${path} has format ${format}, but this version supports formats up to ${FORMAT_VERSION}`,
     );
   }
   const meta = (format === "1" || format === String(FORMAT_VERSION)) && values.get("version") === "1"
     ? parseMeta(values)
     : null;
-  if (meta === null) throw new SentinelError("storage_error", `The file ${path}/${META_FILE} is damaged`);
+  if (meta === null) throw new SentinelError("storage_error", `The file ${path}/${META_FILE} is corrupt`);
   return meta;
 }
 
-/** Null: the values are damaged. */
+/** Returns null if the values are invalid. */
 function parseMeta(values: ReadonlyMap<string, string>): Meta | null {
   const directoryId = values.get("directory.id") ?? "";
   if (parseUuid(directoryId) === null) return null;
   const [clusterId, nodeId, empty] = ["cluster.id", "node.id", "sentinel.empty"].map((name) => values.get(name));
   const isEmpty = empty === "true";
   if (isEmpty && clusterId === undefined && nodeId === undefined) return { directoryId, identity: null, isEmpty };
-  const founders = parseFounders(values);
+  const founders = parseInitialVoters(values);
   if (founders === null || (clusterId ?? "") === "" || !/^\d{1,10}$/.test(nodeId ?? "")) return null;
-  // Only a node of a cluster has an identity before it has anything else.
+  // Only a cluster node can have an identity in an empty directory.
   if (empty !== undefined && (!isEmpty || founders === undefined)) return null;
   const joined = values.get("sentinel.joined");
   if (joined !== undefined && (joined !== "true" || founders === undefined)) return null;
   const identity = {
-    ...{ clusterId: clusterId!, nodeId: Number(nodeId), directoryId },
+    clusterId: clusterId!,
+    nodeId: Number(nodeId),
+    directoryId,
     ...(joined === undefined ? {} : { hasJoined: true as const }),
   };
   return { directoryId, identity: founders === undefined ? identity : { ...identity, founders }, isEmpty };
 }
 
-/** Undefined: there are none. Null: they are damaged. */
-function parseFounders(values: ReadonlyMap<string, string>): readonly InitialVoter[] | undefined | null {
+/** Returns undefined if no initial voters are listed, and null if the list is invalid. */
+function parseInitialVoters(values: ReadonlyMap<string, string>): readonly InitialVoter[] | undefined | null {
   const voters = values.get("controller.quorum.voters");
   const directories = values.get("sentinel.founder.directories");
   if (voters === undefined && directories === undefined) return undefined;

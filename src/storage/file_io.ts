@@ -2,8 +2,8 @@ import { LIMITS } from "../base/limits.ts";
 import type { Disk, DiskFile } from "../platform/disk.ts";
 
 /**
- * A whole small file, or null when it is missing or larger than `bytesMax`: a file that is no longer what it was is not
- * read into memory.
+ * Reads an entire file. Returns null if it is missing or larger than `bytesMax`, so that a corrupt file cannot exhaust
+ * memory.
  */
 export async function readSmallFile(disk: Disk, path: string, bytesMax: number): Promise<Uint8Array | null> {
   const status = await disk.status(path);
@@ -17,7 +17,7 @@ export async function readSmallFile(disk: Disk, path: string, bytesMax: number):
   }
 }
 
-/** Replaces a file as a whole: after a crash it is the old one or the new one. Durable when it resolves. */
+/** Replaces a file atomically and durably. After a crash, the file has either its old or its new contents. */
 export async function replaceFile(disk: Disk, directory: string, name: string, bytes: Uint8Array): Promise<void> {
   const temporary = `${directory}/${name}.tmp`;
   const file: DiskFile = await disk.open(temporary, "write");
@@ -32,11 +32,14 @@ export async function replaceFile(disk: Disk, directory: string, name: string, b
   await disk.syncDirectory(directory);
 }
 
-/** Writes a file's bytes again where they stand: what the page cache shows need not be on the disk. Not synced. */
+/**
+ * Writes the bytes in [from, to) back in place, because the page cache may hold bytes that never reached the disk. Does
+ * not sync.
+ */
 export async function rewriteRange(file: DiskFile, from: number, to: number): Promise<void> {
-  const piece = new Uint8Array(Math.min(LIMITS.segmentReadBytes, Math.max(1, to - from)));
-  for (let position = from; position < to; position += piece.length) {
-    const part = piece.subarray(0, Math.min(piece.length, to - position));
+  const chunk = new Uint8Array(Math.min(LIMITS.segmentReadBytes, Math.max(1, to - from)));
+  for (let position = from; position < to; position += chunk.length) {
+    const part = chunk.subarray(0, Math.min(chunk.length, to - position));
     await file.readAt(position, part);
     await file.writeAt(position, [part]);
   }

@@ -1,115 +1,118 @@
 /**
- * A store of keys and values in key order (bytes, unsigned), as the LSM tree on a disk and a store in memory offer it.
- * One conformance suite (`test/conformance/key_value_store.ts`) runs against each.
+ * An ordered key-value store (keys compare as unsigned bytes), implemented by the LSM store and the in-memory store.
+ * The conformance suite `test/conformance/key_value_store.ts` runs against both.
  *
- * A result that is known at once is returned without a promise: an `await` costs more than the lookup. Bytes that are
- * given are copied; bytes that are returned belong to the caller.
+ * A result that is available immediately is returned without a promise, because an `await` costs more than the lookup.
+ * The store copies the bytes that it is given, and the caller owns the bytes that it returns.
  */
 import type { SentinelError } from "../base/errors.ts";
 import type { WriteBatch } from "./write_batch.ts";
 
-/** At once, or later. */
-export type Answer<Value> = Value | Promise<Value>;
+/** A result that is returned either synchronously or as a promise. */
+export type MaybePromise<Value> = Value | Promise<Value>;
 
 export interface KeyValue {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
 }
 
-/** The keys in [from, to); without a bound, up to that end of the store. */
+/** The keys in [from, to). An omitted bound leaves that side of the range open. */
 export interface KeyRange {
   readonly from?: Uint8Array;
   readonly to?: Uint8Array;
 }
 
-/** A moment of the store. It keeps what it sees from being removed until it is released. */
+/** A point-in-time view of the store. The versions that it can read are retained until it is released. */
 export interface StoreSnapshot {
-  /** The number of the last write that it sees. */
+  /** The sequence number of the last write that is visible in the snapshot. */
   readonly sequence: number;
   /** Idempotent. */
   release(): void;
 }
 
 export interface ScanOptions extends KeyRange {
-  /** From the last key down. Default: from the first key up. */
+  /** Scans in descending key order. Default: ascending. */
   readonly reverse?: boolean;
-  /** The moment that is read. Default: now. */
+  /** The snapshot to read. Default: the current state. */
   readonly snapshot?: StoreSnapshot;
 }
 
-/** A walk over a range at one moment, whatever is written meanwhile. It delays no writer. One `next` at a time. */
+/** Iterates over a key range at one point in time, without blocking writers. Calls to `next` must not overlap. */
 export interface Scan {
-  /** The next pair, or null at the end. Fails with `storage_error` where a file is damaged. */
-  next(): Answer<KeyValue | null>;
-  /** Must be called: it keeps files and versions alive. Idempotent. */
+  /** Returns the next entry, or null at the end. Fails with `storage_error` if a file is corrupt. */
+  next(): MaybePromise<KeyValue | null>;
+  /** Must be called to release the files and versions that the scan references. Idempotent. */
   close(): void;
 }
 
 export interface StoreStats {
-  /** Accounted bytes of the entries in the newest memtable, and how many keys it has, tombstones included. */
+  /** The accounted size of the active memtable and its number of keys, including tombstones. */
   readonly memtableBytes: number;
   readonly memtableEntries: number;
-  /** Memtables that wait to be written to a table. */
+  /** Memtables that are waiting to be flushed. */
   readonly immutableMemtables: number;
   readonly tables: number;
-  /** Tables and bytes of each level. */
+  /** The table count and size of each level. */
   readonly levels: readonly { readonly tables: number; readonly bytes: number }[];
   readonly blockCacheBytes: number;
   readonly blockCacheHits: number;
   readonly blockCacheMisses: number;
-  /** Blocks of tables that gets and scans have read from the disk. */
+  /** Table blocks that gets and scans have read from disk. */
   readonly blocksRead: number;
   /**
-   * Tables that a get has asked, since the key may lie between their first and last; how many of them their filter has
-   * answered for, and how many it sent to a block that had nothing of the key.
+   * Tables that gets have probed because their key range contains the key. Of those probes, `filterRejections` were
+   * ruled out by the Bloom filter, and `filterFalsePositives` read a block that did not contain the key.
    */
-  readonly tablesAsked: number;
+  readonly tablesProbed: number;
   readonly filterRejections: number;
   readonly filterFalsePositives: number;
   readonly snapshots: number;
-  /** The number of the last write. */
+  /** The sequence number of the last write. */
   readonly sequence: number;
 }
 
 export interface KeyValueStore {
-  /** Why the store takes no more writes until a restart, or null. */
+  /** The error that makes the store reject writes until a restart, or null. */
   readonly failure: SentinelError | null;
 
   /**
-   * The newest value, or the snapshot's; null when there is none. Fails with `storage_error` when the bytes are damaged,
-   * never with a wrong value.
+   * Returns the latest value, or the value in `snapshot`, or null if there is none. Corruption fails with
+   * `storage_error` and never returns a wrong value.
    */
-  get(key: Uint8Array, snapshot?: StoreSnapshot): Answer<Uint8Array | null>;
+  get(key: Uint8Array, snapshot?: StoreSnapshot): MaybePromise<Uint8Array | null>;
   scan(options?: ScanOptions): Scan;
 
   /**
-   * Done when it has reached the store's durability. Fails with `too_large` beyond a limit of `base/limits.ts`, with
-   * `storage_error` when it could not be stored: then nothing of it is.
+   * Completes when the write has reached the store's durability level. Fails with `too_large` if it exceeds a limit in
+   * `base/limits.ts`, and with `storage_error` if it could not be stored, in which case none of it is applied.
    */
-  put(key: Uint8Array, value: Uint8Array): Answer<void>;
-  /** Nothing happens when the key is not there. */
-  delete(key: Uint8Array): Answer<void>;
-  /** All of it or nothing, in its order. The batch may be cleared and used again once it is done. */
-  write(batch: WriteBatch): Answer<void>;
+  put(key: Uint8Array, value: Uint8Array): MaybePromise<void>;
+  /** Does nothing if the key does not exist. */
+  delete(key: Uint8Array): MaybePromise<void>;
+  /** Applies the batch atomically and in order. The batch can be cleared and reused after the write completes. */
+  write(batch: WriteBatch): MaybePromise<void>;
   /**
-   * Removes every key in the range that was put before the call, from the first on, in steps of a bounded number of
-   * keys: each step is atomic, and after a crash the first keys are gone. Returns how many keys went.
+   * Deletes every key in the range that was written before the call, in ascending order and in steps of bounded size.
+   * Each step is atomic, so a crash leaves a prefix of the range deleted. Returns the number of deleted keys.
    */
-  deleteRange(range: KeyRange): Answer<number>;
+  deleteRange(range: KeyRange): MaybePromise<number>;
 
   /**
-   * For a range that is no longer read and will be deleted. Drops whole tables in the range without reading them, even
-   * if there are snapshots. A running scan goes on. Older values may show in the range where newer ones went, until
-   * `deleteRange` has removed the rest; also after a crash. Returns about how many bytes went.
+   * Drops the tables that are entirely within the range, without reading them and regardless of snapshots. Use it only
+   * for a range that is no longer read and will be deleted: older values can reappear, also after a crash, until
+   * `deleteRange` has removed the rest. Running scans continue. Returns the approximate number of bytes dropped.
    */
-  discardRange(range: KeyRange): Answer<number>;
+  discardRange(range: KeyRange): MaybePromise<number>;
 
   snapshot(): StoreSnapshot;
-  /** Done when everything that was written before the call is durable. */
-  sync(): Answer<void>;
+  /** Completes when all writes made before the call are durable. */
+  sync(): MaybePromise<void>;
   /** Records how much is synced, so that recovery reports corruption there instead of truncating it. */
   checkpoint?(): Promise<void>;
   stats(): StoreStats;
-  /** Makes everything durable, unless the store has failed. Idempotent. Later reads and writes fail with `storage_error`. */
+  /**
+   * Makes all writes durable, unless the store has failed. Idempotent. Later reads and writes fail with
+   * `storage_error`.
+   */
   close(): Promise<void>;
 }

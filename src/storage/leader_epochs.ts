@@ -1,14 +1,15 @@
 /**
- * Which epoch each offset was written in, and which replicas voted then: `leader-epoch-checkpoint`, Kafka's text form.
+ * The leader epoch cache and voter set history of a log, stored in `leader-epoch-checkpoint` in Kafka's text format.
  *
- * Layout: `0\n` (version), `<count>\n`, then `<epoch> <startOffset>\n` for each epoch, both increasing. Where voters have
- * changed, ours come behind that: `voters <endOffset> <node>.<incarnation> …\n` for each set.
+ * Layout: `0\n` (version), `<count>\n`, then `<epoch> <startOffset>\n` for each epoch, both increasing. If the voters
+ * have changed, Sentinel appends `voters <endOffset> <node>.<incarnation> …\n` for each voter set.
  *
  * The file of a replicated log ends with `voters 9007199254740991 0.<CRC-32C of all lines before>\n`. The checksum has
  * the form of a voter set beyond the end of any log, so that older versions parse it and then discard it.
  *
- * Written whole under another name, synced and renamed, before the recovery point passes the first batch of a new epoch:
- * below it, compaction may have removed the batch that would tell.
+ * The file is replaced atomically (write, sync, rename) before the recovery point passes the first batch of a new
+ * epoch. Below the recovery point, compaction may have removed that batch, so the epoch could not be rebuilt from the
+ * log.
  */
 import type { Epoch, Offset, ReplicaId } from "../base/ids.ts";
 import { assert } from "../base/assert.ts";
@@ -21,7 +22,7 @@ import { readSmallFile, replaceFile } from "./file_io.ts";
 import { votersOf } from "./voters_batch.ts";
 
 export const LEADER_EPOCH_FILE = "leader-epoch-checkpoint";
-/** A file beyond this is not one of ours: 65,536 epochs of at most 28 bytes. */
+/** Larger files are treated as invalid. The limit allows for 65,536 epochs of at most 28 bytes each. */
 const FILE_BYTES_MAX = 2 * 1024 * 1024;
 
 const CHECKSUM_PREFIX = `voters ${Number.MAX_SAFE_INTEGER} 0.`;
@@ -31,23 +32,23 @@ export interface EpochStart {
   readonly startOffset: Offset;
 }
 
-/** The replicas that count in a majority once the log has reached `endOffset`, where the batch ends that says so. */
+/** A voter set. It takes effect when the log reaches `endOffset`, the end of the control batch that contains it. */
 export interface LoggedVoters {
   readonly endOffset: Offset;
   readonly voters: readonly ReplicaId[];
 }
 
-/** An empty log that begins at `startOffset`, behind a record of `epoch`. */
-interface LogBeginning {
+/** An empty log that starts at `startOffset`, after a record of `epoch`. */
+interface LogStart {
   readonly startOffset: Offset;
   readonly epoch: Epoch;
-  /** Empty: nothing is known. */
+  /** Empty if the voters are unknown. */
   readonly voters: readonly ReplicaId[];
 }
 
 export class LeaderEpochs {
   #starts: EpochStart[];
-  /** Oldest first. The first one may be older than the log. */
+  /** Oldest first. The first set may precede the log start offset. */
   #voterSets: readonly LoggedVoters[];
 
   constructor(starts: readonly EpochStart[] = [], voterSets: readonly LoggedVoters[] = []) {
@@ -55,7 +56,7 @@ export class LeaderEpochs {
     this.#voterSets = voterSets;
   }
 
-  static before({ startOffset, epoch, voters }: LogBeginning): LeaderEpochs {
+  static before({ startOffset, epoch, voters }: LogStart): LeaderEpochs {
     return new LeaderEpochs(
       startOffset === 0 ? [] : [{ epoch, startOffset: startOffset - 1 }],
       voters.length === 0 ? [] : [{ endOffset: startOffset, voters }],
@@ -70,14 +71,14 @@ export class LeaderEpochs {
     return this.#voterSets;
   }
 
-  /** Notes what a batch tells of epochs and voters. */
+  /** Records the batch's epoch and, if it contains one, its voter set. */
   append(batch: RecordBatch): void {
     this.assign(batch.leaderEpoch, batch.baseOffset);
-    this.noteVoters(batch);
+    this.recordVoters(batch);
   }
 
-  /** The same of the voters alone. A batch may come again. */
-  noteVoters(batch: RecordBatch): void {
+  /** Records only the batch's voter set. Ignores a batch that was already recorded. */
+  recordVoters(batch: RecordBatch): void {
     const voters = batch.isControl ? votersOf(batch) : null;
     const { endOffset } = batch;
     if (voters === null || endOffset <= (this.#voterSets.at(-1)?.endOffset ?? -1)) return;
@@ -96,26 +97,26 @@ export class LeaderEpochs {
     ]);
   }
 
-  /** The newest epoch, −1 without any. */
+  /** The latest epoch, or -1 if there is none. */
   get latest(): Epoch {
     return this.#starts.at(-1)?.epoch ?? -1;
   }
 
-  /** Notes that `epoch` begins at `startOffset`; true when it is new. */
+  /** Records that `epoch` starts at `startOffset`. Returns true if the epoch is new. */
   assign(epoch: Epoch, startOffset: Offset): boolean {
     const last = this.#starts.at(-1);
     if (last !== undefined && last.epoch === epoch) return false;
     assert(
       last === undefined || (epoch > last.epoch && startOffset >= last.startOffset),
-      () => `epoch ${epoch} from ${startOffset} does not come after ${last?.epoch} from ${last?.startOffset}`,
+      () => `epoch ${epoch} at offset ${startOffset} must follow epoch ${last?.epoch} at offset ${last?.startOffset}`,
     );
-    // An epoch in which nothing was written has no offsets of its own.
+    // Replace an epoch in which nothing was written.
     if (last !== undefined && last.startOffset === startOffset) this.#starts.pop();
     this.#starts.push({ epoch, startOffset });
     return true;
   }
 
-  /** What was known when the log ended at `offset`. */
+  /** Returns a copy with the state as of log end offset `offset`. */
   below(offset: Offset): LeaderEpochs {
     const below = this.copy();
     below.truncateFrom(offset);
@@ -131,14 +132,17 @@ export class LeaderEpochs {
     return found;
   }
 
-  /** Start of the next larger epoch, or `logEnd`; null when `epoch` is not one of this log. */
+  /**
+   * Returns the start offset of the next epoch, or `logEnd` for the latest epoch, or null if `epoch` is not in this
+   * log.
+   */
   endOffsetFor(epoch: Epoch, logEnd: Offset): Offset | null {
     const at = this.#starts.findIndex((start) => start.epoch === epoch);
     if (at < 0) return null;
     return this.#starts[at + 1]?.startOffset ?? logEnd;
   }
 
-  /** Drops what begins at or after `offset`; true when something went. */
+  /** Removes the entries that start at or after `offset`. Returns true if an epoch was removed. */
   truncateFrom(offset: Offset): boolean {
     const before = this.#starts.length;
     this.#starts = this.#starts.filter((start) => start.startOffset < offset);
@@ -147,12 +151,13 @@ export class LeaderEpochs {
   }
 
   /**
-   * Drops what is not needed of a log that begins at `offset`: the epoch of the record before it stays, so that a log
-   * that is empty, or is cut there, still knows its last epoch. True when something changed.
+   * Removes the entries that a log starting at `offset` no longer needs. The epoch of the preceding record is retained,
+   * so that the log still knows its last epoch if it is empty or is truncated to `offset`. Returns true if the epochs
+   * changed.
    */
   trimBefore(offset: Offset): boolean {
     const from = Math.max(0, offset - 1);
-    // The set that holds at the log's start is needed, too.
+    // Keep the voter set that is in effect at the log start offset.
     const firstSet = this.#voterSets.findLastIndex((set) => set.endOffset <= offset);
     if (firstSet > 0) this.#voterSets = this.#voterSets.slice(firstSet);
     const kept = this.#starts.filter((_, at) => (this.#starts[at + 1]?.startOffset ?? Infinity) > from);
@@ -172,16 +177,16 @@ export function encodeLeaderEpochs({ starts, voterSets }: Pick<LeaderEpochs, "st
   return new TextEncoder().encode(`0\n${starts.length}\n${lines.join("")}`);
 }
 
-/** What the file says, or null when it is not one: the caller then builds it from the segments. */
+/** Returns null if the bytes are invalid. The caller then rebuilds the epochs from the segments. */
 export function decodeLeaderEpochs(bytes: Uint8Array): LeaderEpochs | null {
   const lines = decodeUtf8(bytes)?.split("\n");
   if (lines === undefined || lines[0] !== "0" || lines.at(-1) !== "") return null;
-  const rows = lines.slice(2, -1);
-  const epochRows = rows.filter((row) => !row.startsWith("voters "));
-  const voterSets = decodeVoterSets(rows.slice(epochRows.length));
-  if (voterSets === null || lines[1] !== String(epochRows.length)) return null;
+  const entries = lines.slice(2, -1);
+  const epochLines = entries.filter((line) => !line.startsWith("voters "));
+  const voterSets = decodeVoterSets(entries.slice(epochLines.length));
+  if (voterSets === null || lines[1] !== String(epochLines.length)) return null;
   const starts: EpochStart[] = [];
-  for (const line of epochRows) {
+  for (const line of epochLines) {
     const match = /^(\d{1,10}) (\d{1,16})$/.exec(line);
     if (match === null) return null;
     const start = { epoch: Number(match[1]), startOffset: Number(match[2]) };
@@ -192,10 +197,10 @@ export function decodeLeaderEpochs(bytes: Uint8Array): LeaderEpochs | null {
   return new LeaderEpochs(starts, voterSets);
 }
 
-function decodeVoterSets(rows: readonly string[]): LoggedVoters[] | null {
+function decodeVoterSets(entries: readonly string[]): LoggedVoters[] | null {
   const sets: LoggedVoters[] = [];
-  for (const row of rows) {
-    const match = /^voters (\d{1,16})((?: \d{1,10}\.\d{1,16})+)$/.exec(row);
+  for (const line of entries) {
+    const match = /^voters (\d{1,16})((?: \d{1,10}\.\d{1,16})+)$/.exec(line);
     if (match === null) return null;
     const voters = match[2]!.slice(1).split(" ").map((voter) => {
       const [node, incarnation] = voter.split(".").map(Number) as [number, number];
@@ -208,7 +213,7 @@ function decodeVoterSets(rows: readonly string[]): LoggedVoters[] | null {
   return sets;
 }
 
-/** The epochs of a log's directory, or null when the file is missing or not readable as one. */
+/** Loads the checkpoint from a log directory. Returns null if the file is missing or invalid. */
 export async function loadLeaderEpochs(disk: Disk, directory: string): Promise<LeaderEpochs | null> {
   const bytes = await readSmallFile(disk, `${directory}/${LEADER_EPOCH_FILE}`, FILE_BYTES_MAX);
   if (bytes === null) return null;
@@ -220,7 +225,7 @@ export async function loadLeaderEpochs(disk: Disk, directory: string): Promise<L
   return text.slice(at) === checksumLine(content) ? decodeLeaderEpochs(content) : null;
 }
 
-/** Durable when it resolves. */
+/** Replaces the checkpoint atomically and durably. */
 export function storeLeaderEpochs(disk: Disk, directory: string, epochs: LeaderEpochs): Promise<void> {
   const content = encodeLeaderEpochs(epochs);
   const isReplicated = epochs.latest > 0 || epochs.voterSets.length > 0;

@@ -1,54 +1,63 @@
 /**
- * Log compaction, as a log offers it to its replica (Kafka's LogCleaner, KIP-534): of each key the newest
- * record is kept. Offsets never change and never move; what vanishes leaves gaps.
+ * The compaction interface that a log offers to its replica (Kafka's LogCleaner, KIP-534). Compaction retains the
+ * latest record of each key. Offsets never change, so removed records leave gaps.
  */
 import type { HashSeed } from "../bytes/half_sip_hash.ts";
 import type { Offset, ProducerId, TimestampMs } from "../base/ids.ts";
 import type { Compression } from "../platform/compression.ts";
 
-/** A transaction that was aborted: none of its producer's records within the offsets counts. */
+/** An aborted transaction. Compaction discards the producer's records in this offset range. */
 export interface AbortedTransaction {
   readonly producerId: ProducerId;
   readonly firstOffset: Offset;
-  /** Of the marker. */
+  /** The offset of the abort marker. */
   readonly lastOffset: Offset;
 }
 
-/** What the replica knows and the log does not. */
+/** Replica state that limits a compaction pass. */
 export interface CompactionBounds {
   readonly nowMs: TimestampMs;
-  /** The smaller of high watermark and last stable offset: nothing at or above it is touched, nor counts as newer. */
+  /**
+   * The lower of the high watermark and the last stable offset. Records at or above it are not removed and do not
+   * supersede older records.
+   */
   readonly upTo: Offset;
-  /** Tombstones above it stay: another replica may have the record and not its tombstone. Left out: there is none. */
+  /**
+   * Tombstones above this offset are retained, because another replica may have the record but not yet its tombstone.
+   * Default: no limit.
+   */
   readonly tombstonesBelow?: Offset;
-  /** Those that end below `upTo` and may still have records in the log. */
+  /** The aborted transactions that end below `upTo` and may still have records in the log. */
   readonly abortedTransactions: readonly AbortedTransaction[];
 }
 
-/** What a pass works with. */
+/** The dependencies and memory limits of a pass. */
 export interface CompactionTools {
   readonly compression: Compression;
-  /** For the key map's hash: drawn by chance, so that nobody can prepare keys. */
+  /** A random seed for the offset map's hash, which prevents hash flooding. */
   readonly seed: HashSeed;
-  /** Of the key map; default: the limits'. */
+  /** The limits of the offset map. The defaults are in `LIMITS`. */
   readonly keysMax?: number;
   readonly keyBytesMax?: number;
 }
 
-/** How much there is to clean. */
+/** How much of a log is dirty. */
 export interface CompactionNeed {
-  /** Of what may be compacted now. */
+  /** The size of the dirty segments that can be compacted now. */
   readonly dirtyBytes: number;
   /** dirty / (clean + dirty), in (0, 1]. */
   readonly dirtyRatio: number;
-  /** The settings want it now. */
+  /** True if the dirty ratio or the maximum compaction lag calls for compaction. */
   readonly isDue: boolean;
 }
 
 export interface CompactionResult {
-  /** `stopped`: the log was closed or cut meanwhile; the finished work is valid, and the next pass does the rest. */
+  /**
+   * `stopped` means that the log was closed, trimmed or reset during the pass. Completed work remains valid, and the
+   * next pass does the rest.
+   */
   readonly outcome: "compacted" | "nothing" | "stopped";
-  /** Compacted up to this offset. */
+  /** The log is compacted below this offset. */
   readonly compactedOffset: Offset;
   readonly readBytes: number;
   readonly writtenBytes: number;
@@ -56,27 +65,27 @@ export interface CompactionResult {
 }
 
 export interface LogCompaction {
-  /** Whether records may be missing that once were there. */
+  /** Whether compaction may have removed records. */
   readonly mayHaveGaps: boolean;
-  /** Null when there is nothing that may be compacted. */
+  /** Returns null if nothing can be compacted. */
   need(bounds: CompactionBounds): Promise<CompactionNeed | null>;
   /**
-   * Compacts everything that may be compacted, as far as one key map goes, whether it is due or not. One pass at a
-   * time. Fails with `storage_error` at damage or a failed write. The part that was not compacted stays unchanged.
+   * Compacts as much as one offset map covers, whether or not compaction is due. Calls must not overlap. Rejects with
+   * `storage_error` on corruption or a failed write, and leaves the uncompacted part unchanged.
    */
   compact(bounds: CompactionBounds, tools: CompactionTools): Promise<CompactionResult>;
-  /** Ends a pass that is under way; nothing begins afterwards. Resolves when every file of its is closed. */
+  /** Aborts a running pass and prevents new ones. Resolves when all of the compactor's files are closed. */
   stop(): Promise<void>;
 }
 
-/** The topic settings that compaction obeys, with Kafka's names in the comments. */
+/** The topic configs that control compaction. */
 export interface CompactionSettings {
-  /** `delete.retention.ms`: how long a tombstone stays after its first compaction. */
+  /** `delete.retention.ms`: how long a tombstone is retained after its first compaction. */
   readonly deleteRetentionMs: number;
   /** `min.cleanable.dirty.ratio`. */
   readonly dirtyRatioMin: number;
-  /** `min.compaction.lag.ms`: how old a segment's newest record must be. */
+  /** `min.compaction.lag.ms`: a segment is compacted only when its newest record is at least this old. */
   readonly lagMsMin: number;
-  /** `max.compaction.lag.ms`: a record that is older is compacted whatever the ratio. */
+  /** `max.compaction.lag.ms`: an older record makes compaction due regardless of the dirty ratio. */
   readonly lagMsMax: number;
 }

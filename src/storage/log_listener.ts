@@ -1,17 +1,17 @@
 import type { SentinelError } from "../base/errors.ts";
 
-/** Who owns a log. Called synchronously. */
+/** Receives the events of a log. All methods are called synchronously. */
 export interface LogListener {
-  /** `writtenOffset` or `durableOffset` has risen. */
+  /** `writtenOffset` or `durableOffset` has advanced. */
   onProgress(): void;
-  /** `committedOffset` has risen. */
+  /** `committedOffset` has advanced. */
   onCommitted?(): void;
   /**
-   * What is above `writtenOffset` could not be written. It stays in the queue, and nothing is written, until the owner
-   * truncates there or calls `retryWrite`.
+   * The batches above `writtenOffset` could not be written. They remain queued, and writing pauses until the listener
+   * truncates the log to that offset or calls `retryWrite`.
    */
-  onWriteRefused(error: SentinelError): void;
-  /** The log takes no more writes until a restart: what is not durable now will never be. */
+  onWriteRejected(error: SentinelError): void;
+  /** The log rejects all writes until a restart. Batches that are not durable yet never will be. */
   onFailure(error: SentinelError): void;
   /** The failure that `onFailure` has just reported is corruption, or a missing file. */
   onCorruption?(error: SentinelError): void;

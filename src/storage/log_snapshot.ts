@@ -1,6 +1,6 @@
 /**
- * What a log needs in order to begin at a later offset. A replica gets it that was away while the leader's log start moved
- * past what the replica has.
+ * The state that a log needs in order to start at a later offset. The leader sends it to a replica whose log ends below
+ * the leader's log start offset.
  *
  * Layout (big-endian):
  *
@@ -8,8 +8,8 @@
  *    1  crc u32                  CRC-32C over bytes 5 … end
  *    5  startOffset i64
  *   13  epoch i32
- *   17  count u16, and as many voters: node i32, incarnation i64
- *    …  the producers, as in a producer snapshot
+ *   17  count u16, then `count` voters: node i32, incarnation i64
+ *    …  the producers, encoded as in a producer snapshot
  */
 import type { Epoch, Offset, ReplicaId } from "../base/ids.ts";
 import { crc32c } from "../bytes/crc32c.ts";
@@ -23,17 +23,17 @@ const HEADER_BYTES = 19;
 const VOTER_BYTES = 12;
 
 export interface LogSnapshot {
-  /** The log's first batch begins here. */
+  /** The base offset of the log's first batch. */
   readonly startOffset: Offset;
-  /** Of the record before `startOffset`; 0 where there was none. */
+  /** The epoch of the record before `startOffset`, or 0 if there is none. */
   readonly epoch: Epoch;
-  /** The replicas that count in a majority there; empty: the log is of one replica alone. */
+  /** The voter set at `startOffset`. Empty for an unreplicated log. */
   readonly voters: readonly ReplicaId[];
-  /** What is known of the producers from batches below `startOffset`. */
+  /** The producer state built from the batches below `startOffset`. */
   readonly producers: readonly ProducerState[];
 }
 
-/** A log in which nothing has been written. */
+/** The snapshot of a log that has never been written to. */
 export const NEW_LOG: LogSnapshot = { startOffset: 0, epoch: 0, voters: [], producers: [] };
 
 export function encodeLogSnapshot({ startOffset, epoch, voters, producers }: LogSnapshot): Uint8Array {
@@ -54,7 +54,7 @@ export function encodeLogSnapshot({ startOffset, epoch, voters, producers }: Log
   return bytes;
 }
 
-/** Null: these bytes are no such snapshot. */
+/** Returns null if the bytes are not a valid snapshot. */
 export function decodeLogSnapshot(bytes: Uint8Array): LogSnapshot | null {
   if (bytes.length < HEADER_BYTES || bytes[0] !== VERSION) return null;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);

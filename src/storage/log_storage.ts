@@ -1,13 +1,14 @@
 /**
- * Where a partition's batches lie: in segment files (`segments/segment_storage.ts`) or in the node's tree
- * (`tree/tree_storage.ts`). A storage keeps bytes and their bounds. What has an offset, what is durable and who waits is
- * the log's (`partition_log.ts`), which is the same for both.
+ * The storage engine interface of a partition log. Batches are stored either in segment files
+ * (`segments/segment_storage.ts`) or in the node's LSM store (`lsm_log/lsm_log_storage.ts`). An engine only stores
+ * bytes and their offset ranges. Offset assignment, durability tracking and waiters belong to `partition_log.ts`, which
+ * both engines share.
  *
- * **The crash rule.** After any crash the storage has what the first *k* calls of `write`, `cutTo` and `resetTo` made, for
- * some *k* that has at least all that ended before the last finished `sync` began.
+ * **Crash guarantee.** After a crash, the storage contains the result of a prefix of the `write`, `truncateTo` and
+ * `resetTo` calls. The prefix includes at least every call that completed before the last completed `sync` started.
  *
- * A call that fails has changed nothing that counts, and the same may succeed later (a full disk), unless `failure` is
- * set then: the disk's content is unknown.
+ * A failed call has no visible effect and may succeed on retry (for example, after a full disk), unless it sets
+ * `failure`, in which case the state on disk is unknown.
  */
 import type { Offset, TimestampMs } from "../base/ids.ts";
 import type { SentinelError } from "../base/errors.ts";
@@ -28,79 +29,79 @@ export interface StoredSegment {
 }
 
 export interface LogStorage {
-  /** What errors call it. */
+  /** The name of the log in error messages. */
   readonly name: string;
-  /** The first offset of the log. A storage may have less than that, if it can fetch the rest. */
+  /** The log start offset. An engine may hold less than this locally if it can fetch the rest. */
   readonly startOffset: Offset;
-  /** Without gaps between them; the last one is written to. */
+  /** Contiguous segments, oldest first. The last one is the active segment. */
   readonly segments: readonly StoredSegment[];
   settings: LogSettings;
-  /** Why it takes no more writes until a restart, or null. */
+  /** The error that makes the storage reject writes until a restart, or null. */
   readonly failure: SentinelError | null;
 
-  /** Writes batches from the first on, as many as one write takes; returns how many. Begins a new segment where it must. */
+  /** Writes as many leading batches as fit into one write and returns their count. Rolls the segment if necessary. */
   write(batches: readonly RecordBatch[]): Promise<number>;
-  /** Begins a new segment, unless the last one is empty. Nothing is written meanwhile. */
+  /** Rolls the active segment unless it is empty. Never concurrent with a write. */
   seal?(): Promise<void>;
-  /** Everything that was written before the call survives a power loss when it resolves. A failed sync is final. */
+  /** Makes everything written before the call durable. A failed sync is fatal. */
   sync(): Promise<void>;
-  /** Ends at `endOffset`, where a batch begins or what was written ends. Nothing is written meanwhile. */
-  cutTo(endOffset: Offset): Promise<void>;
-  /** Begins at `startOffset`; durable when it resolves. Nothing is written meanwhile. `checkpointOffset`: see `checkpoint`. */
+  /** Truncates the log to `endOffset`, which must be a batch boundary. Never concurrent with a write. */
+  truncateTo(endOffset: Offset): Promise<void>;
+  /** Durably advances the log start offset. Never concurrent with a write. For `checkpointOffset`, see `checkpoint`. */
   trimTo(startOffset: Offset, checkpointOffset: Offset): Promise<void>;
   /**
-   * Leaves an empty log that begins where the snapshot says; durable when it resolves. Nothing else is called meanwhile, nor
-   * after a failure until the same or another reset has succeeded: the old log may be gone by then. `epochs`: the log's own
-   * from now on, to which it may have appended already.
+   * Durably replaces the log with an empty one that starts at the snapshot's offset. No other method is called
+   * concurrently, or after a failure until a reset succeeds, because the old log may already be deleted. `epochs` is
+   * the log's new epoch cache, to which the log may already have appended.
    */
   resetTo(snapshot: LogSnapshot, epochs: LeaderEpochs): Promise<void>;
   /**
-   * Lets the next start trust everything below `endOffset`, which is durable and will never be cut. Does so when it is
-   * time for it, or with `neededOffset`: then a start needs no batch below that offset to know the producers, and
-   * it fails on a full disk.
+   * Advances the recovery point to `endOffset`, below which the log is durable and will never be truncated. Without
+   * `neededOffset`, does so only if a checkpoint is due. With it, also ensures that recovery can restore the producer
+   * state without any batch below `neededOffset`, and fails if the disk is full.
    */
   checkpoint(endOffset: Offset, neededOffset?: Offset): Promise<void>;
   /** Like `checkpoint`, whether or not one is due: for a log that has become idle, where no later sync will trigger it. */
   checkpointIdle(endOffset: Offset): Promise<void>;
 
   /**
-   * Whole batches from the one that holds `from`, below `upTo`, up to about `maxBytes`. A read fails with `LogChanged` when
-   * what it looked at was taken away under it, and with a `corruption` where bytes are not what was stored.
+   * Reads complete batches below `upTo`, starting with the one that contains `from`, up to about `maxBytes`. Rejects
+   * with `LogChanged` if the data was removed during the read, and with a `corruption` error if it is corrupt.
    */
   read(from: Offset, upTo: Offset, maxBytes: number): Promise<RecordBatch[]>;
-  /** The first batch with records at or after `from` and below `upTo` whose largest timestamp is at least this, or null. */
+  /** Returns the first non-empty batch in [from, upTo) whose max timestamp is at least `timestamp`, or null. */
   batchForTimestamp(timestamp: TimestampMs, from: Offset, upTo: Offset): Promise<RecordBatch | null>;
-  /** A segment's largest timestamp, −1 where its batches say none; null when it is not known now. */
-  newestOf(segment: StoredSegment): Promise<TimestampMs | null>;
+  /** Returns the segment's max timestamp, -1 if its batches have none, or null if it is currently unknown. */
+  maxTimestampOf(segment: StoredSegment): Promise<TimestampMs | null>;
 
   compaction(log: OpenLog): LogCompaction;
-  /** Null where the files are not the log's own. */
+  /** Returns null if the log has no files of its own. */
   scrubbing(log: OpenLog): Scrubbing | null;
 
-  /** `checkpointOffset`: everything is synced, and the next start may trust what is below. Null: the log has failed. */
+  /** `checkpointOffset` is the final recovery point of a fully synced log, or null if the log has failed. */
   close(checkpointOffset: Offset | null): Promise<void>;
 }
 
-/** What compaction and scrubbing ask of the log that they work on. */
+/** The part of a log that compaction and scrubbing use. */
 export interface OpenLog {
   readonly clock: Clock;
   readonly producers: ProducerStates;
   readonly failure: SentinelError | null;
-  /** How often the log has begun anew. */
+  /** The number of times the log has been reset. */
   readonly resets: number;
-  /** Resolves when the next start trusts everything below `offset`, which is committed. */
+  /** Resolves when the recovery point has reached `offset`, which must be committed. */
   checkpointAt(offset: Offset): Promise<void>;
-  /** Batches below `offset` were written anew. */
-  forgetCached(offset: Offset): void;
-  /** Ends the log's writes: the disk's content is unknown. */
+  /** Evicts the cached batches below `offset` after they were rewritten. */
+  invalidateCache(offset: Offset): void;
+  /** Marks the log as failed because its state on disk is unknown. All later writes are rejected. */
   fail(thrown: unknown): SentinelError;
 }
 
-/** A log as its storage has found it at a start. */
+/** The state of a log after recovery. */
 export interface RecoveredLog {
   readonly storage: LogStorage;
   readonly clock: Clock;
-  /** Both of all that is there, with what is needed to take back everything from `checkpointOffset` on. */
+  /** `epochs` and `producers` cover the entire log, and can roll back everything from the recovery point on. */
   readonly epochs: LeaderEpochs;
   readonly producers: ProducerStates;
   readonly endOffset: Offset;
@@ -108,7 +109,7 @@ export interface RecoveredLog {
   readonly committedOffset: Offset;
 }
 
-/** What a read looked at was cut, trimmed or compacted meanwhile: it is to be asked again. */
+/** The data was truncated, trimmed or compacted during a read. The caller must retry the read. */
 export class LogChanged extends Error {
   override readonly name = "LogChanged";
 }

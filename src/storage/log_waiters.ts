@@ -1,7 +1,7 @@
 import type { Offset } from "../base/ids.ts";
 import type { SentinelError } from "../base/errors.ts";
 
-/** How far a log must be for a waiter: in the operating system's hands, or synced. */
+/** What a waiter waits for: a write to the page cache, or a sync. */
 export type WaitKind = "written" | "durable";
 
 interface Waiter {
@@ -11,7 +11,7 @@ interface Waiter {
   readonly reject: (error: SentinelError) => void;
 }
 
-/** Those who wait until a log has written or synced all below some offset. */
+/** The callers that are waiting for a log to be written or synced up to an offset. */
 export class LogWaiters {
   #waiters: Waiter[] = [];
 
@@ -19,7 +19,7 @@ export class LogWaiters {
     return new Promise((resolve, reject) => this.#waiters.push({ kind, endOffset, resolve, reject }));
   }
 
-  /** Resolves everyone who has waited long enough. */
+  /** Resolves every waiter whose offset has been reached. */
   settle(reached: Readonly<Record<WaitKind, Offset>>): void {
     if (this.#waiters.length === 0) return;
     const waiters = this.#waiters;
@@ -30,10 +30,10 @@ export class LogWaiters {
     }
   }
 
-  /** Fails everyone who waits for something at or above `offset`. */
-  refuseFrom(offset: Offset, error: SentinelError): void {
-    const refused = this.#waiters.filter((waiter) => waiter.endOffset > offset);
+  /** Rejects every waiter that needs a record at or above `offset`. */
+  rejectFrom(offset: Offset, error: SentinelError): void {
+    const rejected = this.#waiters.filter((waiter) => waiter.endOffset > offset);
     this.#waiters = this.#waiters.filter((waiter) => waiter.endOffset <= offset);
-    for (const waiter of refused) waiter.reject(error);
+    for (const waiter of rejected) waiter.reject(error);
   }
 }

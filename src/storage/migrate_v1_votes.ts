@@ -1,9 +1,10 @@
 /**
- * In format 1 a node of a cluster had its rows in the file `votes`. Without them all its replicas would become others, and
- * when that happens on each node, nobody can be elected.
+ * Migrates the `votes` file, in which format 1 stored a cluster node's replica state. Without this state every replica
+ * would get a new incarnation, and if that happened on all nodes, no leader could be elected.
  *
- * Text: a version, the CRC-32 of what follows, how far the metadata were known, then a line for each replica: its group, its
- * epoch, its vote, its incarnation and the voters. Replicas are written as `node.incarnation,…`, and none as `-`.
+ * The file is text: a version, the CRC-32 of the remaining lines, the known metadata offset, and then one line per
+ * replica with its group, epoch, vote, incarnation and voters. Replica lists are written as `node.incarnation,…`, or
+ * `-` if empty.
  */
 import { SentinelError } from "../base/errors.ts";
 import type { ReplicaId } from "../base/ids.ts";
@@ -19,8 +20,8 @@ import { readSmallFile } from "./file_io.ts";
 const LINE = /^([\w-]{1,32}) (\d{1,9}) (-|[\d.]+) (\d{1,16}) (-|[\d.,]+)$/;
 
 /**
- * Moves the rows to `node-state`, if there is such a file. It is gone for good when this resolves, so that it never takes back
- * a later vote. Fails with `storage_error` when it is damaged.
+ * Moves the entries of `votes`, if it exists, to `node-state`. The file is durably deleted when this resolves, so that
+ * it can never overwrite a later vote. Rejects with `storage_error` if the file is corrupt.
  */
 export async function migrateV1Votes(
   disk: Disk,
@@ -29,18 +30,18 @@ export async function migrateV1Votes(
 ): Promise<void> {
   const bytes = await readSmallFile(disk, `${path}/votes`, LIMITS.slotFileBytesMax);
   if (bytes !== null) {
-    const rows = rowsIn(decodeUtf8(bytes) ?? "");
-    if (rows === null) throw new SentinelError("storage_error", `The file ${path}/votes is damaged`);
-    const state = await NodeState.open(disk, random, { path, directoryId, isNew: true });
+    const rows = parseRows(decodeUtf8(bytes) ?? "");
+    if (rows === null) throw new SentinelError("storage_error", `The file ${path}/votes is corrupt`);
+    const state = await NodeState.open(disk, random, { path, directoryId, isNonceValid: true });
     await state.putRows(rows);
     await state.close();
     await disk.remove(`${path}/votes`);
   }
-  // Also after a process that was killed just here.
+  // Sync even if the file is missing: the previous process may have been killed between the removal and the sync.
   await disk.syncDirectory(path);
 }
 
-function rowsIn(text: string): ReplicaRow[] | null {
+function parseRows(text: string): ReplicaRow[] | null {
   const [version, checksum, ...lines] = text.split("\n");
   if (version !== "2" || checksum !== String(crc32(new TextEncoder().encode(lines.join("\n"))))) return null;
   const since = Number(lines[0]);
@@ -48,13 +49,13 @@ function rowsIn(text: string): ReplicaRow[] | null {
   for (const line of lines.slice(1, -1)) {
     const [, group, epoch, vote = "", incarnation, voters = ""] = LINE.exec(line) ?? [];
     if (group === undefined || !Number.isSafeInteger(since)) return null;
-    const replicas = { votedFor: replicasIn(vote)[0] ?? null, voters: replicasIn(voters) };
+    const replicas = { votedFor: parseReplicas(vote)[0] ?? null, voters: parseReplicas(voters) };
     rows.push({ group, since, isRemoved: false, epoch: Number(epoch), incarnation: Number(incarnation), ...replicas });
   }
   return rows;
 }
 
-function replicasIn(text: string): ReplicaId[] {
+function parseReplicas(text: string): ReplicaId[] {
   return [...text.matchAll(/(\d{1,10})\.(\d{1,16})/g)].map(([, node, incarnation]) => ({
     node: Number(node),
     incarnation: Number(incarnation),

@@ -1,11 +1,11 @@
 /**
- * What a node must remember beside its logs: which run this is, which replicas it has made, and how they have voted. One
- * slot file for all of them, `node-state`, bound to the directory's id.
+ * The state that a node persists in addition to its logs: the boot id, the replicas that it has created, and their
+ * votes. All of it is stored in one slot file, `node-state`, which is bound to the directory id.
  *
- * Row 0 is the run's id, an i64. Layout of the others (big-endian):
+ * Row 0 is the boot id, an i64. Layout of the other rows (big-endian):
  *
- *   standing u8        0 free, 1 made, 2 being removed
- *   since i64          see `ReplicaRow`; a free row keeps it, and ends here
+ *   status u8          0 free, 1 created, 2 being removed
+ *   since i64          see `ReplicaRow`; a free row keeps this field and ends after it
  *   group              u8 length, then `<topic id>-<partition>`
  *   incarnation i64
  *   epoch i32
@@ -20,10 +20,10 @@ import { ByteWriter } from "../bytes/byte_writer.ts";
 import type { Disk } from "../platform/disk.ts";
 import type { Random } from "../platform/random.ts";
 import type { BootId } from "./recovery_point.ts";
-import { SlotFile, type SlotFilePlace } from "./slot_file.ts";
+import { SlotFile, type SlotFileLocation } from "./slot_file.ts";
 
 export const NODE_STATE_FILE = "node-state";
-const [FREE, MADE, BEING_REMOVED] = [0, 1, 2];
+const [FREE, CREATED, BEING_REMOVED] = [0, 1, 2];
 const INTEGRITIES = [undefined, "suspect", "corrupt"] as const;
 
 /** A replica's identity and its vote. */
@@ -33,8 +33,8 @@ export interface StoredReplica {
   /** See `ReplicaId`. */
   readonly incarnation: number;
   /**
-   * The voters when the log names none: those with which the partition began, or a later set that was committed.
-   * Empty: the replica was made later, and its leader will tell.
+   * The voters to use if the log contains no voter set: the partition's initial voters, or a later committed set. Empty
+   * for a replica that was added later and learns the voters from its leader.
    */
   readonly voters: readonly ReplicaId[];
   /** See `StoredLoss` in `raft/raft_output.ts` for both. */
@@ -45,9 +45,12 @@ export interface StoredReplica {
 export interface ReplicaRow extends StoredReplica {
   /** `<topic id>-<partition>`. */
   readonly group: string;
-  /** It was made, or is removed, because of metadata below this offset: older ones say nothing of it. −1: not known. */
+  /**
+   * The replica was created or removed by a metadata record below this offset, so older metadata does not apply to it.
+   * -1 if unknown.
+   */
   readonly since: Offset;
-  /** The replica counts no longer. The row stays until its files are gone. */
+  /** The replica has been removed. Its row remains until its files are deleted. */
   readonly isRemoved: boolean;
 }
 
@@ -57,75 +60,85 @@ interface StateDirectory {
 }
 
 export class NodeState {
-  /** The directory was in use, and has no rows that can be read. Nothing is stored until `begin`. */
+  /**
+   * True if the directory was in use but the file is missing or unreadable. Nothing is stored until `finishRebuild`.
+   */
   readonly wasLost: boolean;
   readonly #file: SlotFile;
   readonly #rows = new Map<string, { readonly slot: number; readonly row: ReplicaRow }>();
   readonly #freeSlots: number[] = [];
   #slots = 1;
-  #run: BootId;
+  #bootId: BootId;
   #metadataOffset: Offset = 0;
-  /** A file with some of the rows would say that the others were never made. */
-  readonly #whole = Promise.withResolvers<void>();
+  /**
+   * Blocks stores until all rows are present. A partial file would imply that the other replicas were never created.
+   */
+  readonly #complete = Promise.withResolvers<void>();
 
-  private constructor(file: SlotFile, run: BootId, wasLost: boolean) {
+  private constructor(file: SlotFile, bootId: BootId, wasLost: boolean) {
     this.#file = file;
-    this.#run = run;
+    this.#bootId = bootId;
     this.wasLost = wasLost;
-    if (!wasLost) this.#whole.resolve();
+    if (!wasLost) this.#complete.resolve();
   }
 
-  /** Reads and mends the file, and begins a new run. A new directory gets its file with its first row. */
-  static async open(disk: Disk, random: Random, directory: StateDirectory & { isNew: boolean }): Promise<NodeState> {
-    const place = placeOf(disk, directory);
-    const file = directory.isNew ? null : await SlotFile.read(place);
+  /**
+   * Reads and repairs the file, and advances the boot id. In a new directory, the file is created with the first row.
+   */
+  static async open(
+    disk: Disk,
+    random: Random,
+    directory: StateDirectory & { isNonceValid: boolean },
+  ): Promise<NodeState> {
+    const location = locationOf(disk, directory);
+    const file = directory.isNonceValid ? null : await SlotFile.read(location);
     if (file === null) {
-      const run = { id: 1 + random.uint32() * 2 ** 20, previousId: null };
-      const state = new NodeState(new SlotFile(place), run, !directory.isNew);
-      state.#setRun();
+      const bootId = { id: 1 + random.uint32() * 2 ** 20, previousId: null };
+      const state = new NodeState(new SlotFile(location), bootId, !directory.isNonceValid);
+      state.#setBootId();
       return state;
     }
     // The last process may have been killed right after it replaced the file: a power loss would bring back the old one.
     await disk.syncDirectory(directory.path);
-    const previousId = runIdOf(file);
+    const previousId = bootIdOf(file);
     const state = new NodeState(file, { id: previousId + 1, previousId }, false);
     state.#load();
     try {
-      // First: the only good copy of a slot must not be written over.
+      // Repair first, so that the next write cannot overwrite the only intact copy of a slot.
       await file.store(0);
-      state.#setRun();
+      state.#setBootId();
       await file.store(0);
     } catch (thrown) {
       if (!isPlatformError(thrown, "no_space")) throw thrown;
-      // Some file systems need room to write in place. A full disk is served all the same, under the old id.
-      state.#run = { id: previousId, previousId };
-      state.#setRun();
+      // Some file systems need free space to overwrite in place. Start with the old boot id if the disk is full.
+      state.#bootId = { id: previousId, previousId };
+      state.#setBootId();
     }
     return state;
   }
 
-  /** The id of the last run in a directory, or null. Nothing is changed. */
-  static async readRunId(disk: Disk, directory: StateDirectory): Promise<number | null> {
-    const file = await SlotFile.read(placeOf(disk, directory));
-    return file === null ? null : runIdOf(file);
+  /** Returns the last boot id of a directory, or null. Modifies nothing. */
+  static async readBootId(disk: Disk, directory: StateDirectory): Promise<number | null> {
+    const file = await SlotFile.read(locationOf(disk, directory));
+    return file === null ? null : bootIdOf(file);
   }
 
-  get run(): BootId {
-    return this.#run;
+  get bootId(): BootId {
+    return this.#bootId;
   }
 
-  /** The largest `since` that a row has had. */
+  /** The largest `since` of any current or freed row. */
   get metadataOffset(): Offset {
     return this.#metadataOffset;
   }
 
-  /** Null: this node has no such replica. */
+  /** Returns null if this node has no such replica. */
   get(group: string): ReplicaRow | null {
     const row = this.rowOf(group);
     return row?.isRemoved === false ? row : null;
   }
 
-  /** Also of a replica that is being removed. */
+  /** Like `get`, but includes a replica that is being removed. */
   rowOf(group: string): ReplicaRow | null {
     return this.#rows.get(group)?.row ?? null;
   }
@@ -134,35 +147,38 @@ export class NodeState {
     return [...this.#rows.values()].map(({ row }) => row);
   }
 
-  /** A replica's vote or voters. Durable when it resolves. */
+  /** Durably stores a replica's vote and voters. */
   put(group: string, replica: StoredReplica): Promise<void> {
     const { since = -1, isRemoved = false } = this.rowOf(group) ?? {};
     return this.putRows([{ ...replica, group, since, isRemoved }]);
   }
 
-  /** They count at once, and are durable when it resolves. After a `PlatformError` they may be stored or not. */
+  /**
+   * The rows take effect immediately and are durable when this resolves. After a `PlatformError`, they may or may not
+   * be stored.
+   */
   async putRows(rows: readonly ReplicaRow[]): Promise<void> {
     let slotMax = 0;
     for (const row of rows) {
       const slot = this.#set(row);
-      // A removal needs no room: a row that the file is too short for was never stored.
+      // A removal never grows the file: a row beyond the end of the file was never stored.
       if (!row.isRemoved) slotMax = Math.max(slotMax, slot);
     }
     if (rows.length > 0) await this.#store(slotMax);
   }
 
-  /** Gives a row to a replica that was found without one. In memory, until `begin`. */
+  /** Adds a row for a replica that was found on disk without one. It stays in memory until `finishRebuild`. */
   adopt(row: ReplicaRow): void {
     this.#set(row);
   }
 
-  /** Every replica that there is has its row now. Stores them. */
-  begin(): Promise<void> {
-    this.#whole.resolve();
+  /** Stores all rows. Call it when every existing replica has a row. */
+  finishRebuild(): Promise<void> {
+    this.#complete.resolve();
     return this.#store(this.#slots - 1);
   }
 
-  /** The files of these replicas are gone. */
+  /** Frees the rows of replicas whose files have been deleted. */
   async remove(groups: readonly string[]): Promise<void> {
     const found = groups.flatMap((group) => this.#rows.get(group) ?? []);
     for (const { slot, row } of found) {
@@ -174,17 +190,17 @@ export class NodeState {
 
   async close(): Promise<void> {
     await this.#file.close();
-    this.#whole.resolve();
+    this.#complete.resolve();
   }
 
   async #store(slotMax: number): Promise<void> {
-    await this.#whole.promise;
+    await this.#complete.promise;
     await this.#file.store(slotMax);
   }
 
-  #setRun(): void {
+  #setBootId(): void {
     const writer = new ByteWriter(8);
-    writer.int64(this.#run.id);
+    writer.int64(this.#bootId.id);
     this.#file.set(0, writer.written);
   }
 
@@ -211,25 +227,26 @@ export class NodeState {
       const row = decodeRow(rows[slot]!);
       this.#metadataOffset = Math.max(this.#metadataOffset, row.since);
       if (rows[slot]![0] === FREE) this.#freeSlots.push(slot);
-      // A crash while one was freed and the next one written: neither has answered anybody since.
+      // A duplicate is left by a crash between freeing one slot and writing the next. Neither row has been acted on
+      // since.
       else if (this.#rows.has(row.group)) this.#free(slot, row.since);
       else this.#rows.set(row.group, { slot, row });
     }
   }
 }
 
-function placeOf(disk: Disk, { path, directoryId }: StateDirectory): SlotFilePlace {
+function locationOf(disk: Disk, { path, directoryId }: StateDirectory): SlotFileLocation {
   return { disk, directory: path, name: NODE_STATE_FILE, identity: new TextEncoder().encode(directoryId) };
 }
 
-function runIdOf(file: SlotFile): number {
+function bootIdOf(file: SlotFile): number {
   return new ByteReader(file.rows[0]!).int64();
 }
 
 function encodeRow(row: ReplicaRow): Uint8Array {
   const { isRemoved, since, group, incarnation, epoch, votedFor, voters, integrity, minEndOffset = 0 } = row;
   const writer = new ByteWriter(128);
-  writer.uint8(isRemoved ? BEING_REMOVED : MADE);
+  writer.uint8(isRemoved ? BEING_REMOVED : CREATED);
   writer.int64(since);
   writer.uint8(group.length);
   writer.text(group);

@@ -1,22 +1,23 @@
 /**
- * The log of one partition: one machine for both storage engines. Read it from top to bottom: an append goes into the
- * queue, one loop writes the queue, another one syncs.
+ * The log of one partition, shared by both storage engines. An append adds a batch to a queue, one loop writes the
+ * queue, and another loop syncs.
  *
- * Words. *Appended*: has an offset, and is in memory. *Written*: the operating system has it. *Durable*: it survives a
- * power loss here. *Committed*: it will never be taken back; whoever owns the log decides that (`commitTo`).
+ * A batch is *appended* when it has an offset and is in memory, *written* when the operating system has it, *durable*
+ * when it survives a power loss on this node, and *committed* when it can no longer be truncated. The log's owner
+ * decides what is committed (`commitTo`).
  *
- * - **Memory is the log, and the files follow.** Append and truncate take effect at once. No caller waits for a
- *   truncation.
- * - **A truncation also lowers what is under way.** A running write, and a running sync, will prove the log up to some
- *   offset. A truncation lowers that offset, so that `writtenOffset` and `durableOffset` are true of the log as it is now.
- * - **Only what is committed and durable is recorded as known.** A truncation never goes below what is committed, so it
- *   never changes what the next start trusts.
- * - **A log may begin anew** at another offset, when what follows its records is no longer to be had. That, too, takes effect
- *   at once: until the files have followed, nothing of the log is written or durable.
- * - **The owner decides what becomes of a write that was refused** (a full disk): it truncates, or tries again.
+ * - **The in-memory state is authoritative, and the files follow.** Appends and truncations take effect immediately. No
+ *   caller waits for a truncation.
+ * - **A truncation also applies to in-flight I/O.** An in-flight write or sync covers the log up to some offset. A
+ *   truncation lowers that offset, so that `writtenOffset` and `durableOffset` always describe the current log.
+ * - **Only committed, durable data is checkpointed.** A truncation never goes below the committed offset, so it never
+ *   invalidates the recovery point.
+ * - **A log can be reset** to another offset when the leader no longer has the records that follow it. A reset also
+ *   takes effect immediately. Until the files are reset, nothing in the log is written or durable.
+ * - **The owner handles a rejected write** (for example, on a full disk) by truncating or retrying.
  *
- * A failed sync is final: the system may have dropped the pages that it could not write, and a second sync would prove
- * nothing. The log takes no more writes until a restart has read what is there.
+ * A failed sync is fatal: the kernel may have dropped the pages that it could not write, so a second sync would prove
+ * nothing. The log rejects writes until a restart has recovered it from disk.
  */
 import { assert } from "../base/assert.ts";
 import { isPlatformError, SentinelError } from "../base/errors.ts";
@@ -33,19 +34,19 @@ import { LogChanged, type LogStorage, type OpenLog, type RecoveredLog } from "./
 import { LogWaiters, type WaitKind } from "./log_waiters.ts";
 import type { ProducerStates } from "./producer_states.ts";
 import { offsetBeforeRaftBatches, RaftBatchRuns } from "./raft_batch_runs.ts";
-import { type MetSegment, retentionPoint, type RetentionSettings } from "./retention_point.ts";
+import { retentionPoint, type RetentionSettings, type SeenSegment } from "./retention_point.ts";
 import type { Scrubbing } from "./scrub.ts";
 import type { TailCache } from "./tail_cache.ts";
 import { appendError, logFailedError } from "./write_errors.ts";
 
 export interface ReadOptions {
-  /** Whole batches up to about this many bytes; the first is returned whatever its size. */
+  /** The approximate size limit. Only complete batches are returned, and the first one regardless of its size. */
   readonly maxBytes: number;
-  /** Nothing that reaches above it is returned. */
+  /** No batch that extends above this offset is returned. */
   readonly upTo: Offset;
 }
 
-/** No offset that is known now. */
+/** Marks an offset that is currently unknown. */
 const UNKNOWN: Offset = Number.MAX_SAFE_INTEGER;
 
 interface Trim {
@@ -56,55 +57,64 @@ interface Trim {
 
 export class PartitionLog implements OpenLog {
   readonly clock: Clock;
-  /** Of all that is appended, as the other histories are. A log that begins anew gets another one. */
+  /** Covers all appended batches, like `producers`. A reset replaces the instance. */
   epochs: LeaderEpochs;
   readonly producers: ProducerStates;
   readonly compaction: LogCompaction;
-  /** Null where the files are not the log's own. */
+  /** Null if the log has no files of its own. */
   readonly scrubbing: Scrubbing | null;
   owner: LogListener | null = null;
   resets = 0;
-  /** The disk has refused the last write, and what it refused still waits. */
+  /** True while batches from a rejected write are still queued. */
   isFull = false;
-  /** From where on followers are still to get the log: it is kept in memory for them. */
+  /** Returns the first offset that followers still need, so that the tail cache retains it. */
   unsentOffset: (() => Offset) | null = null;
 
   readonly #storage: LogStorage;
   readonly tailCache: TailCache;
   readonly #waiters = new LogWaiters();
   readonly #raftBatches = new RaftBatchRuns();
-  /** Appended and not written, in order. A truncation makes a new list: a running write keeps its own. */
+  /**
+   * Batches that are appended but not written, in order. A truncation replaces the array, so an in-flight write keeps
+   * its own.
+   */
   #queue: RecordBatch[] = [];
   #queuedBytes = 0;
   #endOffset: Offset;
   #writtenOffset: Offset;
   #durableOffset: Offset;
   #committedOffset: Offset;
-  /** Where the files end; not known while they are written, nor after a write that failed. Above `writtenOffset` they must be cut. */
+  /**
+   * The end offset of the files. Unknown during a write and after a failed write. If it is above `writtenOffset`, the
+   * files must be truncated.
+   */
   #storedOffset: Offset;
-  /** Up to where the running write, and the running sync, will prove the log. */
-  #writeProves: Offset = 0;
-  #syncProves: Offset = 0;
-  /** Truncations so far: a read that crosses one has seen what is gone. */
+  /** The offsets up to which the in-flight write and the in-flight sync cover the log. */
+  #writeCovers: Offset = 0;
+  #syncCovers: Offset = 0;
+  /** Counts truncations. A read that overlaps one may have returned truncated data. */
   #truncations = 0;
   #writing: Promise<void> | null = null;
   #syncing: Promise<void> | null = null;
-  #isRefused = false;
-  #isSealWanted = false;
-  /** Somebody wants everything below it durable. */
-  #syncWanted: Offset = 0;
+  #isWriteRejected = false;
+  #isSealRequested = false;
+  /** The highest offset up to which a sync has been requested. */
+  #syncTarget: Offset = 0;
   #unsyncedBytes = 0;
   #unsyncedBatches = 0;
   #trims: Trim[] = [];
-  /** Where the log has begun anew. The files have not followed yet; they still are those of the old log. */
+  /** A reset that has not been applied to the files yet. They still contain the old log. */
   #reset: LogSnapshot | null = null;
-  /** Set when the start has found records above the checkpoint: up to here the next one would find them again. */
+  /**
+   * The recovered end offset if recovery found records above the recovery point, otherwise 0. Committing it triggers a
+   * checkpoint, so that the next startup does not replay them again.
+   */
   #recoveredOffset: Offset;
-  /** See `RetainedLog.met`. */
-  readonly #met = new Map<Offset, MetSegment>();
+  /** See `RetainedLog.seen`. */
+  readonly #seenSegments = new Map<Offset, SeenSegment>();
   #failure: SentinelError | null = null;
-  /** Bytes are not what was stored: nothing is read any more. */
-  #damage: SentinelError | null = null;
+  /** The corruption that a read has found. All later reads fail with it. */
+  #corruption: SentinelError | null = null;
   #closing: Promise<void> | null = null;
 
   /** Opens the log over recovered storage. Closes the storage if the end of the log cannot be read. */
@@ -142,7 +152,9 @@ export class PartitionLog implements OpenLog {
     return this.#reset?.startOffset ?? this.#storage.startOffset;
   }
 
-  /** Where the first segment begins: a trim may end inside of it. The epochs are known from here on. */
+  /**
+   * The base offset of the first segment, which can be below `startOffset` after a trim. Epochs are known from here on.
+   */
   get baseOffset(): Offset {
     return this.#reset?.startOffset ?? this.#storage.segments[0]!.baseOffset;
   }
@@ -169,17 +181,17 @@ export class PartitionLog implements OpenLog {
     return Math.max(this.startOffset, this.#raftBatches.visibleEnd(offset));
   }
 
-  /** Bytes that the log takes on disk. */
+  /** The size of the log on disk. */
   get sizeBytes(): number {
     return this.#storage.segments.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   }
 
-  /** Bytes that are appended and not yet written: what the appender's back-pressure goes by. */
+  /** Bytes that are appended but not yet written. Used for backpressure. */
   get pendingBytes(): number {
     return this.#queuedBytes;
   }
 
-  /** Why the log takes no more writes until a restart, or null. */
+  /** The error that makes the log reject writes until a restart, or null. */
   get failure(): SentinelError | null {
     return this.#failure;
   }
@@ -187,8 +199,8 @@ export class PartitionLog implements OpenLog {
   // -- Appending ----------------------------------------------------------------------------------------------------
 
   /**
-   * Gives the batch the next offsets and this epoch, and queues it. Its bytes are the log's from now on and must not
-   * change. Throws a `storage_error` when the log has failed. Epochs never go back.
+   * Assigns the next offsets and `epoch` to the batch and queues it. The log takes ownership of the batch's bytes,
+   * which must not change afterwards. `epoch` must not decrease. Throws `storage_error` if the log has failed.
    */
   appendAsLeader(batch: RecordBatch, epoch: Epoch): { readonly baseOffset: Offset; readonly endOffset: Offset } {
     this.#assertOpen();
@@ -198,14 +210,17 @@ export class PartitionLog implements OpenLog {
     return { baseOffset, endOffset: this.#endOffset };
   }
 
-  /** Queues batches whose offsets and epochs the leader has given; the first starts at `endOffset`. */
+  /** Queues batches whose offsets and epochs were assigned by the leader. The first must start at `endOffset`. */
   appendAsFollower(batches: readonly RecordBatch[]): void {
     this.#assertOpen();
     for (const batch of batches) this.#append(batch);
   }
 
   #append(batch: RecordBatch): void {
-    assert(batch.baseOffset === this.#endOffset, () => `batch ${batch.baseOffset} where ${this.#endOffset} is due`);
+    assert(
+      batch.baseOffset === this.#endOffset,
+      () => `batch starts at offset ${batch.baseOffset}, expected ${this.#endOffset}`,
+    );
     this.epochs.append(batch);
     this.#raftBatches.append(batch);
     this.producers.append(batch, this.clock.monotonicMs());
@@ -216,21 +231,21 @@ export class PartitionLog implements OpenLog {
     this.#startWriting();
   }
 
-  /** Tries again what was refused. */
+  /** Retries a rejected write. */
   retryWrite(): void {
-    this.#isRefused = false;
+    this.#isWriteRejected = false;
     this.#startWriting();
   }
 
-  /** Has the active segment sealed soon, though it is not full. Nothing happens where the disk has no room. */
+  /** Schedules a roll of the active segment even though it is not full. Has no effect if the disk is full. */
   seal(): void {
     if (this.#closing !== null) return;
-    this.#isSealWanted = true;
+    this.#isSealRequested = true;
     this.#startWriting();
   }
 
   async #sealFiles(): Promise<void> {
-    this.#isSealWanted = false;
+    this.#isSealRequested = false;
     await this.#storage.seal?.().catch(ignore);
     if (this.#storage.failure !== null) this.fail(this.#storage.failure);
   }
@@ -239,16 +254,16 @@ export class PartitionLog implements OpenLog {
     this.#writing ??= this.#write();
   }
 
-  /** The loop that changes the files, one call at a time: the first line that applies. */
+  /** The only loop that modifies the files. It runs one operation at a time, in the priority order below. */
   async #write(): Promise<void> {
-    // Batches that are appended in one turn of the event loop are written together.
+    // Batches that are appended in the same event-loop tick are written together.
     await null;
-    while (this.#failure === null && !this.#isRefused) {
+    while (this.#failure === null && !this.#isWriteRejected) {
       const trim = this.#trims[0];
       if (this.#reset !== null) await this.#resetFiles(this.#reset);
-      else if (this.#storedOffset > this.#writtenOffset) await this.#cutFiles();
+      else if (this.#storedOffset > this.#writtenOffset) await this.#truncateFiles();
       else if (trim !== undefined && trim.offset <= this.#writtenOffset) await this.#trimFiles(trim);
-      else if (this.#isSealWanted) await this.#sealFiles();
+      else if (this.#isSealRequested) await this.#sealFiles();
       else if (this.#queue.length > 0) await this.#writeQueue();
       else break;
     }
@@ -257,24 +272,24 @@ export class PartitionLog implements OpenLog {
 
   async #writeQueue(): Promise<void> {
     const queue = this.#queue;
-    // More may be appended before the storage takes what fits.
-    this.#writeProves = UNKNOWN;
+    // More batches may be appended before the storage decides how many to write.
+    this.#writeCovers = UNKNOWN;
     this.#storedOffset = UNKNOWN;
     let count: number;
     try {
       count = await this.#storage.write(queue);
     } catch (thrown) {
-      return await this.#refuseWrite(thrown);
+      return await this.#onWriteError(thrown);
     }
     this.#storedOffset = queue[count - 1]!.endOffset;
     const stored = queue.slice(0, count);
-    if (this.#failure === null) this.#noteWritten();
-    // Last: their memory may be used again from here on.
-    for (const batch of stored) batch.lease?.release();
+    if (this.#failure === null) this.#onWritten();
+    // Release last, because the buffers can be reused from here on.
+    for (const batch of stored) batch.refCount?.release();
   }
 
-  #noteWritten(): void {
-    this.#writtenOffset = Math.min(this.#storedOffset, this.#writeProves);
+  #onWritten(): void {
+    this.#writtenOffset = Math.min(this.#storedOffset, this.#writeCovers);
     this.isFull = false;
     let written = 0;
     for (; written < this.#queue.length && this.#queue[written]!.endOffset <= this.#writtenOffset; written += 1) {
@@ -283,69 +298,72 @@ export class PartitionLog implements OpenLog {
     }
     this.#queue.splice(0, written);
     this.#unsyncedBatches += written;
-    // If no caller asks for a sync: a start after a kill writes all of it again, and each batch may still be taken back.
-    const isMuch = this.#unsyncedBytes >= LIMITS.recoveryPointBytesMax ||
+    // Sync even if no caller requests it. Recovery rewrites all unsynced data, and each unsynced batch holds rollback
+    // state.
+    const isSyncDue = this.#unsyncedBytes >= LIMITS.recoveryPointBytesMax ||
       this.#unsyncedBatches >= LIMITS.unsyncedBatchesMax;
-    if (isMuch) this.#wantSync(this.#writtenOffset);
-    this.#tellProgress();
+    if (isSyncDue) this.#raiseSyncTarget(this.#writtenOffset);
+    this.#notifyProgress();
     this.#startSync();
   }
 
-  async #refuseWrite(thrown: unknown): Promise<void> {
+  async #onWriteError(thrown: unknown): Promise<void> {
     if (this.#storage.failure !== null) return void this.fail(this.#storage.failure);
     if (this.#reset !== null) return;
-    // Before anybody hears of it: a power loss must not bring back what is refused now.
-    await this.#cutFiles();
-    if (this.#failure === null && !this.#isRefused && this.#queue.length > 0) this.#refuse(thrown);
+    // Truncate before reporting the error, so that a power loss cannot bring back rejected batches.
+    await this.#truncateFiles();
+    if (this.#failure === null && !this.#isWriteRejected && this.#queue.length > 0) this.#rejectWrite(thrown);
   }
 
-  #refuse(thrown: unknown): void {
-    // The log's directory was deleted. Unlike a full disk, that does not pass.
+  #rejectWrite(thrown: unknown): void {
+    // The log's directory was deleted. Unlike a full disk, this is permanent.
     if (isPlatformError(thrown, "not_found")) return void this.fail(thrown);
     const error = appendError(this.#storage.name, thrown);
-    this.#isRefused = this.isFull = true;
-    this.#waiters.refuseFrom(this.#writtenOffset, error);
-    this.owner?.onWriteRefused(error);
+    this.#isWriteRejected = this.isFull = true;
+    this.#waiters.rejectFrom(this.#writtenOffset, error);
+    this.owner?.onWriteRejected(error);
   }
 
-  async #cutFiles(): Promise<void> {
+  async #truncateFiles(): Promise<void> {
     const endOffset = this.#writtenOffset;
     try {
-      await this.#storage.cutTo(endOffset);
+      await this.#storage.truncateTo(endOffset);
       this.#storedOffset = endOffset;
       this.isFull &&= this.#queue.length > 0;
-      this.#tellProgress();
+      this.#notifyProgress();
     } catch (thrown) {
-      if (this.#storage.failure === null) this.#refuse(thrown);
+      if (this.#storage.failure === null) this.#rejectWrite(thrown);
       else this.fail(this.#storage.failure);
     }
   }
 
   // -- Syncing ------------------------------------------------------------------------------------------------------
 
-  /** Asks for a sync of all that is appended: the owner hears of it. One sync serves everything that was written before. */
+  /**
+   * Requests a sync of all appended batches and reports it through `onProgress`. One sync covers all earlier writes.
+   */
   requestSync(): void {
-    this.#wantSync(this.#endOffset);
+    this.#raiseSyncTarget(this.#endOffset);
     this.#startSync();
   }
 
-  #wantSync(offset: Offset): void {
-    this.#syncWanted = Math.max(this.#syncWanted, offset);
+  #raiseSyncTarget(offset: Offset): void {
+    this.#syncTarget = Math.max(this.#syncTarget, offset);
   }
 
   #startSync(): void {
-    const isWanted = this.#syncWanted > this.#durableOffset && this.#writtenOffset > this.#durableOffset;
-    if (this.#syncing === null && this.#failure === null && isWanted) this.#syncing = this.#sync();
+    const shouldContinue = this.#syncTarget > this.#durableOffset && this.#writtenOffset > this.#durableOffset;
+    if (this.#syncing === null && this.#failure === null && shouldContinue) this.#syncing = this.#sync();
   }
 
   async #sync(): Promise<void> {
-    this.#syncProves = this.#writtenOffset;
+    this.#syncCovers = this.#writtenOffset;
     this.#unsyncedBytes = this.#unsyncedBatches = 0;
     try {
       await this.#storage.sync();
       if (this.#failure === null) {
-        this.#durableOffset = Math.max(this.#durableOffset, this.#syncProves);
-        this.#tellProgress();
+        this.#durableOffset = Math.max(this.#durableOffset, this.#syncCovers);
+        this.#notifyProgress();
         await this.#checkpoint();
       }
     } catch (thrown) {
@@ -355,12 +373,12 @@ export class PartitionLog implements OpenLog {
     this.#startSync();
   }
 
-  /** Resolves when all that is appended now is durable; fails when it was taken back or the log has failed. */
+  /** Resolves when all batches appended so far are durable. Rejects if they are truncated or the log fails. */
   flush(): Promise<void> {
     return this.#wait("durable", this.#endOffset);
   }
 
-  /** Resolves when all that is appended now is written, and what was truncated is gone from the files. */
+  /** Resolves when all batches appended so far are written and pending truncations have been applied to the files. */
   flushToSystem(): Promise<void> {
     return this.#wait("written", this.#endOffset);
   }
@@ -369,17 +387,17 @@ export class PartitionLog implements OpenLog {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     if (this.#reached[kind] >= offset) return Promise.resolve();
     const waited = this.#waiters.wait(kind, offset);
-    if (kind === "durable") this.#wantSync(offset);
+    if (kind === "durable") this.#raiseSyncTarget(offset);
     this.#startSync();
     return waited;
   }
 
   get #reached(): Readonly<Record<WaitKind, Offset>> {
-    const isCut = this.#storedOffset <= this.#writtenOffset;
-    return { written: isCut ? this.#writtenOffset : -1, durable: this.#durableOffset };
+    const isTruncated = this.#storedOffset <= this.#writtenOffset;
+    return { written: isTruncated ? this.#writtenOffset : -1, durable: this.#durableOffset };
   }
 
-  #tellProgress(): void {
+  #notifyProgress(): void {
     this.#waiters.settle(this.#reached);
     this.owner?.onProgress();
     this.producers.settle(this.#checkpointOffset);
@@ -387,10 +405,10 @@ export class PartitionLog implements OpenLog {
 
   // -- Committing and truncating --------------------------------------------------------------------------------------
 
-  /** What is below `offset` will never be taken back. Retention, compaction and checkpoints go no further. */
+  /** Marks everything below `offset` as committed. Retention, compaction and checkpoints never go beyond it. */
   commitTo(offset: Offset): void {
     if (offset <= this.#committedOffset) return;
-    assert(offset <= this.#endOffset, () => `committed up to ${offset} in a log that ends at ${this.#endOffset}`);
+    assert(offset <= this.#endOffset, () => `commit offset ${offset} is above the log end offset ${this.#endOffset}`);
     this.#committedOffset = offset;
     this.#raftBatches.commitTo(offset);
     this.producers.settle(this.#checkpointOffset);
@@ -400,7 +418,7 @@ export class PartitionLog implements OpenLog {
     this.#checkpoint().catch((thrown) => void this.fail(thrown));
   }
 
-  /** What a start may trust. */
+  /** The highest offset to which the recovery point can advance. */
   get #checkpointOffset(): Offset {
     return Math.min(this.#committedOffset, this.#durableOffset);
   }
@@ -425,62 +443,68 @@ export class PartitionLog implements OpenLog {
     if (this.#reset === null) await this.#storage.checkpoint(this.#checkpointOffset, neededOffset);
   }
 
-  /** Removes everything from `offset` on, at once: a batch begins there, at or above `committedOffset`. */
+  /**
+   * Removes everything from `offset` on, effective immediately. `offset` must be a batch boundary at or above
+   * `committedOffset`.
+   */
   truncateFrom(offset: Offset): void {
     if (this.#failure !== null) throw this.#failure;
     assert(
       offset >= this.#committedOffset && offset <= this.#endOffset,
-      () => `truncation at ${offset}, between ${this.#committedOffset} and ${this.#endOffset} is possible`,
+      () => `truncation offset ${offset} is outside [${this.#committedOffset}, ${this.#endOffset}]`,
     );
     this.#truncations += 1;
-    this.#isRefused = this.isFull = false;
-    this.#takeBack(offset);
+    this.#isWriteRejected = this.isFull = false;
+    this.#rollBack(offset);
     this.#raftBatches.truncateFrom(offset);
     const detail = `The log ${this.#storage.name} was truncated at offset ${offset}`;
-    this.#waiters.refuseFrom(offset, new SentinelError("storage_error", detail));
+    this.#waiters.rejectFrom(offset, new SentinelError("storage_error", detail));
     this.#startWriting();
   }
 
-  #takeBack(offset: Offset): void {
+  #rollBack(offset: Offset): void {
     this.#queue = this.#queue.filter((batch) => batch.endOffset <= offset);
     this.#queuedBytes = this.#queue.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     this.epochs.truncateFrom(offset);
-    this.producers.cutBackTo(offset);
+    this.producers.rollBackTo(offset);
     this.tailCache.truncateFrom(offset);
     this.#endOffset = offset;
     this.#writtenOffset = Math.min(this.#writtenOffset, offset);
     this.#durableOffset = Math.min(this.#durableOffset, offset);
-    this.#writeProves = Math.min(this.#writeProves, offset);
-    this.#syncProves = Math.min(this.#syncProves, offset);
-    this.#syncWanted = Math.min(this.#syncWanted, offset);
+    this.#writeCovers = Math.min(this.#writeCovers, offset);
+    this.#syncCovers = Math.min(this.#syncCovers, offset);
+    this.#syncTarget = Math.min(this.#syncTarget, offset);
   }
 
   /**
-   * Empties the log, which begins anew where the snapshot says, and is committed up to there. For a replica whose leader no
-   * longer has what comes next.
+   * Empties the log and restarts it at the snapshot's offset, which becomes the committed offset. A replica uses this
+   * when its leader no longer has the records that it needs next.
    */
   resetTo(snapshot: LogSnapshot): void {
     if (this.#failure !== null) throw this.#failure;
     const { startOffset, producers } = snapshot;
     this.resets += 1;
     this.#truncations += 1;
-    this.#isRefused = this.isFull = false;
+    this.#isWriteRejected = this.isFull = false;
     this.#reset = snapshot;
-    // The files keep the old one until they have followed.
+    // The storage keeps the old epoch cache until the files are reset.
     this.epochs = LeaderEpochs.before(snapshot);
     this.producers.restore(producers, this.clock.monotonicMs());
     this.tailCache.clear();
-    this.#met.clear();
+    this.#seenSegments.clear();
     this.#raftBatches.truncateFrom(0);
     this.#queue = [];
     this.#queuedBytes = 0;
     this.#endOffset = this.#committedOffset = startOffset;
     this.#writtenOffset = this.#durableOffset = 0;
-    this.#writeProves = this.#syncProves = 0;
-    this.#syncWanted = this.#recoveredOffset = 0;
-    const error = new SentinelError("storage_error", `The log ${this.#storage.name} begins anew at ${startOffset}`);
+    this.#writeCovers = this.#syncCovers = 0;
+    this.#syncTarget = this.#recoveredOffset = 0;
+    const error = new SentinelError(
+      "storage_error",
+      `The log ${this.#storage.name} was reset to offset ${startOffset}`,
+    );
     for (const trim of this.#trims.splice(0)) trim.reject(error);
-    this.#waiters.refuseFrom(-1, error);
+    this.#waiters.rejectFrom(-1, error);
     this.owner?.onCommitted?.();
     this.#startWriting();
   }
@@ -490,21 +514,22 @@ export class PartitionLog implements OpenLog {
       await this.#storage.resetTo(reset, this.epochs);
     } catch (thrown) {
       const { failure } = this.#storage;
-      return failure === null ? this.#refuse(thrown) : void this.fail(failure);
+      return failure === null ? this.#rejectWrite(thrown) : void this.fail(failure);
     }
-    // Meanwhile it may have begun anew once more.
+    // The log may have been reset again in the meantime.
     if (this.#reset !== reset || this.#failure !== null) return;
     this.#reset = null;
     this.isFull = false;
     this.#storedOffset = this.#writtenOffset = this.#durableOffset = reset.startOffset;
-    this.#tellProgress();
+    this.#notifyProgress();
   }
 
   // -- Trimming -----------------------------------------------------------------------------------------------------
 
   /**
-   * Moves `startOffset` up, at most to `committedOffset`; never down. Durable when it resolves. Fails with
-   * `offset_out_of_range`, and with `storage_error` where the disk has no room to note it: then a part may be done.
+   * Durably advances `startOffset` to `offset`, and does nothing if it is already there. Rejects with
+   * `offset_out_of_range` if `offset` is above `committedOffset`, and with `storage_error` if the disk is full, in
+   * which case the trim may be partly applied.
    */
   async trimBefore(offset: Offset): Promise<void> {
     this.#assertOpen();
@@ -518,13 +543,13 @@ export class PartitionLog implements OpenLog {
 
   async #trimFiles({ offset, resolve, reject }: Trim): Promise<void> {
     this.#trims.shift();
-    this.#writeProves = this.#writtenOffset;
+    this.#writeCovers = this.#writtenOffset;
     try {
       if (offset > this.startOffset) {
         await this.#storage.trimTo(offset, Math.min(this.#committedOffset, this.#writtenOffset));
         if (this.#reset === null) this.epochs.trimBefore(this.baseOffset);
-        this.#durableOffset = Math.max(this.#durableOffset, this.#writeProves);
-        this.#tellProgress();
+        this.#durableOffset = Math.max(this.#durableOffset, this.#writeCovers);
+        this.#notifyProgress();
       }
       resolve();
     } catch (thrown) {
@@ -534,8 +559,8 @@ export class PartitionLog implements OpenLog {
   }
 
   /**
-   * Trims whole segments that retention no longer keeps; returns how many bytes went. Producers that were silent for too
-   * long are forgotten. `trim`: others may have to begin there first.
+   * Deletes the segments that exceed the retention limits and returns the number of bytes freed. Also expires idle
+   * producers. A caller can override `trim`, for example to advance the start offset of other replicas first.
    */
   async applyRetention(nowMs: TimestampMs, trim = (offset: Offset) => this.trimBefore(offset)): Promise<number> {
     if (this.#failure !== null || this.#closing !== null || this.#reset !== null) return 0;
@@ -548,9 +573,9 @@ export class PartitionLog implements OpenLog {
       segments: storage.segments,
       startOffset: this.startOffset,
       upTo: Math.min(this.#committedOffset, this.#writtenOffset),
-      newestOf: async (segment) => await storage.newestOf(segment),
+      maxTimestampOf: async (segment) => await storage.maxTimestampOf(segment),
       batchAt: async (offset) => (await this.read(offset, { maxBytes: 1, upTo: this.#committedOffset }))[0],
-      met: this.#met,
+      seen: this.#seenSegments,
     }, nowMs);
     const offset = await offsetBeforeRaftBatches(this, trimTo);
     if (this.#failure !== null || this.#closing !== null || resets !== this.resets) return 0;
@@ -562,10 +587,10 @@ export class PartitionLog implements OpenLog {
   // -- Reading ------------------------------------------------------------------------------------------------------
 
   /**
-   * Whole batches from the one that contains `from`. Empty at `upTo`. Fails with `offset_out_of_range` outside
-   * [startOffset, endOffset], with `storage_error` when the bytes are damaged. Batches in memory are returned at once,
-   * without a promise. Where compaction has left a gap, the batch behind it comes, and its base offset is above `from`; a
-   * batch may have no records.
+   * Reads complete batches, starting with the one that contains `from`. Returns an empty array at `upTo`. Batches in
+   * memory are returned synchronously. If `from` is in a compaction gap, the first batch starts above it, and a batch
+   * may have no records. Fails with `offset_out_of_range` outside [startOffset, endOffset], and with `storage_error` on
+   * corruption.
    */
   read(from: Offset, options: ReadOptions): RecordBatch[] | Promise<RecordBatch[]> {
     this.#assertReadable(from);
@@ -576,7 +601,7 @@ export class PartitionLog implements OpenLog {
       (from >= this.#writtenOffset ? this.#readQueue(from, maxBytes, upTo) : this.#readStored(from, options));
   }
 
-  /** The owner may have committed what is not written here yet. */
+  /** The owner may have committed batches that are not yet written on this node. */
   #readQueue(from: Offset, maxBytes: number, upTo: Offset): RecordBatch[] {
     const found: RecordBatch[] = [];
     let bytes = 0;
@@ -584,31 +609,34 @@ export class PartitionLog implements OpenLog {
       if (batch.lastOffset < from) continue;
       if (batch.endOffset > upTo || (bytes > 0 && bytes + batch.sizeBytes > maxBytes)) break;
       bytes += batch.sizeBytes;
-      batch.lease?.hold();
+      batch.refCount?.hold();
       found.push(batch);
     }
     return found;
   }
 
   async #readStored(from: Offset, options: ReadOptions): Promise<RecordBatch[]> {
-    const stored = await this.#steadily(() => from, async () => {
+    const stored = await this.#readWithRetry(() => from, async () => {
       const upTo = Math.min(options.upTo, this.#writtenOffset);
       return from < upTo ? await this.#storage.read(from, upTo, options.maxBytes) : null;
     });
     return stored ?? await this.read(from, options);
   }
 
-  /** The first batch with records whose largest timestamp is at least this, which ends above `from` and starts below `upTo`. */
+  /** Returns the first non-empty batch that overlaps [from, upTo) and whose max timestamp is at least `timestamp`. */
   async batchForTimestamp(timestamp: TimestampMs, upTo: Offset, from: Offset = 0): Promise<RecordBatch | null> {
-    return await this.#steadily(() => this.startOffset, async () => {
+    return await this.#readWithRetry(() => this.startOffset, async () => {
       const first = Math.max(from, this.startOffset);
       const end = Math.min(upTo, this.#writtenOffset);
       return first < end ? await this.#storage.batchForTimestamp(timestamp, first, end) : null;
     });
   }
 
-  /** Reads again when the log was changed under the read: what was found, or seemed damaged, means nothing then. */
-  async #steadily<Found>(from: () => Offset, read: () => Promise<Found>): Promise<Found> {
+  /**
+   * Retries a read if the log changed during it, because its result, or any corruption that it reported, is then
+   * invalid.
+   */
+  async #readWithRetry<Found>(from: () => Offset, read: () => Promise<Found>): Promise<Found> {
     while (true) {
       this.#assertReadable(from());
       const truncations = this.#truncations;
@@ -616,31 +644,37 @@ export class PartitionLog implements OpenLog {
         const found = await read();
         if (truncations === this.#truncations) return found;
       } catch (thrown) {
-        const isGone = truncations !== this.#truncations || from() < this.startOffset;
-        if (thrown instanceof LogChanged || isGone) continue;
-        if (isCorruption(thrown)) this.#damage ??= this.fail(thrown);
+        const isStale = truncations !== this.#truncations || from() < this.startOffset;
+        if (thrown instanceof LogChanged || isStale) continue;
+        if (isCorruption(thrown)) this.#corruption ??= this.fail(thrown);
         throw thrown;
       }
     }
   }
 
-  /** The epoch of the batch that holds `offset`, or the newest epoch below the end; −1 in an empty log without history. */
+  /**
+   * Returns the epoch of the batch that contains `offset`, or the latest epoch at or beyond the log end. -1 if the log
+   * has no epoch.
+   */
   epochAt(offset: Offset): Epoch {
     return offset >= this.#endOffset ? this.epochs.latest : this.epochs.epochAt(offset);
   }
 
-  /** Where `epoch` ends: the start of the next larger one, or the log's end. Null when it never was in this log. */
+  /**
+   * Returns the start offset of the next epoch, or the log end offset for the latest one. Null if `epoch` is not in
+   * this log.
+   */
   endOffsetForEpoch(epoch: Epoch): Offset | null {
     return this.epochs.endOffsetFor(epoch, this.#endOffset);
   }
 
-  forgetCached(offset: Offset): void {
+  invalidateCache(offset: Offset): void {
     this.tailCache.dropBefore(offset);
   }
 
-  // -- Settings and end -----------------------------------------------------------------------------------------------
+  // -- Settings and closing------------------------------------------------------------------------------------------
 
-  /** Takes over changed topic settings. */
+  /** Applies a changed topic config. */
   configure(settings: LogSettings): void {
     this.#storage.settings = settings;
   }
@@ -648,15 +682,18 @@ export class PartitionLog implements OpenLog {
   fail(thrown: unknown): SentinelError {
     if (this.#failure !== null) return this.#failure;
     const error = this.#failure = logFailedError(this.#storage.name, thrown);
-    this.#takeBack(Math.max(this.#writtenOffset, this.startOffset));
+    this.#rollBack(Math.max(this.#writtenOffset, this.startOffset));
     for (const trim of this.#trims.splice(0)) trim.reject(error);
-    this.#waiters.refuseFrom(-1, error);
+    this.#waiters.rejectFrom(-1, error);
     this.owner?.onFailure(error);
     if (isPlatformError(error.cause, "not_found") || isCorruption(error)) this.owner?.onCorruption?.(error);
     return error;
   }
 
-  /** Writes and syncs what is appended and marks a clean stop, unless the log has failed. Idempotent. Later calls fail. */
+  /**
+   * Writes and syncs all appended batches and records a clean shutdown, unless the log has failed. Idempotent. Other
+   * methods fail afterwards.
+   */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -664,12 +701,12 @@ export class PartitionLog implements OpenLog {
 
   async #close(): Promise<void> {
     await this.compaction.stop();
-    if (this.#isRefused) this.retryWrite();
-    await this.flush().catch(ignore); // What is refused, or fails, was told to those who wait for it.
+    if (this.#isWriteRejected) this.retryWrite();
+    await this.flush().catch(ignore); // Errors have already been reported to the waiters.
     while (this.#writing !== null || this.#syncing !== null) await (this.#writing ?? this.#syncing);
     try {
-      const isWhole = this.#failure === null && this.#reset === null;
-      await this.#storage.close(isWhole ? this.#checkpointOffset : null);
+      const isClean = this.#failure === null && this.#reset === null;
+      await this.#storage.close(isClean ? this.#checkpointOffset : null);
     } catch (thrown) {
       this.fail(thrown);
     }
@@ -685,7 +722,7 @@ export class PartitionLog implements OpenLog {
 
   #assertReadable(from: Offset): void {
     if (this.#closing !== null) throw this.#closedError();
-    if (this.#damage !== null) throw this.#damage;
+    if (this.#corruption !== null) throw this.#corruption;
     if (!(from >= this.startOffset && from <= this.#endOffset && Number.isSafeInteger(from))) {
       throw this.#outOfRange(from);
     }
@@ -699,23 +736,24 @@ export class PartitionLog implements OpenLog {
     const { startOffset } = this;
     const endOffset = this.visibleEnd(this.#endOffset);
     const name = this.#storage.name.slice(this.#storage.name.lastIndexOf("/") + 1);
-    const detail = `Offset ${offset} is outside ${name}, which holds ${startOffset} to ${endOffset}`;
+    const detail =
+      `Offset ${offset} is out of range for ${name}: the log start offset is ${startOffset} and the end offset is ${endOffset}`;
     return new SentinelError("offset_out_of_range", detail, { facts: { earliest: startOffset, tail: endOffset } });
   }
 }
 
 function ignore(): void {}
 
-/** The topic settings that a log obeys, with Kafka's names in the comments. */
+/** The topic configs that control a log. */
 export interface LogSettings extends RetentionSettings {
-  /** `segment.bytes`: a segment does not grow past it. */
+  /** `segment.bytes`: the maximum size of a segment. */
   readonly segmentBytes: number;
-  /** `segment.ms`: a segment does not span a longer time. */
+  /** `segment.ms`: the maximum time that a segment spans. */
   readonly segmentMs: number;
-  /** `index.interval.bytes`: bytes between two index entries; 0 = an entry for every batch but the first. */
+  /** `index.interval.bytes`: bytes between index entries. 0 indexes every batch except the first. */
   readonly indexIntervalBytes: number;
-  /** `max.message.bytes`. Batches that are stored may be larger: a reader goes by the hard limit. */
+  /** `max.message.bytes`. Stored batches may be larger, so readers use the hard limit instead. */
   readonly batchBytesMax: number;
-  /** Set when `cleanup.policy` has `compact`. Without `delete` in it, both retentions are −1. */
+  /** Set if `cleanup.policy` includes `compact`. If it does not include `delete`, both retention limits are -1. */
   readonly compaction?: CompactionSettings;
 }

@@ -1,5 +1,5 @@
 /**
- * Which incarnation of a topic a partition's directory belongs to: Kafka's `partition.metadata`, two lines,
+ * Kafka's `partition.metadata`, which records the topic id that a partition directory belongs to. It has two lines:
  * `version: 0` and `topic_id: <22 characters>`.
  */
 import { parseUuid } from "../base/ids.ts";
@@ -9,7 +9,7 @@ import { readSmallFile, replaceFile } from "./file_io.ts";
 
 export const PARTITION_METADATA_FILE = "partition.metadata";
 
-/** Durable when it resolves. */
+/** Replaces the file atomically and durably. */
 export function storePartitionMetadata(disk: Disk, directory: string, topicId: string): Promise<void> {
   return replaceFile(
     disk,
@@ -19,7 +19,7 @@ export function storePartitionMetadata(disk: Disk, directory: string, topicId: s
   );
 }
 
-/** The topic id, or null when the file is missing or not one. */
+/** Returns the topic id, or null if the file is missing or invalid. */
 export async function loadPartitionMetadata(disk: Disk, directory: string): Promise<string | null> {
   const bytes = await readSmallFile(disk, `${directory}/${PARTITION_METADATA_FILE}`, 1_024);
   const match = /^version: 0\ntopic_id: (\S{22})\s*$/.exec(bytes === null ? "" : decodeUtf8(bytes) ?? "");

@@ -1,5 +1,5 @@
 /**
- * A producer snapshot's bytes: Kafka's ProducerSnapshot, version 1.
+ * The encoding of a producer snapshot: Kafka's ProducerSnapshot, version 1.
  *
  * Layout (big-endian):
  *
@@ -13,12 +13,12 @@
  *  10  lastSequence i32
  *  14  lastOffset i64
  *  22  offsetDelta i32             records of the batch − 1
- *  26  timestamp i64               the batch's largest
- *  34  coordinatorEpoch i32        −1: there are no transactions yet
+ *  26  timestamp i64               the batch's max timestamp
+ *  34  coordinatorEpoch i32        −1, because transactions are not supported
  *  38  currentTxnFirstOffset i64   −1
  *
- * Kafka writes a producer's last batch only, so a retry of an earlier one is out of order after a restart. We write an
- * entry for each batch that is remembered, oldest first: Kafka's reader takes the last one of a producer.
+ * Kafka writes only a producer's last batch, so after a restart it rejects a retry of an earlier batch as out of order.
+ * Sentinel writes an entry for each retained batch, oldest first. Kafka's reader uses a producer's last entry.
  */
 import { crc32c } from "../bytes/crc32c.ts";
 import { ByteReader } from "../bytes/byte_reader.ts";
@@ -55,13 +55,13 @@ export function encodeProducerSnapshot(states: readonly ProducerState[]): Uint8A
   return bytes;
 }
 
-/** What a snapshot that was taken at `endOffset` says, or null when it is damaged or cannot be one of that log. */
+/** Decodes a snapshot taken at `endOffset`. Returns null if it is corrupt or inconsistent with that offset. */
 export function decodeProducerSnapshot(bytes: Uint8Array, endOffset: Offset): ProducerState[] | null {
   const reader = new ByteReader(bytes);
   const version = reader.int16();
   const crc = reader.uint32();
   const count = reader.int32();
-  if (reader.fault !== null || version !== VERSION || crc !== crc32c(bytes, CRC_START)) return null;
+  if (reader.error !== null || version !== VERSION || crc !== crc32c(bytes, CRC_START)) return null;
   if (count < 0 || count * ENTRY_BYTES !== bytes.length - HEADER_BYTES) return null;
   const states = new Map<ProducerId, ProducerState>();
   for (let at = 0; at < count; at += 1) {

@@ -1,36 +1,32 @@
 /**
- * What a partition knows of its idempotent producers (Kafka's ProducerStateManager): for each
- * producer id its epoch and its last batches. A pure machine that follows the log: every appended batch is noted, what
- * is cut back is taken back, and at a start a snapshot and the batches above it are fed in. Time comes from the caller,
- * and is monotonic: a wall clock that jumps forgets no producer.
+ * The state of a partition's idempotent producers (Kafka's ProducerStateManager): the epoch and the last batches of
+ * each producer id. This is a pure state machine that follows the log. It records every appended batch, rolls back
+ * truncated ones, and is restored at startup from a snapshot and the batches above it. The caller supplies monotonic
+ * time.
  *
- * Batches are checked against what is *appended*, not only what is durable: a producer has up to five batches under way.
- * So a duplicate may be one of a batch that is not durable yet, and whoever answers it waits as for the original.
- *
- * A trim or retention takes nothing away here: a producer is forgotten when it has been silent for a day. The compaction
- * of a log must keep each active producer's last batch (`lastOffsets`; an empty one will do, as in Kafka): a replay
- * without a snapshot would forget its sequence otherwise.
- *
- * - A batch is checked against what is _appended_, since a producer has several under way. So a retry may be one of a
- *   batch that is not durable yet: it is acknowledged when that one is, and fails when that one is taken back.
- * - Producer snapshots lie beside the segments as in Kafka, written when what is below them is durable: at each roll,
- *   at a clean stop, and after 128 MiB, so that a start after a crash reads no more than that. Kafka keeps only a
- *   producer's last batch in one, and so answers "out of order" to a retry of an earlier one after a restart; ours
- *   hold all five, oldest first, of which Kafka's reader takes the last.
- * - A producer is forgotten when it was silent for 24 hours by the monotonic clock, counted anew from a start: neither
- *   a clock that jumps nor records with old timestamps nor a trim make a retry a new batch. Full means that a new
- *   producer is refused, unless one that was silent for an hour can go.
- * - There are no transactions yet: a transactional batch is refused with Kafka's 53, which every client takes for
- *   final.
+ * - A batch is checked against all appended batches, not only durable ones, because a producer can have five in flight.
+ *   A duplicate can therefore refer to a batch that is not durable yet. It is acknowledged when the original is, and
+ *   fails if the original is rolled back.
+ * - As in Kafka, producer snapshots are stored next to the segments. One is written, once the log below it is durable,
+ *   at each roll, at a clean shutdown, and every 128 MiB, which limits how much crash recovery reads. Kafka stores only
+ *   a producer's last batch, so after a restart it rejects a retry of an earlier batch with
+ *   OUT_OF_ORDER_SEQUENCE_NUMBER. Sentinel stores all five.
+ * - A producer expires after 24 idle hours on the monotonic clock, counted again from each startup. Clock jumps, old
+ *   record timestamps, trims and retention therefore never turn a retry into a new batch. At the producer limit, a new
+ *   producer is rejected unless one that has been idle for an hour can be evicted.
+ * - Compaction must retain the last batch of each active producer (`lastOffsets`), or a replay without a snapshot would
+ *   lose its sequence number. As in Kafka, an empty batch is enough.
+ * - Transactions are not supported. A transactional batch is rejected with TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which
+ *   every client treats as fatal.
  */
 import type { ErrorCode } from "../base/errors.ts";
 import type { Offset, ProducerId, TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 
-/** After it a sequence number is 0 again. */
+/** Sequence numbers wrap to 0 after this value. */
 export const SEQUENCE_MAX = 2_147_483_647;
-/** An int16 in each batch. */
+/** The producer epoch is an int16 in the batch header. */
 export const PRODUCER_EPOCH_MAX = 32_767;
 
 /** A batch that a producer has written. */
@@ -39,15 +35,15 @@ export interface ProducerBatch {
   readonly lastSequence: number;
   readonly baseOffset: Offset;
   readonly lastOffset: Offset;
-  /** The batch's largest timestamp. */
+  /** The batch's max timestamp. */
   readonly timestamp: TimestampMs;
 }
 
-/** One producer. Never changed: the next batch makes a new one. */
+/** The state of one producer. Immutable: each new batch creates a new object. */
 export interface ProducerState {
   readonly producerId: ProducerId;
   readonly epoch: number;
-  /** The last ones of this epoch, oldest first; 1 to `producerBatchesMax`. */
+  /** The last 1 to `producerBatchesMax` batches of this epoch, oldest first. */
   readonly batches: readonly ProducerBatch[];
 }
 
@@ -57,32 +53,32 @@ export interface KnownBatch extends ProducerBatch {
   readonly epoch: number;
 }
 
-/** What is to become of a batch. */
+/** The result of a sequence check. */
 export type ProducerVerdict =
   | { readonly kind: "append" }
-  /** It is in the log already. */
+  /** The batch is already in the log. */
   | { readonly kind: "duplicate"; readonly original: ProducerBatch }
-  | { readonly kind: "refused"; readonly code: ErrorCode; readonly detail: string };
+  | { readonly kind: "rejected"; readonly code: ErrorCode; readonly detail: string };
 
-interface Known {
+interface TrackedProducer {
   readonly state: ProducerState;
-  /** When it last wrote, or when it was restored. */
+  /** The monotonic time of the producer's last write, or of the restore. */
   readonly seenMs: number;
 }
 
-/** An append that may still be taken back. */
+/** An append that can still be rolled back. */
 interface Undo {
   readonly baseOffset: Offset;
   readonly producerId: ProducerId;
-  readonly previous: Known | undefined;
+  readonly previous: TrackedProducer | undefined;
 }
 
 const APPEND: ProducerVerdict = { kind: "append" };
 
 export class ProducerStates {
-  /** The one that was silent for the longest time comes first. */
-  readonly #known = new Map<ProducerId, Known>();
-  /** In the order of their offsets; bounded by what the log's queue takes. */
+  /** Ordered by last activity, least recent first. */
+  readonly #known = new Map<ProducerId, TrackedProducer>();
+  /** In offset order. Bounded by the limits of the log's queue. */
   readonly #undo: Undo[] = [];
   readonly #budget: ProducerBudget;
   readonly #producersMax: number;
@@ -96,12 +92,12 @@ export class ProducerStates {
     return this.#known.size;
   }
 
-  /** The verdict on a batch that has a producer id, before it gets an offset. */
+  /** Checks the epoch and sequence of a batch that has a producer id, before it is assigned an offset. */
   check(batch: RecordBatch, nowMs: number): ProducerVerdict {
     const { producerId, producerEpoch: epoch, baseSequence: firstSequence } = batch;
     const known = this.get(producerId, nowMs);
-    if (known === null) return this.#hasRoom(nowMs) ? APPEND : this.#full();
-    const who = `Producer ${producerId} with epoch ${epoch}`;
+    if (known === null) return this.#hasCapacity(nowMs) ? APPEND : this.#limitReached();
+    const producer = `Producer ${producerId} with epoch ${epoch}`;
     const last = known.batches.at(-1)!;
     if (epoch === known.epoch) {
       const lastSequence = sequenceAfter(firstSequence, batch.lastOffsetDelta);
@@ -109,57 +105,62 @@ export class ProducerStates {
         each.firstSequence === firstSequence && each.lastSequence === lastSequence
       );
       if (original !== undefined) return { kind: "duplicate", original };
-      const due = sequenceAfter(last.lastSequence, 1);
-      if (firstSequence === due) return APPEND;
-      return refused("out_of_order_sequence", `${who} sent sequence ${firstSequence} where ${due} is due`);
+      const expected = sequenceAfter(last.lastSequence, 1);
+      if (firstSequence === expected) return APPEND;
+      return rejected("out_of_order_sequence", `${producer} sent sequence ${firstSequence}, expected ${expected}`);
     }
     if (epoch < known.epoch) {
-      return refused("invalid_producer_epoch", `${who} is not the newest: its epoch is ${known.epoch}`);
+      return rejected("invalid_producer_epoch", `${producer} is fenced: the current epoch is ${known.epoch}`);
     }
     if (firstSequence === 0) return APPEND;
-    return refused("out_of_order_sequence", `${who} begins the epoch with sequence ${firstSequence}, not 0`);
+    return rejected(
+      "out_of_order_sequence",
+      `${producer} started a new epoch with sequence ${firstSequence}, expected 0`,
+    );
   }
 
-  /** Notes a batch that has its offset, unless it has no producer id; `cutBackTo` may take it back until `settle`. */
+  /**
+   * Records an appended batch, if it has a sequence number. `rollBackTo` can undo this until `settle` passes the batch.
+   */
   append(batch: RecordBatch, nowMs: number): void {
     if (!isSequenced(batch)) return;
     const { producerId, baseOffset } = batch;
     this.#undo.push({ baseOffset, producerId, previous: this.#known.get(producerId) });
-    this.#note(batch, nowMs);
+    this.#record(batch, nowMs);
   }
 
-  /** Everything below `offset` will not be taken back. */
+  /** Discards the rollback state below `offset`. */
   settle(offset: Offset): void {
     let count = 0;
     while (count < this.#undo.length && this.#undo[count]!.baseOffset < offset) count += 1;
     if (count > 0) this.#undo.splice(0, count);
   }
 
-  /** Takes back what was appended at or above `endOffset`: those sequences will come again, as new ones. */
-  cutBackTo(endOffset: Offset): void {
+  /** Undoes the appends at or above `endOffset`, so that their sequence numbers are accepted again. */
+  rollBackTo(endOffset: Offset): void {
     while (this.#undo.length > 0 && this.#undo.at(-1)!.baseOffset >= endOffset) {
       const { producerId, previous } = this.#undo.pop()!;
-      this.#forget(producerId);
+      this.#remove(producerId);
       if (previous !== undefined) this.#put(producerId, previous);
     }
   }
 
-  /** The producers as they were when the log ended at `offset`, which is at or above the settled one. */
+  /** Returns the producer state as of log end offset `offset`, which must not be below the settled offset. */
   statesAt(offset: Offset): ProducerState[] {
-    const taken = new Map<ProducerId, Known | undefined>();
+    const undone = new Map<ProducerId, TrackedProducer | undefined>();
     for (let at = this.#undo.length - 1; at >= 0 && this.#undo[at]!.baseOffset >= offset; at -= 1) {
-      taken.set(this.#undo[at]!.producerId, this.#undo[at]!.previous);
+      undone.set(this.#undo[at]!.producerId, this.#undo[at]!.previous);
     }
     const states: ProducerState[] = [];
     for (const [producerId, known] of this.#known) {
-      const then = taken.has(producerId) ? taken.get(producerId) : known;
-      taken.delete(producerId);
-      if (then !== undefined) states.push(then.state);
+      const previous = undone.has(producerId) ? undone.get(producerId) : known;
+      undone.delete(producerId);
+      if (previous !== undefined) states.push(previous.state);
     }
     return states;
   }
 
-  /** What is known of the producers from batches that lie below `offset`, wherever the log ends. */
+  /** Returns the current producer state, restricted to the batches below `offset`. */
   statesBelow(offset: Offset): ProducerState[] {
     return [...this.#known.values()].flatMap(({ state }) => {
       const batches = state.batches.filter(({ lastOffset }) => lastOffset < offset);
@@ -167,7 +168,7 @@ export class ProducerStates {
     });
   }
 
-  /** All known batches that lie in `[from, to)`, in the order of their offsets. */
+  /** Returns all tracked batches in `[from, to)`, in offset order. */
   batchesWithin(from: Offset, to: Offset): KnownBatch[] {
     const found = [...this.#known.values()].flatMap(({ state: { producerId, epoch, batches } }) =>
       batches.filter(({ baseOffset, lastOffset }) => baseOffset >= from && lastOffset < to)
@@ -178,15 +179,15 @@ export class ProducerStates {
 
   // -- Restoring ----------------------------------------------------------------------------------------------------
 
-  /** Forgets everything and takes over a snapshot's producers; all of them count as seen now. */
+  /** Replaces all state with a snapshot's producers and restarts their expiration timers. */
   restore(states: readonly ProducerState[], nowMs: number): void {
     this.clear();
     for (const state of states) this.#putBounded(state, nowMs);
   }
 
-  /** Notes a batch of the log above the snapshot. It was checked when it was appended. */
+  /** Records a batch above the snapshot during recovery. The batch was checked when it was appended. */
   replay(batch: RecordBatch, nowMs: number): void {
-    if (isSequenced(batch)) this.#note(batch, nowMs);
+    if (isSequenced(batch)) this.#record(batch, nowMs);
   }
 
   clear(): void {
@@ -195,35 +196,35 @@ export class ProducerStates {
     this.#undo.length = 0;
   }
 
-  // -- Asking -------------------------------------------------------------------------------------------------------
+  // -- Queries ------------------------------------------------------------------------------------------------------
 
-  /** A producer, or null when it is not known or was silent for too long. */
+  /** Returns null if the producer is unknown or has expired. */
   get(producerId: ProducerId, nowMs: number): ProducerState | null {
     const known = this.#known.get(producerId);
     return known === undefined || isExpired(known, nowMs) ? null : known.state;
   }
 
-  /** All producers that were not silent for too long. */
+  /** Returns all producers that have not expired. */
   active(nowMs: number): ProducerState[] {
     return [...this.#known.values()].filter((known) => !isExpired(known, nowMs)).map(({ state }) => state);
   }
 
-  /** For compaction: the last offset of each active producer's last batch. That batch must stay, if only its header. */
+  /** Returns the last offset of each active producer. Compaction must retain at least the header of those batches. */
   lastOffsets(nowMs: number): Map<ProducerId, Offset> {
     return new Map(this.active(nowMs).map((state) => [state.producerId, state.batches.at(-1)!.lastOffset]));
   }
 
-  /** Forgets who was silent for too long. */
+  /** Removes the expired producers. */
   expire(nowMs: number): void {
     for (const [producerId, known] of this.#known) {
       if (!isExpired(known, nowMs)) break;
-      this.#forget(producerId);
+      this.#remove(producerId);
     }
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals ----------------------------------------------------------------------------------------------------
 
-  #note(batch: RecordBatch, nowMs: number): void {
+  #record(batch: RecordBatch, nowMs: number): void {
     const { producerId, producerEpoch: epoch, baseSequence: firstSequence, baseOffset, lastOffset } = batch;
     const known = this.#known.get(producerId);
     const kept = known !== undefined && known.state.epoch === epoch ? known.state.batches : [];
@@ -238,44 +239,46 @@ export class ProducerStates {
     this.#putBounded({ producerId, epoch, batches }, nowMs);
   }
 
-  /** A log may tell of more producers than there is room for: the ones that were silent for the longest time go. */
+  /** A log can contain more producers than the limit allows. The least recently active ones are evicted. */
   #putBounded(state: ProducerState, nowMs: number): void {
-    this.#forget(state.producerId);
+    this.#remove(state.producerId);
     for (const oldest of this.#known.keys()) {
       if (this.#known.size < this.#producersMax) break;
-      this.#forget(oldest);
+      this.#remove(oldest);
     }
     this.#put(state.producerId, { state, seenMs: nowMs });
   }
 
-  /** Whether a new producer can be taken: one that was silent for longer than any client retries is evicted. */
-  #hasRoom(nowMs: number): boolean {
+  /**
+   * Whether a new producer fits. If necessary, evicts producers that have been idle for longer than any client retries.
+   */
+  #hasCapacity(nowMs: number): boolean {
     this.expire(nowMs);
     const isFull = (): boolean => this.#known.size >= this.#producersMax || this.#budget.isFull;
     for (const [oldest, { seenMs }] of this.#known) {
-      if (!isFull() || nowMs - seenMs < LIMITS.producerSilentMsMin) break;
-      this.#forget(oldest);
+      if (!isFull() || nowMs - seenMs < LIMITS.producerIdleMsMin) break;
+      this.#remove(oldest);
     }
     return !isFull();
   }
 
-  #full(): ProducerVerdict {
-    const detail = `The partition knows ${this.#known.size} producers, the broker ${this.#budget.producers}, ` +
-      "and has no room for another";
-    return refused("overloaded", detail);
+  #limitReached(): ProducerVerdict {
+    const detail = `Producer limit reached: this partition tracks ${this.#known.size} producers and the broker ` +
+      `tracks ${this.#budget.producers}. Reuse producers, or retry later`;
+    return rejected("overloaded", detail);
   }
 
-  #put(producerId: ProducerId, known: Known): void {
+  #put(producerId: ProducerId, known: TrackedProducer): void {
     this.#known.set(producerId, known);
     this.#budget.producers += 1;
   }
 
-  #forget(producerId: ProducerId): void {
+  #remove(producerId: ProducerId): void {
     if (this.#known.delete(producerId)) this.#budget.producers -= 1;
   }
 }
 
-/** The sequence `count` records after `sequence`: after 2^31 − 1 comes 0. */
+/** Returns the sequence number `count` records after `sequence`, wrapping to 0 after 2^31 - 1. */
 export function sequenceAfter(sequence: number, count: number): number {
   return (sequence + count) % (SEQUENCE_MAX + 1);
 }
@@ -285,15 +288,15 @@ function isSequenced(batch: RecordBatch): boolean {
   return batch.hasProducerId && batch.baseSequence >= 0;
 }
 
-function isExpired({ seenMs }: Known, nowMs: number): boolean {
+function isExpired({ seenMs }: TrackedProducer, nowMs: number): boolean {
   return nowMs - seenMs >= LIMITS.producerIdExpirationMs;
 }
 
-function refused(code: ErrorCode, detail: string): ProducerVerdict {
-  return { kind: "refused", code, detail };
+function rejected(code: ErrorCode, detail: string): ProducerVerdict {
+  return { kind: "rejected", code, detail };
 }
 
-/** How many producers all partitions of a broker know together. */
+/** Counts the producers that are tracked across all partitions of a broker. */
 export class ProducerBudget {
   producers = 0;
 

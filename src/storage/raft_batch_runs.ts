@@ -21,7 +21,9 @@ export class RaftBatchRuns {
   /** In offset order. Only runs that end at or above the committed offset are needed. */
   #runs: Run[] = [];
 
-  /** Where a log that ends at `endOffset` ends for clients. `endOffset` is at least the committed offset. */
+  /**
+   * Returns the client-visible end offset of a log that ends at `endOffset`, which is at least the committed offset.
+   */
   visibleEnd(endOffset: Offset): Offset {
     for (const { from, to } of this.#runs) if (from < endOffset && endOffset <= to) return from;
     return endOffset;
@@ -34,14 +36,14 @@ export class RaftBatchRuns {
     else this.#runs.push({ from: batch.baseOffset, to: batch.endOffset });
   }
 
-  /** Forgets the runs that committed data follows. */
+  /** Drops the runs that are followed by committed data. */
   commitTo(offset: Offset): void {
     while (this.#runs.length > 0 && this.#runs[0]!.to < offset) this.#runs.shift();
   }
 
   truncateFrom(offset: Offset): void {
     this.#runs = this.#runs.filter(({ from }) => from < offset);
-    for (const run of this.#runs) run.to = Math.min(run.to, offset);
+    for (const bootId of this.#runs) bootId.to = Math.min(bootId.to, offset);
   }
 
   /** Rebuilds the runs of a log that has just been opened. A log that was never replicated needs no read. */
@@ -55,7 +57,7 @@ export class RaftBatchRuns {
       for (const batch of await log.read(offset, { maxBytes: LIMITS.raftBatchScanBytes, upTo: endOffset })) {
         this.append(batch);
         next = batch.endOffset;
-        batch.lease?.release();
+        batch.refCount?.release();
       }
     }
   }
@@ -70,7 +72,7 @@ export async function offsetBeforeRaftBatches(log: PartitionLog, offset: Offset)
   for (; offset > log.startOffset && candidates.has(offset - 1); offset -= 1) {
     const [batch] = await log.read(offset - 1, { maxBytes: 1, upTo: offset });
     const isRaftControl = batch?.isRaftControl === true;
-    batch?.lease?.release();
+    batch?.refCount?.release();
     if (!isRaftControl) break;
   }
   return offset;

@@ -1,21 +1,22 @@
 /**
- * What a log knows to be synced: the file `recovery-point` with two slots, written in turn, each synced
- * before anything relies on it. A torn or rotten slot leaves the other.
+ * The recovery point: how much of a log is known to be synced. The file `recovery-point` has two slots that are written
+ * alternately, and each write is synced before anything relies on it. If one slot is torn or corrupt, the other is
+ * used.
  *
- * Layout of a slot, 64 bytes (big-endian), slot 0 at 0, slot 1 at 4096 so that no page holds both:
+ * Layout of a slot, 64 bytes (big-endian). Slot 0 is at 0 and slot 1 at 4096, so that no page holds both:
  *
  *   0  magic u32 0x53525031 ("SRP1")
  *   4  formatVersion u16      1
- *   6  flags u16              bit 0: the log was stopped cleanly at this point
- *   8  sequence i64           the larger one counts
+ *   6  flags u16              bit 0: the log was shut down cleanly at this point
+ *   8  sequence i64           the slot with the larger value is current
  *  16  segmentBaseOffset i64
- *  24  position i64           bytes of that segment which are synced; all segments before it are, whole
+ *  24  position i64           synced bytes of that segment; all earlier segments are fully synced
  *  32  endOffset i64          the offset at that position
  *  40  logStartOffset i64
- *  48  runId i64              the run that wrote the clean mark; 0: none
+ *  48  runId i64              the boot id that wrote the clean shutdown marker, or 0
  *  56  reserved               zero
- *  60  crc u32                CRC-32C over the log's identity, the slot's number and bytes 0 … 59: a slot of another
- *                             log or the other slot's bytes (a misdirected write) do not pass
+ *  60  crc u32                CRC-32C over the log's identity, the slot number and bytes 0 … 59, which detects a
+ *                             misdirected write from another log or from the other slot
  */
 import { crc32c } from "../bytes/crc32c.ts";
 import type { Offset } from "../base/ids.ts";
@@ -34,37 +35,40 @@ export interface RecoveryPoint {
   readonly position: number;
   readonly endOffset: Offset;
   readonly logStartOffset: Offset;
-  /** The log was closed here. */
+  /** The clean shutdown marker: the log was closed at this point. */
   readonly clean: boolean;
-  /** The run that closed it; left out: 0. */
+  /** The boot id of the process that closed the log. Default: 0. */
   readonly runId?: number;
 }
 
 /**
- * One run of a broker, from its start to its end. A clean mark says that there is nothing behind it only to the run after
- * the one that wrote it. So that run may append without taking the mark back.
+ * Identifies one lifetime of a broker process. A clean shutdown marker guarantees that no data follows it only to the
+ * boot directly after the one that wrote it. That boot can therefore append without first clearing the marker.
  */
 export interface BootId {
   /** Durable before the first append. */
   readonly id: number;
-  /** Null: not known. */
+  /** Null if unknown. */
   readonly previousId: number | null;
 }
 
-/** Without run ids: each mark holds until it is taken back. */
-export const ONE_RUN: BootId = { id: 0, previousId: 0 };
+/** For logs without boot ids. A clean shutdown marker then remains valid until it is cleared. */
+export const NO_BOOT_ID: BootId = { id: 0, previousId: 0 };
 
-/** Whether this run has stopped the log at the point. */
+/** Whether the boot with id `runId` shut the log down cleanly at `point`. */
 export function isCleanShutdownOf(runId: number | null, point: RecoveryPoint): boolean {
   return point.clean && (point.runId ?? 0) === runId;
 }
 
-/** Bytes of log from one point to a later one, at least: a whole segment between them counts nothing. */
+/**
+ * A lower bound on the log bytes between two points. If they are in different segments, only the later segment is
+ * counted.
+ */
 export function bytesAbove(point: RecoveryPoint, later: RecoveryPoint): number {
   return later.position - (later.segmentBaseOffset === point.segmentBaseOffset ? point.position : 0);
 }
 
-/** One slot's bytes. `identity` names the log: its directory's topic id and partition. */
+/** Encodes one slot. `identity` is the log's topic id and partition. */
 export function encodeSlot(point: RecoveryPoint, sequence: number, slot: number, identity: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(SLOT_BYTES);
   const view = new DataView(bytes.buffer);
@@ -81,7 +85,7 @@ export function encodeSlot(point: RecoveryPoint, sequence: number, slot: number,
   return bytes;
 }
 
-/** What a slot says, or null when it is torn, rotten, of another log or of a later format. */
+/** Returns null if the slot is torn or corrupt, belongs to another log, or has a newer format. */
 export function decodeSlot(
   bytes: Uint8Array,
   slot: number,
@@ -110,7 +114,9 @@ function slotCrc(bytes: Uint8Array, slot: number, identity: Uint8Array): number 
   return crc32c(bytes, 0, CRC_AT, seed);
 }
 
-/** The recovery point of a log that is not open; null if the file is missing or corrupt. Changes nothing. */
+/**
+ * Reads the recovery point of a log that is not open. Returns null if the file is missing or corrupt. Modifies nothing.
+ */
 export async function readRecoveryPoint(
   disk: Disk,
   directory: string,
@@ -122,7 +128,7 @@ export async function readRecoveryPoint(
   return point;
 }
 
-/** The open file. One call at a time. */
+/** An open `recovery-point` file. Calls must not overlap. */
 export class RecoveryPointFile {
   readonly #file: DiskFile;
   readonly #identity: Uint8Array;
@@ -134,7 +140,7 @@ export class RecoveryPointFile {
     this.#sequence = sequence;
   }
 
-  /** Opens or makes the file in a log's directory. `point` is null when neither slot can be used. */
+  /** Opens or creates the file in a log directory. `point` is null if neither slot is valid. */
   static async open(
     disk: Disk,
     directory: string,
@@ -159,9 +165,9 @@ export class RecoveryPointFile {
   }
 
   /**
-   * Writes both slots, one synced before the other. For whatever the older slot would contradict: a lower position
-   * before a truncation, or a clean mark that no longer holds. Otherwise rot in the new slot would bring the old one
-   * back, and with it a false report of damage.
+   * Writes and syncs both slots, one after the other. Use it when the older slot would contradict the new state: for a
+   * lower position before a truncation, or to clear a clean shutdown marker. Otherwise, corruption of the new slot
+   * would bring back the old one and cause a false corruption report.
    */
   async writeBoth(point: RecoveryPoint): Promise<void> {
     await this.write(point);
@@ -176,7 +182,7 @@ export class RecoveryPointFile {
     const sequence = this.#sequence + 1;
     const slot = sequence % 2;
     await this.#file.writeAt(slot * SLOT_SPACING, [encodeSlot(point, sequence, slot, this.#identity)]);
-    // A write that fails leaves its slot unknown: the next one goes there again, and the other slot stays.
+    // Advance only on success. A failed write leaves its slot undefined, so the next write must reuse that slot.
     this.#sequence = sequence;
   }
 }

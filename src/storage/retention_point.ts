@@ -2,56 +2,57 @@ import type { Offset, TimestampMs } from "../base/ids.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 
 export interface RetentionSettings {
-  /** `retention.ms`; −1: for ever. */
+  /** `retention.ms`, or -1 for no limit. */
   readonly retentionMs: number;
-  /** `retention.bytes`; −1: without bound. */
+  /** `retention.bytes`, or -1 for no limit. */
   readonly retentionBytes: number;
 }
 
-/** What retention must know of a segment, in whatever engine. */
+/** The engine-independent view of a segment for retention. */
 export interface RetainedSegment {
   readonly baseOffset: Offset;
   readonly endOffset: Offset;
   readonly sizeBytes: number;
 }
 
-/** Where retention moves the log start, and what that frees. */
+/** The new log start offset and the number of bytes that trimming to it frees. */
 export interface RetentionPoint {
   readonly trimTo: Offset;
   readonly freedBytes: number;
 }
 
-/** What retention asks a log, in whatever engine. */
+/** The engine-independent view of a log for retention. */
 export interface RetainedLog<Kind extends RetainedSegment> {
   readonly settings: RetentionSettings;
   readonly segments: readonly Kind[];
   readonly startOffset: Offset;
-  /** No segment that ends above it goes. */
+  /** Segments that end above this offset are never deleted. */
   readonly upTo: Offset;
-  /** A segment's largest timestamp, −1 where its batches say none; null when it is not known now. */
-  newestOf(segment: Kind): Promise<TimestampMs | null>;
-  /** The batch that holds the offset, or the next one. */
+  /** Returns the segment's max timestamp, -1 if its batches have none, or null if it is currently unknown. */
+  maxTimestampOf(segment: Kind): Promise<TimestampMs | null>;
+  /** Returns the batch that contains the offset, or the next batch. */
   batchAt(offset: Offset): Promise<RecordBatch | undefined>;
-  /** What `retentionPoint` keeps from one call to the next: its segments, by their base offsets. */
-  readonly met: Map<Offset, MetSegment>;
+  /** State that `retentionPoint` keeps between calls: the segments that it has seen, by base offset. */
+  readonly seen: Map<Offset, SeenSegment>;
 }
 
-/** Since when retention has met a segment with this end. */
-export interface MetSegment {
+/** The time at which retention first saw a segment with this end offset. */
+export interface SeenSegment {
   readonly endOffset: Offset;
   readonly sinceMs: TimestampMs;
 }
 
 /**
- * Whole segments that are too much or too old, from the oldest on, and the active one last, as in Kafka. A segment
- * without records goes with the next one that goes: compaction may have left nothing in it but a header.
+ * Finds the segments that exceed the size or time limit, oldest first and the active segment last, as in Kafka. A
+ * segment without records (compaction may have left only a batch header) is deleted together with the next expired
+ * segment.
  */
 export async function retentionPoint<Kind extends RetainedSegment>(
   log: RetainedLog<Kind>,
   nowMs: TimestampMs,
 ): Promise<RetentionPoint> {
   const { settings: { retentionMs, retentionBytes }, segments, startOffset } = log;
-  noteSegments(log, nowMs);
+  trackSegments(log, nowMs);
   let totalBytes = segments.reduce((sum, segment) => sum + segment.sizeBytes, 0);
   let passedBytes = 0;
   let point: RetentionPoint = { trimTo: startOffset, freedBytes: 0 };
@@ -59,34 +60,35 @@ export async function retentionPoint<Kind extends RetainedSegment>(
     if (segment.endOffset > log.upTo) break;
     totalBytes -= segment.sizeBytes;
     passedBytes += segment.sizeBytes;
-    let goes = retentionBytes >= 0 && totalBytes >= retentionBytes;
-    if (!goes) {
-      let newest = retentionMs < 0 ? null : await log.newestOf(segment);
-      if (newest === -1) newest = await assumedTime(log, segment);
+    let isExpired = retentionBytes >= 0 && totalBytes >= retentionBytes;
+    if (!isExpired) {
+      let newest = retentionMs < 0 ? null : await log.maxTimestampOf(segment);
+      if (newest === -1) newest = await estimateTimestamp(log, segment);
       if (newest === null) break;
-      goes = newest >= 0 && newest < nowMs - retentionMs;
-      if (newest >= 0 && !goes) break;
+      isExpired = newest >= 0 && newest < nowMs - retentionMs;
+      if (newest >= 0 && !isExpired) break;
     }
-    if (goes) point = { trimTo: segment.endOffset, freedBytes: passedBytes };
+    if (isExpired) point = { trimTo: segment.endOffset, freedBytes: passedBytes };
   }
   return point;
 }
 
-function noteSegments<Kind extends RetainedSegment>({ met, segments }: RetainedLog<Kind>, nowMs: TimestampMs): void {
-  const before = new Map(met);
-  met.clear();
+function trackSegments<Kind extends RetainedSegment>({ seen, segments }: RetainedLog<Kind>, nowMs: TimestampMs): void {
+  const before = new Map(seen);
+  seen.clear();
   for (const { baseOffset, endOffset } of segments) {
     const known = before.get(baseOffset);
-    met.set(baseOffset, known?.endOffset === endOffset ? known : { endOffset, sinceMs: nowMs });
+    seen.set(baseOffset, known?.endOffset === endOffset ? known : { endOffset, sinceMs: nowMs });
   }
 }
 
 /**
- * For a segment whose batches say no newest time. Some clients wrote none above records that have one, which earlier
- * versions stored: then the first record of the last batch tells. Records without any time count from when retention first
- * met the segment as it is. −1: there are no records.
+ * Estimates the time of a segment whose batches have no max timestamp. Some clients omit it even though their records
+ * have timestamps, and earlier versions stored such batches. In that case the first record of the last batch is used.
+ * Records without any timestamp age from when retention first saw the segment with its current end offset. Returns -1
+ * if there are no records.
  */
-async function assumedTime<Kind extends RetainedSegment>(
+async function estimateTimestamp<Kind extends RetainedSegment>(
   log: RetainedLog<Kind>,
   { baseOffset, endOffset, sizeBytes }: Kind,
 ): Promise<TimestampMs> {
@@ -98,12 +100,12 @@ async function assumedTime<Kind extends RetainedSegment>(
     last = await log.batchAt(offset);
     if (last !== undefined && last.baseOffset > offset) {
       // The offset is in a compaction gap, so the batch before it cannot be found by reading backwards.
-      return await hasVisibleRecords(log, firstOffset, offset) ? log.met.get(baseOffset)!.sinceMs : -1;
+      return await hasVisibleRecords(log, firstOffset, offset) ? log.seen.get(baseOffset)!.sinceMs : -1;
     }
   }
   if (last === undefined || !last.hasVisibleRecords) return -1;
   if (last.baseTimestamp >= 0) return last.baseTimestamp;
-  return log.met.get(baseOffset)!.sinceMs;
+  return log.seen.get(baseOffset)!.sinceMs;
 }
 
 /** Whether a batch that starts in `[from, to)` has records that clients can see. */

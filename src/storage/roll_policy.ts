@@ -2,30 +2,32 @@ import type { Offset, TimestampMs } from "../base/ids.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { LogSettings } from "./partition_log.ts";
 
-/** Largest distance of an offset from its segment's base: index entries are relative, and Kafka reads them signed. */
+/**
+ * The largest offset relative to a segment's base. Index entries are relative, and Kafka reads them as signed int32.
+ */
 export const RELATIVE_OFFSET_MAX = 0x7fff_ffff;
 
-/** The facts about the active segment that decide a roll. */
+/** The properties of the active segment that determine a roll. */
 export interface RollingSegment {
   readonly baseOffset: Offset;
   readonly sizeBytes: number;
-  /** The largest of the first batch, −1: none. */
+  /** The max timestamp of the first batch, or -1 if there is none. */
   readonly firstTimestamp: TimestampMs;
   readonly indexes?: { readonly isFull: boolean };
 }
 
-/** What is about to be written before a batch. */
+/** The batches that precede a batch in the same write. */
 export interface WrittenBefore {
   readonly bytes: number;
-  /** Of its first batch. */
+  /** The max timestamp of the first of these batches. */
   readonly firstTimestamp: TimestampMs;
 }
 
 const NOTHING: WrittenBefore = { bytes: 0, firstTimestamp: -1 };
 
 /**
- * Whether `batch` belongs into a new segment (Kafka's LogSegment.shouldRoll): the active one would grow too large, spans
- * too long a time, or its index is full. An empty segment takes any batch.
+ * Whether `batch` must start a new segment (Kafka's LogSegment.shouldRoll), because the active segment would exceed its
+ * size, time or offset range, or its index is full. An empty segment accepts any batch.
  */
 export function shouldRoll(
   batch: RecordBatch,

@@ -1,6 +1,7 @@
 /**
- * Reading cold data again before anybody asks for it: rot that is found while there is a copy, a backup or a replica can
- * still be mended. A storage engine says which of its files are cold and how one is checked; the broker sets the pace.
+ * Types for scrubbing and offline verification, and the scrub checkpoint. Scrubbing rereads cold data in the
+ * background, so that bit rot is found while a backup or replica can still repair it. A storage engine lists its cold
+ * files and checks them, and the broker throttles the reads.
  */
 import type { TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -8,50 +9,50 @@ import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Disk, DiskFile } from "../platform/disk.ts";
 import { readSmallFile, replaceFile } from "./file_io.ts";
 
-/** A place that is not what was written. */
+/** A corrupt location in a file. */
 export interface CorruptRange {
   readonly path: string;
   readonly position: number;
   readonly detail: string;
-  /** It was a cache, and it was made anew from what is sound. */
-  readonly isMended: boolean;
+  /** True if the file holds derived data, such as an index, and was rebuilt from intact data. */
+  readonly isRepaired: boolean;
 }
 
-/** Lets so many bytes a second through. */
+/** Limits the scrubber's read rate. */
 export interface ScrubThrottle {
-  /** Resolves when so many bytes may be read. Fails with `shutting_down` when nothing more is to be read. */
-  take(bytes: number): Promise<void>;
+  /** Resolves when `bytes` may be read. Rejects with `shutting_down` if scrubbing has been stopped. */
+  acquire(bytes: number): Promise<void>;
 }
 
-/** One file to be read. */
+/** One file to scrub. */
 export interface ScrubUnit {
   readonly path: string;
   readonly sizeBytes: number;
   /**
-   * Reads all of it from the disk, whatever was checked before. What is wrong with it, nothing for most; null when it was
-   * deleted, compacted or cut meanwhile, so that what was read means nothing.
+   * Reads the entire file from disk, regardless of earlier checks, and returns the corruption found. Returns null if
+   * the file was deleted, compacted or truncated during the read, which invalidates the result.
    */
-  scrub(pace: ScrubThrottle): Promise<readonly CorruptRange[] | null>;
+  scrub(throttle: ScrubThrottle): Promise<readonly CorruptRange[] | null>;
 }
 
-/** What an engine offers of one partition, or of one tree. */
+/** The scrubbing interface of one partition log or one LSM store. */
 export interface Scrubbing {
-  /** Bytes of cold files. */
+  /** The total size of the cold files. */
   readonly coldBytes: number;
   /** The findings of the last scrub of each existing file, without the repaired ones. */
-  readonly damage: readonly CorruptRange[];
-  /** The cold files of now, in the order of their paths. */
+  readonly corruption: readonly CorruptRange[];
+  /** Returns the current cold files, sorted by path. */
   units(): ScrubUnit[];
 }
 
-/** A file whose reads wait for their turn. */
-export function pacedFile(file: Pick<DiskFile, "readAt">, pace: ScrubThrottle): Pick<DiskFile, "readAt"> {
+/** Wraps a file so that its reads are throttled. */
+export function throttledFile(file: Pick<DiskFile, "readAt">, throttle: ScrubThrottle): Pick<DiskFile, "readAt"> {
   return {
     async readAt(position, into) {
-      // Large reads go in slices, so that the device is never kept busy for long.
+      // Split large reads, so that the device is never busy for long.
       for (let at = 0; at < into.length;) {
         const slice = into.subarray(at, at + LIMITS.scrubSliceBytes);
-        await pace.take(slice.length);
+        await throttle.acquire(slice.length);
         const count = await file.readAt(position + at, slice);
         at += count;
         if (count < slice.length) return at;
@@ -61,26 +62,25 @@ export function pacedFile(file: Pick<DiskFile, "readAt">, pace: ScrubThrottle): 
   };
 }
 
-/**
- * How far the scrub is, so that a broker which is restarted each day reads everything in time, and one that is restarted
- * each hour does not begin a pass each hour. The file is a hint: without it, or when it says what cannot be, a pass begins.
- *
- * `scrub-checkpoint` in the data directory: one JSON object, `{"version": 1, "startedMs": …, "coveredMs": …,
- * "isFinished": …, "source": "orders-0", "file": "00000000000000000000.log"}`.
- */
-
 export const SCRUB_CHECKPOINT_FILE = "scrub-checkpoint";
 const FILE_BYTES_MAX = 64 * 1024;
 const VERSION = 1;
 
+/**
+ * Scrub progress. It lets a broker that restarts daily still finish a pass, and keeps one that restarts hourly from
+ * starting a new pass every hour. The file is only a hint: if it is missing or invalid, a new pass starts.
+ *
+ * Stored as `scrub-checkpoint` in the data directory: one JSON object, `{"version": 1, "startedMs": …, "coveredMs": …,
+ * "isFinished": …, "source": "orders-0", "file": "00000000000000000000.log"}`.
+ */
 export interface ScrubCheckpoint {
-  /** When the newest pass began, by the wall clock. */
+  /** The wall-clock start time of the latest pass. */
   readonly startedMs: TimestampMs;
-  /** Began the last pass that has come to its end; of a broker that never had one, when its first one began. */
+  /** The start time of the last completed pass, or of the first pass if none has completed. */
   readonly coveredMs: TimestampMs;
-  /** Whether the newest pass has come to its end. */
+  /** Whether the latest pass has completed. */
   readonly isFinished: boolean;
-  /** The last file that it has read: what it is part of, and its name. Empty at the beginning. */
+  /** The partition or store and the name of the last scrubbed file. Both are empty at the start of a pass. */
   readonly source: string;
   readonly file: string;
 }
@@ -89,7 +89,7 @@ export function encodeScrubCheckpoint(checkpoint: ScrubCheckpoint): Uint8Array {
   return new TextEncoder().encode(`${JSON.stringify({ version: VERSION, ...checkpoint })}\n`);
 }
 
-/** Null when the bytes say nothing that can be used. */
+/** Returns null if the bytes are not a valid checkpoint. */
 export function decodeScrubCheckpoint(bytes: Uint8Array): ScrubCheckpoint | null {
   const text = decodeUtf8(bytes);
   if (text === null) return null;
@@ -119,11 +119,12 @@ export async function storeScrubCheckpoint(disk: Disk, dataPath: string, checkpo
   await replaceFile(disk, dataPath, SCRUB_CHECKPOINT_FILE, encodeScrubCheckpoint(checkpoint));
 }
 
-/** The findings of the offline checks. */
-
-/** Something that is not as it should be. `damage` fails the check; `note` mends itself at the next start. */
+/**
+ * A result of offline verification. Corruption fails the check. A note describes something that the next startup
+ * repairs.
+ */
 export interface Finding {
-  readonly severity: "damage" | "note";
+  readonly severity: "corruption" | "note";
   readonly path: string;
   readonly position: number;
   readonly detail: string;
@@ -131,6 +132,6 @@ export interface Finding {
 
 export interface VerifyOptions {
   readonly onFinding: (finding: Finding) => void;
-  /** Bytes read so far, for a progress line. */
+  /** Reports the bytes read so far. */
   readonly onProgress?: (bytes: number) => void;
 }

@@ -1,16 +1,17 @@
 /**
- * A file of small rows that are overwritten in place, so that a change needs no room on the disk. The second half of the
- * file is a copy of the first, and one is synced before the other is touched: a torn, rotten or stale copy leaves the other.
+ * A file of small rows that are overwritten in place, so that an update needs no free disk space. The second half of
+ * the file is a copy of the first, and one half is synced before the other is written. If one copy is torn, corrupt or
+ * stale, the other is used.
  *
- * Layout of a slot, 256 bytes (big-endian), 16 in a page:
+ * Layout of a slot, 256 bytes (big-endian), 16 per page:
  *
- *   0  crc u32        CRC-32C over the file's identity, the number of slots, the slot's number and bytes 4 … 255: a slot
- *                     of another file or place does not pass, and none of a file that was cut
- *   4  sequence i64   of the two copies the larger one counts
- *  12  row            zeros behind it
+ *   0  crc u32        CRC-32C over the file's identity, the number of slots, the slot number and bytes 4 … 255, which
+ *                     detects a slot from another file or position, and a truncated file
+ *   4  sequence i64   the copy with the larger value is current
+ *  12  row            padded with zeros
  *
- * The file grows by being written anew under another name. So it is after a failed write or sync, too: the old one's
- * content is then unknown.
+ * The file is replaced atomically when it must grow, and after a failed write or sync, which leaves its contents
+ * unknown.
  */
 import { assert } from "../base/assert.ts";
 import { isPlatformError, PlatformError } from "../base/errors.ts";
@@ -25,11 +26,11 @@ const ROW_AT = 12;
 const PAGE_BYTES = 4096;
 const PAGE_SLOTS = PAGE_BYTES / SLOT_BYTES;
 
-export interface SlotFilePlace {
+export interface SlotFileLocation {
   readonly disk: Disk;
   readonly directory: string;
   readonly name: string;
-  /** What the file is bound to. */
+  /** Included in every checksum, to detect a file that belongs elsewhere. */
   readonly identity: Uint8Array;
 }
 
@@ -41,28 +42,31 @@ interface Slot {
 const EMPTY: Slot = { sequence: 0, row: new Uint8Array(0) };
 
 export class SlotFile {
-  readonly #place: SlotFilePlace;
+  readonly #location: SlotFileLocation;
   readonly #path: string;
   readonly #slots: Slot[] = [];
-  /** How many the file on the disk has; 0: there is none that may be written to. */
+  /** The number of slots in the file on disk, or 0 if it must be replaced before it can be updated in place. */
   #storedSlots = 0;
-  /** For each copy, the pages that are not as in memory. */
+  /** For each copy, the pages that differ from memory. */
   readonly #stalePages = [new Set<number>(), new Set<number>()] as const;
   readonly #mutex = new Mutex();
-  /** The write that begins next: it has everything that was set before. */
+  /** The queued write that has not started yet. It includes every earlier `set`. */
   #next: Promise<void> | null = null;
   #isClosed = false;
 
-  /** An empty one. It takes the place of what is on the disk when it is first stored. */
-  constructor(place: SlotFilePlace) {
-    this.#place = place;
-    this.#path = `${place.directory}/${place.name}`;
+  /** Creates an empty slot file in memory. The first store replaces any file on disk. */
+  constructor(location: SlotFileLocation) {
+    this.#location = location;
+    this.#path = `${location.directory}/${location.name}`;
   }
 
-  /** Null: the file is missing, or both copies of a slot are damaged. Nothing is written: `store` mends what needs it. */
-  static async read(place: SlotFilePlace): Promise<SlotFile | null> {
-    const file = new SlotFile(place);
-    const bytes = await readSmallFile(place.disk, file.#path, LIMITS.slotFileBytesMax);
+  /**
+   * Returns null if the file is missing or both copies of a slot are corrupt. Does not write: `store` repairs bad
+   * copies.
+   */
+  static async read(location: SlotFileLocation): Promise<SlotFile | null> {
+    const file = new SlotFile(location);
+    const bytes = await readSmallFile(location.disk, file.#path, LIMITS.slotFileBytesMax);
     if (bytes === null || bytes.length === 0 || bytes.length % (2 * PAGE_BYTES) !== 0) return null;
     const count = file.#storedSlots = bytes.length / SLOT_BYTES / 2;
     for (let slot = 0; slot < count; slot++) {
@@ -79,17 +83,17 @@ export class SlotFile {
     return file;
   }
 
-  /** By the number of their slots. One that was never set has only zeros. */
+  /** The rows, indexed by slot. A row that was never set is all zeros. */
   get rows(): Uint8Array[] {
     return this.#slots.map(({ row }) => row);
   }
 
-  /** Whether `store` has something to do. */
+  /** Whether the file differs from memory. */
   get isStale(): boolean {
     return this.#stalePages.some((pages) => pages.size > 0);
   }
 
-  /** In memory, until `store`. A row has 244 bytes at most. */
+  /** Sets a row of at most 244 bytes in memory. `store` persists it. */
   set(slot: number, row: Uint8Array): void {
     assert(row.length <= SLOT_BYTES - ROW_AT, () => `a row of ${row.length} bytes does not fit into a slot`);
     this.#slots[slot] = { sequence: (this.#slots[slot]?.sequence ?? 0) + 1, row };
@@ -97,8 +101,8 @@ export class SlotFile {
   }
 
   /**
-   * What was set in the slots up to `slotMax` is durable when it resolves; those who wait at the same time share the syncs.
-   * A full disk fails only those for whom the file must grow. Fails with a `PlatformError`.
+   * Makes the slots up to `slotMax` durable. Concurrent callers share syncs. A full disk fails only the callers that
+   * need the file to grow. Rejects with a `PlatformError`.
    */
   async store(slotMax: number): Promise<void> {
     if (this.#isClosed) throw new PlatformError("closed", "write", this.#path);
@@ -111,7 +115,7 @@ export class SlotFile {
     }));
   }
 
-  /** Resolves when nothing is being written; nothing will be. */
+  /** Waits for pending writes and rejects later ones. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#mutex.run(async () => {});
@@ -120,7 +124,7 @@ export class SlotFile {
   async #overwrite(): Promise<void> {
     if (!this.isStale) return;
     const count = this.#storedSlots;
-    const file = await this.#place.disk.open(this.#path, "write");
+    const file = await this.#location.disk.open(this.#path, "write");
     const copies = this.#stalePages.map((stale, copy) => {
       const firstSlots = [...stale].map((page) => page * PAGE_SLOTS).filter((slot) => slot < count);
       stale.clear();
@@ -140,7 +144,7 @@ export class SlotFile {
   }
 
   async #replace(): Promise<void> {
-    const { disk, directory, name } = this.#place;
+    const { disk, directory, name } = this.#location;
     let count = PAGE_SLOTS;
     while (count < this.#slots.length) count *= 2;
     const written = [...this.#slots];
@@ -153,7 +157,7 @@ export class SlotFile {
       await replaceFile(disk, directory, name, bytes);
     } catch (thrown) {
       const status = isPlatformError(thrown, "no_space") ? await disk.status(this.#path) : null;
-      // The old one is still there.
+      // The old file is still intact.
       if (status?.sizeBytes === 2 * before * SLOT_BYTES) this.#storedSlots = before;
       throw thrown;
     }
@@ -164,7 +168,7 @@ export class SlotFile {
     }
   }
 
-  /** `length` slots from `first` on, of a file that has `count`. */
+  /** Encodes `length` slots from `first` on, for a file with `count` slots. */
   #encode(first: number, length: number, count: number): Uint8Array {
     const bytes = new Uint8Array(length * SLOT_BYTES);
     const view = new DataView(bytes.buffer);
@@ -178,8 +182,8 @@ export class SlotFile {
   }
 
   #crcOf(bytes: Uint8Array, slot: number, count: number): number {
-    // Slots are fewer than their count, which is a power of two: the sum says both.
-    return crc32c(bytes, 4, SLOT_BYTES, (crc32c(this.#place.identity) ^ (count + slot)) >>> 0);
+    // `count` is a power of two and `slot < count`, so their sum identifies both.
+    return crc32c(bytes, 4, SLOT_BYTES, (crc32c(this.#location.identity) ^ (count + slot)) >>> 0);
   }
 }
 

@@ -1,33 +1,37 @@
 /**
- * The newest batches of a log, kept in memory: readers that follow the end touch no file and wait for no promise.
- * A batch's memory is held while it is here, and once for each read that gave it out: a reader that can
- * tell when it is done releases it, any other one never does.
+ * Caches the latest batches of a log in memory, so that tailing readers are served synchronously and without file I/O.
+ * The cache holds one reference to each batch's buffer, and each read takes another. A reader releases its reference if
+ * it knows when it is done, and otherwise leaves the buffer to the garbage collector.
  */
 import type { Offset } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { RecordBatch } from "../records/record_batch.ts";
 
-/** A batch that is a smaller part of its buffer is copied: a view would keep the whole buffer for it. */
+/**
+ * A batch that occupies less than this share of its buffer is copied, because a view would retain the entire buffer.
+ */
 const SHARE_MIN = 0.2;
-/** A batch up to this size is always copied: the request's objects that a view keeps alive are larger than it is. */
+/**
+ * A batch up to this size is always copied, because the request objects that a view retains are larger than the batch.
+ */
 const SMALL_BYTES_MAX = 1_000;
-/** What the objects of such a copy take beside its bytes. */
+/** The object overhead of such a copy. */
 export const SMALL_BATCH_OVERHEAD_BYTES = 256;
 
 /**
- * A batch with the memory that goes with it. A buffer counts whole, once for batches of it that follow each other (those
- * of frames that came in one read), and goes with the last of them.
+ * A cached batch and the memory charged to it. Consecutive batches that share a buffer (frames from one socket read)
+ * are charged for the entire buffer once, on the last of them.
  */
 interface CachedBatch {
   readonly batch: RecordBatch;
   heldBytes: number;
 }
 
-/** All tail caches of a broker together. The log that was not appended to for the longest time gives way first. */
+/** The memory limit for all tail caches of a broker. Evicts from the least recently appended log first. */
 export class TailCacheBudget {
   readonly bytesMax: number;
   usedBytes = 0;
-  /** In the order of their last append. */
+  /** Least recently appended first. */
   readonly #caches = new Set<TailCache>();
   #newest: TailCache | null = null;
 
@@ -35,7 +39,7 @@ export class TailCacheBudget {
     this.bytesMax = bytesMax;
   }
 
-  noteAppend(cache: TailCache, bytes: number): void {
+  onAppend(cache: TailCache, bytes: number): void {
     this.usedBytes += bytes;
     if (cache !== this.#newest) {
       this.#caches.delete(cache);
@@ -58,9 +62,9 @@ export class TailCacheBudget {
 export class TailCache {
   readonly #budget: TailCacheBudget;
   readonly #bytesMax: number;
-  /** Contiguous; a ring would save the shifts, which cost less than one map entry per batch. */
+  /** Contiguous in offset. A ring buffer would avoid the shifts, but they cost less than one map entry per batch. */
   #batches: CachedBatch[] = [];
-  /** Index of the first batch that still counts: evicting one by one must not move the rest each time. */
+  /** The index of the first live batch, so that an eviction does not have to shift the array. */
   #first = 0;
   #bytes = 0;
 
@@ -73,12 +77,15 @@ export class TailCache {
     return this.#first === this.#batches.length;
   }
 
-  /** The first offset that is here, or null. */
+  /** The first cached offset, or null. */
   get startOffset(): Offset | null {
     return this.#batches[this.#first]?.batch.baseOffset ?? null;
   }
 
-  /** From `unsentOffset` on batches stay beyond the bound, up to `tailCacheUnsentBytesMax`: they are read soon. */
+  /**
+   * Batches from `unsentOffset` on will be read soon, so they may exceed the size limit by up to
+   * `tailCacheUnsentBytesMax`.
+   */
   append(batch: RecordBatch, unsentOffset: Offset = Infinity): void {
     const { bytes } = batch;
     const before = this.isEmpty ? undefined : this.#batches.at(-1);
@@ -94,18 +101,18 @@ export class TailCache {
       kept = new RecordBatch(bytes.slice());
       heldBytes = addedBytes = bytes.length;
     }
-    kept.lease?.hold();
+    kept.refCount?.hold();
     this.#batches.push({ batch: kept, heldBytes });
     this.#bytes += addedBytes;
-    this.#budget.noteAppend(this, addedBytes);
+    this.#budget.onAppend(this, addedBytes);
     if (this.#bytes > this.#bytesMax) this.evict(this.#bytes - this.#bytesMax, unsentOffset);
     const excessBytes = this.#bytes - this.#bytesMax - LIMITS.tailCacheUnsentBytesMax;
     if (excessBytes > 0) this.evict(excessBytes);
   }
 
   /**
-   * Whole batches from the one that contains `from` up to `maxBytes` and below `upTo`; null when `from` is not here. Their
-   * leases are held for the caller.
+   * Returns complete batches below `upTo`, starting with the one that contains `from`, up to `maxBytes`. Returns null
+   * if `from` is not cached. Takes a reference to each batch for the caller.
    */
   read(from: Offset, maxBytes: number, upTo: Offset): RecordBatch[] | null {
     const startOffset = this.startOffset;
@@ -123,13 +130,16 @@ export class TailCache {
       const { batch } = this.#batches[at]!;
       if (batch.endOffset > upTo || (bytes > 0 && bytes + batch.sizeBytes > maxBytes)) break;
       bytes += batch.sizeBytes;
-      batch.lease?.hold();
+      batch.refCount?.hold();
       found.push(batch);
     }
     return found;
   }
 
-  /** Bytes from the batch that contains `from` to the end. Infinity: more than `bytesMax`, or not all of them are here. */
+  /**
+   * Returns the bytes from the batch that contains `from` to the end, or Infinity if they exceed `bytesMax` or are not
+   * all cached.
+   */
   bytesFrom(from: Offset, bytesMax: number): number {
     let bytes = 0;
     for (let at = this.#batches.length - 1; at >= this.#first; at -= 1) {
@@ -141,7 +151,7 @@ export class TailCache {
     return Infinity;
   }
 
-  /** Drops the oldest batches until at least `bytes` of memory are free, or all that end up to `upTo`. */
+  /** Evicts the oldest batches until `bytes` are freed. Never evicts a batch that ends above `upTo`. */
   evict(bytes: number, upTo: Offset = Infinity): void {
     let freed = 0;
     let first = this.#first;
@@ -153,7 +163,7 @@ export class TailCache {
     this.#dropTo(first, freed);
   }
 
-  /** Drops the batches that end at or before `offset`: compaction has written them anew. */
+  /** Evicts the batches that end at or before `offset`, after compaction has rewritten them. */
   dropBefore(offset: Offset): void {
     let freed = 0;
     let first = this.#first;
@@ -164,7 +174,7 @@ export class TailCache {
   }
 
   #dropTo(first: number, freed: number): void {
-    for (let at = this.#first; at < first; at += 1) this.#batches[at]!.batch.lease?.release();
+    for (let at = this.#first; at < first; at += 1) this.#batches[at]!.batch.refCount?.release();
     this.#first = first;
     this.#release(freed);
     if (this.#first === this.#batches.length) {
@@ -174,7 +184,7 @@ export class TailCache {
       this.#batches.splice(0, this.#first);
       this.#first = 0;
     } else {
-      // The dropped batches' slots must not keep their bytes alive.
+      // Overwrite the evicted slots so that their buffers can be collected.
       for (let at = this.#first - 1; at >= 0 && this.#batches[at] !== EVICTED; at -= 1) this.#batches[at] = EVICTED;
     }
   }
@@ -183,7 +193,7 @@ export class TailCache {
     let freed = 0;
     while (!this.isEmpty && this.#batches.at(-1)!.batch.endOffset > offset) {
       const { batch, heldBytes } = this.#batches.pop()!;
-      batch.lease?.release();
+      batch.refCount?.release();
       const before = this.isEmpty ? undefined : this.#batches.at(-1)!;
       if (before !== undefined && before.batch.bytes.buffer === batch.bytes.buffer) before.heldBytes = heldBytes;
       else freed += heldBytes;

@@ -1,6 +1,6 @@
 /**
- * The control batch that says which replicas count in a majority from here on. It is Kafka's VotersRecord; the last eight
- * bytes of a voter's directory id are the replica's incarnation.
+ * The control batch that changes the voter set (Kafka's VotersRecord). The last eight bytes of a voter's directory id
+ * hold the replica's incarnation.
  */
 import { type Epoch, formatUuid, parseUuid, type ReplicaId, type TimestampMs } from "../base/ids.ts";
 import { ByteReader } from "../bytes/byte_reader.ts";
@@ -8,7 +8,7 @@ import { int64At, putInt64 } from "../bytes/big_endian.ts";
 import { buildRecordBatch } from "../records/build_batch.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import { RecordCursor } from "../records/record_cursor.ts";
-import { isSchemaFault } from "../schema/message_schema.ts";
+import { isSchemaError } from "../schema/message_schema.ts";
 import { controlRecordKey, VOTERS_TYPE, votersRecord } from "../schema/internal/raft_records.ts";
 
 /** `epoch`: see `buildRaftBatch`. */
@@ -39,17 +39,17 @@ export function hasCorruptEpoch(batch: RecordBatch): boolean {
   return batch.isControl && !batch.hasProducerId && batch.baseSequence >= 0 && batch.baseSequence !== batch.leaderEpoch;
 }
 
-/** Null: the batch says nothing of voters. */
+/** Returns null if the batch does not contain a voter set. */
 export function votersOf(batch: RecordBatch): readonly ReplicaId[] | null {
   if (!batch.isControl || batch.codec !== "none") return null;
   const cursor = new RecordCursor(batch, null);
   if (!cursor.next() || cursor.keyBytes < 0) return null;
   const valueStart = cursor.keyStart + cursor.keyBytes;
   const key = controlRecordKey.decodeVersioned(cursor.bytes.subarray(cursor.keyStart, valueStart));
-  if (isSchemaFault(key) || key.type !== VOTERS_TYPE) return null;
+  if (isSchemaError(key) || key.type !== VOTERS_TYPE) return null;
   const reader = new ByteReader(cursor.bytes, valueStart);
   const value = votersRecord.decode(reader.take(Math.max(0, reader.varint())), 0);
-  if (reader.fault !== null || isSchemaFault(value)) return null;
+  if (reader.error !== null || isSchemaError(value)) return null;
   return value.voters.map(({ voterId, voterDirectoryId }) => {
     const directoryId = parseUuid(voterDirectoryId) ?? new Uint8Array(16);
     return { node: voterId, incarnation: int64At(directoryId, 8) };

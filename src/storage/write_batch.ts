@@ -1,6 +1,6 @@
 /**
- * Writes that happen together or not at all. They are kept in the form in which a log holds them, so that a log copies
- * them once:
+ * A batch of writes that is applied atomically. Operations are kept in their WAL encoding, so that the WAL copies them
+ * only once.
  *
  * Layout of an operation (little-endian):
  *
@@ -16,23 +16,25 @@ const NO_VALUE = new Uint8Array(0);
 const FIRST_BYTES = 384;
 
 export class WriteBatch {
-  /** Operations in it. */
+  /** The number of operations. */
   count = 0;
-  /** Bytes of `bytes` that are used. */
+  /** The encoded size of the operations. */
   sizeBytes = 0;
   #bytes: Uint8Array<ArrayBuffer>;
 
-  /** `expectedBytes`: of large values. A good guess saves copies. */
+  /** `expectedBytes` is the expected size of large values. A good estimate avoids reallocation. */
   constructor(expectedBytes = 0) {
     this.#bytes = new Uint8Array(FIRST_BYTES + expectedBytes);
   }
 
-  /** The operations, as a view that the next change makes invalid. */
+  /** The encoded operations, as a view that the next modification invalidates. */
   get bytes(): Uint8Array {
     return this.#bytes.subarray(0, this.sizeBytes);
   }
 
-  /** Fails with `too_large` beyond the limits, and with `invalid_parameter` for an empty key; then nothing is added. */
+  /**
+   * Throws `too_large` if a limit is exceeded, or `invalid_parameter` for an empty key. The batch is then unchanged.
+   */
   put(key: Uint8Array, value: Uint8Array): this {
     checkValue(value);
     this.#add(key, value, value.length);
@@ -55,7 +57,9 @@ export class WriteBatch {
     if (end > LIMITS.storeBatchBytesMax || this.count >= LIMITS.storeBatchOperationsMax) {
       throw new SentinelError(
         "too_large",
-        `A batch of ${this.count + 1} operations and ${end} bytes is larger than ${LIMITS.storeBatchOperationsMax} ` +
+        `Write batch of ${
+          this.count + 1
+        } operations and ${end} bytes exceeds the limit of ${LIMITS.storeBatchOperationsMax} ` +
           `operations or ${LIMITS.storeBatchBytesMax} bytes`,
       );
     }
@@ -78,13 +82,13 @@ export class WriteBatch {
   }
 }
 
-/** Fails with `too_large` or, for an empty key, with `invalid_parameter`. */
+/** Throws `too_large` for an oversized key and `invalid_parameter` for an empty one. */
 export function checkKey(key: Uint8Array): void {
   if (key.length > 0 && key.length <= LIMITS.storeKeyBytesMax) return;
-  if (key.length === 0) throw new SentinelError("invalid_parameter", "A key has at least one byte");
+  if (key.length === 0) throw new SentinelError("invalid_parameter", "A key must not be empty");
   throw new SentinelError(
     "too_large",
-    `A key of ${key.length} bytes is larger than ${LIMITS.storeKeyBytesMax} bytes`,
+    `Key of ${key.length} bytes exceeds the limit of ${LIMITS.storeKeyBytesMax} bytes`,
   );
 }
 
@@ -92,6 +96,6 @@ export function checkValue(value: Uint8Array): void {
   if (value.length <= LIMITS.storeValueBytesMax) return;
   throw new SentinelError(
     "too_large",
-    `A value of ${value.length} bytes is larger than ${LIMITS.storeValueBytesMax} bytes`,
+    `Value of ${value.length} bytes exceeds the limit of ${LIMITS.storeValueBytesMax} bytes`,
   );
 }

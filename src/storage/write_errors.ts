@@ -1,13 +1,13 @@
-/** What a failed write means for a log. */
+/** Classifies and wraps the write errors of a log. */
 import { AssertionError } from "../base/assert.ts";
 import { isPlatformError, SentinelError } from "../base/errors.ts";
 
-/** Whether the disk or the process has no room now: the same may succeed later. */
+/** Whether the disk is full or the process is out of file descriptors. The operation may succeed later. */
 export function isFull(thrown: unknown): boolean {
   return isPlatformError(thrown, "no_space") || isPlatformError(thrown, "too_many_open_files");
 }
 
-/** Runs a write that can be done without. A full disk is told by the next write of records. */
+/** Runs an optional write and ignores a full disk. The next append reports that condition. */
 export async function ignoreDiskFull(work: () => Promise<void>): Promise<void> {
   try {
     await work();
@@ -17,20 +17,20 @@ export async function ignoreDiskFull(work: () => Promise<void>): Promise<void> {
 }
 
 /**
- * The error for appends whose records are taken back. A broken rule of our own is thrown on: it must not pass for a
+ * Creates the error for appends that are rolled back. Rethrows an `AssertionError`, so that a bug is not mistaken for a
  * full disk.
  */
 export function appendError(directory: string, thrown: unknown): SentinelError {
   if (thrown instanceof AssertionError) throw thrown;
-  return new SentinelError("storage_error", `The log ${directory} could not store the records: ${textOf(thrown)}`, {
+  return new SentinelError("storage_error", `Cannot write to log ${directory}: ${textOf(thrown)}`, {
     cause: thrown,
   });
 }
 
-/** What everyone hears of a log that takes no more writes. */
+/** Creates the error that a failed log returns for all later writes. */
 export function logFailedError(directory: string, thrown: unknown): SentinelError {
   if (thrown instanceof SentinelError) return thrown;
-  const detail = `The log ${directory} takes no more writes until a restart: ${textOf(thrown)}`;
+  const detail = `The log ${directory} has failed and rejects writes until the broker restarts: ${textOf(thrown)}`;
   return new SentinelError("storage_error", detail, { cause: thrown });
 }
 

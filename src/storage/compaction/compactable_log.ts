@@ -1,4 +1,7 @@
-/** A log as its compactor sees it, in either storage engine: compaction decides what stays, the engine how it is put in place. */
+/**
+ * The compactor's view of a log, implemented by both storage engines. The compactor decides which records to retain,
+ * and the engine decides how to store the result.
+ */
 import type { Offset, TimestampMs } from "../../base/ids.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { OpenLog } from "../log_storage.ts";
@@ -13,44 +16,49 @@ export interface CompactableSegment {
 }
 
 export interface SegmentTimes {
-  /** The largest timestamp of the first batch, −1: none, or not known now. */
+  /** The max timestamp of the first batch, or -1 if there is none or it is currently unknown. */
   readonly first: TimestampMs;
-  /** The segment's largest, −1: none, or not known now. */
+  /** The max timestamp of the segment, or -1 if there is none or it is currently unknown. */
   readonly newest: TimestampMs;
 }
 
 export interface CompactableLog<Kind extends CompactableSegment> {
-  /** What errors call it. */
+  /** The name of the log in error messages. */
   readonly name: string;
   readonly log: OpenLog;
   readonly settings: LogSettings;
   readonly startOffset: Offset;
-  /** From the log's first on; the last one is active and never compacted. */
+  /** All segments, oldest first. The last one is the active segment and is never compacted. */
   readonly segments: readonly Kind[];
-  /** Compacted up to this offset. */
+  /** The log is compacted below this offset. */
   readonly compactedOffset: Offset;
 
-  /** May have to read; fails where that is not possible. */
+  /** May read from disk, and rejects if the read fails. */
   timesOf(segment: Kind): Promise<SegmentTimes>;
-  /** What must be so before a pass changes anything below `endOffset`. */
+  /** Called before a pass modifies anything below `endOffset`, so that the engine can establish its preconditions. */
   prepare(endOffset: Offset): Promise<void>;
-  /** Gives every batch of a segment, and fails unless they are what was stored. A batch is valid until its call ends. */
-  scan(segment: Kind, pace: CompactionThrottle, onBatch: (batch: RecordBatch) => Promise<void>): Promise<void>;
-  /** Begins to write a group of neighbours anew, as one segment. */
-  rewrite(group: readonly Kind[], pace: CompactionThrottle): Promise<GroupRewriter>;
-  /** Notes where the log is clean when nothing took anything's place. */
-  storeCompactedOffset(compactedOffset: Offset, pace: CompactionThrottle): Promise<void>;
-  /** Resolves when nothing is open any more that a pass has opened. */
+  /**
+   * Calls `onBatch` for every batch of the segment, and rejects on corruption. A batch is valid only until its callback
+   * completes.
+   */
+  scan(segment: Kind, throttle: CompactionThrottle, onBatch: (batch: RecordBatch) => Promise<void>): Promise<void>;
+  /** Starts rewriting a group of adjacent segments as one segment. */
+  rewrite(group: readonly Kind[], throttle: CompactionThrottle): Promise<GroupRewriter>;
+  /** Persists the compacted offset when no swap has stored it. */
+  storeCompactedOffset(compactedOffset: Offset, throttle: CompactionThrottle): Promise<void>;
+  /** Resolves when every resource that a pass opened has been closed. */
   settle(): Promise<void>;
 }
 
 export interface GroupRewriter {
-  /** Every batch of the group comes, in order. `kept`: the batch itself, what stands in its place, or null. */
+  /** Called for every batch of the group, in order. `kept` is the batch itself, its replacement, or null to drop it. */
   put(batch: RecordBatch, kept: RecordBatch | null): Promise<void>;
-  /** Everything has come. Returns how many bytes stand in the group's place. */
+  /** Called after the last batch. Returns the size of the rewritten group in bytes. */
   finish(): Promise<number>;
-  /** What is written takes the group's place. `compactedOffset`: where the log is clean then. */
+  /** Replaces the group with the rewritten segment. `compactedOffset` is the log's compacted offset after the swap. */
   swapIn(compactedOffset: Offset): Promise<void>;
-  /** In place of `swapIn`: the group stays as it is, but for what was already put in place. */
+  /**
+   * Abandons the rewrite instead of calling `swapIn`. Changes that the engine has already applied are not rolled back.
+   */
   discard(): Promise<void>;
 }

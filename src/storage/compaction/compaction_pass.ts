@@ -1,26 +1,28 @@
 /**
- * One pass of compaction over a log (Kafka's Cleaner.doClean), in either storage engine: first the newest offset of each
- * key of the dirty part goes into a map, as far as that has room; then all segments up to there are written anew, without
- * what the map knows to be superseded, and each takes the place of its sources.
+ * One compaction pass over a log (Kafka's Cleaner.doClean), for either storage engine. The pass first builds an offset
+ * map with the latest offset of each key in the dirty section, until the map is full. It then rewrites all segments up
+ * to that point without the superseded records, and swaps each new segment in for its source segments.
  *
- * A batch is never merged with another and keeps its offsets, its producer and its sequences, also when it has fewer
- * records. The last batch of each segment stays, if need be without records, so that a segment always ends where the next
- * begins. Damage ends the pass: a record that is not seen may be one that counts.
+ * Batches are never merged. A batch keeps its offsets, producer and sequence numbers even if it loses records.
+ * Corruption aborts the pass, because a record that cannot be read might be the latest one for its key.
  *
- * - The key map holds the keys themselves, not a hash of them as Kafka's does: two keys with one hash would lose a
- *   record, and whoever chooses keys can make MD5 collide. It is bounded (2,000,000 keys, 64 MiB); the rest is left for
- *   the next pass. The hash that finds the place in the table is seeded, so that nobody can prepare keys for it.
- * - A batch's checksum covers no offset, so where gaps are allowed nothing tells a gap from a flipped bit. Therefore
- *   `cleaner-checkpoint`: size, count of batches and a checksum over the uncovered header bytes of each segment that
- *   compaction wrote. A compacted segment is checked as a whole before its first read; a gap of anybody else's making
- *   is damage, everywhere. The file has a twin, so that one rotten sector does not take the partition.
- * - A compacted segment is written as `.cleaned`, synced, renamed to `.swap`, named in the checkpoint (the commit), and
- *   takes its sources' place then. A start finishes what the checkpoint names and removes what it does not. Readers
- *   keep their files, or try again. The active segment is never touched, appends do not wait.
- * - The last batch of each segment and of each active producer stays, without records if need be; an emptied batch has
- *   no time for indexes and searches. A damaged batch ends the pass and is told; nothing is dropped that was not read.
- * - Tombstones stay for `delete.retention.ms` after their first pass, by the delete horizon in the batch (KIP-534).
- *   Records without a key, from before a topic was compacted, go, as in Kafka.
+ * - The offset map stores full keys, not hashes as Kafka's does: a hash collision would lose a record, and a client
+ *   that chooses keys can construct MD5 collisions. The map is bounded (2,000,000 keys, 64 MiB), and the remaining keys
+ *   are left for the next pass. The table's hash function is seeded to prevent hash flooding.
+ * - A batch's CRC does not cover its base offset, so in a log with gaps a flipped bit looks like a gap. For each
+ *   segment that compaction wrote, `cleaner-checkpoint` therefore records the size, the batch count and a checksum of
+ *   the header bytes that the CRC omits. A compacted segment is verified in full before its first read. Any gap that
+ *   compaction did not create is corruption. The checkpoint has a second copy, so that one bad sector does not take the
+ *   partition offline.
+ * - A compacted segment is written as `.cleaned`, synced, renamed to `.swap`, recorded in the checkpoint (the commit
+ *   point), and then replaces its source segments. Recovery completes the swaps that the checkpoint lists and deletes
+ *   the others. Readers keep their open files or retry. The active segment is never modified, so appends are not
+ *   blocked.
+ * - The last batch of each segment is retained, as an empty batch if necessary, so that a segment always ends where the
+ *   next one starts. So is the last batch of each active producer. Time indexes and timestamp lookups ignore empty
+ *   batches. A corrupt batch aborts the pass and is reported, so nothing is dropped without having been read.
+ * - Tombstones are retained for `delete.retention.ms` after their first pass, using the batch's delete horizon
+ *   (KIP-534). As in Kafka, records without a key, written before the topic became compacted, are dropped.
  */
 import type { Offset, ProducerId } from "../../base/ids.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
@@ -32,15 +34,15 @@ import type { CompactionThrottle } from "./log_compactor.ts";
 import { type CompactionPlan, groupSegments } from "./compaction_plan.ts";
 import {
   type BatchFilter,
+  type DecompressedRecords,
   filterBatch,
-  type OpenedRecords,
-  openRecords,
-  unreadable,
+  tryDecompress,
+  unreadableBatchError,
   withoutRecords,
 } from "./filter_batch.ts";
 import { OffsetMap } from "./offset_map.ts";
 
-/** A horizon lies so far away at most: as a number it and every delta from it are exact. */
+/** The largest delete horizon. It keeps the horizon and every timestamp delta from it exact as a JavaScript number. */
 const DELETE_HORIZON_MS_MAX = 2 ** 52;
 
 export interface PassOptions<Kind extends CompactableSegment> {
@@ -48,10 +50,12 @@ export interface PassOptions<Kind extends CompactableSegment> {
   readonly settings: CompactionSettings;
   readonly plan: CompactionPlan<Kind>;
   readonly bounds: CompactionBounds;
-  /** Last offsets of the producers that are active: those batches survive, for their sequences' sake. */
+  /**
+   * The last offset of each active producer. Those batches are retained to preserve the producers' sequence numbers.
+   */
   readonly producers: ReadonlyMap<ProducerId, Offset>;
   readonly tools: CompactionTools;
-  readonly pace: CompactionThrottle;
+  readonly throttle: CompactionThrottle;
 }
 
 export class CompactionPass<Kind extends CompactableSegment> {
@@ -70,7 +74,7 @@ export class CompactionPass<Kind extends CompactableSegment> {
     this.#keys = new OffsetMap({ keysMax, bytesMax: keyBytesMax, marked }, seed);
   }
 
-  /** Of what is done so far. */
+  /** Returns the statistics of the work done so far. */
   result(outcome: CompactionResult["outcome"]): CompactionResult {
     return {
       outcome,
@@ -82,7 +86,7 @@ export class CompactionPass<Kind extends CompactableSegment> {
   }
 
   async run(): Promise<void> {
-    const { log, settings, plan, bounds, tools, pace } = this.#options;
+    const { log, settings, plan, bounds, tools, throttle } = this.#options;
     const mapEnd = await this.#fillMap();
     const filter: BatchFilter = {
       keys: this.#keys,
@@ -91,7 +95,7 @@ export class CompactionPass<Kind extends CompactableSegment> {
       tombstonesBelow: bounds.tombstonesBelow ?? Infinity,
       deleteHorizonMs: Math.min(DELETE_HORIZON_MS_MAX, bounds.nowMs + settings.deleteRetentionMs),
       compression: tools.compression,
-      pace,
+      throttle,
     };
     const groups = groupSegments(plan.segments.filter((segment) => segment.baseOffset < mapEnd), log.settings);
     let isStored = false;
@@ -99,10 +103,12 @@ export class CompactionPass<Kind extends CompactableSegment> {
       const compactedOffset = at === groups.length - 1 ? mapEnd : log.compactedOffset;
       isStored = await this.#compactGroup(group, filter, compactedOffset);
     }
-    if (!isStored) await log.storeCompactedOffset(mapEnd, pace);
+    if (!isStored) await log.storeCompactedOffset(mapEnd, throttle);
   }
 
-  /** Returns the offset of the first record that found no room, or where the dirty part ends. */
+  /**
+   * Builds the offset map. Returns the offset of the first record that did not fit, or the end of the dirty section.
+   */
   async #fillMap(): Promise<Offset> {
     const { plan } = this.#options;
     let fullAt: Offset | null = null;
@@ -121,39 +127,39 @@ export class CompactionPass<Kind extends CompactableSegment> {
   }
 
   async #putKeys(batch: RecordBatch): Promise<Offset | null> {
-    const { plan, tools, pace } = this.#options;
-    const opened = await openRecords(batch, tools.compression);
-    // A key of an unreadable batch must not take an older record away.
-    if (opened === null || !(await this.#isReadable(batch, opened))) return null;
-    const cursor = new RecordCursor(batch, opened.plain);
+    const { plan, tools, throttle } = this.#options;
+    const decompressed = await tryDecompress(batch, tools.compression);
+    // A key in an unreadable batch must not supersede an older record.
+    if (decompressed === null || !(await this.#isReadable(batch, decompressed))) return null;
+    const cursor = new RecordCursor(batch, decompressed.plain);
     while (cursor.next()) {
       const { keyStart, keyBytes, offset } = cursor;
       const isPut = keyBytes < 0 || offset < plan.firstDirty ||
         this.#keys.put(cursor.bytes, keyStart, keyStart + keyBytes, offset);
       if (!isPut) return offset;
-      const pause = pace.spend(cursor.end - cursor.start);
+      const pause = throttle.spend(cursor.end - cursor.start);
       if (pause !== null) await pause;
     }
-    if (cursor.fault !== null) throw unreadable(batch, cursor.fault);
+    if (cursor.error !== null) throw unreadableBatchError(batch, cursor.error);
     return null;
   }
 
-  /** Whether an opened block holds the records that its batch says. Uncompressed records were checked before. */
-  async #isReadable(batch: RecordBatch, { plain }: OpenedRecords): Promise<boolean> {
+  /** Whether the decompressed records match the batch header. Uncompressed records were validated earlier. */
+  async #isReadable(batch: RecordBatch, { plain }: DecompressedRecords): Promise<boolean> {
     if (plain === null) return true;
     const cursor = new RecordCursor(batch, plain);
     while (cursor.next()) {
-      const pause = this.#options.pace.spend(cursor.end - cursor.start);
+      const pause = this.#options.throttle.spend(cursor.end - cursor.start);
       if (pause !== null) await pause;
     }
-    return cursor.fault === null;
+    return cursor.error === null;
   }
 
-  /** Writes a group anew and swaps it in. False: everything stays as it is, and nothing was stored. */
+  /** Rewrites a group and swaps it in. Returns false, without storing anything, if the group would not change. */
   async #compactGroup(group: readonly Kind[], filter: BatchFilter, compactedOffset: Offset): Promise<boolean> {
-    const { log, pace } = this.#options;
+    const { log, throttle } = this.#options;
     const { endOffset } = group.at(-1)!;
-    const rewriter = await log.rewrite(group, pace);
+    const rewriter = await log.rewrite(group, throttle);
     try {
       let isChanged = group.length > 1;
       for (const segment of group) {
@@ -173,27 +179,27 @@ export class CompactionPass<Kind extends CompactableSegment> {
       throw thrown;
     }
     await rewriter.swapIn(compactedOffset);
-    log.log.forgetCached(endOffset);
+    log.log.invalidateCache(endOffset);
     return true;
   }
 
   #scan(segment: Kind, onBatch: (batch: RecordBatch) => Promise<void>): Promise<void> {
-    const { log, pace } = this.#options;
-    return log.scan(segment, pace, async (batch) => {
+    const { log, throttle } = this.#options;
+    return log.scan(segment, throttle, async (batch) => {
       this.#readBytes += batch.sizeBytes;
       await onBatch(batch);
     });
   }
 
-  /** What stays of a batch. */
+  /** Returns the retained part of a batch, or null if the batch is dropped. */
   async #filter(batch: RecordBatch, groupEnd: Offset, filter: BatchFilter): Promise<RecordBatch | null> {
     const { producers } = this.#options;
-    const survives = batch.endOffset === groupEnd || producers.get(batch.producerId) === batch.lastOffset;
+    const retainIfEmpty = batch.endOffset === groupEnd || producers.get(batch.producerId) === batch.lastOffset;
     if (this.#isAborted(batch)) {
       this.#removedRecords += batch.recordCount;
-      return survives ? withoutRecords(batch) : null;
+      return retainIfEmpty ? withoutRecords(batch) : null;
     }
-    const { batch: kept, removedRecords } = await filterBatch(batch, survives, filter);
+    const { batch: kept, removedRecords } = await filterBatch(batch, retainIfEmpty, filter);
     this.#removedRecords += removedRecords;
     return kept;
   }

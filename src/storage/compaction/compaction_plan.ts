@@ -1,6 +1,6 @@
 /**
- * Which part of a log may be compacted, whether it should be, and which segments become one (Kafka's LogCleanerManager
- * and Cleaner).
+ * Decides which part of a log can be compacted, whether compaction is due, and which segments are merged (Kafka's
+ * LogCleanerManager and Cleaner).
  */
 import type { Offset } from "../../base/ids.ts";
 import type { CompactionBounds, CompactionNeed, CompactionSettings } from "../log_compaction.ts";
@@ -9,14 +9,14 @@ import type { CompactableLog, CompactableSegment, SegmentTimes } from "./compact
 import { RELATIVE_OFFSET_MAX } from "../roll_policy.ts";
 
 export interface CompactionPlan<Kind extends CompactableSegment> {
-  /** Compacted up to this offset. */
+  /** The first offset that is not compacted yet. */
   readonly firstDirty: Offset;
-  /** All that may be compacted, from the log's first segment on; the last one ends the dirty part. */
+  /** All cleanable segments, starting with the log's first segment. The last one ends the dirty section. */
   readonly segments: readonly Kind[];
   readonly need: CompactionNeed;
 }
 
-/** Null when no sealed segment below `bounds.upTo` has anything that is not compacted yet. */
+/** Returns null if no sealed segment below `bounds.upTo` is dirty. */
 export async function planCompaction<Kind extends CompactableSegment>(
   log: CompactableLog<Kind>,
   settings: CompactionSettings,
@@ -47,17 +47,17 @@ export async function planCompaction<Kind extends CompactableSegment>(
   };
 }
 
-/** Asked only where a lag wants to know. */
+/** Reads the timestamps only if a minimum or maximum compaction lag is configured. */
 async function timesOf<Kind extends CompactableSegment>(
   log: CompactableLog<Kind>,
   segment: Kind,
   settings: CompactionSettings,
 ): Promise<SegmentTimes> {
-  const isAsked = settings.lagMsMin > 0 || settings.lagMsMax < Number.MAX_SAFE_INTEGER;
-  return isAsked ? await log.timesOf(segment) : { first: -1, newest: -1 };
+  const hasLagConfig = settings.lagMsMin > 0 || settings.lagMsMax < Number.MAX_SAFE_INTEGER;
+  return hasLagConfig ? await log.timesOf(segment) : { first: -1, newest: -1 };
 }
 
-/** Neighbours that fit into one segment together are written as one, so that compaction leaves no crowd of small files. */
+/** Groups adjacent segments that fit into one segment, so that compaction does not leave many small files. */
 export function groupSegments<Kind extends CompactableSegment>(
   segments: readonly Kind[],
   settings: LogSettings,

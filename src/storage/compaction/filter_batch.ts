@@ -1,4 +1,4 @@
-/** What compaction keeps of one batch (Kafka's Cleaner.cleanInto with MemoryRecords.filterTo). */
+/** Filters one batch for compaction (Kafka's Cleaner.cleanInto with MemoryRecords.filterTo). */
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Offset, TimestampMs } from "../../base/ids.ts";
@@ -12,33 +12,33 @@ import type { OffsetMap } from "./offset_map.ts";
 
 export interface BatchFilter {
   readonly keys: OffsetMap;
-  /** Records from here on were not put into the map: they stay. */
+  /** Records at or above this offset are not in the offset map and are always retained. */
   readonly mapEnd: Offset;
   readonly nowMs: TimestampMs;
-  /** Those above it stay whatever their time. */
+  /** Tombstones above this offset are retained regardless of their delete horizon. */
   readonly tombstonesBelow: Offset;
-  /** For tombstones that are met for the first time. */
+  /** The delete horizon for batches whose tombstones are compacted for the first time. */
   readonly deleteHorizonMs: TimestampMs;
   readonly compression: Compression;
-  readonly pace: CompactionThrottle;
+  readonly throttle: CompactionThrottle;
 }
 
 export interface FilteredBatch {
-  /** The batch itself, another one, or null: nothing of it stays. */
+  /** The original batch, a rebuilt batch, or null if the batch is dropped. */
   readonly batch: RecordBatch | null;
   readonly removedRecords: number;
 }
 
-/** The records of a batch: opened as `plain` bytes, or null when they lie in the batch so. */
-export interface OpenedRecords {
+/** The records of a batch. `plain` holds the decompressed bytes, or is null if there is nothing to decompress. */
+export interface DecompressedRecords {
   readonly plain: Uint8Array | null;
 }
 
 /**
- * Null where the block cannot be opened. Its checksum agrees, so that this is what a producer sent, to a version that
- * stored compressed batches unseen: compaction keeps such a batch as it is.
+ * Returns null if the batch cannot be decompressed. Its CRC is valid, so a producer sent these bytes to an older
+ * version that stored compressed batches without validating them. Compaction retains such a batch unchanged.
  */
-export async function openRecords(batch: RecordBatch, compression: Compression): Promise<OpenedRecords | null> {
+export async function tryDecompress(batch: RecordBatch, compression: Compression): Promise<DecompressedRecords | null> {
   if (batch.codec === "none" || batch.recordCount === 0) return { plain: null };
   try {
     return { plain: await decompressRecords(batch, compression, LIMITS.decompressedBytesMax) };
@@ -48,59 +48,66 @@ export async function openRecords(batch: RecordBatch, compression: Compression):
   }
 }
 
-/** Why compaction cannot go on: it must see every record to know what is superseded. */
-export function unreadable(batch: RecordBatch, detail: string): SentinelError {
-  return new SentinelError("storage_error", `The batch at offset ${batch.baseOffset} cannot be read: ${detail}`);
+/** The error that aborts a pass. Compaction must read every record to know which ones are superseded. */
+export function unreadableBatchError(batch: RecordBatch, detail: string): SentinelError {
+  return new SentinelError("storage_error", `Cannot read the batch at offset ${batch.baseOffset}: ${detail}`);
 }
 
-/** Everything of a batch that is not superseded. `survives`: when nothing is left, its header stays all the same. */
-export async function filterBatch(batch: RecordBatch, survives: boolean, filter: BatchFilter): Promise<FilteredBatch> {
+/**
+ * Removes the superseded records from a batch. If `retainIfEmpty` is set and no record remains, the header is retained
+ * as an empty batch.
+ */
+export async function filterBatch(
+  batch: RecordBatch,
+  retainIfEmpty: boolean,
+  filter: BatchFilter,
+): Promise<FilteredBatch> {
   if (batch.isControl || batch.baseOffset >= filter.mapEnd) return { batch, removedRecords: 0 };
-  const opened = await openRecords(batch, filter.compression);
-  const kept = opened === null ? null : await chooseRecords(batch, opened.plain, filter);
-  if (opened === null || kept === null) return { batch, removedRecords: 0 };
-  const { plain } = opened;
+  const decompressed = await tryDecompress(batch, filter.compression);
+  const kept = decompressed === null ? null : await chooseRecords(batch, decompressed.plain, filter);
+  if (decompressed === null || kept === null) return { batch, removedRecords: 0 };
+  const { plain } = decompressed;
   const removedRecords = batch.recordCount - kept.count;
-  if (kept.count === 0) return { batch: survives ? withoutRecords(batch) : null, removedRecords };
+  if (kept.count === 0) return { batch: retainIfEmpty ? withoutRecords(batch) : null, removedRecords };
   const setsHorizon = kept.hasTombstone && batch.deleteHorizonMs === null && batch.lastOffset < filter.mapEnd;
   if (removedRecords === 0 && !setsHorizon) return { batch, removedRecords };
   const rebuilt = await rebuild(batch, plain, kept, setsHorizon, filter);
   if (rebuilt.sizeBytes <= Math.max(LIMITS.batchBytesMax, batch.sizeBytes)) return { batch: rebuilt, removedRecords };
-  // Only another base timestamp makes a batch larger; its tombstones wait until there is less in it.
+  // Only a new base timestamp can make a batch grow. Postpone the delete horizon until the batch has fewer records.
   return { batch: await rebuild(batch, plain, kept, false, filter), removedRecords };
 }
 
-/** Aborted, or a header alone already. */
+/** Returns an empty batch with the same header, or the batch itself if it is already empty. */
 export function withoutRecords(batch: RecordBatch): RecordBatch {
   return batch.recordCount === 0 ? batch : emptyBatch(batch);
 }
 
 interface KeptRecords {
   count: number;
-  /** As they lie in the batch. */
+  /** The encoded size of the retained records in the source batch. */
   bytes: number;
   maxTimestamp: TimestampMs;
   hasTombstone: boolean;
-  /** A bit for each record of the batch. */
+  /** One bit per record of the batch, set if the record is retained. */
   readonly bits: Uint8Array;
 }
 
-/** Null where the opened block holds other records than the batch says. */
+/** Selects the records to retain. Returns null if the decompressed records do not match the batch header. */
 async function chooseRecords(
   batch: RecordBatch,
   plain: Uint8Array | null,
   filter: BatchFilter,
 ): Promise<KeptRecords | null> {
-  const { keys, mapEnd, nowMs, pace } = filter;
+  const { keys, mapEnd, nowMs, throttle } = filter;
   const horizonMs = batch.deleteHorizonMs;
-  const tombstonesGo = horizonMs !== null && nowMs >= horizonMs && batch.endOffset <= filter.tombstonesBelow;
+  const tombstonesExpired = horizonMs !== null && nowMs >= horizonMs && batch.endOffset <= filter.tombstonesBelow;
   const cursor = new RecordCursor(batch, plain);
-  // A header may claim any number of records; no more than one in each seven bytes are there.
+  // Do not trust the header's record count for the allocation: a record takes at least seven bytes.
   const bits = new Uint8Array(Math.min(batch.recordCount, cursor.bytes.length) / 8 + 1);
   const kept: KeptRecords = { count: 0, bytes: 0, maxTimestamp: -1, hasTombstone: false, bits };
   for (let index = 0; cursor.next(); index += 1) {
     const { offset, keyStart, keyBytes } = cursor;
-    const isKept = offset >= mapEnd || (keyBytes >= 0 && !(cursor.isTombstone && tombstonesGo) &&
+    const isKept = offset >= mapEnd || (keyBytes >= 0 && !(cursor.isTombstone && tombstonesExpired) &&
       !keys.isSuperseded(cursor.bytes, keyStart, keyStart + keyBytes, offset));
     if (isKept) {
       bits[index >> 3]! |= 1 << (index & 7);
@@ -109,12 +116,12 @@ async function chooseRecords(
       kept.maxTimestamp = Math.max(kept.maxTimestamp, cursor.timestamp);
       kept.hasTombstone ||= cursor.isTombstone;
     }
-    const pause = pace.spend(cursor.end - cursor.start);
+    const pause = throttle.spend(cursor.end - cursor.start);
     if (pause !== null) await pause;
   }
-  if (cursor.fault === null) return kept;
+  if (cursor.error === null) return kept;
   if (plain !== null) return null;
-  throw unreadable(batch, cursor.fault);
+  throw unreadableBatchError(batch, cursor.error);
 }
 
 async function rebuild(
@@ -129,7 +136,7 @@ async function rebuild(
   const cursor = new RecordCursor(batch, plain);
   for (let index = 0; cursor.next(); index += 1) {
     if ((kept.bits[index >> 3]! & (1 << (index & 7))) !== 0) copier.copy(cursor);
-    const pause = filter.pace.spend(cursor.end - cursor.start);
+    const pause = filter.throttle.spend(cursor.end - cursor.start);
     if (pause !== null) await pause;
   }
   const { codec } = batch;

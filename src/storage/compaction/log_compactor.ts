@@ -15,10 +15,9 @@ import type { CompactableLog, CompactableSegment } from "./compactable_log.ts";
 import { CompactionPass } from "./compaction_pass.ts";
 import { type CompactionPlan, planCompaction } from "./compaction_plan.ts";
 
-/** Compaction of one open log: plans, runs one pass at a time, and steps aside when the log is trimmed or closed. */
+const EMPTY_STATS = { compactedOffset: 0, readBytes: 0, writtenBytes: 0, removedRecords: 0 };
 
-const NOTHING = { compactedOffset: 0, readBytes: 0, writtenBytes: 0, removedRecords: 0 };
-
+/** Compacts one open log. Runs one pass at a time, and aborts the pass if the log is trimmed, reset or closed. */
 export class LogCompactor<Kind extends CompactableSegment> implements LogCompaction {
   readonly #log: CompactableLog<Kind>;
   #running: Promise<unknown> | null = null;
@@ -39,8 +38,8 @@ export class LogCompactor<Kind extends CompactableSegment> implements LogCompact
   }
 
   async compact(bounds: CompactionBounds, tools: CompactionTools): Promise<CompactionResult> {
-    assert(this.#running === null, () => `${this.#log.name} is being compacted already`);
-    if (this.#isStopping) return { outcome: "stopped", ...NOTHING };
+    assert(this.#running === null, () => `compaction of ${this.#log.name} is already running`);
+    if (this.#isStopping) return { outcome: "stopped", ...EMPTY_STATS };
     const running = this.#compact(bounds, tools);
     this.#running = running.then(ignore, ignore);
     try {
@@ -59,32 +58,32 @@ export class LogCompactor<Kind extends CompactableSegment> implements LogCompact
   async #compact(bounds: CompactionBounds, tools: CompactionTools): Promise<CompactionResult> {
     const log = this.#log;
     const { settings: { compaction }, log: { clock } } = log;
-    if (compaction === undefined || log.log.failure !== null) return { outcome: "nothing", ...NOTHING };
+    if (compaction === undefined || log.log.failure !== null) return { outcome: "nothing", ...EMPTY_STATS };
     const isSame = this.#sameLog();
-    const isWanted = (): boolean => log.log.failure === null && isSame();
+    const shouldContinue = (): boolean => log.log.failure === null && isSame();
     const plan = await this.#plan(compaction, bounds);
-    if (plan === null) return { outcome: "nothing", ...NOTHING };
-    const pace = new CompactionThrottle(clock, isWanted);
+    if (plan === null) return { outcome: "nothing", ...EMPTY_STATS };
+    const throttle = new CompactionThrottle(clock, shouldContinue);
     const producers = log.log.producers.lastOffsets(clock.monotonicMs());
-    const pass = new CompactionPass({ log, settings: compaction, plan, bounds, producers, tools, pace });
+    const pass = new CompactionPass({ log, settings: compaction, plan, bounds, producers, tools, throttle });
     try {
       await log.prepare(plan.segments.at(-1)!.endOffset);
       await pass.run();
       return pass.result("compacted");
     } catch (thrown) {
-      // Sources that went away under it are no damage.
-      if (pace.isStopped || !isWanted()) return pass.result("stopped");
+      // A source segment that was deleted during the pass is not corruption.
+      if (throttle.isStopped || !shouldContinue()) return pass.result("stopped");
       throw thrown instanceof SentinelError ? thrown : appendError(log.name, thrown);
     }
   }
 
-  /** Says later whether the log has neither been trimmed, nor begun anew, nor closed since this call. */
+  /** Returns a function that is true as long as the log has not been trimmed, reset or closed since this call. */
   #sameLog(): () => boolean {
     const { startOffset, log: { resets } } = this.#log;
     return () => !this.#isStopping && startOffset === this.#log.startOffset && resets === this.#log.log.resets;
   }
 
-  /** Null also when the segments that it looked at were taken away meanwhile. */
+  /** Also returns null if the segments were deleted during planning. */
   async #plan(compaction: CompactionSettings, bounds: CompactionBounds): Promise<CompactionPlan<Kind> | null> {
     const { name } = this.#log;
     const isSame = this.#sameLog();
@@ -93,7 +92,7 @@ export class LogCompactor<Kind extends CompactableSegment> implements LogCompact
     } catch (thrown) {
       if (!isSame()) return null;
       if (!(thrown instanceof PlatformError)) throw thrown;
-      const detail = `The log ${name} could not be read: ${thrown.message}`;
+      const detail = `Cannot read log ${name}: ${thrown.message}`;
       throw new SentinelError("storage_error", detail, { cause: thrown });
     }
   }
@@ -101,20 +100,20 @@ export class LogCompactor<Kind extends CompactableSegment> implements LogCompact
 
 function ignore(): void {}
 
-/** Cuts compaction's work into slices, lets others have the event loop between them, and ends it when it is not wanted. */
+/** Splits compaction into slices, yields to the event loop between them, and aborts the pass when it is canceled. */
 export class CompactionThrottle {
   readonly #clock: Clock;
-  readonly #isWanted: () => boolean;
+  readonly #shouldContinue: () => boolean;
   #spentBytes = 0;
-  /** Somebody ended the work: its failure is none. */
+  /** True if the pass was canceled, in which case the error that it throws is not a failure. */
   isStopped = false;
 
-  constructor(clock: Clock, isWanted: () => boolean) {
+  constructor(clock: Clock, shouldContinue: () => boolean) {
     this.#clock = clock;
-    this.#isWanted = isWanted;
+    this.#shouldContinue = shouldContinue;
   }
 
-  /** Notes work. A promise: the slice is over, and the next one begins when it resolves. */
+  /** Accounts for processed bytes. Returns a promise to await if the current slice is used up, otherwise null. */
   spend(bytes: number): Promise<void> | null {
     this.#spentBytes += bytes;
     if (this.#spentBytes < LIMITS.compactionSliceBytes) return null;
@@ -122,11 +121,11 @@ export class CompactionThrottle {
     return this.#yield();
   }
 
-  /** Fails when the pass was stopped. */
+  /** Throws `shutting_down` if the pass was canceled. */
   check(): void {
-    if (this.#isWanted()) return;
+    if (this.#shouldContinue()) return;
     this.isStopped = true;
-    throw new SentinelError("shutting_down", "The log was closed or cut while it was compacted");
+    throw new SentinelError("shutting_down", "Compaction was aborted because the log was closed, trimmed or reset");
   }
 
   async #yield(): Promise<void> {

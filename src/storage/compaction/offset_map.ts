@@ -1,55 +1,58 @@
 /**
- * The newest offset of each key of the part that is being compacted, in bounded memory.
+ * Maps each key of the dirty section to its latest offset, in bounded memory.
  *
- * Kafka keeps a 128-bit hash of each key and takes two keys with the same hash for one: a record is lost then, and with
- * MD5 whoever chooses the keys can make that happen. Here the keys themselves are kept and compared, so that no record is
- * ever dropped for another key's sake. That costs a key's bytes in place of 16; keys that do not fit are left for the
- * next pass. The hash, which only finds the place in the table, has a seed of its own, so that nobody can prepare keys
- * that collide.
+ * Kafka stores a 128-bit hash of each key and treats keys with equal hashes as equal. A collision loses a record, and a
+ * client that chooses keys can construct MD5 collisions. This map stores and compares full keys, so a record is never
+ * dropped because of a different key. An entry costs the key's length instead of 16 bytes, and keys that do not fit are
+ * left for the next pass. The hash only selects the table slot, and is seeded to prevent hash flooding.
  */
 import { halfSipHash, type HashSeed } from "../../bytes/half_sip_hash.ts";
 import type { Offset } from "../../base/ids.ts";
 
-/** The limits of a map. */
-export interface KeyMapBounds {
+export interface OffsetMapLimits {
   readonly keysMax: number;
-  /** Of the keys themselves; at least the largest key. */
+  /** The limit on total key bytes. Must be at least the size of the largest key. */
   readonly bytesMax: number;
-  /** Of the records at these offsets a bit each says whether they are superseded. That saves their second look-up. */
+  /**
+   * An offset range in which one bit per record marks it as superseded. This saves a second lookup of those records.
+   */
   readonly marked?: { readonly from: Offset; readonly count: number };
 }
 
 const SLOTS_MIN = 1_024;
 const BYTES_MIN = 64 * 1_024;
 
-/** Numbers of one entry, side by side: looking a key up costs the wait for three places in memory. */
+/** The fields of one entry are adjacent, so that a lookup touches only three memory locations. */
 const ENTRY = { hash: 0, keyStart: 1, offsetLow: 2, offsetHigh: 3, numbers: 4 } as const;
 const TWO_POW_32 = 4_294_967_296;
 
 export class OffsetMap {
-  readonly #bounds: KeyMapBounds;
+  readonly #limits: OffsetMapLimits;
   readonly #seed: HashSeed;
   readonly #markedFrom: Offset;
   readonly #supersededBits: Uint8Array;
   #count = 0;
-  /** Entry number + 1, or 0; open addressing, at most half full. */
+  /** Each slot holds an entry index + 1, or 0 if it is free. Open addressing, at most half full. */
   #slots = new Uint32Array(SLOTS_MIN);
-  /** One more than there are entries: a key ends where the next one begins. */
+  /** Has one extra entry, because a key ends where the next entry's key starts. */
   #entries = entriesFor(SLOTS_MIN);
   #keys = new Uint8Array(BYTES_MIN);
 
-  constructor(bounds: KeyMapBounds, seed: HashSeed) {
-    this.#bounds = bounds;
+  constructor(limits: OffsetMapLimits, seed: HashSeed) {
+    this.#limits = limits;
     this.#seed = seed;
-    this.#markedFrom = bounds.marked?.from ?? 0;
-    this.#supersededBits = new Uint8Array(Math.ceil((bounds.marked?.count ?? 0) / 8));
+    this.#markedFrom = limits.marked?.from ?? 0;
+    this.#supersededBits = new Uint8Array(Math.ceil((limits.marked?.count ?? 0) / 8));
   }
 
   get size(): number {
     return this.#count;
   }
 
-  /** Notes that the key bytes [start, end) have a record at `offset`; offsets come ascending. False: there is no room. */
+  /**
+   * Records `offset` as the latest for the key `bytes[start, end)`. Offsets must ascend. Returns false if the map is
+   * full.
+   */
   put(bytes: Uint8Array, start: number, end: number, offset: Offset): boolean {
     const hash = halfSipHash(bytes, start, end, this.#seed);
     const slot = this.#find(hash, bytes, start, end);
@@ -63,7 +66,7 @@ export class OffsetMap {
     const entry = this.#count;
     const keyStart = this.#entries[entry * ENTRY.numbers + ENTRY.keyStart]!;
     const keyEnd = keyStart + end - start;
-    if (entry >= this.#bounds.keysMax || keyEnd > this.#bounds.bytesMax) return false;
+    if (entry >= this.#limits.keysMax || keyEnd > this.#limits.bytesMax) return false;
     this.#reserveBytes(keyEnd);
     for (let from = start, to = keyStart; from < end; from += 1, to += 1) this.#keys[to] = bytes[from]!;
     this.#entries[entry * ENTRY.numbers + ENTRY.hash] = hash;
@@ -75,19 +78,19 @@ export class OffsetMap {
     return true;
   }
 
-  /** The newest offset of a key, −1 when it is not here. */
+  /** Returns the latest offset of a key, or -1 if the key is not in the map. */
   get(bytes: Uint8Array, start: number, end: number): Offset {
     const entry = this.#slots[this.#find(halfSipHash(bytes, start, end, this.#seed), bytes, start, end)]! - 1;
     return entry < 0 ? -1 : this.#offsetOf(entry);
   }
 
-  /** Whether the key of the record at `offset` has a newer record. A marked record that was never put counts as the newest. */
+  /** Whether a later record has the same key. A record in the marked range that was never put is not superseded. */
   isSuperseded(bytes: Uint8Array, start: number, end: number, offset: Offset): boolean {
     const bit = this.#bitOf(offset);
     return bit < 0 ? this.get(bytes, start, end) > offset : (this.#supersededBits[bit >> 3]! & (1 << (bit & 7))) !== 0;
   }
 
-  /** Negative: the offset has no bit. */
+  /** Returns a negative number if the offset is outside the marked range. */
   #bitOf(offset: Offset): number {
     const bit = offset - this.#markedFrom;
     return bit < this.#supersededBits.length * 8 ? bit : -1;
@@ -104,7 +107,7 @@ export class OffsetMap {
     this.#entries[at + ENTRY.offsetHigh] = offset / TWO_POW_32;
   }
 
-  /** The slot that holds the key, or the free one where it belongs. */
+  /** Returns the slot that holds the key, or the free slot in which to insert it. */
   #find(hash: number, bytes: Uint8Array, start: number, end: number): number {
     const slots = this.#slots;
     const entries = this.#entries;
@@ -128,7 +131,7 @@ export class OffsetMap {
 
   #reserveBytes(bytes: number): void {
     if (bytes <= this.#keys.length) return;
-    const grown = new Uint8Array(Math.min(this.#bounds.bytesMax, Math.max(bytes, this.#keys.length * 2)));
+    const grown = new Uint8Array(Math.min(this.#limits.bytesMax, Math.max(bytes, this.#keys.length * 2)));
     grown.set(this.#keys);
     this.#keys = grown;
   }
@@ -147,7 +150,7 @@ export class OffsetMap {
   }
 }
 
-/** Twice as many slots as entries. */
+/** Allocates the entries for a table that has twice as many slots as entries. */
 function entriesFor(slots: number): Uint32Array<ArrayBuffer> {
   return new Uint32Array((slots / 2 + 1) * ENTRY.numbers);
 }

@@ -1,4 +1,7 @@
-/** What can be known of a sealed segment without its readers: that it ends where it must, and that its gaps are compaction's. */
+/**
+ * Integrity checks of a sealed segment: it must end where the next one starts, and only compaction may have left gaps
+ * in it.
+ */
 import { LIMITS } from "../../base/limits.ts";
 import type { Disk } from "../../platform/disk.ts";
 import { CompactedSummary } from "./compaction_checkpoint.ts";
@@ -9,20 +12,20 @@ import { scanSegment } from "./scan_segment.ts";
 import type { ScanEnd } from "./scan_segment.ts";
 import type { Segment } from "./segment.ts";
 
-/** Fails unless the batches of a sealed segment end where the next one begins, going by its last indexed batch. */
+/** Rejects unless a sealed segment ends at the next segment's base offset. Scans from the last indexed batch. */
 export async function checkSegmentEnd(disk: Disk, segment: Segment): Promise<void> {
   if (segment.compacted !== null) return checkCompactedSize(segment, segment.compacted);
   await segment.openForReading();
   try {
     const from = await lastIndexedPosition(disk, segment);
     let end = await scanEnd(segment, from);
-    if (from > 0 && (end.fault !== null || end.nextOffset !== segment.endOffset)) end = await scanEnd(segment, 0);
-    if (end.fault !== null) throw corruption(segment.logPath, end.position, end.fault);
+    if (from > 0 && (end.error !== null || end.nextOffset !== segment.endOffset)) end = await scanEnd(segment, 0);
+    if (end.error !== null) throw corruption(segment.logPath, end.position, end.error);
     if (end.nextOffset !== segment.endOffset) {
       throw corruption(
         segment.logPath,
         end.position,
-        `it ends at offset ${end.nextOffset} and the next segment begins at ${segment.endOffset}`,
+        `the segment ends at offset ${end.nextOffset}, but the next segment starts at ${segment.endOffset}`,
       );
     }
   } finally {
@@ -30,26 +33,27 @@ export async function checkSegmentEnd(disk: Disk, segment: Segment): Promise<voi
   }
 }
 
-/** Fails unless the open file of a compacted segment holds exactly what compaction wrote. */
+/** Rejects unless the open file of a compacted segment contains exactly what compaction wrote. */
 export async function checkCompacted(segment: Segment): Promise<void> {
   const { file, sizeBytes, baseOffset, compacted } = segment;
   const summary = new CompactedSummary();
   const options = { from: 0, to: sizeBytes, expectedOffset: baseOffset, epochMin: -1, contiguous: false };
-  const end = await scanSegment(file, { ...options, pieceBytes: LIMITS.compactionSliceBytes }, (batch) => {
+  const end = await scanSegment(file, { ...options, chunkBytes: LIMITS.compactionSliceBytes }, (batch) => {
     summary.add(batch);
     return null;
   });
-  const isAsCompacted = compacted !== null && summary.isOf(compacted);
-  const fault = end.fault ?? (isAsCompacted ? null : "its batches are not those that compaction wrote");
-  if (fault !== null) throw corruption(segment.logPath, end.position, fault);
+  const matchesCheckpoint = compacted !== null && summary.matches(compacted);
+  const error = end.error ?? (matchesCheckpoint ? null : "the batches do not match the compaction checkpoint");
+  if (error !== null) throw corruption(segment.logPath, end.position, error);
 }
 
 function checkCompactedSize(segment: Segment, { endOffset, sizeBytes }: CompactedSegment): void {
   if (segment.sizeBytes !== sizeBytes) {
-    throw corruption(segment.logPath, segment.sizeBytes, `compaction wrote ${sizeBytes} bytes`);
+    throw corruption(segment.logPath, segment.sizeBytes, `the compaction checkpoint expects ${sizeBytes} bytes`);
   }
   if (segment.endOffset !== endOffset) {
-    const detail = `compaction ended it at offset ${endOffset} and the next segment begins at ${segment.endOffset}`;
+    const detail =
+      `the compacted segment ends at offset ${endOffset}, but the next segment starts at ${segment.endOffset}`;
     throw corruption(segment.logPath, sizeBytes, detail);
   }
 }
@@ -60,7 +64,7 @@ function scanEnd(segment: Segment, from: number): Promise<ScanEnd> {
   return scanSegment(segment.file, options, () => null);
 }
 
-/** Where the index's last entry points, 0 without one that can be used. */
+/** Returns the position of the last index entry, or 0 if there is no usable entry. */
 async function lastIndexedPosition(disk: Disk, segment: Segment): Promise<number> {
   const path = segment.indexes.path("index");
   const sizeBytes = (await disk.status(path))?.sizeBytes ?? 0;

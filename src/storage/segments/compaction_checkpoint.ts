@@ -1,19 +1,19 @@
 /**
- * What compaction has done to a log: up to where it has been compacted, and which segments it has written, so that a gap is
- * known for what it is. A batch's checksum does not cover its offset; where batches follow each other without gaps the
- * next one tells, in a compacted segment only this file does: it holds each one's size, its count of batches and a checksum
- * over what their own checksums leave out. A gap that is not of compaction's making is damage, also in a compacted segment.
+ * The compaction checkpoint: how far a log is compacted and which segments compaction wrote. It distinguishes
+ * compaction gaps from corruption. A batch's CRC does not cover its base offset. In a contiguous log the adjacent
+ * batches validate that offset, but in a compacted segment only this file can. It stores each compacted segment's size,
+ * batch count and a checksum of the header bytes that the batch CRCs omit. Any other gap is corruption.
  *
- * Layout, text lines (Kafka's cleaner-offset-checkpoint has the clean offset alone, for a whole directory):
+ * Layout, as text lines (Kafka's cleaner-offset-checkpoint stores only the clean offset, for an entire log directory):
  *
  *   0                                             version
  *   <sequence> <clean offset> <count>
  *   <base> <end> <bytes> <batches> <checksum>     a line for each compacted segment, ascending; the checksum in decimal
  *   <checksum>                                    CRC-32C over the log's identity and all lines before, in decimal
  *
- * Two files hold the same, so that rot in one does not take the log away. The newer sequence counts. The first of them,
- * once durable, is the moment at which a compacted segment takes the place of its sources: the next start finishes the
- * renames and removals that follow.
+ * The checkpoint is stored in two files, so that corruption of one does not take the log offline. The higher sequence
+ * wins. A swap commits when the first file is durable. After a crash, recovery completes the remaining renames and
+ * deletions.
  */
 import type { Offset } from "../../base/ids.ts";
 import { crc32c } from "../../bytes/crc32c.ts";
@@ -23,32 +23,32 @@ import type { RecordBatch } from "../../records/record_batch.ts";
 import { readSmallFile, replaceFile } from "../file_io.ts";
 import { isFull } from "../write_errors.ts";
 
-/** The file and its twin. */
+/** The primary file and its copy. */
 export const COMPACTION_CHECKPOINT_FILES = ["cleaner-checkpoint", "cleaner-checkpoint.twin"] as const;
-/** More is none of ours: 100 bytes for each of 600,000 segments. */
+/** Larger files are treated as invalid. The limit allows for 600,000 segments at 100 bytes each. */
 const FILE_BYTES_MAX = 64 * 1024 * 1024;
-/** Base offset, length and epoch, magic: what stands before a batch's checksum. */
+/** The header bytes before a batch's CRC: base offset, length, leader epoch and magic. */
 const UNCOVERED_BYTES = 17;
 const LINE_REGEXP = /^(\d{1,16}) (\d{1,16}) (\d{1,10}) (\d{1,10}) (\d{1,10})$/;
 
-/** A segment as compaction has written it. */
+/** A segment that compaction wrote. */
 export interface CompactedSegment {
   readonly baseOffset: Offset;
-  /** The next segment's base offset; its last batch ends there. */
+  /** The next segment's base offset, which is also the end offset of this segment's last batch. */
   readonly endOffset: Offset;
   readonly sizeBytes: number;
   readonly batches: number;
-  /** Over the first bytes of all batches, see `CompactedSummary`. */
+  /** The checksum of the leading header bytes of all batches. See `CompactedSummary`. */
   readonly checksum: number;
 }
 
 export interface CompactionCheckpoint {
-  /** Compacted up to this offset. */
+  /** The log is compacted below this offset. */
   readonly compactedOffset: Offset;
   readonly segments: readonly CompactedSegment[];
 }
 
-/** Adds up what tells a compacted segment from any other sequence of batches. */
+/** Accumulates the values that identify the batches of a compacted segment. */
 export class CompactedSummary {
   batches = 0;
   sizeBytes = 0;
@@ -62,7 +62,7 @@ export class CompactedSummary {
     this.endOffset = batch.endOffset;
   }
 
-  isOf(segment: CompactedSegment): boolean {
+  matches(segment: CompactedSegment): boolean {
     return this.batches === segment.batches && this.sizeBytes === segment.sizeBytes &&
       this.checksum === segment.checksum && this.endOffset === segment.endOffset;
   }
@@ -81,7 +81,7 @@ export function encodeCompactionCheckpoint(
   return new TextEncoder().encode(`${text}${crc32c(bytes, 0, bytes.length, crc32c(identity))}\n`);
 }
 
-/** What a file says, or null when it is torn, rotten or of another log. */
+/** Returns null if the file is torn or corrupt, or belongs to another log. */
 export function decodeCompactionCheckpoint(
   bytes: Uint8Array,
   identity: Uint8Array,
@@ -89,7 +89,7 @@ export function decodeCompactionCheckpoint(
   const text = decodeUtf8(bytes);
   const end = text?.lastIndexOf("\n", text.length - 2) ?? -1;
   if (text === null || end < 0) return null;
-  // All of it is ASCII where the checksum agrees, so that characters are bytes.
+  // A valid file is ASCII, so character positions are byte positions.
   if (text.slice(end + 1) !== `${crc32c(bytes, 0, end + 1, crc32c(identity))}\n`) return null;
   const lines = text.slice(0, end).split("\n");
   const head = /^(\d{1,16}) (\d{1,16}) (\d{1,7})$/.exec(lines[1] ?? "");
@@ -111,13 +111,13 @@ export function decodeCompactionCheckpoint(
   return { sequence: Number(head[1]), checkpoint: { compactedOffset: Number(head[2]), segments } };
 }
 
-/** The two files of one log. One call at a time. */
+/** The two checkpoint files of one log. Calls must not overlap. */
 export class CompactionCheckpointFiles {
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #identity: Uint8Array;
   #sequence = 0;
-  #isTwinStale = false;
+  #isCopyStale = false;
   current: CompactionCheckpoint = { compactedOffset: 0, segments: [] };
 
   private constructor(disk: Disk, directory: string, identity: Uint8Array) {
@@ -126,7 +126,7 @@ export class CompactionCheckpointFiles {
     this.#identity = identity;
   }
 
-  /** Reads what is there; nothing when the log was never compacted, or neither file can be used. */
+  /** Loads the newer valid file. The checkpoint is empty if the log was never compacted or neither file is valid. */
   static async load(disk: Disk, directory: string, identity: Uint8Array): Promise<CompactionCheckpointFiles> {
     const files = new CompactionCheckpointFiles(disk, directory, identity);
     const sequences: number[] = [];
@@ -138,19 +138,19 @@ export class CompactionCheckpointFiles {
       files.#sequence = decoded.sequence;
       files.current = decoded.checkpoint;
     }
-    files.#isTwinStale = sequences[0] !== sequences[1];
+    files.#isCopyStale = sequences[0] !== sequences[1];
     return files;
   }
 
-  /** Makes both files say the same again: the older content must not come back when the newer rots. */
-  async mend(): Promise<void> {
-    if (this.#isTwinStale) await this.store(this.current);
-    this.#isTwinStale = false;
+  /** Rewrites both files if they differ, so that corruption of the newer one cannot bring back the older contents. */
+  async repair(): Promise<void> {
+    if (this.#isCopyStale) await this.store(this.current);
+    this.#isCopyStale = false;
   }
 
   /**
-   * Durable in both files when it resolves. A failure means that it is unknown which of the two checkpoints counts, but
-   * for a disk that had no room for the first file: then nothing has changed, and the error is the disk's.
+   * Durably writes both files. After a failure it is unknown whether the old or the new checkpoint is in effect, except
+   * if the disk was too full for the first file: then nothing has changed, and the disk's error is rethrown.
    */
   async store(checkpoint: CompactionCheckpoint): Promise<void> {
     const sequence = this.#sequence + 1;
@@ -161,9 +161,9 @@ export class CompactionCheckpointFiles {
     try {
       await replaceFile(this.#disk, this.#directory, COMPACTION_CHECKPOINT_FILES[1], bytes);
     } catch (thrown) {
-      // The first file counts; the twin is behind until the next store.
+      // The first file has committed the checkpoint. The copy stays stale until the next store.
       if (!isFull(thrown)) throw thrown;
-      this.#isTwinStale = true;
+      this.#isCopyStale = true;
     }
   }
 }

@@ -1,9 +1,10 @@
 /**
- * How a log's directory is emptied for a log that begins anew, so that a crash at any moment leaves the old log or the new one:
+ * Creates and resets log directories. A reset has three steps, so that a crash at any point leaves either the old log
+ * or the new one:
  *
- *   1. `log-snapshot` is written. Once its name is durable, a start finishes what follows.
- *   2. All files of the old log go, and those of the new one are made.
- *   3. `log-snapshot` goes.
+ *   1. Write `log-snapshot`. Once its directory entry is durable, recovery completes the remaining steps.
+ *   2. Delete all files of the old log and create those of the new one.
+ *   3. Delete `log-snapshot`.
  */
 import { LIMITS } from "../../base/limits.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -26,50 +27,53 @@ import {
 
 const LOG_SNAPSHOT_FILE = "log-snapshot";
 
-/** The first step. Until it is done nothing has changed; from then on there is no way back. */
-export function writeResetMarker({ disk, directory }: LogLocation, snapshot: LogSnapshot): Promise<void> {
-  return replaceFile(disk, directory, LOG_SNAPSHOT_FILE, encodeLogSnapshot(snapshot));
-}
-
-export async function isResetAnnounced(disk: Disk, directory: string): Promise<boolean> {
-  return await disk.status(`${directory}/${LOG_SNAPSHOT_FILE}`) !== null;
-}
-
-/** The other steps, where the first one is done. Durable when it resolves; may be called again after a failure. */
-export async function finishReset(location: LogLocation): Promise<void> {
-  const { disk, directory } = location;
-  if (!await isResetAnnounced(disk, directory)) return;
-  const path = `${directory}/${LOG_SNAPSHOT_FILE}`;
-  const bytes = await readSmallFile(disk, path, LIMITS.producerSnapshotFileBytesMax);
-  const snapshot = bytes === null ? null : decodeLogSnapshot(bytes);
-  if (snapshot === null) throw corruption(path, 0, "the log was about to begin anew, and the file does not say where");
-  for (const name of await disk.list(directory)) if (isOfOldLog(name)) await disk.remove(`${directory}/${name}`);
-  await createWal(location, snapshot);
-  await disk.remove(path);
-  await disk.syncDirectory(directory);
-}
-
-/** The other files are written over. */
-function isOfOldLog(name: string): boolean {
-  return parseSegmentFileName(name) !== null || parseSnapshotFileName(name) !== null ||
-    parseCompactedFileName(name) !== null || COMPACTION_CHECKPOINT_FILES.some((file) => file === name);
-}
-
 export interface LogLocation {
   readonly disk: Disk;
   readonly clock: Clock;
   /** `<data>/<topic>-<partition>`. */
   readonly directory: string;
-  /** Topic id and partition: what the log's own files are bound to. */
+  /** The topic id and partition. The log's checkpoint files include it in their checksums. */
   readonly identity: Uint8Array;
-  /** Left out: `ONE_RUN`. */
+  /** Default: `NO_BOOT_ID`. */
   readonly run?: BootId;
   /** Absent for a log that has no other replica. */
   readonly guard?: RecoveryGuard | undefined;
 }
 
-/** Makes the directory and files of an empty log that begins where the snapshot says. Durable but for the directory's own entry. */
-export async function createWal(location: LogLocation, snapshot: LogSnapshot = NEW_LOG): Promise<void> {
+/** Step 1 of a reset, and its commit point. Nothing changes before it completes. */
+export function writeResetMarker({ disk, directory }: LogLocation, snapshot: LogSnapshot): Promise<void> {
+  return replaceFile(disk, directory, LOG_SNAPSHOT_FILE, encodeLogSnapshot(snapshot));
+}
+
+export async function hasResetMarker(disk: Disk, directory: string): Promise<boolean> {
+  return await disk.status(`${directory}/${LOG_SNAPSHOT_FILE}`) !== null;
+}
+
+/** Durably completes steps 2 and 3 if the reset marker exists. Can be retried after a failure. */
+export async function finishReset(location: LogLocation): Promise<void> {
+  const { disk, directory } = location;
+  if (!await hasResetMarker(disk, directory)) return;
+  const path = `${directory}/${LOG_SNAPSHOT_FILE}`;
+  const bytes = await readSmallFile(disk, path, LIMITS.producerSnapshotFileBytesMax);
+  const snapshot = bytes === null ? null : decodeLogSnapshot(bytes);
+  if (snapshot === null) throw corruption(path, 0, "the snapshot of an interrupted log reset is invalid");
+  for (const name of await disk.list(directory)) if (isOldLogFile(name)) await disk.remove(`${directory}/${name}`);
+  await createLog(location, snapshot);
+  await disk.remove(path);
+  await disk.syncDirectory(directory);
+}
+
+/** The remaining files are overwritten instead of deleted. */
+function isOldLogFile(name: string): boolean {
+  return parseSegmentFileName(name) !== null || parseSnapshotFileName(name) !== null ||
+    parseCompactedFileName(name) !== null || COMPACTION_CHECKPOINT_FILES.some((file) => file === name);
+}
+
+/**
+ * Creates the directory and files of an empty log that starts at the snapshot's offset. Everything is durable except
+ * the directory's entry in its parent.
+ */
+export async function createLog(location: LogLocation, snapshot: LogSnapshot = NEW_LOG): Promise<void> {
   const { disk, directory, identity } = location;
   const { startOffset, producers } = snapshot;
   await disk.makeDirectory(directory);

@@ -1,4 +1,7 @@
-/** `sentinel log dump`: the batches of one segment file, a line each, with what does not fit. Changes nothing. */
+/**
+ * Implements `sentinel log dump`: lists the batches of one segment file and reports the first invalid one. Modifies
+ * nothing.
+ */
 import { SentinelError } from "../../base/errors.ts";
 import type { Disk } from "../../platform/disk.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
@@ -9,21 +12,24 @@ export interface DumpOptions {
   readonly onBatch: (batch: RecordBatch, position: number) => void;
 }
 
-/** Where the dump ended; `fault` says why when that was before the end of the file. */
+/** Where the dump stopped. If that is before the end of the file, `error` gives the reason. */
 export interface DumpEnd {
   readonly position: number;
   readonly sizeBytes: number;
-  readonly fault: string | null;
+  readonly error: string | null;
 }
 
-/** Fails with `storage_error` when the path is not a segment's `.log` file. */
+/** Rejects with `storage_error` if the path is not a segment's `.log` file. */
 export async function dumpSegment(disk: Disk, path: string, options: DumpOptions): Promise<DumpEnd> {
   const parsed = parseSegmentFileName(path.slice(path.lastIndexOf("/") + 1));
   if (parsed?.kind !== "log") {
-    throw new SentinelError("storage_error", `The file ${path} is not a segment: its name is not 20 digits and .log`);
+    throw new SentinelError(
+      "storage_error",
+      `${path} is not a segment file: expected a name of 20 digits followed by .log`,
+    );
   }
   const status = await disk.status(path);
-  if (status?.kind !== "file") throw new SentinelError("storage_error", `There is no file ${path}`);
+  if (status?.kind !== "file") throw new SentinelError("storage_error", `File not found: ${path}`);
   const file = await disk.open(path, "read");
   try {
     const end = await scanSegment(
@@ -34,7 +40,7 @@ export async function dumpSegment(disk: Disk, path: string, options: DumpOptions
         return null;
       },
     );
-    return { position: end.position, sizeBytes: status.sizeBytes, fault: end.fault };
+    return { position: end.position, sizeBytes: status.sizeBytes, error: end.error };
   } finally {
     await file.close();
   }

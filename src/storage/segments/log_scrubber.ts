@@ -1,12 +1,12 @@
 /**
- * Scrubs the sealed segments of one open log. A file is read through a descriptor of its own, beside readers and writers;
- * segments may be deleted, compacted, or cut meanwhile: then what seemed damaged means nothing.
+ * Scrubs the sealed segments of one open log. Each file is read through its own descriptor, concurrently with readers
+ * and writers. If the segment is deleted, compacted or truncated during the read, the findings are discarded.
  */
 import { isPlatformError, PlatformError, SentinelError } from "../../base/errors.ts";
 import type { DiskFile } from "../../platform/disk.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { OpenLog } from "../log_storage.ts";
-import { type CorruptRange, pacedFile, type Scrubbing, type ScrubThrottle, type ScrubUnit } from "../scrub.ts";
+import { type CorruptRange, type Scrubbing, type ScrubThrottle, type ScrubUnit, throttledFile } from "../scrub.ts";
 import { readSmallFile } from "../file_io.ts";
 import { OffsetIndex } from "./offset_index.ts";
 import { type ScrubbedSegment, scrubSegment, type StoredIndexes } from "./scrub_segment.ts";
@@ -20,7 +20,7 @@ type IndexKind = "index" | "timeindex";
 export class LogScrubber implements Scrubbing {
   readonly #storage: SegmentStorage;
   readonly #log: OpenLog;
-  readonly #damage = new Map<Segment, readonly CorruptRange[]>();
+  readonly #corruption = new Map<Segment, readonly CorruptRange[]>();
 
   constructor(storage: SegmentStorage, log: OpenLog) {
     this.#storage = storage;
@@ -31,75 +31,77 @@ export class LogScrubber implements Scrubbing {
     return this.#sealed().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   }
 
-  get damage(): readonly CorruptRange[] {
+  get corruption(): readonly CorruptRange[] {
     const { segments } = this.#storage;
-    for (const segment of [...this.#damage.keys()]) if (!segments.includes(segment)) this.#damage.delete(segment);
-    return [...this.#damage.values()].flat();
+    for (const segment of [...this.#corruption.keys()]) {
+      if (!segments.includes(segment)) this.#corruption.delete(segment);
+    }
+    return [...this.#corruption.values()].flat();
   }
 
   units(): ScrubUnit[] {
     return this.#sealed().map((segment) => ({
       path: segment.logPath,
       sizeBytes: segment.sizeBytes,
-      scrub: (pace) => this.#scrub(segment, pace),
+      scrub: (throttle) => this.#scrub(segment, throttle),
     }));
   }
 
-  /** A log that takes no more writes is told already, and a closed one has no files. */
+  /** A failed log has already been reported, and a closed log has no files. */
   #sealed(): Segment[] {
     return this.#log.failure === null ? this.#storage.segments.slice(0, -1) : [];
   }
 
-  async #scrub(segment: Segment, pace: ScrubThrottle): Promise<readonly CorruptRange[] | null> {
+  async #scrub(segment: Segment, throttle: ScrubThrottle): Promise<readonly CorruptRange[] | null> {
     const storage = this.#storage;
-    const { cuts } = storage;
-    const found = await this.#read(segment, pace);
+    const { truncations: cuts } = storage;
+    const found = await this.#read(segment, throttle);
     if (found === null || !this.#isSealed(segment)) return null;
-    if (found.length > 0 && cuts !== storage.cuts) return null;
-    if (found.some(({ path }) => path === segment.logPath)) segment.distrust();
+    if (found.length > 0 && cuts !== storage.truncations) return null;
+    if (found.some(({ path }) => path === segment.logPath)) segment.invalidateChecks();
     const isIndexWrong = found.some(({ path }) => path !== segment.logPath);
-    const areIndexesMended = isIndexWrong && await this.#mend(segment);
+    const areIndexesRebuilt = isIndexWrong && await this.#repair(segment);
     if (!this.#isSealed(segment)) return null;
-    const told = found.map((each) => ({ ...each, isMended: each.path !== segment.logPath && areIndexesMended }));
-    const lasting = told.filter(({ isMended }) => !isMended);
-    if (lasting.length > 0) this.#damage.set(segment, lasting);
-    else this.#damage.delete(segment);
-    return told;
+    const findings = found.map((each) => ({ ...each, isRepaired: each.path !== segment.logPath && areIndexesRebuilt }));
+    const unrepaired = findings.filter(({ isRepaired }) => !isRepaired);
+    if (unrepaired.length > 0) this.#corruption.set(segment, unrepaired);
+    else this.#corruption.delete(segment);
+    return findings;
   }
 
   #isSealed(segment: Segment): boolean {
     return !segment.isRetired && this.#sealed().includes(segment);
   }
 
-  async #read(segment: Segment, pace: ScrubThrottle): Promise<CorruptRange[] | null> {
+  async #read(segment: Segment, throttle: ScrubThrottle): Promise<CorruptRange[] | null> {
     const { logPath } = segment;
     let file: DiskFile | null = null;
     try {
       file = await this.#open(segment);
       if (file === null) return null;
-      const bytes = await this.#indexBytes(segment, pace);
-      const paced = pacedFile(file, pace);
+      const bytes = await this.#indexBytes(segment, throttle);
+      const throttled = throttledFile(file, throttle);
       const indexes = decode(segment, bytes);
-      const scrubbed = await scrubSegment(paced, await file.sizeBytes(), this.#expected(segment), indexes);
-      const found = scrubbed.faults.map(({ position, detail }) => damageAt(logPath, position, detail));
+      const scrubbed = await scrubSegment(throttled, await file.sizeBytes(), this.#expected(segment), indexes);
+      const found = scrubbed.errors.map(({ position, detail }) => corruptionAt(logPath, position, detail));
       for (const kind of ["index", "timeindex"] as const) {
-        const detail = indexFault(kind, segment, bytes, scrubbed);
+        const detail = validateIndex(kind, segment, bytes, scrubbed);
         if (detail === null || !(await this.#isUnchanged(segment, kind, bytes[kind]))) continue;
-        found.push(damageAt(segment.indexes.path(kind), 0, detail));
+        found.push(corruptionAt(segment.indexes.path(kind), 0, detail));
       }
       return found;
     } catch (thrown) {
       if (!(thrown instanceof PlatformError)) throw thrown;
-      // A read error of the device is damage. Other errors may pass.
-      if (isPlatformError(thrown, "io")) return [damageAt(logPath, 0, `it cannot be read: ${thrown.message}`)];
-      if (isPlatformError(thrown, "not_found")) return [damageAt(logPath, 0, "the file is missing")];
+      // A device read error counts as corruption. Other errors may be transient.
+      if (isPlatformError(thrown, "io")) return [corruptionAt(logPath, 0, `read failed: ${thrown.message}`)];
+      if (isPlatformError(thrown, "not_found")) return [corruptionAt(logPath, 0, "the file is missing")];
       return null;
     } finally {
       await file?.close().catch(ignore);
     }
   }
 
-  /** While segments change places a name may stand for another segment. */
+  /** Holds the mutex, because during a compaction swap the file name may refer to another segment. */
   #open(segment: Segment): Promise<DiskFile | null> {
     const { disk, segmentsMutex } = this.#storage;
     return segmentsMutex.run(async () => this.#isSealed(segment) ? await disk.open(segment.logPath, "read") : null);
@@ -110,37 +112,37 @@ export class LogScrubber implements Scrubbing {
     const { baseOffset, endOffset, sizeBytes, compacted } = segment;
     const epochOf = (batch: RecordBatch) => {
       const { startOffset } = this.#storage;
-      // A trim has taken the history below the log start, and those records are never read.
+      // Epochs below the log start offset have been trimmed, and those records are never read.
       return batch.endOffset <= startOffset ? null : epochs.epochAt(Math.max(batch.baseOffset, startOffset));
     };
     return { baseOffset, endOffset, sizeBytes, compacted, epochOf };
   }
 
-  /** The index files; null: missing, which is no damage. */
-  async #indexBytes(segment: Segment, pace: ScrubThrottle): Promise<Record<IndexKind, Uint8Array | null>> {
+  /** Reads the index files. A missing file is null and is not corruption. */
+  async #indexBytes(segment: Segment, throttle: ScrubThrottle): Promise<Record<IndexKind, Uint8Array | null>> {
     const { disk } = this.#storage;
     const bytes: Record<IndexKind, Uint8Array | null> = { index: null, timeindex: null };
     for (const kind of ["index", "timeindex"] as const) {
       const path = segment.indexes.path(kind);
-      await pace.take((await disk.status(path))?.sizeBytes ?? 0);
+      await throttle.acquire((await disk.status(path))?.sizeBytes ?? 0);
       bytes[kind] = await readSmallFile(disk, path, INDEX_BYTES_MAX);
     }
     return bytes;
   }
 
-  /** A segment that was just sealed, or whose reader has built them anew, had its indexes written meanwhile. */
+  /** The index files may have been rewritten during the scrub, by a recent roll or by a reader that rebuilt them. */
   async #isUnchanged(segment: Segment, kind: IndexKind, before: Uint8Array | null): Promise<boolean> {
     const now = await readSmallFile(this.#storage.disk, segment.indexes.path(kind), INDEX_BYTES_MAX);
     return now !== null && before !== null && now.length === before.length &&
       now.every((byte, at) => byte === before[at]);
   }
 
-  /** Builds the indexes anew from the batches, as a reader would; false where that cannot be. */
-  async #mend(segment: Segment): Promise<boolean> {
+  /** Rebuilds the indexes from the batches, as a reader would. Returns false if that fails. */
+  async #repair(segment: Segment): Promise<boolean> {
     const storage = this.#storage;
     try {
       await segment.withReader(() => segment.rebuildIndexes(storage.settings.indexIntervalBytes));
-      storage.noteRead(segment);
+      storage.markUsed(segment);
       return true;
     } catch (thrown) {
       if (thrown instanceof SentinelError || thrown instanceof PlatformError) return false;
@@ -157,21 +159,21 @@ function decode(segment: Segment, bytes: Record<IndexKind, Uint8Array | null>): 
   };
 }
 
-function indexFault(
+function validateIndex(
   kind: IndexKind,
   segment: Segment,
   bytes: Record<IndexKind, Uint8Array | null>,
-  { offsetFault, timeFault }: ScrubbedSegment,
+  { offsetIndexError, timeIndexError }: ScrubbedSegment,
 ): string | null {
   const stored = bytes[kind];
   if (stored === null) return null;
   const { offsets, times } = decode(segment, { index: null, timeindex: null, [kind]: stored });
-  if (kind === "index") return offsets === null ? "it is no index of this segment" : offsetFault;
-  return times === null ? "it is no time index of this segment" : timeFault;
+  if (kind === "index") return offsets === null ? "invalid offset index" : offsetIndexError;
+  return times === null ? "invalid time index" : timeIndexError;
 }
 
-function damageAt(path: string, position: number, detail: string): CorruptRange {
-  return { path, position, detail, isMended: false };
+function corruptionAt(path: string, position: number, detail: string): CorruptRange {
+  return { path, position, detail, isRepaired: false };
 }
 
 function ignore(): void {}

@@ -1,23 +1,23 @@
 /**
- * Where batches lie in a segment: a sparse map from offsets to byte positions.
+ * A segment's offset index: a sparse map from offsets to byte positions.
  *
  * Layout of `.index` (Kafka's, big-endian), entries of 8 bytes, strictly increasing in both fields:
  *
- *   0  relativeOffset u32   last offset of a batch, less the segment's base offset
+ *   0  relativeOffset u32   last offset of a batch, minus the segment's base offset
  *   4  position u32         where that batch starts in the `.log` file
  *
- * Kafka's rule decides which batches get an entry (LogSegment.append): one that starts more than `index.interval.bytes`
- * after the last entry's start. A segment's first batch never has one; a lookup below the first entry begins at 0.
+ * As in Kafka (LogSegment.append), a batch gets an entry if it starts more than `index.interval.bytes` after the last
+ * indexed batch. A segment's first batch is never indexed, and a lookup below the first entry scans from position 0.
  *
- * The file is a cache of what the `.log` says. It is read through `decode`, which refuses what cannot be true; what is
- * plausible and still wrong is found by the reader, which checks the batch at the position it was sent to.
+ * The index is derived from the `.log` file. `decode` rejects a structurally invalid index. The reader detects a
+ * plausible but wrong entry by checking the batch at the indexed position.
  */
 import type { Offset } from "../../base/ids.ts";
 import { assert } from "../../base/assert.ts";
 
 export const OFFSET_INDEX_ENTRY_BYTES = 8;
 
-/** One entry of the index: a batch's last offset and its start. */
+/** An index entry: the last offset and the start position of a batch. */
 export interface IndexPosition {
   readonly lastOffset: Offset;
   readonly position: number;
@@ -42,9 +42,9 @@ export class OffsetIndex {
     return this.#count === 0 ? null : this.#entryAt(this.#count - 1);
   }
 
-  /** The entry with this number, from 0 on. */
+  /** Returns the entry at a zero-based index. */
   at(entry: number): IndexPosition {
-    assert(entry < this.#count, () => `entry ${entry} of ${this.#count}`);
+    assert(entry < this.#count, () => `index entry ${entry} is out of range: the index has ${this.#count} entries`);
     return this.#entryAt(entry);
   }
 
@@ -52,7 +52,7 @@ export class OffsetIndex {
     const last = this.last();
     assert(
       last === null || (lastOffset > last.lastOffset && position > last.position),
-      () => `index entry ${lastOffset}@${position} does not come after ${last?.lastOffset}@${last?.position}`,
+      () => `index entry ${lastOffset}@${position} must follow ${last?.lastOffset}@${last?.position}`,
     );
     if (this.#count * 2 === this.#entries.length) {
       const grown = new Uint32Array(this.#entries.length * 2);
@@ -64,7 +64,7 @@ export class OffsetIndex {
     this.#count += 1;
   }
 
-  /** The entry with the greatest offset ≤ `offset`, or null: the scan then begins at position 0. */
+  /** Returns the entry with the greatest offset ≤ `offset`, or null if the scan must start at position 0. */
   lookup(offset: Offset): IndexPosition | null {
     const relative = offset - this.baseOffset;
     let low = 0;
@@ -87,7 +87,7 @@ export class OffsetIndex {
     while (this.#count > 0 && this.#entries[this.#count * 2 - 1]! >= position) this.#count -= 1;
   }
 
-  /** The file's bytes from entry `from` on. */
+  /** Encodes the entries from index `from` on. */
   encode(from = 0): Uint8Array {
     const bytes = new Uint8Array((this.#count - from) * OFFSET_INDEX_ENTRY_BYTES);
     const view = new DataView(bytes.buffer);
@@ -99,8 +99,8 @@ export class OffsetIndex {
   }
 
   /**
-   * The index that `bytes` hold, for a segment of `segmentBytes`, or null when they cannot be one: a torn entry, fields
-   * that do not increase, or a position beyond the segment.
+   * Decodes the index of a segment of `segmentBytes`. Returns null if an entry is torn, a field does not increase, or a
+   * position is beyond the segment.
    */
   static decode(baseOffset: Offset, bytes: Uint8Array, segmentBytes: number): OffsetIndex | null {
     if (bytes.length % OFFSET_INDEX_ENTRY_BYTES !== 0) return null;

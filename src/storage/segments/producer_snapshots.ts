@@ -1,9 +1,10 @@
 /**
- * The producer snapshots beside a log's segments. Each holds the producers of the log below its offset, and is written
- * once that part of the log is durable: at each roll, at a clean stop, and in between so that a start after a crash has
- * little to read. They are caches: one that is damaged or missing is made up for by an older one, or by the whole log.
+ * The producer snapshot files of a log. Each holds the producer state below its offset and is written once that part of
+ * the log is durable: at each roll, at a clean shutdown, and periodically to limit crash recovery time. Snapshots are
+ * derived data. If one is corrupt or missing, recovery uses an older one or replays the entire log.
  *
- * One above the log's end may never stay: the log would grow past it with other batches, and it would be believed.
+ * A snapshot above the log end offset must be deleted. Otherwise the log would grow past it with different batches, and
+ * a later recovery would trust it.
  */
 import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -19,9 +20,9 @@ const SNAPSHOTS_MAX = 2;
 export class ProducerSnapshots {
   readonly #disk: Disk;
   readonly #directory: string;
-  /** Offsets of those that are there, increasing. */
+  /** The offsets of the existing snapshots, ascending. */
   #offsets: Offset[];
-  /** Bytes of log above the newest one, which a start after a crash reads. */
+  /** The log bytes above the latest snapshot, which crash recovery must replay. */
   bytesAbove = 0;
 
   private constructor(disk: Disk, directory: string, offsets: Offset[]) {
@@ -39,24 +40,27 @@ export class ProducerSnapshots {
     return new ProducerSnapshots(disk, directory, offsets.sort((left, right) => left - right));
   }
 
-  /** Offset of the newest one, or null. */
+  /** The offset of the latest snapshot, or null. */
   get newest(): Offset | null {
     return this.#offsets.at(-1) ?? null;
   }
 
-  /** Whether it is time for one, rather than have so much read at a start. */
+  /** Whether enough has been written since the latest snapshot to take another one. */
   get isDue(): boolean {
     return this.bytesAbove >= LIMITS.producerSnapshotBytesMax;
   }
 
-  /** Writes the producers of the log below `offset`, which is durable. Durable when it resolves. */
+  /** Durably writes a snapshot at `offset`. The log must be durable below that offset. */
   async store(offset: Offset, states: readonly ProducerState[]): Promise<void> {
     this.bytesAbove = 0;
     await replaceFile(this.#disk, this.#directory, snapshotFileName(offset), encodeProducerSnapshot(states));
     this.#offsets = [...this.#offsets.filter((other) => other !== offset), offset].sort((left, right) => left - right);
   }
 
-  /** The newest one that is whole, at or below the log's end. Damaged ones are removed, so that a good one can follow. */
+  /**
+   * Loads the latest valid snapshot and deletes newer corrupt ones. With `isStrict`, rejects on a corrupt snapshot
+   * instead.
+   */
   async loadNewest(
     { isStrict = false } = {},
   ): Promise<{ readonly offset: Offset; readonly states: readonly ProducerState[] } | null> {
@@ -71,12 +75,12 @@ export class ProducerSnapshots {
     return null;
   }
 
-  /** Removes those above the log's end, for good when the directory is synced. True when there were any. */
+  /** Deletes the snapshots above `endOffset` and returns true if there were any. The caller must sync the directory. */
   removeAbove(endOffset: Offset): Promise<boolean> {
     return this.#remove((offset) => offset > endOffset);
   }
 
-  /** Removes all but the newest two: if the newest is damaged, a start reads no more than what is above the other. */
+  /** Deletes all but the latest two snapshots. The older one limits the replay if the latest is corrupt. */
   async removeOld(): Promise<void> {
     const kept = this.#offsets.slice(-SNAPSHOTS_MAX);
     await this.#remove((offset) => !kept.includes(offset));

@@ -1,14 +1,15 @@
 /**
- * Opening a log: scan the directory, load what the indexes say, replay what they do not cover, rebuild, mark the last
- * segment active. The rules:
+ * Recovers a segment log: scans the directory, loads the indexes, replays the batches that they do not cover, and makes
+ * the last segment active.
  *
- * - Below the recovery point, or anywhere after a clean stop, bytes must be right: anything else is corruption. Nothing
- *   is cut, the partition goes offline.
- * - Above it the log ends at the first batch that is wrong, whatever follows: a power loss leaves good pages behind bad
- *   ones inside one unsynced group. Corruption there looks the same, so the `RecoveryGuard` is notified first.
- * - What is kept above it is written again and synced before it counts: what the page cache shows after a kill or a
- *   failed sync need not be on the disk. The recovery point stays where it is: whether the rest is committed is not for
- *   the files to say.
+ * - An invalid batch below the recovery point, or anywhere after a clean shutdown, is corruption. Nothing is truncated,
+ *   and the partition goes offline.
+ * - Above the recovery point, the log is truncated at the first invalid batch even if valid batches follow, because a
+ *   power loss can persist unsynced pages out of order. Corruption looks the same there, so the `RecoveryGuard` is
+ *   notified first.
+ * - The retained data above the recovery point is rewritten and synced, because after a kill or a failed sync the page
+ *   cache may hold bytes that are not on disk. The recovery point does not advance, because the files do not record
+ *   whether that data is committed.
  */
 import type { Offset } from "../../base/ids.ts";
 import type { Disk } from "../../platform/disk.ts";
@@ -17,29 +18,29 @@ import { corruption } from "../corruption.ts";
 import { LEADER_EPOCH_FILE, LeaderEpochs, loadLeaderEpochs, storeLeaderEpochs } from "../leader_epochs.ts";
 import type { LogSettings } from "../partition_log.ts";
 import { type ProducerBudget, ProducerStates } from "../producer_states.ts";
-import { isCleanShutdownOf, ONE_RUN, type RecoveryPoint, RecoveryPointFile } from "../recovery_point.ts";
+import { isCleanShutdownOf, NO_BOOT_ID, type RecoveryPoint, RecoveryPointFile } from "../recovery_point.ts";
 import { hasCorruptEpoch } from "../voters_batch.ts";
 import { checkSegmentEnd } from "./check_segment.ts";
 import { CompactionCheckpointFiles } from "./compaction_checkpoint.ts";
 import { ProducerSnapshots } from "./producer_snapshots.ts";
 import { finishReset, type LogLocation } from "./create_log.ts";
-import { rewriteRange } from "./rewrite_range.ts";
+import { rewriteRange } from "../file_io.ts";
 import { type ScanEnd, scanSegment } from "./scan_segment.ts";
 import { type ReplayStart, Segment } from "./segment.ts";
 import { parseSegmentFileName } from "./segment_file_name.ts";
 import type { RecoveredSegments } from "./segment_storage.ts";
 import { recoverSwap } from "./swap_compacted.ts";
 
-/** What recovery did, for the start's report. */
+/** What recovery did, for the startup log. */
 export interface RecoveryReport {
   readonly segments: number;
-  /** Bytes behind the last good batch that were cut off; 0 after a clean stop. */
-  readonly cutBytes: number;
-  /** Bytes above the recovery point that were kept, and written and synced again. */
+  /** Bytes truncated after the last valid batch. 0 after a clean shutdown. */
+  readonly truncatedBytes: number;
+  /** Bytes above the recovery point that were retained, rewritten and synced. */
   readonly rewrittenBytes: number;
 }
 
-/** Opens the files of an existing log. Fails with a `storage_error` that names file and position when it is damaged. */
+/** Opens an existing log. On corruption, rejects with a `storage_error` that names the file and position. */
 export async function recoverSegments(
   location: LogLocation,
   settings: LogSettings,
@@ -49,7 +50,7 @@ export async function recoverSegments(
   await finishReset(location);
   const compactionCheckpoint = await CompactionCheckpointFiles.load(disk, directory, location.identity);
   const segments = await scanDirectory(disk, directory, compactionCheckpoint);
-  // A kill may have ended a reset before its last sync. A power loss would then have the next start empty the log again.
+  // The process may have been killed before the last sync of a reset. A power loss would then repeat the reset.
   if (segments[0]?.sizeBytes === 0 && segments[0].baseOffset > 0) await disk.syncDirectory(directory);
   const { file: recoveryPointFile, point } = await RecoveryPointFile.open(disk, directory, location.identity);
   const producers = new ProducerStates(producerBudget);
@@ -80,15 +81,15 @@ export async function recoverSegments(
 }
 
 /**
- * Fills `producers` from the newest whole snapshot and the batches above it. Returns up to where the files say that the log
- * is committed: a producer snapshot speaks of nothing else, and only committed batches lose their records.
+ * Restores `producers` from the latest valid snapshot and the batches above it. Returns the offset below which the log
+ * is known to be committed: snapshots cover only committed batches, and compaction empties only committed batches.
  */
 async function restoreProducers(
   { segments, snapshots, ...recovered }: Omit<RecoveredSegments, "committedOffset">,
 ): Promise<Offset> {
   const { disk, directory, clock, producers, recoveryPoint } = recovered;
   const { endOffset } = segments.at(-1)!;
-  // Gone for good before anything can be appended: the log would grow past them with other batches.
+  // Delete them durably before any append, because the log would grow past them with different batches.
   if (await snapshots.removeAbove(endOffset)) await disk.syncDirectory(directory);
   const loaded = await snapshots.loadNewest({ isStrict: recovered.guard?.hasPeers === true });
   const nowMs = clock.monotonicMs();
@@ -103,23 +104,23 @@ async function restoreProducers(
         segment.file,
         { from: start, to: segment.sizeBytes, expectedOffset: null, epochMin: -1, contiguous: false },
         (batch) => {
-          // Records above the recovery point may still be taken back.
+          // Records above the recovery point can still be truncated.
           if (batch.baseOffset >= recoveryPoint.endOffset) producers.append(batch, nowMs);
           else if (batch.baseOffset >= from) producers.replay(batch, nowMs);
           if (batch.recordCount === 0) committedOffset = Math.max(committedOffset, batch.endOffset);
           return null;
         },
       );
-      if (end.fault !== null) throw corruption(segment.logPath, end.position, end.fault);
+      if (end.error !== null) throw corruption(segment.logPath, end.position, end.error);
       snapshots.bytesAbove += end.position - start;
     });
-    // The active segment's file stays open; the others' do only while somebody reads them.
+    // The active segment stays open. Sealed segments are open only while they are being read.
     if (segment !== segments.at(-1)) await segment.unload();
   }
   return committedOffset;
 }
 
-/** Up to where a segment is known to have been synced. */
+/** The position and offset up to which a segment is known to be synced. */
 interface TrustedEnd {
   readonly bytes: number;
   readonly endOffset: Offset;
@@ -129,12 +130,12 @@ class SegmentRecovery {
   readonly #location: LogLocation;
   readonly #settings: LogSettings;
   readonly #segments: Segment[];
-  /** Where recovery may begin; the log below is known to have been synced. */
+  /** The point at which the replay starts. The log below it is known to be synced. */
   #trusted: RecoveryPoint;
   readonly #pointWasLost: boolean;
-  /** Segments that a trim has freed and that are still there. */
+  /** Segments below the log start offset whose files have not been deleted yet. */
   readonly #trimmed: Segment[] = [];
-  #cutBytes = 0;
+  #truncatedBytes = 0;
   #rewrittenBytes = 0;
   epochs = new LeaderEpochs();
   endOffset: Offset = 0;
@@ -146,7 +147,7 @@ class SegmentRecovery {
     this.#segments = segments;
     this.#pointWasLost = point === null;
     const active = segments.at(-1);
-    if (active === undefined) throw corruption(location.directory, 0, "the log has no segment");
+    if (active === undefined) throw corruption(location.directory, 0, "the log has no segments");
     this.#trusted = point ?? {
       segmentBaseOffset: active.baseOffset,
       position: 0,
@@ -156,52 +157,57 @@ class SegmentRecovery {
     };
   }
 
-  /** The recovery point as it stands in the file. */
+  /** The recovery point as stored in the file. */
   get point(): RecoveryPoint {
     return this.#trusted;
   }
 
   async run(file: RecoveryPointFile): Promise<RecoveryReport> {
-    this.#setTrimmedApart();
+    this.#excludeTrimmed();
     await this.#checkSizes();
-    await this.#checkCleanMark(file);
+    await this.#checkShutdownMarker(file);
     if (this.#pointWasLost) await this.#location.guard?.onSuspectedLoss();
     await this.#loadEpochs();
     await this.#replay();
     await this.#rewriteKeptTail();
     this.startOffset = Math.min(this.#trusted.logStartOffset, this.endOffset);
-    this.#takeSegmentsBefore(this.startOffset);
+    this.#excludeSegmentsBefore(this.startOffset);
     this.epochs.trimBefore(this.#segments[0]!.baseOffset);
-    // The slot may not be synced yet. Nothing is appended, and nothing below the log start goes, before
-    // it is on the disk.
+    // The slot may not be synced yet. It must be durable before any append, and before segments are deleted.
     if (this.#pointWasLost) await file.writeBoth(this.#trusted);
     else if (this.#trimmed.length > 0 || !this.#trusted.clean) await file.write(this.#trusted);
     for (const segment of this.#trimmed) await segment.remove();
-    return { segments: this.#segments.length, cutBytes: this.#cutBytes, rewrittenBytes: this.#rewrittenBytes };
+    return {
+      segments: this.#segments.length,
+      truncatedBytes: this.#truncatedBytes,
+      rewrittenBytes: this.#rewrittenBytes,
+    };
   }
 
   /**
-   * Segments wholly below the log start are obsolete: a trim that a crash cut short was removing them. Names come back in
-   * any order after a power loss, so there may be holes between them. The recovery point's own segment stays.
+   * Excludes the segments entirely below the log start offset, which an interrupted trim was deleting. A power loss can
+   * undo any subset of the deletions, so there may be gaps between them. The segment of the recovery point is retained.
    */
-  #setTrimmedApart(): void {
+  #excludeTrimmed(): void {
     const { logStartOffset, segmentBaseOffset } = this.#trusted;
-    this.#takeSegmentsBefore(Math.min(logStartOffset, segmentBaseOffset));
+    this.#excludeSegmentsBefore(Math.min(logStartOffset, segmentBaseOffset));
   }
 
-  /** Takes segments that end at or before an offset out of the list. */
-  #takeSegmentsBefore(offset: Offset): void {
+  /** Moves the segments that end at or before `offset` to `#trimmed`. */
+  #excludeSegmentsBefore(offset: Offset): void {
     while (this.#segments.length > 1 && this.#segments[1]!.baseOffset <= offset) {
       this.#trimmed.push(this.#segments.shift()!);
     }
   }
 
-  /** What can be known without walking a whole file. */
+  /** Runs the checks that do not need to scan an entire file. */
   async #checkSizes(): Promise<void> {
     const { segmentBaseOffset, position, logStartOffset } = this.#trusted;
     const at = this.#segments.findIndex((segment) => segment.baseOffset === segmentBaseOffset);
     const { directory } = this.#location;
-    if (at < 0) throw corruption(directory, 0, `the segment ${segmentBaseOffset} of the recovery point is missing`);
+    if (at < 0) {
+      throw corruption(directory, 0, `segment ${segmentBaseOffset}, which contains the recovery point, is missing`);
+    }
     const trusted = this.#segments[at]!;
     if (trusted.sizeBytes < position) {
       throw corruption(trusted.logPath, trusted.sizeBytes, `the file ends below its recovery point ${position}`);
@@ -210,21 +216,24 @@ class SegmentRecovery {
       throw corruption(trusted.logPath, position, "the recovery point is in a compacted segment");
     }
     if (this.#segments[0]!.baseOffset > logStartOffset) {
-      throw corruption(directory, 0, `the segment that holds the log start ${logStartOffset} is missing`);
+      throw corruption(directory, 0, `the segment that contains log start offset ${logStartOffset} is missing`);
     }
-    // A sealed segment that is missing or cut leaves a hole that no single file shows.
+    // A missing or truncated sealed segment leaves a gap that is visible only by comparing adjacent segments.
     for (const sealed of this.#segments.slice(0, at)) await checkSegmentEnd(this.#location.disk, sealed);
   }
 
-  /** Bytes behind the mark of the last run are damage. Behind an older one they are what a later run has appended. */
-  async #checkCleanMark(file: RecoveryPointFile): Promise<void> {
+  /**
+   * Data after the previous boot's clean shutdown marker is corruption. After an older marker, a later boot appended
+   * it.
+   */
+  async #checkShutdownMarker(file: RecoveryPointFile): Promise<void> {
     const { segmentBaseOffset, position, clean } = this.#trusted;
     const marked = this.#segments.find((segment) => segment.baseOffset === segmentBaseOffset)!;
     if (!clean || (marked === this.#segments.at(-1) && marked.sizeBytes === position)) return;
-    if (isCleanShutdownOf((this.#location.run ?? ONE_RUN).previousId, this.#trusted)) {
-      throw corruption(marked.logPath, position, "there are bytes behind the end that the clean stop noted");
+    if (isCleanShutdownOf((this.#location.run ?? NO_BOOT_ID).previousId, this.#trusted)) {
+      throw corruption(marked.logPath, position, "unexpected data after the clean shutdown marker");
     }
-    // Before anything is cut: a log that ends at its mark is taken to be on the disk as it is.
+    // Clear the marker before truncating, because a log that ends at its marker is assumed to be synced.
     this.#trusted = { ...this.#trusted, clean: false };
     await file.write(this.#trusted);
   }
@@ -239,7 +248,7 @@ class SegmentRecovery {
     if (this.#location.guard?.hasPeers === true) {
       throw corruption(`${directory}/${LEADER_EPOCH_FILE}`, 0, "the file is missing or corrupt");
     }
-    // The checkpoint is gone or not one: what is below the recovery point tells; the replay adds the rest.
+    // The checkpoint is missing or invalid. Rebuild it up to the recovery point. The replay adds the rest.
     const { segmentBaseOffset, position } = this.#trusted;
     for (const segment of this.#segments) {
       if (segment.baseOffset > segmentBaseOffset) break;
@@ -265,13 +274,13 @@ class SegmentRecovery {
           return null;
         },
       );
-      if (end.fault !== null) throw corruption(segment.logPath, end.position, end.fault);
+      if (end.error !== null) throw corruption(segment.logPath, end.position, end.error);
     } finally {
       await segment.closeFile();
     }
   }
 
-  /** Walks from the last indexed batch below the recovery point to the first bad batch or the end. */
+  /** Replays from the last indexed batch below the recovery point to the first invalid batch or the end of the log. */
   async #replay(): Promise<void> {
     const { segmentBaseOffset, position: trustedPosition, endOffset: trustedEnd } = this.#trusted;
     let at = this.#segments.findIndex((segment) => segment.baseOffset === segmentBaseOffset);
@@ -280,10 +289,10 @@ class SegmentRecovery {
     this.epochs.truncateFrom(trustedEnd);
     while (true) {
       const segment = this.#segments[at]!;
-      const wasCut = await this.#replaySegment(segment, trusted);
+      const wasTruncated = await this.#replaySegment(segment, trusted);
       const next = this.#segments[at + 1];
       if (next === undefined) break;
-      if (wasCut || next.baseOffset !== segment.endOffset) {
+      if (wasTruncated || next.baseOffset !== segment.endOffset) {
         await this.#dropFrom(at + 1);
         break;
       }
@@ -297,74 +306,76 @@ class SegmentRecovery {
     this.endOffset = active.endOffset;
   }
 
-  /** True when the segment was cut. */
+  /** Returns true if the segment was truncated. */
   async #replaySegment(segment: Segment, trusted: TrustedEnd): Promise<boolean> {
     const fileBytes = segment.sizeBytes;
     await segment.openForWriting();
-    let begin = await segment.beginReplay(fileBytes, trusted.bytes);
-    let end = await this.#walk(segment, fileBytes, begin, trusted);
-    if (end.fault !== null && end.position < trusted.bytes && begin.from > 0) {
-      // Perhaps only the index lies about where a batch starts: the log itself is asked before it is called damaged.
-      begin = segment.beginReplayWithoutIndexes();
-      end = await this.#walk(segment, fileBytes, begin, trusted);
+    let start = await segment.beginReplay(fileBytes, trusted.bytes);
+    let end = await this.#scan(segment, fileBytes, start, trusted);
+    if (end.error !== null && end.position < trusted.bytes && start.from > 0) {
+      // The index may be wrong about where a batch starts. Rescan without it before reporting corruption.
+      start = segment.beginReplayWithoutIndexes();
+      end = await this.#scan(segment, fileBytes, start, trusted);
     }
-    if (end.fault !== null && end.position < trusted.bytes) throw corruption(segment.logPath, end.position, end.fault);
+    if (end.error !== null && end.position < trusted.bytes) throw corruption(segment.logPath, end.position, end.error);
     if (end.position === 0) segment.becomeEmpty();
-    if (end.fault === null) return false;
+    if (end.error === null) return false;
     await this.#location.guard?.onSuspectedLoss();
-    this.#cutBytes += fileBytes - end.position;
+    this.#truncatedBytes += fileBytes - end.position;
     await segment.truncateFrom(end.position, segment.endOffset);
     return true;
   }
 
-  #walk(segment: Segment, fileBytes: number, begin: ReplayStart, trusted: TrustedEnd): Promise<ScanEnd> {
+  #scan(segment: Segment, fileBytes: number, start: ReplayStart, trusted: TrustedEnd): Promise<ScanEnd> {
     return scanSegment(
       segment.file,
       {
-        from: begin.from,
+        from: start.from,
         to: fileBytes,
-        expectedOffset: begin.offset,
-        epochMin: begin.from === 0 ? this.epochs.epochAt(segment.baseOffset - 1) : -1,
+        expectedOffset: start.offset,
+        epochMin: start.from === 0 ? this.epochs.epochAt(segment.baseOffset - 1) : -1,
         contiguous: true,
       },
       (batch, position) => {
-        const fault = this.#faultOf(batch, position, begin, trusted);
-        if (fault === null) {
-          segment.noteReplayed(batch, position, this.#settings.indexIntervalBytes);
-          this.epochs.noteVoters(batch);
+        const error = this.#validateBatch(batch, position, start, trusted);
+        if (error === null) {
+          segment.recordReplayed(batch, position, this.#settings.indexIntervalBytes);
+          this.epochs.recordVoters(batch);
         }
-        return fault;
+        return error;
       },
     );
   }
 
-  /** What the checksum does not cover: the place, and the epoch. */
-  #faultOf(batch: RecordBatch, position: number, begin: ReplayStart, trusted: TrustedEnd): string | null {
-    if (position === begin.from && begin.lastOffset !== null && batch.lastOffset !== begin.lastOffset) {
-      return `last offset ${batch.lastOffset} where the index says ${begin.lastOffset}`;
+  /** Validates the fields that the batch CRC does not cover: the offset and the epoch. */
+  #validateBatch(batch: RecordBatch, position: number, start: ReplayStart, trusted: TrustedEnd): string | null {
+    if (position === start.from && start.lastOffset !== null && batch.lastOffset !== start.lastOffset) {
+      return `last offset ${batch.lastOffset}, but the index expects ${start.lastOffset}`;
     }
     const endPosition = position + batch.sizeBytes;
     if (position < trusted.bytes && endPosition >= trusted.bytes) {
       if (endPosition !== trusted.bytes || batch.endOffset !== trusted.endOffset) {
-        return `the batch ends at ${endPosition} with offset ${batch.endOffset}, ` +
-          `the recovery point is ${trusted.bytes} with ${trusted.endOffset}`;
+        return `the batch ends at position ${endPosition} and offset ${batch.endOffset}, ` +
+          `but the recovery point is at position ${trusted.bytes} and offset ${trusted.endOffset}`;
       }
     } else if (position === trusted.bytes && batch.baseOffset !== trusted.endOffset) {
-      return `offset ${batch.baseOffset} where ${trusted.endOffset} is due`;
+      return `base offset ${batch.baseOffset}, expected ${trusted.endOffset}`;
     }
-    return this.#epochFaultOf(batch, position < trusted.bytes && !this.#pointWasLost);
+    return this.#validateEpoch(batch, position < trusted.bytes && !this.#pointWasLost);
   }
 
-  /** Below the recovery point the checkpoint knows every epoch; above it, a batch may bring a new one, never an older. */
-  #epochFaultOf(batch: RecordBatch, isTrusted: boolean): string | null {
+  /** Below the recovery point, the epoch must match the checkpoint. Above it, a batch may start a higher epoch. */
+  #validateEpoch(batch: RecordBatch, isTrusted: boolean): string | null {
     const epoch = batch.leaderEpoch;
     const { logStartOffset } = this.#trusted;
-    // A trim has taken the history below the log start, and those records are never read.
+    // Epochs below the log start offset have been trimmed, and those records are never read.
     if (batch.endOffset <= logStartOffset) return null;
     if (hasCorruptEpoch(batch)) return `epoch ${epoch} in a control batch of epoch ${batch.baseSequence}`;
     const known = this.epochs.epochAt(Math.max(batch.baseOffset, logStartOffset));
     if (epoch === known) return null;
-    if (isTrusted || epoch < this.epochs.latest) return `epoch ${epoch} where the checkpoint says ${known}`;
+    if (isTrusted || epoch < this.epochs.latest) {
+      return `epoch ${epoch}, but the leader epoch checkpoint expects ${known}`;
+    }
     if (this.#location.guard?.mayStartEpoch?.(batch) === false) return `epoch ${epoch} cannot start with this batch`;
     this.epochs.assign(epoch, batch.baseOffset);
     return null;
@@ -374,7 +385,7 @@ class SegmentRecovery {
   async #dropFrom(at: number): Promise<void> {
     await this.#location.guard?.onSuspectedLoss();
     for (const segment of this.#segments.splice(at)) {
-      this.#cutBytes += segment.sizeBytes;
+      this.#truncatedBytes += segment.sizeBytes;
       await segment.remove();
     }
     await this.#location.disk.syncDirectory(this.#location.directory);
@@ -386,7 +397,8 @@ class SegmentRecovery {
     for (const segment of this.#segments.slice(from)) {
       const start = segment.baseOffset === this.#trusted.segmentBaseOffset ? this.#trusted.position : 0;
       await segment.openForWriting();
-      await rewriteRange(segment, start);
+      await rewriteRange(segment.file, start, segment.sizeBytes);
+      await segment.file.sync();
       this.#rewrittenBytes += segment.sizeBytes - start;
       if (segment !== this.#segments.at(-1)) await segment.unload();
     }
@@ -395,8 +407,8 @@ class SegmentRecovery {
 }
 
 /**
- * All segments of a directory by base offset. Files that a crash left half made are removed; they never counted. What the
- * compactor was about to swap in is there, or gone, and what it has written is marked so.
+ * Returns the segments of a directory, sorted by base offset. Deletes files that a crash left incomplete, completes or
+ * rolls back an interrupted compaction swap, and marks the compacted segments.
  */
 async function scanDirectory(
   disk: Disk,
@@ -423,7 +435,7 @@ async function scanDirectory(
     segments.push(segment);
   }
   const compacted = new Map(checkpoint.current.segments.map((each) => [each.baseOffset, each]));
-  // The last one never is: writers go on in it.
+  // The active segment is never compacted.
   for (const segment of segments.slice(0, -1)) segment.compacted = compacted.get(segment.baseOffset) ?? null;
   return segments;
 }

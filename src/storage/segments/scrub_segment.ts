@@ -1,6 +1,6 @@
 /**
- * Walks a sealed segment's batches, and holds its indexes against them. Nothing is taken for good that was checked before.
- * Behind damage it goes on at the next batch that the index names: one bad sector must not hide the next.
+ * Verifies every batch of a sealed segment and compares the indexes with them, regardless of earlier checks. After a
+ * corrupt batch the scan resumes at the next indexed batch, so that one bad sector does not hide another.
  */
 import type { Epoch, Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -12,36 +12,36 @@ import type { OffsetIndex } from "./offset_index.ts";
 import { SegmentScanner } from "./scan_segment.ts";
 import type { TimeIndex } from "./time_index.ts";
 
-/** What a sealed segment must be. */
+/** The expected properties of a sealed segment. */
 export interface SealedSegment {
   readonly baseOffset: Offset;
   readonly endOffset: Offset;
   readonly sizeBytes: number;
   readonly compacted: CompactedSegment | null;
-  /** The epoch that a batch must have; null: no longer known. */
+  /** Returns the expected epoch of a batch, or null if it is no longer known. */
   readonly epochOf: (batch: RecordBatch) => Epoch | null;
 }
 
-/** Its indexes as they lie on the disk; null: missing, or none that could be true. */
+/** The indexes as stored on disk. Null if the file is missing or invalid. */
 export interface StoredIndexes {
   readonly offsets: OffsetIndex | null;
   readonly times: TimeIndex | null;
 }
 
-interface Fault {
+interface SegmentError {
   readonly position: number;
   readonly detail: string;
 }
 
 export interface ScrubbedSegment {
-  /** In the `.log`, ascending. */
-  readonly faults: readonly Fault[];
-  /** Entries that say what is not so; null: none. */
-  readonly offsetFault: string | null;
-  readonly timeFault: string | null;
+  /** The corrupt locations in the `.log` file, in ascending order. */
+  readonly errors: readonly SegmentError[];
+  /** The first mismatch between each index and the batches, or null. */
+  readonly offsetIndexError: string | null;
+  readonly timeIndexError: string | null;
 }
 
-/** `fileBytes`: how long the file is. */
+/** `fileBytes` is the actual size of the file. */
 export async function scrubSegment(
   file: Pick<DiskFile, "readAt">,
   fileBytes: number,
@@ -56,12 +56,12 @@ class SegmentScrub {
   readonly #segment: SealedSegment;
   readonly #indexes: StoredIndexes;
   readonly #summary = new CompactedSummary();
-  readonly #faults: Fault[] = [];
-  /** The first entries that no batch before has answered. */
+  readonly #errors: SegmentError[] = [];
+  /** The next index entries to match against a batch. */
   #offsetEntry = 0;
   #timeEntry = 0;
-  #offsetFault: string | null = null;
-  #timeFault: string | null = null;
+  #offsetIndexError: string | null = null;
+  #timeIndexError: string | null = null;
 
   constructor(file: Pick<DiskFile, "readAt">, segment: SealedSegment, indexes: StoredIndexes) {
     this.#file = file;
@@ -75,34 +75,34 @@ class SegmentScrub {
       position: 0,
       lastOffset: null,
     };
-    // Where the file ends too early nothing behind its end is told beside that.
+    // Report a truncated file once, not again for each index entry beyond its end.
     while (from !== null && from.position < sizeBytes && (from.position === 0 || from.position < fileBytes)) {
-      const fault: Fault | null = await this.#walk(
+      const error: SegmentError | null = await this.#scan(
         from.position,
         from.position === 0 ? baseOffset : null,
         from.lastOffset,
       );
-      if (fault === null) break;
-      this.#faults.push(fault);
-      from = this.#faults.length < LIMITS.scrubFaultsOfFileMax ? this.#placeBehind(fault.position) : null;
+      if (error === null) break;
+      this.#errors.push(error);
+      from = this.#errors.length < LIMITS.scrubCorruptionsPerFileMax ? this.#nextIndexedBatch(error.position) : null;
     }
-    if (this.#faults.length > 0) return this.#found;
-    if (compacted !== null && !this.#summary.isOf(compacted)) {
-      this.#faults.push({ position: 0, detail: "its batches are not those that compaction wrote" });
+    if (this.#errors.length > 0) return this.#result;
+    if (compacted !== null && !this.#summary.matches(compacted)) {
+      this.#errors.push({ position: 0, detail: "the batches do not match the compaction checkpoint" });
     }
     const { offsets } = this.#indexes;
     if (offsets !== null && this.#offsetEntry < offsets.count) {
-      this.#offsetFault ??= `the entry ${offsets.last()!.lastOffset} lies behind the last batch`;
+      this.#offsetIndexError ??= `index entry ${offsets.last()!.lastOffset} points past the last batch`;
     }
-    return this.#found;
+    return this.#result;
   }
 
-  get #found(): ScrubbedSegment {
-    return { faults: this.#faults, offsetFault: this.#offsetFault, timeFault: this.#timeFault };
+  get #result(): ScrubbedSegment {
+    return { errors: this.#errors, offsetIndexError: this.#offsetIndexError, timeIndexError: this.#timeIndexError };
   }
 
-  /** Up to the end, or to what is wrong. */
-  async #walk(from: number, expectedOffset: Offset | null, lastOffset: Offset | null): Promise<Fault | null> {
+  /** Scans to the end of the segment or to the first corruption. */
+  async #scan(from: number, expectedOffset: Offset | null, lastOffset: Offset | null): Promise<SegmentError | null> {
     const { sizeBytes, endOffset, compacted } = this.#segment;
     const scanner = new SegmentScanner(this.#file, {
       from,
@@ -110,32 +110,35 @@ class SegmentScrub {
       expectedOffset,
       epochMin: -1,
       contiguous: compacted === null,
-      pieceBytes: LIMITS.scrubSliceBytes,
-      overwrites: true,
+      chunkBytes: LIMITS.scrubSliceBytes,
+      reusesBuffer: true,
     });
-    for (let piece = await scanner.next(); piece !== null; piece = await scanner.next()) {
-      for (const { batch, position } of piece) {
+    for (let chunk = await scanner.next(); chunk !== null; chunk = await scanner.next()) {
+      for (const { batch, position } of chunk) {
         if (position === from && lastOffset !== null && batch.lastOffset !== lastOffset) {
-          return { position, detail: `a batch that ends at ${batch.lastOffset} where the index names ${lastOffset}` };
+          return { position, detail: `last offset ${batch.lastOffset}, but the index expects ${lastOffset}` };
         }
         const detail = this.#visit(batch, position);
         if (detail !== null) return { position, detail };
       }
     }
-    const { position, nextOffset, fault } = scanner.end;
-    if (fault !== null) return { position, detail: fault };
+    const { position, nextOffset, error } = scanner.end;
+    if (error !== null) return { position, detail: error };
     if (nextOffset === endOffset) return null;
-    return { position, detail: `it ends at offset ${nextOffset} and the next segment begins at ${endOffset}` };
+    return {
+      position,
+      detail: `the segment ends at offset ${nextOffset}, but the next segment starts at ${endOffset}`,
+    };
   }
 
   #visit(batch: RecordBatch, position: number): string | null {
     const { baseOffset, endOffset, epochOf } = this.#segment;
     if (batch.baseOffset < baseOffset || batch.endOffset > endOffset) {
-      return `offset ${batch.baseOffset} in a segment of ${baseOffset}–${endOffset}`;
+      return `base offset ${batch.baseOffset} is outside the segment's range ${baseOffset}–${endOffset}`;
     }
     const epoch = epochOf(batch);
     if (epoch !== null && epoch !== batch.leaderEpoch) {
-      return `epoch ${batch.leaderEpoch} where the checkpoint says ${epoch}`;
+      return `epoch ${batch.leaderEpoch}, but the leader epoch checkpoint expects ${epoch}`;
     }
     this.#summary.add(batch);
     this.#checkOffsets(batch, position);
@@ -145,40 +148,40 @@ class SegmentScrub {
 
   #checkOffsets({ lastOffset }: RecordBatch, position: number): void {
     const { offsets } = this.#indexes;
-    if (offsets === null || this.#offsetFault !== null) return;
+    if (offsets === null || this.#offsetIndexError !== null) return;
     while (this.#offsetEntry < offsets.count) {
       const entry = offsets.at(this.#offsetEntry);
       if (entry.position > position) return;
       this.#offsetEntry += 1;
-      // Entries that point into damage cannot be checked.
-      const isAnswered = entry.position === position && entry.lastOffset === lastOffset;
-      if (isAnswered || this.#faults.length > 0) continue;
-      this.#offsetFault = `the entry ${entry.lastOffset}@${entry.position} names no batch`;
+      // Entries that point into a corrupt region cannot be checked.
+      const isMatch = entry.position === position && entry.lastOffset === lastOffset;
+      if (isMatch || this.#errors.length > 0) continue;
+      this.#offsetIndexError = `index entry ${entry.lastOffset}@${entry.position} does not match a batch`;
       return;
     }
   }
 
   #checkTimes({ lastOffset, maxTimestamp }: RecordBatch): void {
     const { times } = this.#indexes;
-    if (times === null || this.#timeFault !== null) return;
+    if (times === null || this.#timeIndexError !== null) return;
     while (this.#timeEntry < times.count) {
       const entry = times.at(this.#timeEntry);
       if (entry.lastOffset > lastOffset) return;
       this.#timeEntry += 1;
-      const isAnswered = entry.lastOffset === lastOffset && entry.timestamp === maxTimestamp;
-      if (isAnswered || this.#faults.length > 0) continue;
-      this.#timeFault = `the entry ${entry.timestamp}@${entry.lastOffset} names no batch`;
+      const isMatch = entry.lastOffset === lastOffset && entry.timestamp === maxTimestamp;
+      if (isMatch || this.#errors.length > 0) continue;
+      this.#timeIndexError = `index entry ${entry.timestamp}@${entry.lastOffset} does not match a batch`;
       return;
     }
   }
 
-  /** The next batch that the index names, behind damage. */
-  #placeBehind(position: number): { readonly position: number; readonly lastOffset: Offset } | null {
+  /** Returns the first indexed batch after `position`. */
+  #nextIndexedBatch(position: number): { readonly position: number; readonly lastOffset: Offset } | null {
     const { offsets } = this.#indexes;
-    if (offsets === null || this.#offsetFault !== null) return null;
+    if (offsets === null || this.#offsetIndexError !== null) return null;
     for (let entry = this.#offsetEntry; entry < offsets.count; entry++) {
-      const place = offsets.at(entry);
-      if (place.position > position) return place;
+      const next = offsets.at(entry);
+      if (next.position > position) return next;
     }
     return null;
   }

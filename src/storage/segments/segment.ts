@@ -1,14 +1,15 @@
 /**
- * One segment of a log: its `.log` file and the two indexes over it. Only the active segment is
- * appended to; a sealed one never changes, and its files are opened when somebody reads it.
+ * One log segment: its `.log` file and two indexes. Only the active segment is appended to. A sealed segment is
+ * immutable, and its files are opened on demand.
  *
- * : `<data>/<topic>-<partition>/<20 digits>.{log,index,timeindex}`, `leader-epoch-checkpoint`, `partition.metadata`,
- * `meta.properties` (with one line of ours, `sentinel.format`). Kafka's `DumpLogSegments` finds nothing wrong in them
- * (`npm run test:interop`). Indexes are caches: checked when they are loaded, checked again against the batch they
- * lead to, rebuilt from the log when they are wrong. The v2 checksum covers neither offset nor length nor epoch:
- * offsets must follow each other, epochs must agree with the checkpoint. What stays undetectable: a stale sector that
- * holds an older version of the same batch with the same offset and epoch, which only a truncation and a rewrite can
- * produce.
+ * The files use Kafka's names and formats: `<data>/<topic>-<partition>/<20 digits>.{log,index,timeindex}`,
+ * `leader-epoch-checkpoint`, `partition.metadata`, and `meta.properties` (with the extra line `sentinel.format`).
+ * `npm run test:interop` verifies them with Kafka's `DumpLogSegments`.
+ *
+ * Indexes are derived data. They are validated on load, checked against the batch that an entry points to, and rebuilt
+ * from the log if they are wrong. The v2 batch CRC does not cover the offset, length or epoch, so offsets must be
+ * contiguous and epochs must match the leader epoch checkpoint. One case is undetectable: a stale sector that holds an
+ * older batch with the same offset and epoch, which requires a truncation followed by a rewrite.
  */
 import { type Offset, OFFSET_MAX, type TimestampMs } from "../../base/ids.ts";
 import { assert } from "../../base/assert.ts";
@@ -24,15 +25,17 @@ import { segmentFileName } from "./segment_file_name.ts";
 import { SegmentIndexes } from "./segment_indexes.ts";
 import { SegmentReader } from "./segment_reader.ts";
 
-/** Kafka's index.interval.bytes, for a rebuild by a reader, who does not know the topic's own. */
+/**
+ * Kafka's default `index.interval.bytes`. Used when a reader, which does not know the topic config, rebuilds an index.
+ */
 const INDEX_INTERVAL_BYTES_DEFAULT = 4_096;
 
-/** Where a replay begins. */
+/** Where a replay starts. */
 export interface ReplayStart {
   readonly from: number;
-  /** Base offset that the batch there must have; null behind an index entry, which does not tell it. */
+  /** The expected base offset of the first batch. Null at an index entry, which does not store it. */
   readonly offset: Offset | null;
-  /** Last offset that it must have; null at the start of the file. */
+  /** The expected last offset of the first batch. Null at the start of the file. */
   readonly lastOffset: Offset | null;
 }
 
@@ -41,29 +44,32 @@ export class Segment {
   readonly baseOffset: Offset;
   readonly indexes: SegmentIndexes;
   readonly reader: SegmentReader;
-  /** Bytes of whole batches in the file. */
+  /** The size of the complete batches in the file. */
   sizeBytes = 0;
   /** Offset after the last batch in the file. */
   endOffset: Offset;
-  /** Largest timestamp so far and the last offset of the batch that carried it; −1 without records. */
+  /** The max timestamp so far and the last offset of the batch that contains it. -1 if there are no records. */
   maxTimestamp: TimestampMs = -1;
   maxTimestampOffset: Offset = -1;
-  /** Largest timestamp of the first batch: what `segment.ms` counts from. −1 without records. */
+  /** The max timestamp of the first batch, from which `segment.ms` is measured. -1 if there are no records. */
   firstTimestamp: TimestampMs = -1;
-  /** Set when compaction has written it: what it must be then, gaps and all. */
+  /** The checkpoint entry of a segment that compaction wrote, otherwise null. */
   compacted: CompactedSegment | null = null;
-  /** Another segment has taken its place: what is read of it from now on means nothing. */
+  /** True once another segment has replaced this one. Reads from it are then invalid. */
   isRetired = false;
 
   readonly #disk: Disk;
   #file: DiskFile | null = null;
   #isWritable = false;
-  /** Whether the indexes in memory are complete; a sealed segment's are loaded when needed. */
+  /** Whether the in-memory indexes are complete. Those of a sealed segment are loaded on demand. */
   #loaded = false;
   #loading: Promise<void> | null = null;
-  /** A compacted segment is checked as a whole before it is first read: nothing else tells its gaps from damage. */
+  /**
+   * A compacted segment is verified in full before its first read, which is the only way to tell its gaps from
+   * corruption.
+   */
   #isCompactedChecked = false;
-  /** Readers that are inside: the files stay open while there are any. */
+  /** The number of active readers. The file stays open while there are any. */
   #readers = 0;
   #onNoReaders: (() => void)[] = [];
 
@@ -80,7 +86,7 @@ export class Segment {
     return `${this.directory}/${segmentFileName(this.baseOffset, "log")}`;
   }
 
-  /** The `.log` file; only the log that owns the segment writes to it. */
+  /** The `.log` file. Only the log that owns the segment writes to it. */
   get file(): DiskFile {
     assert(this.#file !== null, () => `segment ${this.logPath} is not open`);
     return this.#file;
@@ -91,8 +97,8 @@ export class Segment {
   }
 
   /**
-   * Makes the file of a new, empty segment. Durable after the directory is synced. A file from an earlier try is
-   * emptied.
+   * Creates the file of an empty segment, or truncates one left by an earlier attempt. The caller must sync the
+   * directory.
    */
   async create(): Promise<void> {
     await this.openForWriting();
@@ -100,7 +106,7 @@ export class Segment {
     this.#loaded = true;
   }
 
-  /** Opens the file for writing, for the segment that is or becomes active. Indexes are not loaded. */
+  /** Opens the file of the active segment for writing. Does not load the indexes. */
   async openForWriting(): Promise<void> {
     if (this.#file !== null && this.#isWritable) return;
     const opened = await this.#disk.open(this.logPath, "write");
@@ -108,12 +114,12 @@ export class Segment {
     this.#file = opened;
     this.#isWritable = true;
     if (previous === null) return;
-    // Those who are inside may still use the descriptor that they began with.
+    // Active readers may still be using the previous descriptor.
     if (this.#readers === 0) await previous.close();
     else this.#onNoReaders.push(() => void previous.close().catch(ignore));
   }
 
-  /** Lets `work` read while the files are held open; loads a sealed segment first. */
+  /** Runs `work` while holding the file open. Loads a sealed segment first. */
   async withReader<Result>(work: () => Promise<Result>): Promise<Result> {
     this.#readers += 1;
     try {
@@ -127,54 +133,54 @@ export class Segment {
 
   // -- Appending --------------------------------------------------------------------------------------------------
 
-  /** Takes note of a batch that was written at the end of the file: size, timestamps, index entries. */
-  noteAppended(batch: RecordBatch, indexIntervalBytes: number): void {
+  /** Updates the size, timestamps and indexes after a batch was written at the end of the file. */
+  recordAppended(batch: RecordBatch, indexIntervalBytes: number): void {
     const position = this.sizeBytes;
     const { lastOffset, maxTimestamp } = batch;
     if (position === 0) this.firstTimestamp = maxTimestamp;
-    // A batch that compaction has emptied keeps its time for its producer's sake; no record has it.
+    // A batch that compaction has emptied keeps its timestamp for the producer state, but no record has that timestamp.
     if (maxTimestamp > this.maxTimestamp && batch.hasVisibleRecords) {
       this.maxTimestamp = maxTimestamp;
       this.maxTimestampOffset = lastOffset;
     }
-    this.indexes.note({ lastOffset, position }, indexIntervalBytes, this.#largest);
+    this.indexes.maybeAppend({ lastOffset, position }, indexIntervalBytes, this.#largest);
     this.sizeBytes = position + batch.sizeBytes;
     this.endOffset = batch.endOffset;
   }
 
-  /** The last time entry, then both index files, synced: later starts trust them. */
+  /** Adds the final time index entry and syncs both index files, so that recovery can trust them. */
   async finishIndexes(): Promise<void> {
-    this.indexes.noteEnd(this.#largest);
+    this.indexes.appendFinalTimeEntry(this.#largest);
     await this.indexes.store({ durable: true });
   }
 
   // -- Recovery ---------------------------------------------------------------------------------------------------
 
   /**
-   * Loads the index files as far as they speak of bytes below `trustedBytes`, and says from which position the batches
-   * must be walked to know the rest: the last indexed batch (whose base offset the index does not tell), or 0.
+   * Loads the index entries below `trustedBytes` and returns where the replay must start: at the last indexed batch, or
+   * at position 0.
    */
   async beginReplay(fileBytes: number, trustedBytes: number): Promise<ReplayStart> {
     this.sizeBytes = fileBytes;
     this.endOffset = OFFSET_MAX;
     if (!(await this.indexes.load(fileBytes, OFFSET_MAX))) return this.beginReplayWithoutIndexes();
     const { offsets } = this.indexes;
-    // As it is in the file, too: an entry that rot has moved behind the end would go without a word, and with it the
-    // segment's newest time.
-    if (!(await this.#isLastTimeTrue())) return this.beginReplayWithoutIndexes();
+    // Validate the last time entry before truncating the index too. Otherwise an entry with a corrupt offset beyond the
+    // end would be dropped silently, along with the segment's max timestamp.
+    if (!(await this.#isLastTimeEntryValid())) return this.beginReplayWithoutIndexes();
     offsets.truncateFrom(trustedBytes);
     this.indexes.truncateFrom(trustedBytes, (offsets.last()?.lastOffset ?? -1) + 1);
     this.#loaded = true;
-    if (!(await this.#isLastTimeTrue())) return this.beginReplayWithoutIndexes();
+    if (!(await this.#isLastTimeEntryValid())) return this.beginReplayWithoutIndexes();
     return this.#replayStart();
   }
 
-  async #isLastTimeTrue(): Promise<boolean> {
+  async #isLastTimeEntryValid(): Promise<boolean> {
     const time = this.indexes.times.last();
-    return time === null || await this.reader.isBatch(time.lastOffset, time.timestamp);
+    return time === null || await this.reader.hasBatch(time.lastOffset, time.timestamp);
   }
 
-  /** As `beginReplay`, from position 0. */
+  /** Like `beginReplay`, but discards the indexes and starts at position 0. */
   beginReplayWithoutIndexes(): ReplayStart {
     this.indexes.clear();
     this.#loaded = true;
@@ -182,26 +188,26 @@ export class Segment {
   }
 
   #replayStart(): ReplayStart {
-    this.#takeLargest();
+    this.#loadMaxTimestamp();
     this.firstTimestamp = -1;
     const last = this.indexes.offsets.last();
     if (last === null) return { from: 0, offset: this.baseOffset, lastOffset: null };
     return { from: last.position, offset: null, lastOffset: last.lastOffset };
   }
 
-  /** Replay found no good batch. */
+  /** Called if the replay found no valid batch. */
   becomeEmpty(): void {
     this.sizeBytes = 0;
     this.endOffset = this.baseOffset;
   }
 
-  /** A batch that replay found; the first may be one that the index names already. */
-  noteReplayed(batch: RecordBatch, position: number, indexIntervalBytes: number): void {
+  /** Records a replayed batch. The first one may already be in the index. */
+  recordReplayed(batch: RecordBatch, position: number, indexIntervalBytes: number): void {
     this.sizeBytes = position;
-    this.noteAppended(batch, indexIntervalBytes);
+    this.recordAppended(batch, indexIntervalBytes);
   }
 
-  /** The largest timestamp of the first batch, for `segment.ms`; read from the file when replay began behind it. */
+  /** Reads the max timestamp of the first batch, which `segment.ms` needs, if the replay started after that batch. */
   async loadFirstTimestamp(): Promise<void> {
     if (this.firstTimestamp >= 0 || this.sizeBytes === 0) return;
     const header = new Uint8Array(BATCH_HEADER_BYTES);
@@ -220,11 +226,11 @@ export class Segment {
     } else await opened.close();
   }
 
-  /** Takes a file that is open already and whose batches were all noted: its name is about to become this segment's. */
+  /** Takes over the open file that compaction wrote, before it is renamed. All its batches must have been recorded. */
   adoptCompacted(file: DiskFile, compacted: CompactedSegment): void {
     assert(
       this.#file === null && this.sizeBytes === compacted.sizeBytes,
-      "A compacted segment is adopted once and whole",
+      "a compacted segment must be adopted once, after all its batches are recorded",
     );
     this.#file = file;
     this.#loaded = true;
@@ -232,14 +238,14 @@ export class Segment {
   }
 
   /** The scrubber has found corruption: the next read checks a compacted segment against its summary again. */
-  distrust(): void {
-    this.reader.forgetHints();
+  invalidateChecks(): void {
+    this.reader.clearHints();
     if (this.compacted === null) return;
     this.#isCompactedChecked = false;
     this.#loaded = false;
   }
 
-  /** Another segment stands in its place. Resolves when the last reader has left and the file is closed. */
+  /** Marks the segment as replaced. Resolves when the last reader has finished and the file is closed. */
   async retire(): Promise<void> {
     this.isRetired = true;
     await this.closeAfterReaders();
@@ -269,18 +275,23 @@ export class Segment {
     }
   }
 
-  /** False when the files do not fit the log: retention and searches by time go by the last time entry, so it is looked up. */
+  /**
+   * Returns false if the index files do not match the log. Verifies the last time entry, because retention and
+   * timestamp lookups rely on it.
+   */
   async #loadIndexes(): Promise<boolean> {
     if (!(await this.indexes.load(this.sizeBytes, this.endOffset))) return false;
     const time = this.indexes.times.last();
-    if (time === null || !(await this.reader.isBatch(time.lastOffset, time.timestamp))) return false;
-    if (await this.#isNewerBehindIndex(time.timestamp)) return false;
-    this.#takeLargest();
+    if (time === null || !(await this.reader.hasBatch(time.lastOffset, time.timestamp))) return false;
+    if (await this.#hasNewerBatchAfterIndex(time.timestamp)) return false;
+    this.#loadMaxTimestamp();
     return true;
   }
 
-  /** Whether a batch behind the last index entry has a larger timestamp: the time index has lost its end. */
-  async #isNewerBehindIndex(timestamp: TimestampMs): Promise<boolean> {
+  /**
+   * Whether a batch after the last index entry has a larger timestamp, which means that the time index is incomplete.
+   */
+  async #hasNewerBatchAfterIndex(timestamp: TimestampMs): Promise<boolean> {
     const from = this.indexes.offsets.last()?.position ?? 0;
     const options = { from, to: this.sizeBytes, expectedOffset: null, epochMin: -1, contiguous: false };
     const end = await scanSegment(
@@ -288,49 +299,49 @@ export class Segment {
       options,
       (batch) => batch.maxTimestamp > timestamp && batch.hasVisibleRecords ? "newer" : null,
     );
-    return end.fault !== null;
+    return end.error !== null;
   }
 
-  /** Walks the whole file and writes both indexes anew: they were missing, or said what is not so. */
+  /** Scans the entire file and rewrites both indexes. Used when they are missing or wrong. */
   async rebuildIndexes(indexIntervalBytes = INDEX_INTERVAL_BYTES_DEFAULT): Promise<void> {
     const rebuilt = new Segment(this.#disk, this.directory, this.baseOffset);
     do {
-      // The active segment may grow meanwhile: the new index must reach its end.
+      // The active segment can grow during the scan, and the new index must reach its end.
       const end = await scanSegment(
         this.file,
         { from: rebuilt.sizeBytes, to: this.sizeBytes, expectedOffset: null, epochMin: -1, contiguous: false },
         (batch, position) => {
-          rebuilt.noteReplayed(batch, position, indexIntervalBytes);
+          rebuilt.recordReplayed(batch, position, indexIntervalBytes);
           return null;
         },
       );
-      if (end.fault !== null) throw corruption(this.logPath, end.position, end.fault);
+      if (end.error !== null) throw corruption(this.logPath, end.position, end.error);
     } while (rebuilt.sizeBytes < this.sizeBytes);
     this.indexes.adopt(rebuilt.indexes);
     this.maxTimestamp = rebuilt.maxTimestamp;
     this.maxTimestampOffset = rebuilt.maxTimestampOffset;
-    this.reader.forgetHints();
+    this.reader.clearHints();
     this.#loaded = true;
     try {
       await this.finishIndexes();
     } catch (thrown) {
-      // The reader has what it needs in memory; the next record write reports a full disk.
+      // The in-memory indexes are enough for the reader. The next append reports a full disk.
       if (!(thrown instanceof PlatformError)) throw thrown;
     }
   }
 
-  // -- Shrinking and closing ----------------------------------------------------------------------------------------
+  // -- Truncating and closing ---------------------------------------------------------------------------------------
 
-  /** Cuts the file and the indexes; `endOffset` is the offset at `position`. The file is not synced. */
+  /** Truncates the file and the indexes at `position`, where `endOffset` starts. Does not sync the file. */
   async truncateFrom(position: number, endOffset: Offset): Promise<void> {
     await this.file.truncate(position);
     this.indexes.truncateFrom(position, endOffset);
-    this.reader.forgetHints();
+    this.reader.clearHints();
     this.sizeBytes = position;
     this.endOffset = endOffset;
-    this.#takeLargest();
+    this.#loadMaxTimestamp();
     if (position === 0) this.firstTimestamp = -1;
-    // A sealed segment that becomes the active one again must roll in time.
+    // A sealed segment that becomes active again needs its first timestamp for time-based rolls.
     else await this.loadFirstTimestamp();
     const from = this.indexes.offsets.last()?.position ?? 0;
     await scanSegment(
@@ -351,19 +362,19 @@ export class Segment {
     return { timestamp: this.maxTimestamp, lastOffset: this.maxTimestampOffset };
   }
 
-  /** The largest timestamp that the time index knows of. */
-  #takeLargest(): void {
+  /** Takes the max timestamp from the last time index entry. */
+  #loadMaxTimestamp(): void {
     const time = this.indexes.times.last();
     this.maxTimestamp = time?.timestamp ?? -1;
     this.maxTimestampOffset = time?.lastOffset ?? -1;
   }
 
-  /** Closes the file and forgets the indexes; a later read loads them again. */
+  /** Closes the file and drops the in-memory indexes. The next read reloads them. */
   async unload(): Promise<void> {
-    // Forgotten before the first wait: a reader that comes meanwhile must load, not find half of it.
+    // Clear before the first await, so that a concurrent reader reloads instead of seeing partial state.
     this.#loaded = false;
     this.indexes.clear();
-    this.reader.forgetHints();
+    this.reader.clearHints();
     await this.closeFile();
   }
 
@@ -373,15 +384,15 @@ export class Segment {
     if (file !== null) await file.close();
   }
 
-  /** Closes the file once the last reader has left. */
+  /** Closes the file after the last reader has finished. */
   async closeAfterReaders(): Promise<void> {
     if (this.#readers > 0) await new Promise<void>((resolve) => this.#onNoReaders.push(resolve));
     await this.closeFile();
   }
 
   /**
-   * Closes and removes all three files when the last reader has left; the caller has taken the segment from its list.
-   * The log goes last: indexes without a log are swept at the next start.
+   * Closes and deletes all three files after the last reader has finished. The caller must already have removed the
+   * segment from its list. The `.log` file is deleted last. Recovery deletes indexes that have no `.log` file.
    */
   async remove(): Promise<void> {
     await this.closeAfterReaders();

@@ -1,4 +1,7 @@
-/** How segments in files are compacted: the group is written beside them and takes their place whole (`swap_compacted.ts`). */
+/**
+ * Compaction for the segment engine. Each segment group is rewritten to a new file, which then replaces the group
+ * atomically (`swap_compacted.ts`).
+ */
 import { assert } from "../../base/assert.ts";
 import { SentinelError } from "../../base/errors.ts";
 import type { Offset } from "../../base/ids.ts";
@@ -52,62 +55,66 @@ export class SegmentCompaction implements CompactableLog<Segment> {
     if (segment.isRetired) return { first: -1, newest: -1 };
     if (segment.firstTimestamp < 0 || segment.maxTimestamp < 0) {
       await segment.withReader(() => segment.loadFirstTimestamp());
-      this.#storage.noteRead(segment);
+      this.#storage.markUsed(segment);
     }
     return { first: segment.firstTimestamp, newest: segment.maxTimestamp };
   }
 
-  /** Neither slot of the recovery point may name a segment that is about to become part of another. */
+  /** Neither recovery point slot may refer to a segment that is about to be merged into another. */
   prepare(endOffset: Offset): Promise<void> {
     return this.log.checkpointAt(endOffset);
   }
 
-  /** Fails unless the batches are what was stored: offsets, epochs, gaps, end. */
+  /** Also verifies the offsets, epochs, gaps and end offset of the segment. */
   async scan(
     segment: Segment,
-    pace: CompactionThrottle,
+    throttle: CompactionThrottle,
     onBatch: (batch: RecordBatch) => Promise<void>,
   ): Promise<void> {
     const { disk, epochs, startOffset } = this.#storage;
     const { compacted, baseOffset, endOffset, sizeBytes, logPath } = segment;
-    pace.check();
+    throttle.check();
     const file = await disk.open(logPath, "read");
     try {
       const options = { from: 0, to: sizeBytes, expectedOffset: baseOffset, epochMin: -1 };
       const scanner = new SegmentScanner(file, {
         ...options,
         contiguous: compacted === null,
-        overwrites: true,
+        reusesBuffer: true,
       });
       const summary = new CompactedSummary();
-      for (let piece = await scanner.next(); piece !== null; piece = await scanner.next()) {
-        pace.check();
-        for (const { batch, position } of piece) {
+      for (let chunk = await scanner.next(); chunk !== null; chunk = await scanner.next()) {
+        throttle.check();
+        for (const { batch, position } of chunk) {
           const known = epochs.epochAt(Math.max(batch.baseOffset, startOffset));
           if (batch.leaderEpoch !== known && batch.endOffset > startOffset) {
-            throw corruption(logPath, position, `epoch ${batch.leaderEpoch} where the checkpoint says ${known}`);
+            throw corruption(
+              logPath,
+              position,
+              `epoch ${batch.leaderEpoch}, but the leader epoch checkpoint expects ${known}`,
+            );
           }
           summary.add(batch);
           await onBatch(batch);
         }
-        // Walking records is the work, and is counted where it is done; a checksum is little beside it.
-        const pause = pace.spend(LIMITS.compactionSliceBytes / 8);
+        // Parsing records dominates the cost and is charged separately. Charge only a little for the checksum.
+        const pause = throttle.spend(LIMITS.compactionSliceBytes / 8);
         if (pause !== null) await pause;
       }
-      const { fault, position, nextOffset } = scanner.end;
-      if (fault !== null) throw corruption(logPath, position, fault);
+      const { error, position, nextOffset } = scanner.end;
+      if (error !== null) throw corruption(logPath, position, error);
       if (nextOffset !== endOffset) {
-        throw corruption(logPath, position, `it ends at ${nextOffset}, not at ${endOffset}`);
+        throw corruption(logPath, position, `the segment ends at offset ${nextOffset}, expected ${endOffset}`);
       }
-      if (compacted !== null && !summary.isOf(compacted)) {
-        throw corruption(logPath, 0, "its batches are not those that compaction wrote");
+      if (compacted !== null && !summary.matches(compacted)) {
+        throw corruption(logPath, 0, "the batches do not match the compaction checkpoint");
       }
     } finally {
       await file.close();
     }
   }
 
-  async rewrite(group: readonly Segment[], pace: CompactionThrottle): Promise<GroupRewriter> {
+  async rewrite(group: readonly Segment[], throttle: CompactionThrottle): Promise<GroupRewriter> {
     const writer = new CompactedSegmentWriter(this.#storage, group[0]!.baseOffset, group.at(-1)!.endOffset);
     try {
       await writer.open();
@@ -123,7 +130,7 @@ export class SegmentCompaction implements CompactableLog<Segment> {
         await writer.finish();
         return writer.sizeBytes;
       },
-      swapIn: (compactedOffset) => this.#swapIn(group, writer, compactedOffset, pace),
+      swapIn: (compactedOffset) => this.#swapIn(group, writer, compactedOffset, throttle),
       discard: () => writer.discard(),
     };
   }
@@ -132,12 +139,12 @@ export class SegmentCompaction implements CompactableLog<Segment> {
     sources: readonly Segment[],
     written: CompactedSegmentWriter,
     compactedOffset: Offset,
-    pace: CompactionThrottle,
+    throttle: CompactionThrottle,
   ): Promise<void> {
     const storage = this.#storage;
     await storage.segmentsMutex.run(async () => {
       try {
-        pace.check();
+        throttle.check();
       } catch (thrown) {
         await written.discard().catch(ignore);
         throw thrown;
@@ -150,10 +157,10 @@ export class SegmentCompaction implements CompactableLog<Segment> {
     });
   }
 
-  async storeCompactedOffset(compactedOffset: Offset, pace: CompactionThrottle): Promise<void> {
+  async storeCompactedOffset(compactedOffset: Offset, throttle: CompactionThrottle): Promise<void> {
     const storage = this.#storage;
     await storage.segmentsMutex.run(async () => {
-      pace.check();
+      throttle.check();
       const checkpoint = { compactedOffset, segments: compactedOf(storage.segments) };
       await storeOrFail(storage, checkpoint, { orFail: (work) => this.#orFail(work) });
     });
@@ -184,7 +191,7 @@ export class SegmentCompaction implements CompactableLog<Segment> {
 
 function ignore(): void {}
 
-/** Writes the segment that takes the place of a group, under a name that the next start removes. */
+/** Writes the replacement for a segment group to a `.cleaned` file, which recovery deletes. */
 export class CompactedSegmentWriter {
   readonly segment: Segment;
   readonly path: string;
@@ -192,7 +199,7 @@ export class CompactedSegmentWriter {
   readonly #endOffset: Offset;
   readonly #summary = new CompactedSummary();
   #file: DiskFile | null = null;
-  /** Copies of the batches that are not written yet: the scan reads its next piece over the originals. */
+  /** Copies of the batches that are not written yet, because the scanner reuses its buffer. */
   readonly #unwritten = new ByteWriter();
   #writtenBytes = 0;
 
@@ -219,18 +226,21 @@ export class CompactedSegmentWriter {
       throw new SentinelError("storage_error", detail);
     }
     this.#summary.add(batch);
-    this.segment.noteAppended(batch, this.#storage.settings.indexIntervalBytes);
+    this.segment.recordAppended(batch, this.#storage.settings.indexIntervalBytes);
     this.#unwritten.bytes(batch.bytes);
     if (this.#unwritten.at >= LIMITS.segmentReadBytes) await this.#write();
   }
 
-  /** Everything is on the disk; the segment can be read, under its old name, from now on. */
+  /** Writes and syncs the remaining batches, and opens the segment for reading under its temporary name. */
   async finish(): Promise<void> {
     await this.#write();
     await this.#file!.sync();
     await this.#closeFile();
     const { endOffset, batches, checksum, sizeBytes } = this.#summary;
-    assert(endOffset === this.#endOffset, () => `a compacted segment ends at ${endOffset}, not at ${this.#endOffset}`);
+    assert(
+      endOffset === this.#endOffset,
+      () => `compacted segment ends at offset ${endOffset}, expected ${this.#endOffset}`,
+    );
     const reader = await this.#storage.disk.open(this.path, "read");
     const compacted: CompactedSegment = {
       baseOffset: this.segment.baseOffset,
@@ -242,7 +252,7 @@ export class CompactedSegmentWriter {
     this.segment.adoptCompacted(reader, compacted);
   }
 
-  /** Leaves nothing behind, as far as the disk lets it; the next start removes the rest. */
+  /** Closes and deletes the temporary file. If that fails, recovery deletes it. */
   async discard(): Promise<void> {
     await this.#closeFile();
     await this.segment.closeFile();

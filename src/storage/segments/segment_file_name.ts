@@ -6,12 +6,12 @@ export type SegmentFileKind = "log" | "index" | "timeindex";
 
 const SEGMENT_FILE_REGEXP = /^(\d{20})\.(log|index|timeindex)$/;
 
-/** `00000000000000000042.log`: 20 digits, so that names sort as offsets do. */
+/** For example `00000000000000000042.log`. Padding to 20 digits makes names sort by offset. */
 export function segmentFileName(baseOffset: Offset, kind: SegmentFileKind): string {
   return `${String(baseOffset).padStart(20, "0")}.${kind}`;
 }
 
-/** What a file name says, or null when it is not a segment's. */
+/** Returns null if the name is not that of a segment file. */
 export function parseSegmentFileName(name: string): { baseOffset: Offset; kind: SegmentFileKind } | null {
   const match = SEGMENT_FILE_REGEXP.exec(name);
   if (match === null) return null;
@@ -21,12 +21,12 @@ export function parseSegmentFileName(name: string): { baseOffset: Offset; kind: 
 
 const SNAPSHOT_FILE_REGEXP = /^(\d{20})\.snapshot$/;
 
-/** `00000000000000000042.snapshot`: the producers of the log below offset 42. */
+/** For example `00000000000000000042.snapshot`, which holds the producer state below offset 42. */
 export function snapshotFileName(offset: Offset): string {
   return `${String(offset).padStart(20, "0")}.snapshot`;
 }
 
-/** The offset that a snapshot's name says, or null when it is not a snapshot's. */
+/** Returns the snapshot's offset, or null if the name is not that of a producer snapshot. */
 export function parseSnapshotFileName(name: string): Offset | null {
   const match = SNAPSHOT_FILE_REGEXP.exec(name);
   const offset = match === null ? NaN : Number(match[1]);
@@ -34,14 +34,14 @@ export function parseSnapshotFileName(name: string): Offset | null {
 }
 
 /**
- * `00000000000000000042.log.cleaned`, then `….log.swap`: a segment that compaction writes, before it has the name of what
- * it replaces (Kafka's suffixes).
+ * The temporary names of a segment that compaction writes, with Kafka's suffixes: first
+ * `00000000000000000042.log.cleaned`, then `….log.swap`.
  */
 export function compactedFileName(baseOffset: Offset, suffix: "cleaned" | "swap"): string {
   return `${segmentFileName(baseOffset, "log")}.${suffix}`;
 }
 
-/** What such a name says, or null when it is none. */
+/** Returns null if the name is not that of a `.cleaned` or `.swap` file. */
 export function parseCompactedFileName(name: string): { baseOffset: Offset; suffix: "cleaned" | "swap" } | null {
   const match = /^(.+)\.(cleaned|swap)$/.exec(name);
   const parsed = match === null ? null : parseSegmentFileName(match[1]!);

@@ -1,10 +1,10 @@
 /**
- * The two indexes of one segment, in memory and in their files.
+ * The offset index and time index of one segment, in memory and on disk.
  *
- * The files are caches, but what they leave out must not be missed: a time index without its last entries would let
- * retention and searches by time take a segment for older than it is. So the time index is synced before a byte of the
- * offset index is written: an entry of `.index` proves that the time entries up to its offset are in the file. Replay
- * walks everything behind the last entry of `.index` again.
+ * The files are derived data, but missing entries must be detectable: with an incomplete time index, retention and
+ * timestamp lookups would consider a segment older than it is. The time index is therefore synced before the offset
+ * index is written, so an `.index` entry proves that the time entries up to its offset are on disk. Recovery replays
+ * everything after the last `.index` entry.
  */
 import type { Offset, TimestampMs } from "../../base/ids.ts";
 import type { Disk } from "../../platform/disk.ts";
@@ -14,20 +14,22 @@ import { OFFSET_INDEX_ENTRY_BYTES, OffsetIndex } from "./offset_index.ts";
 import { segmentFileName } from "./segment_file_name.ts";
 import { TIME_INDEX_ENTRY_BYTES, TimeIndex } from "./time_index.ts";
 
-/** A segment is full when its index is: Kafka's segment.index.bytes (10 MiB) in entries. */
+/** A segment rolls when its index is full. This is Kafka's `segment.index.bytes` (10 MiB) in entries. */
 const INDEX_ENTRIES_MAX = 1_310_720;
-/** A file larger than that many entries of either index is none of ours, and is not read into memory. */
+/** Larger index files are treated as invalid and are not read into memory. */
 export const INDEX_BYTES_MAX = (INDEX_ENTRIES_MAX + 1) * TIME_INDEX_ENTRY_BYTES;
-/** While a segment is written, its index files are brought up to date after so many entries: what a start walks again. */
+/**
+ * The index files of the active segment are updated after this many new entries, which limits the replay at startup.
+ */
 const UNSTORED_ENTRIES_MAX = 256;
 
-/** What is known of one of the two files. */
+/** The known state of one index file. */
 interface IndexFile {
   readonly kind: "index" | "timeindex";
   readonly entryBytes: number;
-  /** Entries at its start that are as in memory. */
+  /** The number of leading entries that match the in-memory index. */
   stored: number;
-  /** Whether it is there, and holds nothing but those. */
+  /** Whether the file exists and contains only those entries. */
   isExact: boolean;
   isSynced: boolean;
 }
@@ -36,7 +38,7 @@ export class SegmentIndexes {
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #baseOffset: Offset;
-  /** One change of the files at a time: the writer stores entries while a reader may be rebuilding. */
+  /** Serializes file changes, because the writer can store entries while a reader is rebuilding the indexes. */
   readonly #mutex = new Mutex();
   #offsets: OffsetIndex;
   #times: TimeIndex;
@@ -75,13 +77,16 @@ export class SegmentIndexes {
     return this.#offsets.count >= INDEX_ENTRIES_MAX;
   }
 
-  /** Whether enough entries are in memory alone to be worth a write. */
+  /** Whether enough entries exist only in memory to justify a write. */
   get shouldStore(): boolean {
     return this.#offsets.count - this.#offsetFile.stored >= UNSTORED_ENTRIES_MAX;
   }
 
-  /** Entries for a batch that starts at `position`, by Kafka's rule; the largest timestamp is the segment's so far. */
-  note(
+  /**
+   * Indexes the batch if it starts more than `intervalBytes` after the last entry. `largest` is the segment's max
+   * timestamp so far.
+   */
+  maybeAppend(
     batch: { readonly lastOffset: Offset; readonly position: number },
     intervalBytes: number,
     largest: { readonly timestamp: TimestampMs; readonly lastOffset: Offset },
@@ -91,7 +96,7 @@ export class SegmentIndexes {
     this.#times.maybeAppend(largest.timestamp, largest.lastOffset);
   }
 
-  /** Takes what the files say, as far as it can be true of a segment of this size and end; false when it cannot, or a file is missing. */
+  /** Loads both files. Returns false if one is missing or is invalid for a segment with this size and end offset. */
   async load(segmentBytes: number, endOffset: Offset): Promise<boolean> {
     return await this.#mutex.run(async () => {
       const offsetBytes = await readSmallFile(this.#disk, this.path("index"), INDEX_BYTES_MAX);
@@ -108,34 +113,34 @@ export class SegmentIndexes {
     });
   }
 
-  /** Takes the entries of indexes that were built anew; the files are replaced at the next store. */
+  /** Takes over the entries of rebuilt indexes. The next store replaces the files. */
   adopt(built: SegmentIndexes): void {
     this.#offsets = built.#offsets;
     this.#times = built.#times;
-    this.#forgetFiles();
+    this.#invalidateFiles();
   }
 
-  /** Forgets all entries; the files stay as they are. */
+  /** Drops all in-memory entries without changing the files. */
   clear(): void {
     this.#offsets = new OffsetIndex(this.#baseOffset);
     this.#times = new TimeIndex(this.#baseOffset);
-    this.#forgetFiles();
+    this.#invalidateFiles();
   }
 
-  /** Drops the entries of batches that start at `position` or later, where `endOffset` is due. */
+  /** Drops the entries of batches at or after `position`, where `endOffset` starts. */
   truncateFrom(position: number, endOffset: Offset): void {
     this.#offsets.truncateFrom(position);
     this.#times.truncateFrom(endOffset);
-    this.#offsetFile = afterCut(this.#offsetFile, this.#offsets.count);
-    this.#timeFile = afterCut(this.#timeFile, this.#times.count);
+    this.#offsetFile = afterTruncation(this.#offsetFile, this.#offsets.count);
+    this.#timeFile = afterTruncation(this.#timeFile, this.#times.count);
   }
 
-  /** The last time entry, as Kafka writes it when a segment is sealed or closed. */
-  noteEnd(largest: { readonly timestamp: TimestampMs; readonly lastOffset: Offset }): void {
+  /** Adds the final time entry, as Kafka does when a segment is sealed or closed. */
+  appendFinalTimeEntry(largest: { readonly timestamp: TimestampMs; readonly lastOffset: Offset }): void {
     this.#times.maybeAppend(largest.timestamp, largest.lastOffset);
   }
 
-  /** Brings the files up to date; `durable` syncs both. */
+  /** Updates both files. The time index is always synced, and the offset index only if `durable` is set. */
   store(options: { readonly durable: boolean }): Promise<void> {
     return this.#mutex.run(async () => {
       await this.#storeFile(this.#timeFile, this.#times, true);
@@ -148,7 +153,7 @@ export class SegmentIndexes {
     const count = index.count;
     if (count === stored && file.isExact && (file.isSynced || !durable)) return;
     if (stored === 0) {
-      // Whole or not at all: a part of an index that is built anew would pass for the whole.
+      // Replace atomically, because a partly written index would look complete.
       await replaceFile(this.#disk, this.#directory, segmentFileName(this.#baseOffset, kind), index.encode());
       Object.assign(file, { stored: count, isExact: true, isSynced: true });
       return;
@@ -164,11 +169,11 @@ export class SegmentIndexes {
     } finally {
       await opened.close();
     }
-    // A file that was forgotten meanwhile is another object: this one's marks touch nothing then.
+    // If the indexes were cleared in the meantime, `file` is no longer in use and this update has no effect.
     Object.assign(file, { stored: count, isExact: true, isSynced: durable });
   }
 
-  #forgetFiles(): void {
+  #invalidateFiles(): void {
     const unknown = { stored: 0, isExact: false, isSynced: false };
     this.#offsetFile = { ...this.#offsetFile, ...unknown };
     this.#timeFile = { ...this.#timeFile, ...unknown };
@@ -179,6 +184,6 @@ export class SegmentIndexes {
   }
 }
 
-function afterCut(file: IndexFile, count: number): IndexFile {
+function afterTruncation(file: IndexFile, count: number): IndexFile {
   return file.stored <= count ? file : { ...file, stored: count, isExact: false, isSynced: false };
 }

@@ -1,26 +1,26 @@
-/** Reading one segment: from an offset to whole batches, through the index, checking all that is returned. */
+/** Reads batches from one segment by offset, using the index, and validates every batch that it returns. */
 import type { Offset, TimestampMs } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { RefCount } from "../../bytes/ref_count.ts";
-import { BATCH_LENGTH_END, isBatchFault, parseRecordBatch } from "../../records/record_batch.ts";
+import { BATCH_LENGTH_END, isBatchParseError, parseRecordBatch } from "../../records/record_batch.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { corruption } from "../corruption.ts";
 import { scanSegment } from "./scan_segment.ts";
 import type { Segment } from "./segment.ts";
 
-/** Offsets where a reader will probably go on, with their positions: a reader in sequence needs no index lookup. */
+/** The number of cached positions at which recent reads ended. They let sequential readers skip the index lookup. */
 const READ_HINTS_MAX = 32;
-/** Behind an index entry come up to one interval's worth of batches that end before the offset asked for. */
+/** Extra bytes to read, because up to one index interval of batches precedes the requested offset. */
 const BEFORE_OFFSET_BYTES = 8_192;
-/** A look at one or two batches needs no full piece. */
-const LOOK_BYTES = 16_384;
+/** The chunk size for lookups that need only one or two batches. */
+const LOOKUP_BYTES = 16_384;
 
-/** A segment on the disk, or in a bucket. */
+/** A segment on local disk or in tiered storage. */
 export interface ReadSegment
   extends Pick<Segment, "baseOffset" | "endOffset" | "sizeBytes" | "logPath" | "rebuildIndexes"> {
   readonly file: Pick<Segment["file"], "readAt">;
   readonly indexes: Pick<Segment["indexes"], "offsets" | "times">;
-  /** Null: no offset is missing. */
+  /** Null if the segment has no offset gaps. */
   readonly compacted: object | null;
 }
 
@@ -32,18 +32,19 @@ export class SegmentReader {
     this.#segment = segment;
   }
 
-  forgetHints(): void {
+  clearHints(): void {
     this.#hints.clear();
   }
 
   /**
-   * Whole batches from the one that holds `from`, below `upTo`, up to about `maxBytes`, within this segment. Each is
-   * checked before it is returned, on every read. Empty only when that batch ends above `upTo`. In a gap
-   * that compaction has left, the next batch comes; the last batch of a compacted segment always ends where it does.
+   * Reads complete batches of this segment below `upTo`, starting with the one that contains `from`, up to about
+   * `maxBytes`. Every batch is validated on every read. The result is empty only if the first batch ends above `upTo`.
+   * If `from` is in a compaction gap, the read starts with the next batch, which always exists because a compacted
+   * segment keeps its last batch.
    *
-   * They lie in one buffer, whose memory is free as soon as each of them was released; one that is not keeps it.
+   * The batches share one buffer, which is freed as soon as all of them are released.
    *
-   * The index may lie: when what stands where it points is not the batch that it names, both indexes are built anew.
+   * If an index entry does not match the batch at its position, both indexes are rebuilt and the read is retried.
    */
   async read(from: Offset, maxBytes: number, upTo: Offset): Promise<RecordBatch[]> {
     const segment = this.#segment;
@@ -56,53 +57,53 @@ export class SegmentReader {
     let foundBytes = 0;
     let expectedOffset: Offset | null = null;
     while (position < segment.sizeBytes) {
-      const wanted = new Uint8Array(Math.min(readBytes, segment.sizeBytes - position));
-      const lease = new RefCount(() => void wanted.buffer.transfer(0));
-      const count = await segment.file.readAt(position, wanted);
-      const piece = wanted.subarray(0, count);
+      const buffer = new Uint8Array(Math.min(readBytes, segment.sizeBytes - position));
+      const refCount = new RefCount(() => void buffer.buffer.transfer(0));
+      const count = await segment.file.readAt(position, buffer);
+      const chunk = buffer.subarray(0, count);
       let at = 0;
       while (at < count) {
-        const parsed = this.#batchAt(piece, at, position + at, expectedOffset);
+        const parsed = this.#batchAt(chunk, at, position + at, expectedOffset);
         if (parsed === null) break;
-        const isFault = typeof parsed === "string";
-        if (indexedOffset !== null && (isFault || parsed.lastOffset !== indexedOffset)) {
+        const isInvalid = typeof parsed === "string";
+        if (indexedOffset !== null && (isInvalid || parsed.lastOffset !== indexedOffset)) {
           await segment.rebuildIndexes();
           return this.read(from, maxBytes, upTo);
         }
-        if (isFault) throw corruption(segment.logPath, position + at, parsed);
+        if (isInvalid) throw corruption(segment.logPath, position + at, parsed);
         indexedOffset = null;
         expectedOffset = parsed.endOffset;
         if (parsed.endOffset > upTo || (foundBytes > 0 && foundBytes + parsed.sizeBytes > maxBytes)) {
-          lease.release();
-          return this.#found(found, position + at);
+          refCount.release();
+          return this.#finishRead(found, position + at);
         }
         if (found.length === 0 && parsed.baseOffset > from && segment.compacted === null) {
-          throw corruption(segment.logPath, position + at, `offset ${parsed.baseOffset} where ${from} is due`);
+          throw corruption(segment.logPath, position + at, `base offset ${parsed.baseOffset}, expected ${from}`);
         }
         at += parsed.sizeBytes;
         if (parsed.lastOffset < from) continue;
-        parsed.setRefCount(lease);
+        parsed.setRefCount(refCount);
         found.push(parsed);
         foundBytes += parsed.sizeBytes;
-        // The bytes behind it are unknown: they may be truncated at this moment.
+        // Do not parse beyond `upTo`: those bytes may be truncated concurrently.
         if (parsed.endOffset === upTo) break;
       }
       if (found.length > 0) {
-        lease.release();
-        return this.#found(found, position + at);
+        refCount.release();
+        return this.#finishRead(found, position + at);
       }
-      if (count < wanted.length) throw corruption(segment.logPath, position + count, "the file is shorter than it was");
+      if (count < buffer.length) throw corruption(segment.logPath, position + count, "unexpected end of file");
       position += at;
-      if (at === 0) readBytes = batchBytesAt(wanted);
+      if (at === 0) readBytes = batchBytesAt(buffer);
     }
-    throw corruption(segment.logPath, position, `no batch holds offset ${from}, which was stored here`);
+    throw corruption(segment.logPath, position, `the batch that contains offset ${from} is missing`);
   }
 
-  /** The first batch at or after `from` with a timestamp at or after `timestamp`, starting below `upTo`; null without one. */
+  /** Returns the first batch in [from, upTo) whose max timestamp is at least `timestamp`, or null. */
   async batchForTimestamp(timestamp: TimestampMs, from: Offset, upTo: Offset): Promise<RecordBatch | null> {
     const segment = this.#segment;
     let before = segment.indexes.times.lookupBefore(timestamp);
-    if (before !== null && !(await this.isBatch(before.lastOffset, before.timestamp))) {
+    if (before !== null && !(await this.hasBatch(before.lastOffset, before.timestamp))) {
       await segment.rebuildIndexes();
       before = segment.indexes.times.lookupBefore(timestamp);
     }
@@ -118,18 +119,18 @@ export class SegmentReader {
     return null;
   }
 
-  /** Whether there is a batch with this last offset and largest timestamp: what a time entry says. */
-  async isBatch(lastOffset: Offset, maxTimestamp: TimestampMs): Promise<boolean> {
-    let isThere = false;
+  /** Verifies a time index entry: whether a batch with this last offset and max timestamp exists. */
+  async hasBatch(lastOffset: Offset, maxTimestamp: TimestampMs): Promise<boolean> {
+    let exists = false;
     await this.#scanFrom(lastOffset, (batch) => {
       if (batch.lastOffset < lastOffset) return null;
-      isThere = batch.lastOffset === lastOffset && batch.maxTimestamp === maxTimestamp;
+      exists = batch.lastOffset === lastOffset && batch.maxTimestamp === maxTimestamp;
       return "found";
     });
-    return isThere;
+    return exists;
   }
 
-  /** Position of the batch whose base offset is `boundary`; null when no batch starts there. */
+  /** Returns the position of the batch whose base offset is `boundary`, or null if there is none. */
   async positionOf(boundary: Offset): Promise<number | null> {
     const segment = this.#segment;
     if (boundary === segment.endOffset) return segment.sizeBytes;
@@ -143,48 +144,61 @@ export class SegmentReader {
     return found;
   }
 
-  /** Walks from where the index sends `offset`, and from the start if the index was wrong, until `onBatch` has found what it wants. */
+  /**
+   * Scans from the index entry for `offset` until `onBatch` returns "found". Falls back to position 0 if the index is
+   * wrong.
+   */
   async #scanFrom(offset: Offset, onBatch: (batch: RecordBatch, position: number) => "found" | null): Promise<void> {
     const segment = this.#segment;
     const entry = segment.indexes.offsets.lookup(offset);
     for (const from of entry === null ? [0] : [entry.position, 0]) {
       const end = await scanSegment(
         segment.file,
-        { from, to: segment.sizeBytes, expectedOffset: null, epochMin: -1, contiguous: false, pieceBytes: LOOK_BYTES },
+        {
+          from,
+          to: segment.sizeBytes,
+          expectedOffset: null,
+          epochMin: -1,
+          contiguous: false,
+          chunkBytes: LOOKUP_BYTES,
+        },
         (batch, position) => {
           if (from > 0 && position === from && batch.lastOffset !== entry?.lastOffset) return "the index is wrong";
           return onBatch(batch, position);
         },
       );
-      if (end.fault === "found") return;
+      if (end.error === "found") return;
     }
   }
 
-  /** The batch at `at`, checked; null when the piece ends inside it, a text when it is damaged. */
+  /**
+   * Parses and validates the batch at `at`. Returns null if the chunk ends inside it, or an error message if it is
+   * corrupt.
+   */
   #batchAt(
-    piece: Uint8Array,
+    chunk: Uint8Array,
     at: number,
     position: number,
     expectedOffset: Offset | null,
   ): RecordBatch | string | null {
     const segment = this.#segment;
-    const batch = parseRecordBatch(piece, at, { verifyCrc: true, batchBytesMax: LIMITS.batchBytesMax });
-    if (isBatchFault(batch)) {
-      return batch.fault === "short" && position - at + piece.length < segment.sizeBytes ? null : batch.detail;
+    const batch = parseRecordBatch(chunk, at, { verifyCrc: true, batchBytesMax: LIMITS.batchBytesMax });
+    if (isBatchParseError(batch)) {
+      return batch.reason === "short" && position - at + chunk.length < segment.sizeBytes ? null : batch.detail;
     }
     if (batch.baseOffset < segment.baseOffset || batch.endOffset > segment.endOffset) {
-      return `offset ${batch.baseOffset} in a segment of ${segment.baseOffset}–${segment.endOffset}`;
+      return `base offset ${batch.baseOffset} is outside the segment's range ${segment.baseOffset}–${segment.endOffset}`;
     }
-    // The checksum does not cover the offset: a stale or misdirected sector passes it.
+    // The CRC does not cover the offset, so it does not detect a stale or misdirected sector.
     const mayHaveGaps = segment.compacted !== null && expectedOffset !== null && batch.baseOffset > expectedOffset;
     if (expectedOffset !== null && batch.baseOffset !== expectedOffset && !mayHaveGaps) {
-      return `offset ${batch.baseOffset} where ${expectedOffset} is due`;
+      return `base offset ${batch.baseOffset}, expected ${expectedOffset}`;
     }
     return batch;
   }
 
-  /** What a read returns, noting where the next one in sequence starts. */
-  #found(batches: RecordBatch[], endPosition: number): RecordBatch[] {
+  /** Caches the position at which the next sequential read starts, and returns `batches`. */
+  #finishRead(batches: RecordBatch[], endPosition: number): RecordBatch[] {
     const last = batches.at(-1);
     if (last === undefined) return batches;
     this.#hints.delete(last.endOffset);
@@ -199,7 +213,9 @@ export class SegmentReader {
   }
 }
 
-/** Size of the batch at the start of a piece that is too small for it: its length was checked against the limit. */
-function batchBytesAt(piece: Uint8Array): number {
-  return Math.max(piece.length + 1, new DataView(piece.buffer).getInt32(8) + BATCH_LENGTH_END);
+/**
+ * Returns the size of the first batch of a chunk that is too small for it. Its length was checked against the limit.
+ */
+function batchBytesAt(chunk: Uint8Array): number {
+  return Math.max(chunk.length + 1, new DataView(chunk.buffer).getInt32(8) + BATCH_LENGTH_END);
 }

@@ -1,13 +1,15 @@
 /**
- * A partition's batches in segment files, as Kafka has them. What is where:
+ * The segment engine: stores a partition's batches in Kafka-format segment files.
  *
- * - The last segment is written to. Before the next one takes a byte it is synced, so that everything before the active
- *   segment is durable.
- * - `recovery-point` is the checkpoint: everything below it is durable and will never be cut. A start takes a bad batch
- *   there for damage, and the partition goes offline with file and position. Above it the log ends at the first bad
- *   batch. Epochs, and the producers every 128 MiB and after each new segment, are stored before it.
- * - After a clean stop it tells the next run that there is nothing behind it. That is taken back before a cut.
- * - A trim is durable with the recovery point, and then the files go.
+ * - Writes go to the last (active) segment. A segment is synced before the next one is written, so all sealed segments
+ *   are durable.
+ * - Everything below the recovery point (`recovery-point`) is durable and is never truncated. Recovery treats an
+ *   invalid batch there as corruption and takes the partition offline, reporting the file and position. Above it, the
+ *   log is truncated at the first invalid batch. Leader epochs, and a producer snapshot every 128 MiB and after each
+ *   roll, are stored before the recovery point advances.
+ * - After a clean shutdown, the recovery point carries a marker that tells the next boot that no data follows it. The
+ *   marker is cleared before a truncation.
+ * - A trim becomes durable through the recovery point. The files are deleted afterwards.
  */
 import { assert } from "../../base/assert.ts";
 import { PlatformError, SentinelError } from "../../base/errors.ts";
@@ -25,7 +27,7 @@ import { shouldRoll } from "../roll_policy.ts";
 import { Mutex } from "../../base/async.ts";
 import { type LogSettings, PartitionLog } from "../partition_log.ts";
 import { ProducerBudget, type ProducerState, type ProducerStates } from "../producer_states.ts";
-import { isCleanShutdownOf, ONE_RUN, type RecoveryPoint, RecoveryPointFile } from "../recovery_point.ts";
+import { isCleanShutdownOf, NO_BOOT_ID, type RecoveryPoint, RecoveryPointFile } from "../recovery_point.ts";
 import { replaceFile } from "../file_io.ts";
 import { TailCache, type TailCacheBudget } from "../tail_cache.ts";
 import { ignoreDiskFull, isFull, logFailedError } from "../write_errors.ts";
@@ -38,7 +40,7 @@ import { Segment } from "./segment.ts";
 import { segmentFileName } from "./segment_file_name.ts";
 import { SegmentCompaction } from "./segment_compaction.ts";
 
-/** What a start has found in a log's directory. */
+/** The state of a log directory after recovery. */
 export interface RecoveredSegments extends LogLocation {
   readonly segments: Segment[];
   readonly startOffset: Offset;
@@ -52,7 +54,9 @@ export interface RecoveredSegments extends LogLocation {
   readonly committedOffset: Offset;
 }
 
-/** Opens the log of a directory that `createWal` made. Fails with a `storage_error` that names file and position when it is damaged. */
+/**
+ * Opens a log that `createLog` created. On corruption, rejects with a `storage_error` that names the file and position.
+ */
 export async function openSegmentLog(
   location: LogLocation,
   settings: LogSettings,
@@ -76,15 +80,15 @@ export class SegmentStorage implements LogStorage {
   readonly directory: string;
   epochs: LeaderEpochs;
   compactionCheckpoint: CompactionCheckpointFiles;
-  /** Each one's base offset is the end offset of the one before it. */
+  /** Contiguous: each segment's base offset is the end offset of the previous one. */
   readonly segments: Segment[];
-  /** Held by whoever takes segments out of the list: a compacted one must not take the place of what is gone. */
+  /** Held while segments are removed from the list, so that a compacted segment cannot replace one that was deleted. */
   readonly segmentsMutex = new Mutex();
   settings: LogSettings;
   startOffset: Offset;
   failure: SentinelError | null = null;
-  /** Raised when a cut begins and when it ends: bytes that were read in between may be neither old nor new. */
-  cuts = 0;
+  /** Incremented at the start and at the end of a truncation or reset. Bytes read in between may be inconsistent. */
+  truncations = 0;
 
   readonly #location: LogLocation;
   readonly #runId: number;
@@ -92,16 +96,16 @@ export class SegmentStorage implements LogStorage {
   readonly #producers: ProducerStates;
   #snapshots: ProducerSnapshots;
   #pointFile: RecoveryPointFile;
-  /** As it stands in the file. */
+  /** The recovery point as stored in the file. */
   #point: RecoveryPoint;
   #pointMs: number;
   #bytesAbovePoint = 0;
-  /** A segment was begun since the last checkpoint. */
+  /** True if the log has rolled since the last checkpoint. */
   #hasRolled = false;
   #storedEpochs: string;
-  /** One sync at a time: of two syncs of one file the system tells only one that a write was lost. */
+  /** Serializes syncs. If two syncs of one file overlap, the kernel reports a lost write to only one of them. */
   readonly #syncMutex = new Mutex();
-  /** Sealed segments whose files are open, in the order of their last use. */
+  /** The sealed segments with open files, least recently used first. */
   readonly #openSealed = new Set<Segment>();
   #isOpen = true;
 
@@ -115,14 +119,14 @@ export class SegmentStorage implements LogStorage {
     this.startOffset = recovered.startOffset;
     const { disk, clock, directory, identity } = recovered;
     this.#location = { disk, clock, directory, identity };
-    this.#runId = (recovered.run ?? ONE_RUN).id;
+    this.#runId = (recovered.run ?? NO_BOOT_ID).id;
     this.#clock = clock;
     this.#producers = recovered.producers;
     this.#snapshots = recovered.snapshots;
     this.#pointFile = recovered.recoveryPointFile;
     this.#point = recovered.recoveryPoint;
     this.#pointMs = this.#clock.monotonicMs();
-    // What was found above it would be written again by the next start, too.
+    // Make a checkpoint due, or the next recovery would rewrite the data above the recovery point again.
     if (this.#point.endOffset < this.active.endOffset) this.#bytesAbovePoint = LIMITS.recoveryPointBytesMax;
     this.#storedEpochs = this.#epochsBelow(this.#point.endOffset).text;
     this.assertContiguous();
@@ -130,11 +134,11 @@ export class SegmentStorage implements LogStorage {
 
   get active(): Segment {
     const active = this.segments.at(-1);
-    assert(active !== undefined, "a log has an active segment");
+    assert(active !== undefined, "a log must have an active segment");
     return active;
   }
 
-  /** The segment that holds `offset`, or would. */
+  /** Returns the segment that contains `offset`, or the nearest one. */
   #segmentOf(offset: Offset): Segment {
     let low = 0;
     let high = this.segments.length - 1;
@@ -151,31 +155,31 @@ export class SegmentStorage implements LogStorage {
       const before = this.segments[at - 1];
       assert(
         before === undefined || before.endOffset === segment.baseOffset,
-        () => `segment ${segment.baseOffset} does not follow the one that ends at ${before?.endOffset}`,
+        () => `segment ${segment.baseOffset} must start at ${before?.endOffset}, where the previous segment ends`,
       );
     }
-    assert(this.active.compacted === null, "the active segment is never a compacted one");
+    assert(this.active.compacted === null, "the active segment must not be compacted");
   }
 
   // -- Writing ------------------------------------------------------------------------------------------------------
 
   async write(batches: readonly RecordBatch[]): Promise<number> {
-    // The next run would believe a mark that names this one.
-    if (isCleanShutdownOf(this.#runId, this.#point)) await this.#exclusively(() => this.#takeBackCleanMark());
+    // The next boot would trust a clean shutdown marker that has this boot's id.
+    if (isCleanShutdownOf(this.#runId, this.#point)) await this.#exclusively(() => this.#clearShutdownMarker());
     if (shouldRoll(batches[0]!, this.active, this.settings)) await this.#exclusively(() => this.#roll());
     const { active } = this;
     const group = batches.slice(0, this.#countOf(batches, active));
     await active.file.writeAt(active.sizeBytes, group.map((batch) => batch.bytes));
-    // A sync that has failed meanwhile may have been told of this write.
+    // A sync that failed in the meantime may have consumed the error of this write.
     if (this.failure !== null) throw this.failure;
     const { sizeBytes } = active;
-    for (const batch of group) active.noteAppended(batch, this.settings.indexIntervalBytes);
+    for (const batch of group) active.recordAppended(batch, this.settings.indexIntervalBytes);
     this.#bytesAbovePoint += active.sizeBytes - sizeBytes;
     this.#snapshots.bytesAbove += active.sizeBytes - sizeBytes;
     return group.length;
   }
 
-  /** As many batches from the first on as fit into one write and into the active segment. */
+  /** Returns how many leading batches fit into one write and into the active segment. */
   #countOf(batches: readonly RecordBatch[], active: Segment): number {
     const { sizeBytes, maxTimestamp: firstTimestamp } = batches[0]!;
     let bytes = sizeBytes;
@@ -192,12 +196,12 @@ export class SegmentStorage implements LogStorage {
   seal(): Promise<void> {
     return this.#exclusively(async () => {
       if (this.active.sizeBytes === 0) return;
-      await this.#takeBackCleanMark();
+      await this.#clearShutdownMarker();
       await this.#roll();
     });
   }
 
-  /** Seals the active segment and begins the next. */
+  /** Seals the active segment and starts a new one. */
   async #roll(): Promise<void> {
     const sealed = this.active;
     await this.#orFail(() => sealed.file.sync());
@@ -207,7 +211,7 @@ export class SegmentStorage implements LogStorage {
     if (!sealed.hasReaders) await sealed.unload();
   }
 
-  /** A file that is made only half must go: the active segment may grow past the offset that its name says. */
+  /** Deletes a partly created segment on failure, because the active segment may later grow past its base offset. */
   async #createSegment(baseOffset: Offset): Promise<Segment> {
     const next = new Segment(this.disk, this.directory, baseOffset);
     try {
@@ -237,31 +241,36 @@ export class SegmentStorage implements LogStorage {
     return this.#exclusively(() => this.#orFail(() => this.active.file.sync()));
   }
 
-  // -- Cutting and trimming -------------------------------------------------------------------------------------------
+  // -- Truncating and trimming ----------------------------------------------------------------------------------------
 
-  async cutTo(endOffset: Offset): Promise<void> {
+  async truncateTo(endOffset: Offset): Promise<void> {
     await this.segmentsMutex.run(() =>
       this.#exclusively(async () => {
-        this.cuts += 1;
-        await this.#orFail(() => this.#cutTo(endOffset));
-        this.cuts += 1;
+        this.truncations += 1;
+        await this.#orFail(() => this.#truncateTo(endOffset));
+        this.truncations += 1;
         this.assertContiguous();
       })
     );
   }
 
-  /** A power loss inside leaves what was there before, or less, but never less than was durable below `endOffset`. */
-  async #cutTo(endOffset: Offset): Promise<void> {
+  /**
+   * A power loss during truncation leaves a prefix of the old log that includes everything durable below `endOffset`.
+   */
+  async #truncateTo(endOffset: Offset): Promise<void> {
     const { active } = this;
-    await this.#takeBackCleanMark();
+    await this.#clearShutdownMarker();
     if (endOffset === active.endOffset) {
-      // A write that failed may have left a part of itself.
+      // A failed write may have left partial data.
       await active.file.truncate(active.sizeBytes);
       await active.file.sync();
       return;
     }
     const target = this.#segmentOf(endOffset);
-    assert(target.compacted === null, () => `${target.logPath} is compacted and cannot be cut at ${endOffset}`);
+    assert(
+      target.compacted === null,
+      () => `cannot truncate compacted segment ${target.logPath} at offset ${endOffset}`,
+    );
     await target.openForWriting();
     const position = await this.#positionOf(target, endOffset);
     while (this.active !== target) {
@@ -270,7 +279,7 @@ export class SegmentStorage implements LogStorage {
       await removed.remove();
     }
     await target.truncateFrom(position, endOffset);
-    // Before anything new stands there: a new batch must not be followed by an old one.
+    // Sync before the next append, so that old batches cannot reappear after new ones.
     await target.file.sync();
     await this.disk.syncDirectory(this.directory);
     this.#openSealed.delete(target);
@@ -289,26 +298,28 @@ export class SegmentStorage implements LogStorage {
     const isEmptied = isSplit
       ? first === this.active
       : startOffset === this.active.endOffset && this.active.sizeBytes > 0;
-    // What goes could not be read for the producers' sake any more.
-    const goneOffset = isEmptied || isSplit ? startOffset : first.baseOffset;
-    const producers = (this.#snapshots.newest ?? -1) < goneOffset ? this.#producers.statesAt(checkpointOffset) : null;
+    // The deleted batches can no longer be replayed, so the producer state needs a snapshot.
+    const deletedOffset = isEmptied || isSplit ? startOffset : first.baseOffset;
+    const producers = (this.#snapshots.newest ?? -1) < deletedOffset
+      ? this.#producers.statesAt(checkpointOffset)
+      : null;
     await this.segmentsMutex.run(() =>
       this.#exclusively(async () => {
         await this.#orFailUnlessFull(async () => {
           await this.#orFail(() => this.active.file.sync());
           await ignoreDiskFull(() => this.#storeProducers(checkpointOffset, producers));
           const knownOffset = this.#snapshots.newest ?? 0;
-          if (knownOffset < goneOffset && producers !== null && producers.length > 0) {
-            // The disk is full. What may go without the snapshot makes room for it.
-            if (knownOffset > this.startOffset) await this.#beginAt(knownOffset, checkpointOffset);
+          if (knownOffset < deletedOffset && producers !== null && producers.length > 0) {
+            // The disk is full. Free space for the snapshot by first deleting what the previous snapshot covers.
+            if (knownOffset > this.startOffset) await this.#advanceStartTo(knownOffset, checkpointOffset);
             await this.#storeProducers(checkpointOffset, producers);
           }
-          // Nothing of the active segment is left: it goes, too, when there is another one.
+          // The entire active segment is trimmed. Roll so that it can be deleted too.
           if (isEmptied) {
-            await this.#takeBackCleanMark();
+            await this.#clearShutdownMarker();
             await ignoreDiskFull(() => this.#roll());
           }
-          await this.#beginAt(startOffset, checkpointOffset);
+          await this.#advanceStartTo(startOffset, checkpointOffset);
           if (isSplit) await ignoreDiskFull(() => this.#splitFirstSegment());
         });
         this.assertContiguous();
@@ -316,8 +327,8 @@ export class SegmentStorage implements LogStorage {
     );
   }
 
-  async #beginAt(startOffset: Offset, checkpointOffset: Offset): Promise<void> {
-    // In both slots: the older one would ask for segments that are removed now.
+  async #advanceStartTo(startOffset: Offset, checkpointOffset: Offset): Promise<void> {
+    // Write both slots, because the older one refers to segments that are about to be deleted.
     await this.#storeCheckpoint(checkpointOffset, { logStartOffset: startOffset }, "both");
     this.startOffset = startOffset;
     await this.#removeTrimmed();
@@ -333,7 +344,7 @@ export class SegmentStorage implements LogStorage {
 
   /**
    * Replaces the first segment with a copy of its batches from the log start offset on. Otherwise a few trailing Raft
-   * control batches would keep a whole segment of deleted records on disk until the next segment expires.
+   * control batches would keep an entire segment of deleted records on disk until the next segment expires.
    *
    * The new start offset is already durable, so recovery removes the old segment whenever it finds the copy.
    */
@@ -345,7 +356,7 @@ export class SegmentStorage implements LogStorage {
     const position = await this.#positionOf(first, startOffset);
     const bytes = new Uint8Array(first.sizeBytes - position);
     const count = await first.withReader(() => first.file.readAt(position, bytes));
-    if (count < bytes.length) throw corruption(first.logPath, position + count, "the file is shorter than it was");
+    if (count < bytes.length) throw corruption(first.logPath, position + count, "unexpected end of file");
     const copy = new Segment(disk, directory, startOffset, first.endOffset);
     copy.sizeBytes = bytes.length;
     try {
@@ -361,7 +372,10 @@ export class SegmentStorage implements LogStorage {
     await this.#removeTrimmed();
   }
 
-  /** Removes the segments that end at or before the log start. A power loss brings any of them back; recovery removes those. */
+  /**
+   * Deletes the segments that end at or before the log start offset. Recovery deletes any that reappear after a power
+   * loss.
+   */
   async #removeTrimmed(): Promise<void> {
     while (this.segments.length > 1 && this.segments[1]!.baseOffset <= this.startOffset) {
       const removed = this.segments.shift()!;
@@ -370,14 +384,14 @@ export class SegmentStorage implements LogStorage {
     }
   }
 
-  // -- Beginning anew -------------------------------------------------------------------------------------------------
+  // -- Resetting ----- -------------------------------------------------------------------------------------------------
 
   async resetTo(snapshot: LogSnapshot, epochs: LeaderEpochs): Promise<void> {
     await this.segmentsMutex.run(() =>
       this.#exclusively(async () => {
-        this.cuts += 1;
+        this.truncations += 1;
         await this.#orFailUnlessFull(() => this.#resetTo(snapshot, epochs));
-        this.cuts += 1;
+        this.truncations += 1;
       })
     );
   }
@@ -385,7 +399,7 @@ export class SegmentStorage implements LogStorage {
   async #resetTo(snapshot: LogSnapshot, epochs: LeaderEpochs): Promise<void> {
     const { disk, directory, identity } = this.#location;
     await writeResetMarker(this.#location, snapshot);
-    // Readers that are inside keep their files, and then hear that the log has changed.
+    // Active readers keep their files open and then get `LogChanged`.
     for (const segment of this.segments.splice(0)) segment.retire().catch(ignore);
     this.#openSealed.clear();
     await finishReset(this.#location);
@@ -409,10 +423,10 @@ export class SegmentStorage implements LogStorage {
   // -- Checkpoint -----------------------------------------------------------------------------------------------------
 
   async checkpoint(endOffset: Offset, neededOffset = -1): Promise<void> {
-    const isWanted = neededOffset >= 0;
+    const shouldContinue = neededOffset >= 0;
     const isDue = this.#hasRolled || this.#bytesAbovePoint >= LIMITS.recoveryPointBytesMax ||
       this.#clock.monotonicMs() - this.#pointMs >= LIMITS.recoveryPointMsMax;
-    if (isDue || isWanted) await this.#checkpoint(endOffset, neededOffset);
+    if (isDue || shouldContinue) await this.#checkpoint(endOffset, neededOffset);
   }
 
   async checkpointIdle(endOffset: Offset): Promise<void> {
@@ -420,17 +434,17 @@ export class SegmentStorage implements LogStorage {
   }
 
   async #checkpoint(endOffset: Offset, neededOffset: Offset): Promise<void> {
-    const isWanted = neededOffset >= 0;
+    const shouldContinue = neededOffset >= 0;
     const needsSnapshot = this.#hasRolled || this.#snapshots.isDue || (this.#snapshots.newest ?? -1) < neededOffset;
-    // Taken now: later the log may not know any more how they were at this offset.
+    // Capture the producer state now, because its rollback information for this offset may be discarded later.
     const producers = needsSnapshot ? this.#producers.statesAt(endOffset) : null;
     const store = async (): Promise<void> => {
       if (this.active.indexes.shouldStore) await this.active.indexes.store({ durable: false });
       await this.#storeProducers(endOffset, producers);
-      await this.#storeCheckpoint(endOffset, {}, isWanted ? "both" : "next");
+      await this.#storeCheckpoint(endOffset, {}, shouldContinue ? "both" : "next");
     };
-    // If the disk is full, the next one tries again.
-    await this.#exclusively(() => this.#orFailUnlessFull(isWanted ? store : () => ignoreDiskFull(store)));
+    // If the disk is full, an optional checkpoint is skipped and retried later.
+    await this.#exclusively(() => this.#orFailUnlessFull(shouldContinue ? store : () => ignoreDiskFull(store)));
   }
 
   async #storeProducers(endOffset: Offset, producers: readonly ProducerState[] | null): Promise<void> {
@@ -439,7 +453,7 @@ export class SegmentStorage implements LogStorage {
     await this.#snapshots.removeOld();
   }
 
-  /** Everything that the recovery point speaks of is durable before it is. It never goes back. */
+  /** Everything that the recovery point refers to is made durable first. The recovery point never moves backwards. */
   async #storeCheckpoint(endOffset: Offset, changes: Partial<RecoveryPoint>, slots: "next" | "both"): Promise<void> {
     const checkpointOffset = Math.max(endOffset, this.#point.endOffset);
     const { epochs, text } = this.#epochsBelow(checkpointOffset);
@@ -465,11 +479,13 @@ export class SegmentStorage implements LogStorage {
     return { epochs, text: encodeLeaderEpochs(epochs).join() };
   }
 
-  async #takeBackCleanMark(): Promise<void> {
+  async #clearShutdownMarker(): Promise<void> {
     if (this.#point.clean) await this.#orFail(() => this.#storePoint({ ...this.#point, clean: false }, "both"));
   }
 
-  /** `both`: the older slot's content must not come back when the newer one rots, see `RecoveryPointFile.writeBoth`. */
+  /**
+   * Use `both` if the older slot must not take effect when the newer one is corrupt. See `RecoveryPointFile.writeBoth`.
+   */
   async #storePoint(point: RecoveryPoint, slots: "next" | "both"): Promise<void> {
     await (slots === "both" ? this.#pointFile.writeBoth(point) : this.#pointFile.write(point));
     this.#point = point;
@@ -487,13 +503,17 @@ export class SegmentStorage implements LogStorage {
     });
   }
 
-  /** No checksum covers a batch's epoch: a stale or misdirected sector of the same offsets shows there alone. */
+  /** The CRC does not cover the epoch. Only this check detects a stale or misdirected sector with the same offsets. */
   async #checkEpochs(segment: Segment, batches: readonly RecordBatch[]): Promise<void> {
     for (const { baseOffset, leaderEpoch } of batches) {
       const known = this.epochs.epochAt(Math.max(baseOffset, this.startOffset));
       if (leaderEpoch === known) continue;
       const position = await segment.reader.positionOf(baseOffset) ?? 0;
-      throw corruption(segment.logPath, position, `epoch ${leaderEpoch} where the checkpoint says ${known}`);
+      throw corruption(
+        segment.logPath,
+        position,
+        `epoch ${leaderEpoch}, but the leader epoch checkpoint expects ${known}`,
+      );
     }
   }
 
@@ -513,7 +533,7 @@ export class SegmentStorage implements LogStorage {
     return null;
   }
 
-  async newestOf(segment: Segment): Promise<TimestampMs | null> {
+  async maxTimestampOf(segment: Segment): Promise<TimestampMs | null> {
     try {
       return await this.#inSegment(segment, async () => segment.maxTimestamp);
     } catch (thrown) {
@@ -523,35 +543,39 @@ export class SegmentStorage implements LogStorage {
   }
 
   async #inSegment<Found>(segment: Segment, read: () => Promise<Found>): Promise<Found> {
-    const { cuts } = this;
-    const isGone = (): boolean => cuts !== this.cuts || segment.isRetired || !this.segments.includes(segment);
+    const { truncations } = this;
+    const isStale = (): boolean =>
+      truncations !== this.truncations || segment.isRetired || !this.segments.includes(segment);
     let found: Found;
     try {
       found = await segment.withReader(read);
     } catch (thrown) {
-      if (isGone()) throw await this.#changed();
+      if (isStale()) throw await this.#changed();
       if (!(thrown instanceof PlatformError)) throw thrown;
-      // While segments are being swapped, a file may be missing for a moment.
+      // A file can be missing briefly during a compaction swap.
       const isMissing = thrown.code === "not_found" &&
-        await this.segmentsMutex.run(async () => !isGone() && await this.disk.status(segment.logPath) === null);
+        await this.segmentsMutex.run(async () => !isStale() && await this.disk.status(segment.logPath) === null);
       if (isMissing) throw corruption(segment.logPath, 0, "the file is missing");
-      // A process without free descriptors, or a device that does not answer: the next read may succeed.
-      const detail = `The log ${this.name} could not be read: ${thrown.message}`;
+      // Possibly transient, such as running out of file descriptors or an unresponsive device.
+      const detail = `Cannot read log ${this.name}: ${thrown.message}`;
       throw new SentinelError("storage_error", detail, { cause: thrown });
     }
     if (segment.isRetired) throw new LogChanged();
-    this.noteRead(segment);
+    this.markUsed(segment);
     return found;
   }
 
-  /** The caller should retry only after the change is over. */
+  /** Waits for the change in progress, so that the caller does not retry too early. */
   async #changed(): Promise<LogChanged> {
     await this.segmentsMutex.run(async () => {});
     return new LogChanged();
   }
 
-  /** A sealed segment's file stays open until others were read: descriptors and indexes are bounded. */
-  noteRead(segment: Segment): void {
+  /**
+   * Marks a sealed segment as recently used and unloads the least recently used ones, to limit descriptors and index
+   * memory.
+   */
+  markUsed(segment: Segment): void {
     if (segment.isRetired || segment === this.active || !this.#isOpen) return;
     this.#openSealed.delete(segment);
     this.#openSealed.add(segment);
@@ -559,7 +583,7 @@ export class SegmentStorage implements LogStorage {
       if (this.#openSealed.size <= LIMITS.sealedSegmentsOpenMax) break;
       if (oldest.hasReaders) continue;
       this.#openSealed.delete(oldest);
-      // Nothing is lost with a descriptor that was only read from.
+      // Closing a read-only descriptor cannot lose data.
       oldest.unload().catch(ignore);
     }
   }
@@ -572,12 +596,12 @@ export class SegmentStorage implements LogStorage {
     return new LogScrubber(this, log);
   }
 
-  /** Others stand in their place. */
+  /** Stops tracking segments that have been replaced. */
   forget(segments: readonly Segment[]): void {
     for (const segment of segments) this.#openSealed.delete(segment);
   }
 
-  // -- End ----------------------------------------------------------------------------------------------------------
+  // -- Closing ------------------------------------------------------------------------------------------------------
 
   async close(checkpointOffset: Offset | null): Promise<void> {
     this.#isOpen = false;
@@ -594,7 +618,7 @@ export class SegmentStorage implements LogStorage {
     );
   }
 
-  /** Clean shutdown: stores indexes, producers and the clean mark. */
+  /** Clean shutdown: stores the indexes, a producer snapshot and the clean shutdown marker. */
   async #finish(checkpointOffset: Offset): Promise<void> {
     await this.active.finishIndexes();
     const mark = { clean: checkpointOffset === this.active.endOffset, runId: this.#runId };
@@ -602,7 +626,7 @@ export class SegmentStorage implements LogStorage {
     await this.#storeCheckpoint(checkpointOffset, mark, "next");
   }
 
-  /** While a segment is sealed or cut, and while small files are written, nothing is synced. */
+  /** Runs `work` without a concurrent sync. Used for rolls, truncations and checkpoint writes. */
   async #exclusively<Result>(work: () => Promise<Result>): Promise<Result> {
     return await this.#syncMutex.run(async () => {
       if (this.failure !== null) throw this.failure;
@@ -610,7 +634,7 @@ export class SegmentStorage implements LogStorage {
     });
   }
 
-  /** Runs what may not fail without ending the log's writes. */
+  /** Runs `work` and fails the log if it throws. */
   async #orFail(work: () => Promise<void>): Promise<void> {
     try {
       await work();
@@ -619,7 +643,7 @@ export class SegmentStorage implements LogStorage {
     }
   }
 
-  /** The same, but a full disk or process only refuses what is being written now. */
+  /** Like `#orFail`, but running out of disk space or file descriptors rejects only the current operation. */
   async #orFailUnlessFull(work: () => Promise<void>): Promise<void> {
     try {
       await work();

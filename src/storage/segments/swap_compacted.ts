@@ -1,12 +1,12 @@
 /**
- * How a compacted segment takes its sources' place, so that a crash at any moment leaves the old segments or the new one
- * (Kafka's `.cleaned` and `.swap`, with a checkpoint between the two that says which):
+ * Replaces source segments with a compacted segment, so that a crash at any point leaves either the old segments or the
+ * new one. Uses Kafka's `.cleaned` and `.swap` files, with the compaction checkpoint as the commit point:
  *
- *   1. `….log.cleaned` is written and synced. A start removes it.
- *   2. It is renamed to `….log.swap`, and the directory synced. A start removes it, unless the checkpoint names it.
- *   3. The checkpoint names it: from here on a start finishes what follows.
- *   4. The old indexes and the other sources go, and the directory is synced: no index may outlive its log.
- *   5. `.swap` takes the log's name, and the directory is synced. Then come the new indexes, which are caches.
+ *   1. Write and sync `….log.cleaned`. Recovery deletes this file.
+ *   2. Rename it to `….log.swap` and sync the directory. Recovery deletes it unless the checkpoint lists it.
+ *   3. Add it to the checkpoint. From here on, recovery completes the remaining steps.
+ *   4. Delete the old indexes and the other sources, and sync the directory, so that no index outlives its log.
+ *   5. Rename `.swap` to `.log` and sync the directory. Then write the new indexes, which can be rebuilt.
  */
 import type { Offset } from "../../base/ids.ts";
 import type { Disk } from "../../platform/disk.ts";
@@ -23,17 +23,19 @@ import {
 } from "./segment_file_name.ts";
 import { isFull } from "../write_errors.ts";
 
-/** What a swap tells whoever owns the log. */
+/** Callbacks from a swap to the owner of the log. */
 export interface SwapHooks {
   /** Runs a step whose failure leaves the files in an unknown state. The log then stops writing. */
   readonly orFail: (work: () => Promise<void>) => Promise<void>;
-  /** The sources are no longer the log's; the written segment is, and must stay open until the swap has ended. */
+  /**
+   * Called when the new segment has replaced `sources` in the segment list. It must stay open until the swap completes.
+   */
   readonly onReplaced: (sources: readonly Segment[]) => void;
 }
 
 /**
- * Puts `written` in the place of `sources`, neighbours in the log. The caller must lock the list of segments. A failure
- * before the checkpoint leaves everything as it was.
+ * Replaces the adjacent segments `sources` with `written`. The caller must hold `segmentsMutex`. A failure before the
+ * checkpoint is stored changes nothing.
  */
 export async function swapCompacted(
   storage: SegmentStorage,
@@ -46,22 +48,22 @@ export async function swapCompacted(
   const { segment } = written;
   const swapPath = `${directory}/${compactedFileName(segment.baseOffset, "swap")}`;
   const at = segments.indexOf(sources[0]!);
-  let mayBeNamed = false;
+  let mayBeCommitted = false;
   try {
     await disk.rename(written.path, swapPath);
     await disk.syncDirectory(directory);
     const after = [...segments.slice(0, at), segment, ...segments.slice(at + sources.length)];
-    mayBeNamed = true;
+    mayBeCommitted = true;
     await storeOrFail(storage, { compactedOffset, segments: compactedOf(after) }, hooks);
   } catch (thrown) {
     await segment.closeFile();
-    // What the checkpoint may name stays for the next start.
-    if (!mayBeNamed || isFull(thrown)) await disk.remove(swapPath).catch(ignore);
+    // Leave the file for recovery if the checkpoint may list it.
+    if (!mayBeCommitted || isFull(thrown)) await disk.remove(swapPath).catch(ignore);
     throw thrown;
   }
   segments.splice(at, sources.length, segment);
   hooks.onReplaced(sources);
-  // While a reader is inside, the file stays open: its name is not the segment's yet.
+  // Hold the file open as a reader, because it cannot be reopened by the segment's name until the rename.
   await segment.withReader(() =>
     hooks.orFail(async () => {
       await removeSources(disk, directory, sources.map(({ baseOffset }) => baseOffset));
@@ -72,17 +74,20 @@ export async function swapCompacted(
   try {
     await segment.finishIndexes();
   } catch (thrown) {
-    // Readers make them again.
+    // Readers rebuild missing indexes.
     if (!isFull(thrown)) throw thrown;
   }
 }
 
-/** What the checkpoint says of these segments. */
+/** Returns the checkpoint entries of the compacted segments. */
 export function compactedOf(segments: readonly Segment[]): CompactedSegment[] {
   return segments.flatMap(({ compacted }) => (compacted === null ? [] : [compacted]));
 }
 
-/** A disk without room has changed nothing; after any other failure it is unknown which checkpoint counts. */
+/**
+ * Stores the checkpoint. A full disk changes nothing. Any other error fails the log, because it is unknown which
+ * checkpoint is in effect.
+ */
 export async function storeOrFail(
   storage: SegmentStorage,
   checkpoint: CompactionCheckpointFiles["current"],
@@ -100,7 +105,7 @@ export async function storeOrFail(
   if (full !== null) throw full;
 }
 
-/** Removes the sources but for the first one's log, which is about to be replaced. Gone for good when it resolves. */
+/** Durably deletes the source files, except for the first `.log` file, which the rename replaces. */
 async function removeSources(disk: Disk, directory: string, bases: readonly Offset[]): Promise<void> {
   for (const [at, base] of bases.entries()) {
     for (const kind of ["timeindex", "index", "log"] as const) {
@@ -112,13 +117,13 @@ async function removeSources(disk: Disk, directory: string, bases: readonly Offs
   await disk.syncDirectory(directory);
 }
 
-/** At a start: finishes what the checkpoint has announced, and removes what it has not. */
+/** At startup, completes the swaps that the checkpoint lists and deletes all other temporary compaction files. */
 export async function recoverSwap(
   disk: Disk,
   directory: string,
   checkpoint: CompactionCheckpointFiles,
 ): Promise<void> {
-  await checkpoint.mend();
+  await checkpoint.repair();
   const names = await disk.list(directory);
   const bases = names.map(parseSegmentFileName).filter((parsed) => parsed?.kind === "log").map((parsed) =>
     parsed!.baseOffset
@@ -153,7 +158,7 @@ export async function isCompacted(disk: Disk, path: string, compacted: Compacted
       summary.add(batch);
       return null;
     });
-    return end.fault === null && summary.isOf(compacted);
+    return end.error === null && summary.matches(compacted);
   } finally {
     await file.close();
   }

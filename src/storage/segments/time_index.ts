@@ -1,13 +1,13 @@
 /**
- * Which timestamps a segment has reached by which offset.
+ * A segment's time index: a sparse map from max timestamps to offsets.
  *
  * Layout of `.timeindex` (Kafka's, big-endian), entries of 12 bytes, strictly increasing timestamps:
  *
  *   0  timestamp i64        the largest timestamp of the segment so far
- *   8  relativeOffset u32   last offset of the batch that carried it, less the segment's base offset
+ *   8  relativeOffset u32   last offset of the batch that contains it, minus the segment's base offset
  *
- * Written whenever the offset index gets an entry, and once when the segment is sealed or closed, if the timestamp has
- * risen. A cache, as the offset index is.
+ * An entry is added with each offset index entry, and when the segment is sealed or closed, if the max timestamp has
+ * increased. Like the offset index, it can be rebuilt from the `.log` file.
  */
 import type { Offset, TimestampMs } from "../../base/ids.ts";
 
@@ -34,19 +34,21 @@ export class TimeIndex {
     return this.#entries.at(-1) ?? null;
   }
 
-  /** The entry with this number, from 0 on. */
+  /** Returns the entry at a zero-based index. */
   at(entry: number): TimePosition {
     return this.#entries[entry]!;
   }
 
-  /** Adds an entry if it comes after the last one in time, and not before it in offset. */
+  /** Adds an entry if its timestamp is greater than the last entry's and its offset is not lower. */
   maybeAppend(timestamp: TimestampMs, lastOffset: Offset): void {
     const last = this.last();
     if (timestamp < 0 || (last !== null && (timestamp <= last.timestamp || lastOffset < last.lastOffset))) return;
     this.#entries.push({ timestamp, lastOffset });
   }
 
-  /** The entry with the greatest timestamp < `timestamp`, or null: what is at or after it lies behind that offset. */
+  /**
+   * Returns the entry with the greatest timestamp < `timestamp`, or null. All matching records come after its offset.
+   */
   lookupBefore(timestamp: TimestampMs): TimePosition | null {
     let low = 0;
     let high = this.#entries.length;
@@ -63,7 +65,7 @@ export class TimeIndex {
     while (this.#entries.length > 0 && this.#entries.at(-1)!.lastOffset >= offset) this.#entries.pop();
   }
 
-  /** The file's bytes from entry `from` on. */
+  /** Encodes the entries from index `from` on. */
   encode(from = 0): Uint8Array {
     const bytes = new Uint8Array((this.#entries.length - from) * TIME_INDEX_ENTRY_BYTES);
     const view = new DataView(bytes.buffer);
@@ -75,7 +77,7 @@ export class TimeIndex {
     return bytes;
   }
 
-  /** The index that `bytes` hold, or null when they cannot be one. */
+  /** Returns null if the bytes are not a valid time index for the segment. */
   static decode(baseOffset: Offset, bytes: Uint8Array, endOffset: Offset): TimeIndex | null {
     if (bytes.length % TIME_INDEX_ENTRY_BYTES !== 0) return null;
     const index = new TimeIndex(baseOffset);
@@ -86,7 +88,7 @@ export class TimeIndex {
       const stored = view.getBigInt64(at);
       const timestamp = Number(stored);
       const lastOffset = baseOffset + view.getUint32(at + 8);
-      // A producer may write any time; what no number of ours can be was not written by us.
+      // Producers can send any timestamp, but this code writes only values that are exact as a JavaScript number.
       if (timestamp <= previousTimestamp || BigInt(timestamp) !== stored) return null;
       if (lastOffset < previousOffset || lastOffset >= endOffset) return null;
       index.#entries.push({ timestamp: previousTimestamp = timestamp, lastOffset: previousOffset = lastOffset });

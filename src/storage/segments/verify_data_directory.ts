@@ -1,7 +1,7 @@
 /**
- * `sentinel log verify`: reads every byte of a data directory that no broker has open, and says what is wrong. It
- * changes nothing. Damage below the recovery point is named with file and position; a torn tail above it is what an
- * ordinary crash leaves, and the next start cuts it.
+ * Implements `sentinel log verify`: reads every byte of a data directory that is not in use and reports its problems,
+ * without modifying it. Corruption below the recovery point is reported with the file and position. A torn tail above
+ * it is normal after a crash, and the next startup truncates it.
  */
 import { isPlatformError, SentinelError } from "../../base/errors.ts";
 import { type Offset, parseUuid } from "../../base/ids.ts";
@@ -24,7 +24,7 @@ import {
   decodeCompactionCheckpoint,
 } from "./compaction_checkpoint.ts";
 import { OFFSET_INDEX_ENTRY_BYTES, OffsetIndex } from "./offset_index.ts";
-import { isResetAnnounced } from "./create_log.ts";
+import { hasResetMarker } from "./create_log.ts";
 import { scanSegment } from "./scan_segment.ts";
 import {
   parseCompactedFileName,
@@ -41,20 +41,20 @@ export interface VerifySummary {
   batches: number;
   records: number;
   bytes: number;
-  damaged: number;
+  corruptions: number;
 }
 
 const INDEX_BYTES_MAX = 64 * 1024 * 1024;
 const PARTITION_DIRECTORY_REGEXP = /^.+-\d{1,10}$/;
 
-/** Fails with `storage_error` when there is no such directory, or a broker has it open. */
+/** Rejects with `storage_error` if the directory does not exist or a broker is using it. */
 export async function verifyDataDirectory(disk: Disk, path: string, options: VerifyOptions): Promise<VerifySummary> {
   const status = await disk.status(path);
-  if (status?.kind !== "directory") throw new SentinelError("storage_error", `There is no data directory ${path}`);
+  if (status?.kind !== "directory") throw new SentinelError("storage_error", `Data directory not found: ${path}`);
   const lock = await lockFor(disk, path);
   try {
-    const summary: VerifySummary = { partitions: 0, segments: 0, batches: 0, records: 0, bytes: 0, damaged: 0 };
-    const runId = await lastRunOf(disk, path);
+    const summary: VerifySummary = { partitions: 0, segments: 0, batches: 0, records: 0, bytes: 0, corruptions: 0 };
+    const runId = await lastBootIdOf(disk, path);
     for (const name of await disk.list(path)) {
       if (!PARTITION_DIRECTORY_REGEXP.test(name) || (await disk.status(`${path}/${name}`))?.kind !== "directory") {
         continue;
@@ -67,10 +67,10 @@ export async function verifyDataDirectory(disk: Disk, path: string, options: Ver
   }
 }
 
-/** Null: the directory does not say. What is wrong with its identity a start tells. */
-async function lastRunOf(disk: Disk, path: string): Promise<number | null> {
+/** Returns the last boot id, or null if it is unknown. An invalid identity is reported at startup, not here. */
+async function lastBootIdOf(disk: Disk, path: string): Promise<number | null> {
   const identity = await readIdentity(disk, path).catch(() => null);
-  return identity === null ? null : await NodeState.readRunId(disk, { path, ...identity });
+  return identity === null ? null : await NodeState.readBootId(disk, { path, ...identity });
 }
 
 type PartitionOptions = VerifyOptions & { readonly runId: number | null };
@@ -80,7 +80,7 @@ async function lockFor(disk: Disk, path: string) {
     return await disk.lock(`${path}/.lock`);
   } catch (thrown) {
     if (!isPlatformError(thrown, "locked")) throw thrown;
-    throw new SentinelError("storage_error", `The data directory ${path} is in use by a broker; stop it first`, {
+    throw new SentinelError("storage_error", `The data directory ${path} is in use. Stop the broker first`, {
       cause: thrown,
     });
   }
@@ -104,42 +104,56 @@ class PartitionVerifier {
 
   async run(): Promise<void> {
     if (await this.#isUnfinished()) {
-      return this.#note(this.#directory, 0, "the partition was not made to its end: it has no name and no record");
+      return this.#reportNote(
+        this.#directory,
+        0,
+        "partition creation was interrupted; the directory has no metadata file and no records",
+      );
     }
     this.#summary.partitions += 1;
-    if (await isResetAnnounced(this.#disk, this.#directory)) {
-      return this.#note(this.#directory, 0, "the log begins anew, as its leader's does; the next start finishes that");
+    if (await hasResetMarker(this.#disk, this.#directory)) {
+      return this.#reportNote(this.#directory, 0, "a log reset was interrupted; the next startup completes it");
     }
-    await this.#loadFacts();
+    await this.#loadMetadata();
     await this.#verifySnapshots();
     const bases = (await this.#disk.list(this.#directory))
       .map(parseSegmentFileName)
       .filter((parsed) => parsed?.kind === "log")
       .map((parsed) => parsed!.baseOffset)
       .filter((base) => !this.#compaction.replaced.has(base));
-    if (bases.length === 0) return this.#damage(this.#directory, 0, "there is no segment");
+    if (bases.length === 0) return this.#reportCorruption(this.#directory, 0, "the log has no segments");
     const point = this.#point;
     if (point !== null && !bases.includes(point.segmentBaseOffset)) {
-      this.#damage(this.#directory, 0, `the segment ${point.segmentBaseOffset} of the recovery point is missing`);
+      this.#reportCorruption(
+        this.#directory,
+        0,
+        `segment ${point.segmentBaseOffset}, which contains the recovery point, is missing`,
+      );
     }
     if (point !== null && bases[0]! > point.logStartOffset) {
-      this.#damage(this.#directory, 0, `the segment that holds the log start ${point.logStartOffset} is missing`);
+      this.#reportCorruption(
+        this.#directory,
+        0,
+        `the segment that contains log start offset ${point.logStartOffset} is missing`,
+      );
     }
-    // What lies wholly below the log start was trimmed; a crash may have left some of it, with holes.
+    // Segments entirely below the log start offset were trimmed. A crash may have left any subset of them.
     const firstKept = bases.findLastIndex((base) => base <= (point?.logStartOffset ?? 0));
     for (const base of bases.splice(0, Math.max(0, firstKept))) {
-      this.#note(this.#path(base), 0, "the segment lies below the log start; the next start removes it");
+      this.#reportNote(this.#path(base), 0, "the segment is below the log start offset; the next startup deletes it");
     }
-    let due: Offset | null = null;
+    let expectedBase: Offset | null = null;
     for (const [at, base] of bases.entries()) {
-      if (due !== null && base !== due) {
-        this.#damage(this.#path(base), 0, `the segment before it ends at offset ${due}`);
+      if (expectedBase !== null && base !== expectedBase) {
+        this.#reportCorruption(this.#path(base), 0, `the previous segment ends at offset ${expectedBase}`);
       }
-      due = await this.#verifySegment(base, bases[at + 1] ?? null);
+      expectedBase = await this.#verifySegment(base, bases[at + 1] ?? null);
     }
   }
 
-  /** A crash or a full disk in the middle of making it: `partition.metadata` comes last, and before any record. */
+  /**
+   * Whether a crash or a full disk interrupted creation. `partition.metadata` is written last, but before any record.
+   */
   async #isUnfinished(): Promise<boolean> {
     if (await this.#disk.status(`${this.#directory}/${PARTITION_METADATA_FILE}`) !== null) return false;
     for (const name of await this.#disk.list(this.#directory)) {
@@ -156,15 +170,15 @@ class PartitionVerifier {
       const path = `${this.#directory}/${name}`;
       const bytes = await readSmallFile(this.#disk, path, LIMITS.producerSnapshotFileBytesMax);
       if (bytes === null || decodeProducerSnapshot(bytes, offset) === null) {
-        this.#note(path, 0, "the producer snapshot is not readable; the log makes up for it");
+        this.#reportNote(path, 0, "the producer snapshot is corrupt; producer state is rebuilt from the log");
       }
     }
   }
 
-  async #loadFacts(): Promise<void> {
+  async #loadMetadata(): Promise<void> {
     const topicId = await loadPartitionMetadata(this.#disk, this.#directory);
     if (topicId === null) {
-      this.#damage(`${this.#directory}/${PARTITION_METADATA_FILE}`, 0, "the file is missing or not readable");
+      this.#reportCorruption("the file is missing or corrupt", 0, "the file is missing or not readable");
     }
     const identity = new Uint8Array(20);
     identity.set(parseUuid(topicId ?? "") ?? new Uint8Array(16));
@@ -175,7 +189,7 @@ class PartitionVerifier {
     for (const slot of [0, 1]) {
       const decoded = decodeSlot((bytes ?? new Uint8Array()).subarray(slot * 4096, slot * 4096 + 64), slot, identity);
       if (decoded === null) {
-        this.#note(`${this.#directory}/${RECOVERY_POINT_FILE}`, slot * 4096, `slot ${slot} is not readable`);
+        this.#reportNote(`${this.#directory}/${RECOVERY_POINT_FILE}`, slot * 4096, `slot ${slot} is corrupt`);
       } else if (decoded.sequence > newest) {
         newest = decoded.sequence;
         this.#point = decoded.point;
@@ -185,15 +199,15 @@ class PartitionVerifier {
       this.#disk,
       this.#directory,
       identity,
-      (path, detail) => this.#note(path, 0, detail),
+      (path, detail) => this.#reportNote(path, 0, detail),
     );
     this.#epochs = await loadLeaderEpochs(this.#disk, this.#directory);
     if (this.#epochs === null) {
-      this.#note(`${this.#directory}/${LEADER_EPOCH_FILE}`, 0, "the file is missing or not readable");
+      this.#reportNote("the file is missing or corrupt", 0, "the file is missing or not readable");
     }
   }
 
-  /** Returns the offset that the next segment must begin with, or null when that cannot be said. */
+  /** Returns the expected base offset of the next segment, or null if it is unknown. */
   async #verifySegment(base: Offset, next: Offset | null): Promise<Offset | null> {
     const path = this.#compaction.paths.get(base) ?? this.#path(base);
     const compacted = next === null ? undefined : this.#compaction.compacted.get(base);
@@ -201,7 +215,7 @@ class PartitionVerifier {
     const sizeBytes = (await this.#disk.status(path))?.sizeBytes ?? 0;
     const trustedBytes = this.#trustedBytes(base, sizeBytes, next);
     if (sizeBytes < trustedBytes) {
-      this.#damage(path, sizeBytes, `the file ends below its recovery point ${trustedBytes}`);
+      this.#reportCorruption(path, sizeBytes, `the file ends below its recovery point ${trustedBytes}`);
     }
     this.#summary.segments += 1;
     const ends = new Map<number, { lastOffset: Offset; maxTimestamp: number }>();
@@ -218,19 +232,19 @@ class PartitionVerifier {
           return this.#count(batch, position < trustedBytes);
         },
       );
-      if (end.fault !== null) {
-        const isDamage = end.position < trustedBytes;
-        const text = isDamage
-          ? end.fault
-          : `${end.fault}; ${
+      if (end.error !== null) {
+        const isCorrupt = end.position < trustedBytes;
+        const text = isCorrupt
+          ? end.error
+          : `${end.error}; ${
             sizeBytes - end.position
-          } bytes from here were never acknowledged, the next start cuts them`;
-        if (isDamage) this.#damage(path, end.position, text);
-        else this.#note(path, end.position, text);
+          } bytes from here were never acknowledged, and the next startup truncates them`;
+        if (isCorrupt) this.#reportCorruption(path, end.position, text);
+        else this.#reportNote(path, end.position, text);
         return null;
       }
-      if (compacted !== undefined && !summary.isOf(compacted)) {
-        this.#damage(path, 0, "its batches are not those that compaction wrote");
+      if (compacted !== undefined && !summary.matches(compacted)) {
+        this.#reportCorruption(path, 0, "the batches do not match the compaction checkpoint");
         return null;
       }
       if (!this.#compaction.paths.has(base)) await this.#verifyIndexes(base, sizeBytes, end.nextOffset, ends);
@@ -246,14 +260,14 @@ class PartitionVerifier {
     this.#summary.bytes += batch.sizeBytes;
     this.#options.onProgress?.(this.#summary.bytes);
     const logStartOffset = this.#point?.logStartOffset ?? 0;
-    // A trim has taken the history below the log start, and those records are never read.
+    // Epochs below the log start offset have been trimmed, and those records are never read.
     if (batch.endOffset <= logStartOffset) return null;
     const known = this.#epochs?.epochAt(Math.max(batch.baseOffset, logStartOffset));
     if (known === undefined || known === batch.leaderEpoch || !isTrusted) return null;
-    return `epoch ${batch.leaderEpoch} where the checkpoint says ${known}`;
+    return `epoch ${batch.leaderEpoch}, but the leader epoch checkpoint expects ${known}`;
   }
 
-  /** Indexes are caches: a wrong one is found out by its readers and made anew. */
+  /** An invalid index is only a note, because readers detect it and rebuild it. */
   async #verifyIndexes(
     base: Offset,
     sizeBytes: number,
@@ -264,25 +278,25 @@ class PartitionVerifier {
     const bytes = await readSmallFile(this.#disk, indexPath, INDEX_BYTES_MAX);
     const index = bytes === null ? null : OffsetIndex.decode(base, bytes, sizeBytes);
     if (bytes !== null && index === null) {
-      this.#note(indexPath, 0, "the index is not one; it is rebuilt when it is needed");
+      this.#reportNote(indexPath, 0, "invalid offset index; it is rebuilt on demand");
     }
     for (const [at, entry] of (index?.entries() ?? []).entries()) {
       if (batches.get(entry.position)?.lastOffset === entry.lastOffset) continue;
-      this.#note(
+      this.#reportNote(
         indexPath,
         at * OFFSET_INDEX_ENTRY_BYTES,
-        `the entry ${entry.lastOffset}@${entry.position} names no batch; the index is rebuilt when it is needed`,
+        `index entry ${entry.lastOffset}@${entry.position} does not match a batch; the index is rebuilt on demand`,
       );
       break;
     }
     const timePath = `${this.#directory}/${segmentFileName(base, "timeindex")}`;
     const timeBytes = await readSmallFile(this.#disk, timePath, INDEX_BYTES_MAX);
     if (timeBytes !== null && TimeIndex.decode(base, timeBytes, endOffset) === null) {
-      this.#note(timePath, 0, "the time index is not one; it is rebuilt when it is needed");
+      this.#reportNote(timePath, 0, "invalid time index; it is rebuilt on demand");
     }
   }
 
-  /** Bytes of a segment that are known to have been synced. */
+  /** Returns how many bytes of a segment are known to be synced. */
   #trustedBytes(base: Offset, sizeBytes: number, next: Offset | null): number {
     const point = this.#point;
     if (point === null) return next === null ? 0 : sizeBytes;
@@ -295,26 +309,26 @@ class PartitionVerifier {
     return `${this.#directory}/${segmentFileName(base, "log")}`;
   }
 
-  #damage(path: string, position: number, detail: string): void {
-    this.#summary.damaged += 1;
-    this.#options.onFinding({ severity: "damage", path, position, detail });
+  #reportCorruption(path: string, position: number, detail: string): void {
+    this.#summary.corruptions += 1;
+    this.#options.onFinding({ severity: "corruption", path, position, detail });
   }
 
-  #note(path: string, position: number, detail: string): void {
+  #reportNote(path: string, position: number, detail: string): void {
     this.#options.onFinding({ severity: "note", path, position, detail });
   }
 }
 
-/** What compaction has done to a directory, without touching it. */
+/** The compaction state of a log directory. */
 export interface InspectedCompaction {
   readonly compacted: ReadonlyMap<Offset, CompactedSegment>;
-  /** Segments that still lie under another name: the next start gives them their own. */
+  /** The paths of committed segments that still have their `.swap` name. The next startup renames them. */
   readonly paths: ReadonlyMap<Offset, string>;
-  /** Segments that another has replaced: the next start removes them. */
+  /** The source segments of a committed swap. The next startup deletes them. */
   readonly replaced: ReadonlySet<Offset>;
 }
 
-/** As `recoverSwap`, but that it tells what it would do. */
+/** Reports what `recoverSwap` would do, without modifying anything. */
 async function inspectCompaction(
   disk: Disk,
   directory: string,
@@ -325,7 +339,7 @@ async function inspectCompaction(
     const path = `${directory}/${name}`;
     const bytes = await readSmallFile(disk, path, 64 * 1024 * 1024);
     if (bytes !== null && decodeCompactionCheckpoint(bytes, identity) === null) {
-      onNote(path, "the file is not readable");
+      onNote(path, "the file is corrupt");
     }
   }
   const { current } = await CompactionCheckpointFiles.load(disk, directory, identity);
@@ -340,8 +354,8 @@ async function inspectCompaction(
     const segment = compacted.get(parsed.baseOffset);
     if (parsed.suffix === "swap" && segment !== undefined && await isCompacted(disk, path, segment)) {
       paths.set(parsed.baseOffset, path);
-      onNote(path, "a compacted segment takes its place at the next start");
-    } else onNote(path, "a compaction that was not finished; the next start removes the file");
+      onNote(path, "a compaction swap was interrupted; the next startup completes it");
+    } else onNote(path, "left over from an interrupted compaction; the next startup deletes it");
   }
   for (const name of names) {
     const parsed = parseSegmentFileName(name);
@@ -349,7 +363,7 @@ async function inspectCompaction(
     const base = parsed.baseOffset;
     if (current.segments.every(({ baseOffset, endOffset }) => base <= baseOffset || base >= endOffset)) continue;
     replaced.add(base);
-    onNote(`${directory}/${name}`, "a compacted segment holds what is in it; the next start removes it");
+    onNote(`${directory}/${name}`, "replaced by a compacted segment; the next startup deletes it");
   }
   return { compacted, paths, replaced };
 }
