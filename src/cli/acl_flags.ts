@@ -1,4 +1,4 @@
-/** How the command line writes the rules of tokens and users. */
+/** Parses and formats the ACL rules that the `tokens` and `acls` commands accept. */
 import {
   type Acl,
   type AclRule,
@@ -12,27 +12,27 @@ import {
 import { SentinelError } from "../base/errors.ts";
 import { flag, textList, trueOrFalse } from "./flags.ts";
 
-/** For commands that make rules; `before` says with which action they are given. */
+/** The flags that define ACL rules. `before` prefixes each help text and names the subcommands that accept them. */
 export function ruleFlags(before: string) {
   return {
     read: flag(textList(), {
       valueName: "TOPIC",
       isList: true,
-      help: `${before} may read this topic; orders* for all that begin so`,
+      help: `${before} Allow reading this topic; a trailing * matches a prefix, as in 'orders*'`,
     }),
     write: flag(textList(), {
       valueName: "TOPIC",
       isList: true,
-      help: `${before} may write to this topic, and make it`,
+      help: `${before} Allow writing to this topic and creating it`,
     }),
-    group: flag(textList(), { valueName: "GROUP", isList: true, help: `${before} may read as this consumer group` }),
+    group: flag(textList(), { valueName: "GROUP", isList: true, help: `${before} Allow using this consumer group` }),
     metrics: flag(trueOrFalse().default(false), {
-      help: `${before} may see /metrics, and what topics and groups there are`,
+      help: `${before} Allow reading /metrics and describing all topics, groups and the cluster`,
     }),
     rule: flag(textList(), {
       valueName: "RULE",
       isList: true,
-      help: `${before} any other rule, as the list shows it: 'deny read topic orders-eu*', 'describe cluster'`,
+      help: `${before} Any other rule, such as 'deny read topic orders-eu*' or 'describe cluster'`,
     }),
   };
 }
@@ -45,11 +45,11 @@ export interface RuleFlags {
   readonly rule: readonly string[];
 }
 
-/** `invalid_parameter` when a `-rule` is none. */
+/** Converts the flags to rules. Throws `invalid_parameter` if a `--rule` is malformed. */
 export function rulesOf({ read, write, group, metrics, rule }: RuleFlags): AclRule[] {
   return [
     ...read.map((name) => allow("read", "topic", name)),
-    // As Kafka's own tool does for producers: the first record makes the topic.
+    // Like `kafka-acls --producer`, also allow create, because the first record auto-creates the topic.
     ...write.flatMap((name) => [allow("write", "topic", name), allow("create", "topic", name)]),
     ...group.map((name) => allow("read", "group", name)),
     ...(metrics ? onEverything("describe") : []),
@@ -61,7 +61,7 @@ export function onEverything(operation: Operation | "all"): AclRule[] {
   return RESOURCES.map((resource) => allow(operation, resource, resource === "cluster" ? CLUSTER : ANY_NAME));
 }
 
-/** As `ruleOf` reads it. */
+/** Formats a rule in the syntax that `--rule` accepts. */
 export function ruleText({ permission, operation, resource, pattern, name }: AclRule | Acl): string {
   const which = resource === "cluster" ? "" : ` ${name}${pattern === "prefixed" ? "*" : ""}`;
   return `${permission === "deny" ? "deny " : ""}${operation} ${resource}${which}`;
@@ -71,7 +71,7 @@ function allow(operation: Operation | "all", resource: Resource, written: string
   return { permission: "allow", operation, resource, ...patternOf(written) };
 }
 
-/** `orders*` stands for every name that begins so, `*` for any. */
+/** `orders*` matches every name with that prefix, and `*` matches any name. */
 function patternOf(written: string): Pick<AclRule, "pattern" | "name"> {
   const isPrefix = written.endsWith("*") && written !== ANY_NAME;
   return isPrefix ? { pattern: "prefixed", name: written.slice(0, -1) } : { pattern: "literal", name: written };
@@ -83,6 +83,7 @@ function ruleOf(text: string): AclRule {
   const [operation, resource, written = resource === "cluster" ? CLUSTER : "", ...more] = words;
   const parsed = aclRuleSchema.safeParse({ permission, operation, resource, ...patternOf(written) });
   if (parsed.success && more.length === 0) return parsed.data;
-  const detail = `-rule ${JSON.stringify(text)} is not [deny] OPERATION RESOURCE NAME, as in 'delete topic orders*'`;
+  const expected = "expected [deny] OPERATION RESOURCE NAME, as in 'delete topic orders*'";
+  const detail = `--rule ${JSON.stringify(text)} is invalid: ${expected}`;
   throw new SentinelError("invalid_parameter", detail);
 }

@@ -10,7 +10,7 @@ import {
   EXIT_DONE,
   fail,
   readFlags,
-  refuse,
+  usageError,
 } from "./command.ts";
 import { flag, text } from "./flags.ts";
 import { ruleFlags, rulesOf, ruleText } from "./acl_flags.ts";
@@ -18,45 +18,59 @@ import { ruleFlags, rulesOf, ruleText } from "./acl_flags.ts";
 const aclsFlags = () =>
   z.object({
     ...clientFlags,
-    ...ruleFlags("add, remove:"),
+    ...ruleFlags("(add, remove)"),
     from: flag(text().optional(), {
       valueName: "ADDRESS",
-      help: "add, remove: only for connections from this IP address",
+      help: "(add, remove) Apply only to connections from this IP address",
     }),
   });
 
-const NOTES = `
-  sentinel acls add app -read 'orders*' -group report    what user app may do; '*' for every user
-  sentinel acls add app -rule 'deny read topic orders-eu'
-  sentinel acls list [USER]                              the rules, as -rule takes them
-  sentinel acls remove app -group report                 these rules; without flags all of the user's
+const HELP = `Manage the ACLs of users.
 
-Until there is a first ACL, users may do everything but make users, tokens and ACLs, and change quotas.
-From the first one on they may do only what ACLs allow, also when the last one is removed. A deny wins.
-The administrator may always do everything. Tokens have rules of their own: see sentinel tokens.`;
+Until the first ACL is created, users can do everything except manage users, tokens, ACLs and
+quotas. After that they can do only what an ACL allows, even if all ACLs are removed again. Deny
+rules take precedence over allow rules. ACLs never restrict the administrator. Tokens carry their
+own rules: see "sentinel tokens --help".
 
-export const aclsCommand: Command = { name: "acls", summary: "Say what users may do", run };
+Usage:
+  sentinel acls [command] [flags]
+
+Commands:
+  list [USER]   List ACLs in the syntax of --rule (default)
+  add USER      Add ACLs for a user, or for all users with '*'
+  remove USER   Remove the given ACLs, or all ACLs of the user if no rule is given
+
+Examples:
+  sentinel acls add app --read 'orders*' --group report
+  sentinel acls add app --rule 'deny read topic orders-eu'
+  sentinel acls remove app --group report`;
+
+export const aclsCommand: Command = { name: "acls", summary: "Manage the ACLs of users", run };
 
 type AclsFlags = z.output<ReturnType<typeof aclsFlags>>;
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "acls", aclsFlags(), args, NOTES);
+  const read = await readFlags(context, "acls", aclsFlags(), args, HELP);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [action = "list", user, ...more] = positionals;
-  if (!["add", "list", "remove"].includes(action)) return await refuse(context, `Error: unknown action ${action}`);
-  if (action !== "list" && user === undefined) return await refuse(context, `Error: acls ${action} needs a user`);
-  if (more.length > 0) return await refuse(context, `Error: unexpected argument ${more[0]}`);
+  if (!["add", "list", "remove"].includes(action)) {
+    return await usageError(context, `Error: unknown command "acls ${action}"`);
+  }
+  if (action !== "list" && user === undefined) {
+    return await usageError(context, `Error: acls ${action} requires a user`);
+  }
+  if (more.length > 0) return await usageError(context, `Error: unexpected argument ${more[0]}`);
   let rules: readonly AclRule[];
   try {
     rules = rulesOf(values);
   } catch (thrown) {
-    return await refuse(context, `Error: ${describeError(thrown)}`);
+    return await usageError(context, `Error: ${describeError(thrown)}`);
   }
   if (action === "add" && rules.length === 0) {
-    return await refuse(
+    return await usageError(
       context,
-      "Error: acls add needs what the user may do: -read, -write, -group, -metrics or -rule",
+      "Error: acls add requires at least one of --read, --write, --group, --metrics or --rule",
     );
   }
   let client: NativeClient | null = null;
@@ -78,11 +92,11 @@ function aclsOf(user: string, rules: readonly AclRule[], { from }: AclsFlags): A
 }
 
 async function add({ output }: CommandContext, client: NativeClient, acls: readonly Acl[]): Promise<void> {
-  const { usersNeedAcls } = await client.access.acls();
+  const { aclsEnforced } = await client.access.acls();
   await client.access.createAcls(acls);
   for (const acl of acls) output.line(`✓ ${aclText(acl)}`);
   await output.flush();
-  if (!usersNeedAcls) await output.error("This is the first ACL: from now on users may do only what ACLs allow");
+  if (!aclsEnforced) await output.error("ACLs are now enforced: users can do only what an ACL allows");
 }
 
 async function remove(
@@ -95,15 +109,15 @@ async function remove(
   const all = { principal: principalOf(user), ...(from === undefined ? {} : { host: from }) };
   const removed = await client.access.deleteAcls(acls.length === 0 ? [all] : acls);
   for (const acl of removed) output.line(`✓ Removed: ${aclText(acl)}`);
-  if (removed.length === 0) output.line("There was no such ACL");
+  if (removed.length === 0) output.line("No matching ACLs found");
   await output.flush();
 }
 
 async function list({ output }: CommandContext, client: NativeClient, user: string | undefined): Promise<void> {
-  const { acls, usersNeedAcls } = await client.access.acls(user === undefined ? {} : { principal: principalOf(user) });
+  const { acls, aclsEnforced } = await client.access.acls(user === undefined ? {} : { principal: principalOf(user) });
   output.line("ACLs:");
   for (const acl of acls) output.line(`  ${aclText(acl)}`);
-  if (!usersNeedAcls) output.line("  none yet: users may do everything but make users, tokens and ACLs");
+  if (!aclsEnforced) output.line("  none (ACLs are not enforced until the first one is created)");
   await output.flush();
 }
 

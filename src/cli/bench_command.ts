@@ -2,32 +2,49 @@ import { LIMITS } from "../base/limits.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
 import type { RecordInput } from "../records/record.ts";
 import { z } from "zod";
-import { clientFlags } from "./client_flags.ts";
-import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
-import { choice, flag, integer, text } from "./flags.ts";
+import { acksFlag, clientFlags } from "./client_flags.ts";
+import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, usageError } from "./command.ts";
+import { flag, integer, text } from "./flags.ts";
 import { PartitionReader } from "../client/native/partition_reader.ts";
 import { ProgressLine } from "./output.ts";
 
 const benchFlags = () =>
   z.object({
     ...clientFlags,
-    topic: flag(text().default("bench"), { valueName: "TOPIC", help: "where the records go, partition 0" }),
-    records: flag(integer(1, 1_000_000_000).default(100_000), { valueName: "N", help: "how many records" }),
-    recordBytes: flag(integer(0, 1_000_000).default(100), { valueName: "N", help: "bytes of each value" }),
+    topic: flag(text().default("bench"), { valueName: "TOPIC", help: "Topic to use; the benchmark uses partition 0" }),
+    records: flag(integer(1, 1_000_000_000).default(100_000), { valueName: "N", help: "Number of records" }),
+    recordBytes: flag(integer(0, 1_000_000).default(100), {
+      valueName: "N",
+      help: "Size of each record value in bytes",
+    }),
     batchRecords: flag(integer(1, LIMITS.produceRecordsMax).default(1_000), {
       valueName: "N",
-      help: "records of one request",
+      help: "Records per produce request",
     }),
     inFlight: flag(integer(1, LIMITS.connectionRequestsInFlightMax).default(8), {
       valueName: "N",
-      help: "requests under way at once",
+      help: "Maximum number of produce requests in flight",
     }),
-    acks: flag(choice(["all", "leader", "none"]).default("all"), { valueName: "WHO", help: "all, leader or none" }),
+    acks: acksFlag,
   });
 
 type BenchFlags = z.output<ReturnType<typeof benchFlags>>;
 
-export const benchCommand: Command = { name: "bench", summary: "Measure produce, consume or end-to-end", run };
+const HELP = `Measure the throughput and latency of a broker.
+
+Usage:
+  sentinel bench <command> [flags]
+
+Commands:
+  produce      Measure produce throughput and request latency
+  consume      Measure how fast the existing records of the topic are read
+  end-to-end   Measure the latency from producer to consumer, one record at a time
+
+Examples:
+  sentinel bench produce --records 1000000 --record-bytes 1024
+  sentinel bench end-to-end --records 1000`;
+
+export const benchCommand: Command = { name: "bench", summary: "Measure throughput and latency", run };
 
 const WORKLOADS = {
   "produce": benchProduce,
@@ -36,12 +53,12 @@ const WORKLOADS = {
 } as const;
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "bench produce|consume|end-to-end", benchFlags(), args);
+  const read = await readFlags(context, "bench", benchFlags(), args, HELP);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const workload = positionals[0] ?? "";
   if (positionals.length !== 1 || !Object.hasOwn(WORKLOADS, workload)) {
-    return await refuse(context, `Error: bench needs one of ${Object.keys(WORKLOADS).join(", ")}`);
+    return await usageError(context, `Error: bench requires one of ${Object.keys(WORKLOADS).join(", ")}`);
   }
   let client: NativeClient | null = null;
   try {
@@ -49,7 +66,7 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
     await context.output.lineNow(await WORKLOADS[workload as keyof typeof WORKLOADS](context, client, values));
     return EXIT_DONE;
   } catch (thrown) {
-    return await fail(context, `Failed to bench ${workload}`, thrown);
+    return await fail(context, `Failed to run the ${workload} benchmark`, thrown);
   } finally {
     client?.close();
   }
@@ -60,12 +77,12 @@ async function benchProduce(context: CommandContext, client: NativeClient, flags
   const progress = new ProgressLine(context.terminal, clock, "records");
   const latenciesMs: number[] = [];
   const startMs = clock.monotonicMs();
-  let asked = 0;
+  let requested = 0;
   let sent = 0;
   const worker = async (): Promise<void> => {
-    while (asked < flags.records) {
-      const count = Math.min(flags.batchRecords, flags.records - asked);
-      asked += count;
+    while (requested < flags.records) {
+      const count = Math.min(flags.batchRecords, flags.records - requested);
+      requested += count;
       const requestStartMs = clock.monotonicMs();
       await client.produce({ topic: flags.topic, partition: 0, acks: flags.acks }, makeRecords(flags, count));
       latenciesMs.push(clock.monotonicMs() - requestStartMs);
@@ -100,7 +117,7 @@ async function benchConsume(context: CommandContext, client: NativeClient, flags
   return throughput("consumed", read, bytes, clock.monotonicMs() - startMs);
 }
 
-/** One request under way at a time: how long from the call of produce until a waiting fetch has the record. */
+/** Measures the time from a produce call until a long-polling fetch returns the record, one record at a time. */
 async function benchEndToEnd(context: CommandContext, client: NativeClient, flags: BenchFlags): Promise<string> {
   const { clock } = context.platform;
   const { topic } = flags;
@@ -109,7 +126,7 @@ async function benchEndToEnd(context: CommandContext, client: NativeClient, flag
   const latenciesMs: number[] = [];
   const startMs = clock.monotonicMs();
   try {
-    // Makes the topic where it is missing.
+    // Auto-creates the topic if it does not exist.
     const first = await client.produce({ topic, partition: 0 }, makeRecords(flags, 1));
     let next = first.acks[0] === undefined ? 0 : first.acks[0].first + 1;
     for (let sent = 0; sent < flags.records; sent++) {
@@ -125,12 +142,12 @@ async function benchEndToEnd(context: CommandContext, client: NativeClient, flag
   }
   await progress.end();
   const { records, recordBytes } = flags;
-  return `${throughput("passed on", records, recordBytes * records, clock.monotonicMs() - startMs)}, ${
+  return `${throughput("delivered", records, recordBytes * records, clock.monotonicMs() - startMs)}, ${
     percentiles(latenciesMs)
   }`;
 }
 
-/** Bytes that no compression of a network or a disk makes shorter than they are, the same in every run. */
+/** Creates records with a deterministic pseudo-random value, so that compression cannot skew the result. */
 function makeRecords({ recordBytes }: BenchFlags, count: number): RecordInput[] {
   const value = new Uint8Array(recordBytes);
   let state = 0x9e3779b9;

@@ -1,4 +1,5 @@
 import type { z } from "zod";
+import { type Address, formatAddress } from "../base/address.ts";
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Credentials } from "../client/native/security_admin.ts";
@@ -7,54 +8,83 @@ import type { ClientTls } from "../platform/tls.ts";
 import { ADMIN, adminPasswords } from "../sasl/secret_file.ts";
 import { readSecretFile } from "../server/read_secret_file.ts";
 import { readSmallFile } from "./file_chunks.ts";
-import { flag, integer, text, trueOrFalse } from "./flags.ts";
+import { type BrokerTarget, parseBroker } from "./broker_address.ts";
+import { choice, flag, integer, text, trueOrFalse } from "./flags.ts";
 
-/** Flags of every command that speaks with a broker. Credentials are in files: other users see a program's arguments. */
+const broker = text().superRefine((value, context) => {
+  const parsed = parseBroker(value);
+  if ("error" in parsed) context.addIssue({ code: "custom", message: parsed.error });
+});
+
+/**
+ * The connection flags, shared by all commands that connect to a broker. Credentials are read from files because other
+ * users of the host can see the arguments of a process.
+ */
 export const clientFlags = {
-  broker: flag(text().default("localhost:9092"), { valueName: "HOST:PORT", help: "the broker's address" }),
+  broker: flag(broker.default("localhost:9092"), {
+    valueName: "ADDRESS",
+    help: "Broker to connect to: HOST:PORT, kafka://HOST:PORT, tls://HOST:PORT, or the URL of its dashboard",
+  }),
   secretFile: flag(text().optional(), {
     valueName: "FILE",
-    help: "the broker's secret, for its operator: sign in as User:admin",
+    help: "Authenticate as User:admin with the broker's secret file",
   }),
-  user: flag(text().optional(), { valueName: "NAME", help: "sign in as this user, with -password-file" }),
-  passwordFile: flag(text().optional(), { valueName: "FILE", help: "the file with the user's password" }),
-  tokenFile: flag(text().optional(), { valueName: "FILE", help: "the file with a token to sign in with" }),
-  tls: flag(trueOrFalse().default(false), { help: "encrypt the connection, and trust the system's authorities" }),
+  user: flag(text().optional(), { valueName: "NAME", help: "Authenticate as this user; requires --password-file" }),
+  passwordFile: flag(text().optional(), { valueName: "FILE", help: "File that contains the password of --user" }),
+  tokenFile: flag(text().optional(), { valueName: "FILE", help: "Authenticate with the token in this file" }),
+  tls: flag(trueOrFalse().default(false), { help: "Connect with TLS and trust the system's CA certificates" }),
   tlsCa: flag(text().min(1).optional(), {
     valueName: "FILE",
-    help: "encrypt the connection, and trust these authorities (PEM)",
+    help: "Connect with TLS and trust the CA certificates in this PEM file",
   }),
-  // Names of their own in the environment: a broker's container has SENTINEL_TLS_CERT for the broker's.
+  // These two have their own variable names because a broker's container sets SENTINEL_TLS_CERT for the server.
   tlsCert: flag(text().min(1).optional(), {
     valueName: "FILE",
-    help: "a certificate to bring (PEM), for a broker that asks for one",
+    help: "Client certificate for mutual TLS (PEM)",
     environment: "SENTINEL_TLS_CLIENT_CERT",
   }),
   tlsKey: flag(text().min(1).optional(), {
     valueName: "FILE",
-    help: "the certificate's private key (PEM)",
+    help: "Private key of the client certificate (PEM)",
     environment: "SENTINEL_TLS_CLIENT_KEY",
   }),
 };
 
-/** What these flags say, as every command hands it on. */
+/** The parsed connection flags. */
 export type ClientFlags = Readonly<z.output<z.ZodObject<typeof clientFlags>>>;
 
-/** `-topic`, which is required; that is said in the seeds' own words and not in zod's. */
-export const topicFlag = flag(text().default(""), { valueName: "TOPIC", help: "the topic (required)" });
+/** Has an empty default so that the command can also take the topic as an argument. */
+export const topicFlag = flag(text().default(""), { valueName: "TOPIC", help: "Alternative to the TOPIC argument" });
 
-export const TOPIC_REQUIRED = "Error: -topic is required";
+export const TOPIC_REQUIRED = "Error: a topic is required, as the first argument or with --topic";
 
-/** Partitions of one topic, as flags name them. */
+export const acksFlag = flag(choice(["all", "leader", "none"]).default("all"), {
+  valueName: "LEVEL",
+  help: "Acknowledgment to wait for: all, leader or none",
+});
+
+/** Parses `--broker`. Throws `invalid_request` if it is malformed. */
+export function brokerTarget({ broker }: ClientFlags): BrokerTarget {
+  const parsed = parseBroker(broker);
+  if ("error" in parsed) throw new SentinelError("invalid_request", `--broker: ${parsed.error}`);
+  return parsed;
+}
+
+/** Returns flags that connect to another node of the cluster, and keeps TLS if the URL scheme enabled it. */
+export function withBroker<Flags extends ClientFlags>(flags: Flags, address: Address): Flags {
+  return { ...flags, broker: formatAddress(address), tls: flags.tls || brokerTarget(flags).tls };
+}
+
+/** A partition number, or -1 for no specific partition. */
 export const partitionNumber = integer(-1, LIMITS.topicPartitionsMax - 1);
 
-/** `k=v` into its two parts, or null without an `=`. */
+/** Splits `key=value`. Returns null if there is no `=` or the key is empty. */
 export function splitPair(pair: string): readonly [string, string] | null {
   const at = pair.indexOf("=");
   return at < 1 ? null : [pair.slice(0, at), pair.slice(at + 1)];
 }
 
-/** What `-tls…` ask for, with the files read; without any of them the connection is not encrypted. */
+/** Reads the files that the `--tls*` flags name. Returns no `tls` if none of those flags is set. */
 export async function readClientTls(
   { files }: Platform,
   { tls, tlsCa, tlsCert, tlsKey }: Pick<ClientFlags, "tls" | "tlsCa" | "tlsCert" | "tlsKey">,
@@ -64,12 +94,12 @@ export async function readClientTls(
   const authorities = tlsCa === undefined ? null : await read(tlsCa);
   if (tlsCert === undefined && tlsKey === undefined) return { tls: { authorities, identity: null } };
   if (tlsCert === undefined || tlsKey === undefined) {
-    throw new SentinelError("invalid_request", "-tls-cert and -tls-key go together: a certificate and its key");
+    throw new SentinelError("invalid_request", "--tls-cert and --tls-key must be used together");
   }
   return { tls: { authorities, identity: { certificate: await read(tlsCert), key: await read(tlsKey) } } };
 }
 
-/** The command's credentials; undefined when it has none. A user or a token takes precedence over the secret. */
+/** Reads the credentials, or returns undefined if none are given. Precedence: token, user, secret file. */
 export async function readCredentials(
   platform: Platform,
   { secretFile, user, passwordFile, tokenFile }: ClientFlags,
@@ -77,7 +107,7 @@ export async function readCredentials(
   const { files } = platform;
   if (tokenFile !== undefined) return { token: await readLine(files, tokenFile) };
   if (user !== undefined) {
-    if (passwordFile === undefined) throw new SentinelError("invalid_request", "-user needs -password-file");
+    if (passwordFile === undefined) throw new SentinelError("invalid_request", "--user requires --password-file");
     return { user, password: await readLine(files, passwordFile), platform };
   }
   if (secretFile === undefined) return undefined;
@@ -85,11 +115,11 @@ export async function readCredentials(
   return { user: ADMIN, password: password!, platform };
 }
 
-/** The text of a small file without the end of its line, which editors and `echo` put there. */
+/** Reads a password or token file and strips the trailing newline that editors and `echo` add. */
 export async function readLine(files: Platform["files"], path: string): Promise<string> {
   const line = (await readSmallFile(files, path, 4 * LIMITS.passwordCharsMax)).replace(/\r?\n$/, "");
   if (line === "" || line.length > LIMITS.passwordCharsMax) {
-    throw new SentinelError("invalid_request", `${path} has to hold 1 to ${LIMITS.passwordCharsMax} characters`);
+    throw new SentinelError("invalid_request", `${path} must contain 1 to ${LIMITS.passwordCharsMax} characters`);
   }
   return line;
 }

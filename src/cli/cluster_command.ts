@@ -12,7 +12,7 @@ import type { Cancel } from "../platform/clock.ts";
 import type { Terminal } from "../platform/terminal.ts";
 import type { ClusterStatusReply } from "../protocols/native/wire/cluster_messages.ts";
 import type { MetadataReply, TopicMetadata } from "../protocols/native/wire/replies.ts";
-import { clientFlags } from "./client_flags.ts";
+import { clientFlags, withBroker } from "./client_flags.ts";
 import {
   type Command,
   type CommandContext,
@@ -21,7 +21,7 @@ import {
   EXIT_FAILED,
   fail,
   readFlags,
-  refuse,
+  usageError,
 } from "./command.ts";
 import { flag, text, trueOrFalse } from "./flags.ts";
 import { LineSplitter } from "./input.ts";
@@ -30,29 +30,54 @@ import { type Output, writeTable } from "./output.ts";
 const clusterFlags = () =>
   z.object({
     ...clientFlags,
-    dryRun: flag(trueOrFalse().default(false), { help: "balance: only show what would move" }),
+    dryRun: flag(trueOrFalse().default(false), { help: "(balance) Print the reassignments without starting them" }),
     data: flag(text().min(1).default("./data"), {
       valueName: "DIR",
-      help: "recover: the directory of the stopped node",
+      help: "(recover) Data directory of the stopped node",
     }),
-    unsafe: flag(trueOrFalse().default(false), { help: "recover: do it, although acknowledged records may be lost" }),
+    unsafe: flag(trueOrFalse().default(false), {
+      help: "(recover) Perform the recovery even though acknowledged records may be lost",
+    }),
   });
 
 type ClusterFlags = z.output<ReturnType<typeof clusterFlags>>;
 
-const NOTES = `
-  sentinel cluster status             the nodes, and the partitions whose replicas are not all there
-  sentinel cluster remove 3           moves the replicas of node 3 to others, then takes it out; it may be down
-  sentinel cluster remove 4 5         several: name all that are gone for good, or moves wait for them
-  sentinel cluster balance            spreads the partitions evenly, after nodes were added
-  sentinel cluster recover            on a stopped node, when all others are gone for good: what would be lost
-  sentinel cluster recover -unsafe    the same, and then the node goes on alone
-  sentinel cluster recover 4 5        only for the partitions whose other replicas were on nodes 4 and 5
+const HELP = `Inspect and manage a cluster.
 
-status: exit code 1 while some partition would stop if one more of its nodes did.
-remove and balance wait until it is done. The cluster goes on with it after Ctrl-C.`;
+"status" exits with code 1 if a partition has no leader, or is under-replicated and would lose its
+quorum if one more node failed.
 
-const LOOK_MS = 250;
+"remove" and "balance" wait for their reassignments, which continue if you press Ctrl-C. A node can
+be removed while it is down. If several nodes are permanently lost, remove them in one command;
+otherwise the reassignments wait for the remaining ones.
+
+"recover" runs on a stopped node after a permanent loss of quorum. It only reports what could be
+lost unless you add --unsafe. With node IDs, it recovers only the partitions whose other replicas
+were on those nodes.
+
+Usage:
+  sentinel cluster [command] [flags]
+
+Commands:
+  status              Show the nodes and under-replicated partitions (default)
+  remove NODE...      Reassign the replicas of these nodes, then remove the nodes
+  balance             Spread partitions evenly, for example after adding nodes
+  recover [NODE...]   Force a stopped node to continue without the lost nodes
+
+Examples:
+  sentinel cluster remove 4 5
+  sentinel cluster balance --dry-run
+  sentinel cluster recover --data ./data --unsafe`;
+
+const POLL_INTERVAL_MS = 250;
+
+/** Maximum rows per table in `cluster status`. Further rows are only counted. */
+const ROWS_MAX = 20;
+
+const NOTHING_KEPT = {
+  no_replica: "all: this node has no replica, so the partition starts empty",
+  damaged: "all: the local replica is corrupt and stays offline",
+} as const;
 
 interface Action {
   readonly takesNodes: boolean;
@@ -61,25 +86,32 @@ interface Action {
 }
 
 const ACTIONS = new Map<string, Action>([
-  ["status", { takesNodes: false, failure: "Failed to ask for the status", run: status }],
+  ["status", { takesNodes: false, failure: "Failed to get the cluster status", run: status }],
   ["remove", { takesNodes: true, failure: "Failed to remove the node", run: remove }],
   ["balance", { takesNodes: false, failure: "Failed to balance", run: balance }],
   ["recover", { takesNodes: true, failure: "Failed to recover", run: recoverCluster }],
 ]);
 
-export const clusterCommand: Command = { name: "cluster", summary: "Show nodes, remove one, spread partitions", run };
+export const clusterCommand: Command = { name: "cluster", summary: "Inspect and manage a cluster", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "cluster", clusterFlags(), args, NOTES);
+  const read = await readFlags(context, "cluster", clusterFlags(), args, HELP);
   if (typeof read === "number") return read;
   const [name = "status", ...nodes] = read.positionals;
   const action = ACTIONS.get(name);
-  if (action === undefined) return await refuse(context, `Error: unknown action ${name}`);
-  if (read.values.dryRun && name !== "balance") return await refuse(context, `Error: ${name} has no -dry-run`);
-  if (nodes.length > 0 && !action.takesNodes) return await refuse(context, `Error: unexpected argument ${nodes[0]}`);
+  if (action === undefined) return await usageError(context, `Error: unknown command "cluster ${name}"`);
+  if (read.values.dryRun && name !== "balance") {
+    return await usageError(context, `Error: cluster ${name} does not support --dry-run`);
+  }
+  if (nodes.length > 0 && !action.takesNodes) {
+    return await usageError(context, `Error: unexpected argument ${nodes[0]}`);
+  }
   const wrong = nodes.find((node) => !/^\d{1,10}$/.test(node));
   if (wrong !== undefined) {
-    return await refuse(context, `Error: ${wrong} is no node's id; sentinel cluster status has them`);
+    return await usageError(
+      context,
+      `Error: invalid node ID ${wrong}. Run "sentinel cluster status" to list the nodes`,
+    );
   }
   try {
     const code = await action.run(context, read.values, nodes.map(Number));
@@ -95,46 +127,49 @@ async function status(context: CommandContext, flags: ClusterFlags): Promise<num
 }
 
 async function remove(context: CommandContext, flags: ClusterFlags, leaving: readonly NodeId[]): Promise<number> {
-  if (leaving.length === 0) return await refuse(context, "Error: say which node, as in: sentinel cluster remove 3");
+  if (leaving.length === 0) {
+    return await usageError(context, "Error: cluster remove requires a node ID, as in: sentinel cluster remove 3");
+  }
   const stays = ({ id }: { readonly id: NodeId }): boolean => !leaving.includes(id);
-  // The first is the one that answers. If it leaves, it ends before it could say that it is done.
+  // The first broker listed is the one we are connected to. If it is being removed, switch to a remaining node, because
+  // it shuts down before it can report completion.
   const { brokers } = await withClient(context, flags, (client) => client.metadata([]));
   const at = brokers.findIndex(stays);
-  await withClient(context, at > 0 ? { ...flags, broker: formatAddress(brokers[at]!) } : flags, async (client) => {
+  await withClient(context, at > 0 ? withBroker(flags, brokers[at]!) : flags, async (client) => {
     for (const node of leaving) {
       await client.placement.removeNode(node);
-      await context.output.lineNow(`Node ${node} leaves: its replicas go to other nodes`);
+      await context.output.lineNow(`Removing node ${node}: reassigning its replicas to other nodes`);
     }
-    await follow(context, client, ({ nodes }) => nodes.every(stays));
+    await waitForStatus(context, client, ({ nodes }) => nodes.every(stays));
   });
-  for (const node of leaving) context.output.line(`Node ${node} is removed`);
+  for (const node of leaving) context.output.line(`Removed node ${node}`);
   return EXIT_DONE;
 }
 
 function balance(context: CommandContext, flags: ClusterFlags): Promise<number> {
   return withClient(context, flags, async (client) => {
     const moves = await client.placement.balance(flags.dryRun);
-    showMoves(context.output, flags.dryRun ? "These partitions would move" : "These partitions move", moves);
-    if (!flags.dryRun) await follow(context, client, (status) => status.moves.length === 0);
-    if (!flags.dryRun || moves.length === 0) context.output.line("The partitions are spread evenly");
+    showMoves(context.output, flags.dryRun ? "Planned reassignments" : "Started reassignments", moves);
+    if (!flags.dryRun) await waitForStatus(context, client, (status) => status.moves.length === 0);
+    if (!flags.dryRun || moves.length === 0) context.output.line("Partitions are balanced");
     return EXIT_DONE;
   });
 }
 
-/** Says how many partitions are on their way whenever that changes, until `isDone`. */
-async function follow(
+/** Polls the cluster status until `isDone`, and prints the number of ongoing reassignments whenever it changes. */
+async function waitForStatus(
   { output, platform }: CommandContext,
   client: NativeClient,
   isDone: (status: ClusterStatusReply) => boolean,
 ): Promise<void> {
-  let told = "";
+  let lastLine = "";
   for (let status = await client.placement.status(); !isDone(status); status = await client.placement.status()) {
     const down = status.nodes.filter(({ downMs, isLeaving }) => downMs !== null && !isLeaving).map(({ id }) => id);
-    const line = `Partitions on their way: ${status.moves.length}${
+    const line = `Reassignments in progress: ${status.moves.length}${
       down.length > 0 ? `; nodes down: ${down.join(", ")}` : ""
     }`;
-    if (line !== told && status.moves.length + down.length > 0) await output.lineNow(told = line);
-    await new Promise<void>((resolve) => void platform.clock.after(LOOK_MS, resolve));
+    if (line !== lastLine && status.moves.length + down.length > 0) await output.lineNow(lastLine = line);
+    await new Promise<void>((resolve) => void platform.clock.after(POLL_INTERVAL_MS, resolve));
   }
 }
 
@@ -151,33 +186,28 @@ async function withClient<Result>(
   }
 }
 
-/** What `sentinel cluster status` shows. */
-
-/** The others are counted. */
-const ROWS_MAX = 20;
-
-/** Says whether each partition bears the stop of one more node, as far as it can with its replicas. */
+/** Prints `cluster status`. Returns false if the cluster is degraded so that one more node failure causes an outage. */
 async function showStatus(output: Output, client: NativeClient): Promise<boolean> {
   const status = await client.placement.status();
   const metadata = await client.metadata();
   const topics = [...(await client.metadata([...INTERNAL_TOPICS])).topics, ...metadata.topics];
   showNodes(output, metadata, status);
-  const isSafe = showLacking(output, topics, status);
+  const isSafe = showUnderReplicated(output, topics, status);
   showList(
     output,
-    "Replicas that do not count now",
-    ["TOPIC", "PARTITION", "NODE", "WHY"],
-    status.troubles.map(({ topic, partition, node, detail }) => [topic, partition, node, detail]),
+    "Replicas with problems",
+    ["TOPIC", "PARTITION", "NODE", "REASON"],
+    status.problems.map(({ topic, partition, node, detail }) => [topic, partition, node, detail]),
   );
-  showMoves(output, "Partitions on their way", status.moves);
+  showMoves(output, "Reassignments in progress", status.moves);
   if (status.nodes.length >= REPLICAS_DEFAULT) {
     const few = topics.map(({ name, partitions }) =>
       [name, Math.min(...partitions.map(({ replicas }) => replicas.length))] as const
     )
       .filter(([, replicas]) => replicas < REPLICAS_DEFAULT);
-    showList(output, "Topics with too few replicas to bear any stop", ["TOPIC", "REPLICAS"], few);
+    showList(output, "Topics with too few replicas to tolerate a node failure", ["TOPIC", "REPLICAS"], few);
   }
-  return isSafe && metadata.controller >= 0 && status.troubles.every(({ topic }) => topic !== METADATA_TOPIC);
+  return isSafe && metadata.controller >= 0 && status.problems.every(({ topic }) => topic !== METADATA_TOPIC);
 }
 
 function showMoves(output: Output, title: string, moves: ClusterStatusReply["moves"]): void {
@@ -190,7 +220,7 @@ function showNodes(
   { clusterId, controller, brokers, down }: MetadataReply,
   { nodes, viewAgeMs }: ClusterStatusReply,
 ): void {
-  const without = `no controller for ${formatAge(viewAgeMs)}: nothing can be changed, and this is what was known then`;
+  const without = `no controller for ${formatAge(viewAgeMs)}: metadata cannot be changed and this status may be stale`;
   output.line(`Cluster ${clusterId}, ${controller < 0 || viewAgeMs > 0 ? without : `controller ${controller}`}`);
   const rows = [...brokers, ...down].sort((one, other) => one.id - other.id).map(({ id, http, ...address }) => {
     const { downMs, isLeaving } = nodes.find((node) => node.id === id) ?? {};
@@ -200,36 +230,38 @@ function showNodes(
   writeTable(output, [["NODE", "ADDRESS", "HTTP", "STATE"], ...rows]);
 }
 
-function showLacking(
+function showUnderReplicated(
   output: Output,
   topics: readonly TopicMetadata[],
-  { troubles, moves }: ClusterStatusReply,
+  { problems, moves }: ClusterStatusReply,
 ): boolean {
-  const troubled = new Set(troubles.map(({ topic, partition, node }) => `${topic} ${partition} ${node}`));
+  const withProblems = new Set(problems.map(({ topic, partition, node }) => `${topic} ${partition} ${node}`));
   const before = new Map(moves.map(({ topic, partition, before }) => [`${topic} ${partition}`, before]));
   const partitions = topics.flatMap(({ name: topic, partitions }) =>
     partitions.map(({ partition, leader, replicas, isr }) => {
-      const missing = replicas.filter((node) => !isr.includes(node) || troubled.has(`${topic} ${partition} ${node}`));
+      const missing = replicas.filter((node) =>
+        !isr.includes(node) || withProblems.has(`${topic} ${partition} ${node}`)
+      );
       return { topic, partition, leader, replicas, missing, voters: before.get(`${topic} ${partition}`) ?? replicas };
     })
   );
-  const lacking = partitions.filter(({ leader, missing }) => leader < 0 || missing.length > 0);
-  if (lacking.length === 0) output.line(`All replicas of ${partitions.length} partitions are there`);
+  const underReplicated = partitions.filter(({ leader, missing }) => leader < 0 || missing.length > 0);
+  if (underReplicated.length === 0) output.line(`All ${partitions.length} partitions are fully replicated`);
   showList(
     output,
-    `${lacking.length} of ${partitions.length} partitions lack replicas`,
+    `${underReplicated.length} of ${partitions.length} partitions are under-replicated`,
     ["TOPIC", "PARTITION", "LEADER", "REPLICAS", "MISSING"],
-    lacking.map((
+    underReplicated.map((
       { topic, partition, leader, replicas, missing },
     ) => [topic, partition, leader < 0 ? "none" : leader, replicas.join(), missing.join() || "-"]),
   );
-  // A majority must stay.
-  return lacking.every(({ leader, voters, missing }) =>
+  // A majority of the voters must remain after one more failure.
+  return underReplicated.every(({ leader, voters, missing }) =>
     leader >= 0 && voters.filter((node) => !missing.includes(node)).length - 1 > voters.length / 2
   );
 }
 
-/** Nothing of an empty one. */
+/** Prints a titled table, or nothing if there are no rows. */
 function showList(
   output: Output,
   title: string,
@@ -247,26 +279,19 @@ function formatAge(ageMs: number): string {
   return seconds < 120 ? `${seconds} s` : minutes < 120 ? `${minutes} min` : `${Math.floor(minutes / 60)} h`;
 }
 
-/** The dialogue of `sentinel cluster recover`. */
-
-const NOTHING_KEPT = {
-  no_replica: "all: this node has no replica, and it begins empty",
-  damaged: "all: the replica here is damaged, and stays offline",
-} as const;
-
-/** Returns the exit code. Fails as `recoverUnsafely` does. */
+/** Runs the interactive `cluster recover` and returns the exit code. Throws the errors of `recoverUnsafely`. */
 async function recoverCluster(
   { platform, terminal, output }: CommandContext,
   { data, unsafe }: { readonly data: string; readonly unsafe: boolean },
   lost: readonly NodeId[],
 ): Promise<number> {
-  let letEnd: Cancel = () => {};
-  // No socket is open here, and a process ends while it waits for a timer alone.
-  const keepAlive = (): void => void (letEnd = platform.clock.after(0, keepAlive));
+  let cancelKeepAlive: Cancel = () => {};
+  // No socket is open here, and pending timers do not keep the process alive, so keep the event loop busy.
+  const keepAlive = (): void => void (cancelKeepAlive = platform.clock.after(0, keepAlive));
   const confirm = async (plan: RecoveryPlan): Promise<boolean> => {
     showPlan(output, plan);
     if (!unsafe) return false;
-    await output.lineNow(`To go on, type the cluster's id (${plan.clusterId}):`);
+    await output.lineNow(`To continue, type the cluster ID (${plan.clusterId}):`);
     if (await readLine(terminal) !== plan.clusterId) return false;
     keepAlive();
     return true;
@@ -275,29 +300,30 @@ async function recoverCluster(
   try {
     done = await recoverUnsafely(platform, settingsWith({ data }), { lost, confirm });
   } finally {
-    letEnd();
+    cancelKeepAlive();
   }
   await output.flush();
   if (done === null) {
-    await output.error(`Nothing was changed: ${unsafe ? "that is not the cluster's id" : "-unsafe does it"}`);
+    const reason = unsafe ? "the cluster ID does not match" : "add --unsafe to perform the recovery";
+    await output.error(`Nothing was changed: ${reason}`);
     return EXIT_FAILED;
   }
   const next = done.isLast
-    ? "Then start empty nodes: the topics get their replicas back"
-    : `Do the same on the other nodes, then: sentinel cluster remove ${done.lost.join(" ")}`;
-  await output.lineNow(`Done. Start node ${done.node} as before. ${next}`);
+    ? "Then start empty nodes to restore the replication factor of the topics"
+    : `Repeat this on the other surviving nodes, then run: sentinel cluster remove ${done.lost.join(" ")}`;
+  await output.lineNow(`Recovery complete. Start node ${done.node} as before. ${next}`);
   return EXIT_DONE;
 }
 
 function showPlan(output: Output, { clusterId, node, lost, isListWhole, partitions }: RecoveryPlan): void {
-  output.line(`Node ${node} of cluster ${clusterId} would go on without these nodes: ${lost.join(", ") || "none"}`);
-  output.line("What they have acknowledged without it is lost. Their directories must never be started again.");
+  output.line(`Node ${node} of cluster ${clusterId} would continue without these nodes: ${lost.join(", ") || "none"}`);
+  output.line("Records that only those nodes stored are lost. Never start a node from their data directories again.");
   const rows = partitions.toSorted((one, other) => Number(one.topic > other.topic) - Number(one.topic < other.topic))
     .map((
       { topic, partition, kept },
-    ) => [topic, String(partition), typeof kept === "number" ? `from offset ${kept} on` : NOTHING_KEPT[kept]]);
+    ) => [topic, String(partition), typeof kept === "number" ? `from offset ${kept}` : NOTHING_KEPT[kept]]);
   writeTable(output, [["TOPIC", "PARTITION", "MAY BE LOST"], ...rows]);
-  if (!isListWhole) output.line("The newest topics may be missing here: the node does not know what was decided last.");
+  if (!isListWhole) output.line("Recently created topics may be missing: this node's metadata may be stale.");
 }
 
 async function readLine(terminal: Terminal): Promise<string | undefined> {

@@ -5,7 +5,7 @@ import type { NativeClient } from "../client/native/native_client.ts";
 import { PartitionReader } from "../client/native/partition_reader.ts";
 import { parseStart, resolveStart, type Start } from "../client/native/start_offset.ts";
 import { z } from "zod";
-import { clientFlags, partitionNumber, TOPIC_REQUIRED, topicFlag } from "./client_flags.ts";
+import { clientFlags, partitionNumber, topicFlag } from "./client_flags.ts";
 import {
   type Command,
   type CommandContext,
@@ -14,9 +14,10 @@ import {
   EXIT_DONE,
   EXIT_FAILED,
   fail,
-  goOnAfterRestart,
   readFlags,
-  refuse,
+  readTopic,
+  reconnectHooks,
+  usageError,
 } from "./command.ts";
 import { RecordPrinter } from "./record_printer.ts";
 import { flag, integer, text, trueOrFalse } from "./flags.ts";
@@ -25,62 +26,79 @@ const consumeFlags = () =>
   z.object({
     ...clientFlags,
     topic: topicFlag,
-    partition: flag(partitionNumber.optional(), { valueName: "N", help: "the partition; without it, all of them" }),
+    partition: flag(partitionNumber.optional(), { valueName: "N", help: "Read only this partition" }),
     offset: flag(text().default("earliest"), {
       valueName: "WHERE",
-      help: "an offset, earliest, latest, or @MS: the first record at or after a time",
+      help: "Where to start: an offset, earliest, latest, or @MS for the first record at or after a Unix time in ms",
     }),
-    fromBeginning: flag(trueOrFalse().default(false), { help: "read from the first record, whatever -offset says" }),
+    fromBeginning: flag(trueOrFalse().default(false), { help: "Start at the earliest offset; overrides --offset" }),
     maxMessages: flag(integer(1, Number.MAX_SAFE_INTEGER).optional(), {
       valueName: "N",
-      help: "stop after so many; default 100, with -follow, -raw or -json no bound",
+      help: "Exit after N records (default 100, or unlimited with --follow, --raw or --json)",
     }),
     follow: flag(trueOrFalse().default(false), {
-      help: "wait for new records in place of ending at the log's end; also while the broker is restarted",
+      help: "Wait for new records instead of exiting at the end of the log",
     }),
-    json: flag(trueOrFalse().default(false), { help: "each record as the HTTP API has it, one line of JSON" }),
-    raw: flag(trueOrFalse().default(false), { help: "values only, each with a line feed" }),
+    json: flag(trueOrFalse().default(false), { help: "Print each record as a line of JSON, as in the HTTP API" }),
+    raw: flag(trueOrFalse().default(false), { help: "Print only the values, one per line" }),
     group: flag(text().optional(), {
       valueName: "GROUP",
-      help: "read as a member of a group, from where it has committed, and commit what was printed",
+      help: "Join this consumer group, resume from its committed offsets, and commit printed records",
     }),
   });
 
 type ConsumeFlags = z.output<ReturnType<typeof consumeFlags>>;
 
-const NOTES = `
-With -follow, partitions that are added are read too, and when the broker is restarted, consume waits for it and goes on.
-A broker that keeps its data in memory has lost it then: the topic is read from its beginning.
-With -group, a record is committed after its line was written; what a pipe has taken counts as written. Lines of the last
-second come again when the command is killed.`;
+const HELP = `Consume records from a topic and print them.
+
+With --follow, the command also reads partitions that are added later, and reconnects if the broker
+restarts. If the broker lost its data (--memory), the command reads the topic from the beginning.
+
+With --group, an offset is committed after its record has been written to standard output, even if
+the reader of a pipe has not processed it yet. If the command is killed, the records of the last
+second are delivered again.
+
+Usage:
+  sentinel consume TOPIC [flags]
+
+Examples:
+  sentinel consume events
+  sentinel consume events --offset latest --follow
+  sentinel consume events --group report --json`;
 
 const MESSAGES_DEFAULT = 100;
 const TIMEOUT_MS = 30_000;
-/** How often -follow looks for partitions that were added, or for a topic that is gone. */
-const LOOK_MS = 1_000;
+/** How often `--follow` polls for new partitions, or for a lost topic to be created again. */
+const POLL_INTERVAL_MS = 1_000;
 
-export const consumeCommand: Command = { name: "consume", summary: "Read messages from a topic", run };
+export const consumeCommand: Command = { name: "consume", summary: "Consume records from a topic", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "consume", consumeFlags(), args, NOTES);
+  const read = await readFlags(context, "consume", consumeFlags(), args, HELP);
   if (typeof read === "number") return read;
-  const { values, positionals } = read;
-  if (values.topic === "") return await refuse(context, TOPIC_REQUIRED);
-  if (positionals.length > 0) return await refuse(context, `Error: unexpected argument ${positionals[0]}`);
-  if (values.json && values.raw) return await refuse(context, "Error: -json and -raw exclude each other");
+  const topic = await readTopic(context, read);
+  if (typeof topic === "number") return topic;
+  const values = { ...read.values, topic };
+  if (values.json && values.raw) return await usageError(context, "Error: --json and --raw cannot be used together");
   if (values.partition === -1) {
-    return await refuse(context, "Error: -partition -1 is below 0; leave it out for all partitions");
+    return await usageError(context, "Error: --partition must not be negative. Omit it to read all partitions");
   }
   const start = values.fromBeginning ? "earliest" : parseStart(values.offset);
   if (start === null) {
-    return await refuse(context, `Error: -offset ${values.offset} is not a number, earliest, latest or @MS`);
+    return await usageError(
+      context,
+      `Error: invalid --offset ${values.offset}: expected a number, earliest, latest or @MS`,
+    );
   }
-  if (values.group === "") return await refuse(context, "Error: -group is empty");
+  if (values.group === "") return await usageError(context, "Error: --group must not be empty");
   if (values.group !== undefined && values.partition !== undefined) {
-    return await refuse(context, "Error: -group and -partition exclude each other: the group gives out the partitions");
+    return await usageError(
+      context,
+      "Error: --group and --partition cannot be used together: the group assigns partitions",
+    );
   }
   const records = recordsOf(context, values);
-  const lasting = values.follow ? { lasting: goOnAfterRestart(context, () => records.endProgress()) } : {};
+  const lasting = values.follow ? { lasting: reconnectHooks(context, () => records.endProgress()) } : {};
   let client: NativeClient;
   try {
     client = await connectTo(context, values, { requestTimeoutMs: TIMEOUT_MS, ...lasting });
@@ -108,7 +126,7 @@ interface ConsumptionOptions {
   readonly records: RecordPrinter;
 }
 
-/** Reads the topic; with -follow from its beginning when the broker has come back without its data. */
+/** Consumes the topic. With `--follow`, starts over if the broker restarted without its data. */
 async function consume(context: CommandContext, client: NativeClient, options: ConsumptionOptions): Promise<number> {
   const { group, topic, follow } = options.values;
   try {
@@ -119,18 +137,18 @@ async function consume(context: CommandContext, client: NativeClient, options: C
     if (!follow || !isDataLost(thrown)) throw thrown;
   }
   await options.records.endProgress();
-  await context.output.error(`The broker has lost its data; reading ${topic} from its beginning`);
-  await untilTopicIsThere(context, client, topic);
+  await context.output.error(`The broker lost its data; reading ${topic} from the beginning`);
+  await waitForTopic(context, client, topic);
   return await consume(context, client, { ...options, start: "earliest" });
 }
 
-async function untilTopicIsThere({ platform }: CommandContext, client: NativeClient, topic: string): Promise<void> {
+async function waitForTopic({ platform }: CommandContext, client: NativeClient, topic: string): Promise<void> {
   while ((await client.metadata([topic])).topics[0]!.partitions.length === 0) {
-    await new Promise<void>((resolve) => void platform.clock.after(LOOK_MS, resolve));
+    await new Promise<void>((resolve) => void platform.clock.after(POLL_INTERVAL_MS, resolve));
   }
 }
 
-/** `-group`: reads what the group gives this member, and commits what was printed. */
+/** Implements `--group`: reads the partitions assigned to this member and commits the printed records. */
 async function consumeAsMember(
   context: CommandContext,
   client: NativeClient,
@@ -143,14 +161,14 @@ async function consumeAsMember(
     topic,
     start,
     follow,
-    recordsMax: records.wanted,
+    recordsMax: records.remaining,
   }, {
     async onAssigned(partitions) {
       const what = partitions.length === 1 ? "1 partition" : `${partitions.length} partitions`;
       records.heading(`Consuming from ${topic} (group ${group}, ${what})...`);
       await output.flush();
     },
-    // A line is written before its record is committed. When the pipe is closed, the record stays uncommitted.
+    // A record is flushed before its offset is committed, so it stays uncommitted if the pipe is closed.
     onRecords: (read, partition) => records.print(read, partition, true),
   });
   const cancelStop = stops.takeOver(() => consumer.stop());
@@ -169,7 +187,7 @@ async function consumeAsMember(
   return exitCode;
 }
 
-/** One run of the command without a group: heading, records, footer. */
+/** One invocation of `consume` without a consumer group. */
 class Consumption {
   readonly #context: CommandContext;
   readonly #client: NativeClient;
@@ -199,7 +217,7 @@ class Consumption {
       await this.#readAll(readers);
     } catch (thrown) {
       if (!this.#isStopped) {
-        // Requests of this run that are still in flight must print nothing.
+        // Prevents requests that are still in flight from printing anything.
         this.#isStopped = true;
         this.#endPause();
         if (isDataLost(thrown)) throw thrown;
@@ -215,7 +233,7 @@ class Consumption {
     return exitCode;
   }
 
-  /** Ends the waits; the footer is still printed. */
+  /** Cancels pending fetches and timers. The footer is still printed. */
   #stop(): void {
     this.#isStopped = true;
     this.#client.close();
@@ -231,7 +249,7 @@ class Consumption {
 
   async #open(partition: PartitionId): Promise<PartitionReader> {
     const { topic, follow } = this.#values;
-    // The end as of now: later records are not waited for.
+    // Without `--follow`, stop at the current end offset and ignore later records.
     const end = follow ? Infinity : (await this.#client.offsets(topic, partition, "latest")).offset;
     const next = await resolveStart(this.#client, topic, partition, this.#start);
     return new PartitionReader(this.#client, { topic, partition, next, end });
@@ -239,16 +257,16 @@ class Consumption {
 
   #heading(readers: readonly PartitionReader[]): void {
     const { topic, partition, offset, fromBeginning } = this.#values;
-    const asked = fromBeginning ? "earliest" : offset;
+    const requested = fromBeginning ? "earliest" : offset;
     const what = readers.length > 1
-      ? `${readers.length} partitions, ${typeof this.#start === "number" ? `offset ${asked}` : asked}`
+      ? `${readers.length} partitions, ${typeof this.#start === "number" ? `offset ${requested}` : requested}`
       : `partition ${readers[0]?.partition ?? partition ?? 0}, offset ${
-        readers[0]?.next ?? (asked === "earliest" ? 0 : asked)
+        readers[0]?.next ?? (requested === "earliest" ? 0 : requested)
       }`;
     this.#records.heading(`Consuming from ${topic} (${what})...`);
   }
 
-  /** With an end, one partition after another; without one all at once, since each may wait for ever. */
+  /** Reads the partitions sequentially, or concurrently with `--follow` because each fetch can then wait forever. */
   async #readAll(readers: readonly PartitionReader[]): Promise<void> {
     if (!this.#values.follow) {
       for (const reader of readers) await this.#read(reader);
@@ -259,11 +277,11 @@ class Consumption {
     await Promise.all(reads);
   }
 
-  /** Reads partitions from their beginning that are added to the first `count`. */
+  /** Polls for partitions beyond the first `count` and reads them from the beginning. */
   async #readAdded(count: number): Promise<void> {
     const { topic } = this.#values;
     while (!this.#isEnough()) {
-      await this.#pause(LOOK_MS);
+      await this.#pause(POLL_INTERVAL_MS);
       if (this.#isStopped) return;
       const { topics } = await this.#client.metadata([topic]);
       const added = topics[0]!.partitions.slice(count).map(({ partition }) => partition);
@@ -287,17 +305,17 @@ class Consumption {
 
   async #read(reader: PartitionReader): Promise<void> {
     while (!this.#isEnough()) {
-      const records = await reader.read(this.#records.wanted);
+      const records = await reader.read(this.#records.remaining);
       if (records === null) return;
-      // After a stop nothing more is printed than what was under way.
+      // Discard records that arrive after a shutdown signal or after the limit was reached.
       if (this.#isEnough()) break;
       await this.#records.print(records, reader.partition, this.#values.follow);
     }
-    // The other partitions' waits must not hold up a command that has enough.
+    // The limit is reached, so cancel the long polls on the other partitions.
     if (this.#values.follow && !this.#isStopped) this.#stop();
   }
 
   #isEnough(): boolean {
-    return this.#isStopped || this.#records.wanted <= 0;
+    return this.#isStopped || this.#records.remaining <= 0;
   }
 }

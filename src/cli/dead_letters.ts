@@ -6,12 +6,12 @@ import { PartitionReader } from "../client/native/partition_reader.ts";
 import type { StoredRecord } from "../records/record.ts";
 import { type Output, writeTable } from "./output.ts";
 
-/** Records that a group's workers could not do: what `sentinel groups dead-letters` and `retry` show and move. */
+// Implements `sentinel groups dead-letters` and `sentinel groups retry`.
 
 const LISTED_MAX = 1_000;
 const VALUE_CHARS = 60;
 
-/** The topics whose records the group has read, or the one that was named. */
+/** Returns `topic` if given, otherwise all topics for which the group has committed offsets. */
 async function topicsOf(client: NativeClient, group: string, topic: string | undefined): Promise<readonly string[]> {
   if (topic !== undefined) return [topic];
   return [...new Set((await client.groups.committed(group)).map((each) => each.topic))].sort();
@@ -24,15 +24,15 @@ export async function listDeadLetters(
   named: string | undefined,
 ): Promise<void> {
   const rows = [["TOPIC", "PARTITION", "OFFSET", "ATTEMPTS", "KEY", "VALUE"]];
-  const cut: string[] = [];
+  const truncationNotices: string[] = [];
   for (const topic of await topicsOf(client, group, named)) {
     const name = deadLetterTopic(topic, group);
     const letters = await readLetters(client, name, LISTED_MAX + 1 - rows.length);
     rows.push(...letters.records.map((record) => [topic, ...rowOf(record)]));
-    if (letters.left > 0) cut.push(`  and ${letters.left} more: sentinel consume -topic ${name}`);
+    if (letters.left > 0) truncationNotices.push(`  and ${letters.left} more: sentinel consume ${name}`);
   }
   writeTable(output, rows);
-  for (const line of cut) output.line(line);
+  for (const line of truncationNotices) output.line(line);
 }
 
 export async function retryDeadLetters(
@@ -43,7 +43,7 @@ export async function retryDeadLetters(
 ): Promise<void> {
   for (const topic of await topicsOf(client, group, named)) {
     const count = await client.groups.retryDeadLetters(group, topic);
-    output.line(`✓ Appended ${count} record${count === 1 ? "" : "s"} to ${topic} again`);
+    output.line(`✓ Requeued ${count} record${count === 1 ? "" : "s"} to ${topic}`);
   }
 }
 
@@ -64,22 +64,22 @@ async function readLetters(
     }
     return { records, left: end - next - records.length };
   } catch (thrown) {
-    // Without dead letters there is no topic for them.
+    // The dead-letter topic is created only when the first record is dead-lettered.
     if (thrown instanceof SentinelError && thrown.code === "unknown_topic") return { records: [], left: 0 };
     throw thrown;
   }
 }
 
 function rowOf({ key, value, headers }: StoredRecord): string[] {
-  const fact = (name: string): string => {
+  const headerValue = (name: string): string => {
     const header = headers.findLast((each) => each.key === `dead-letter-${name}`);
     return header?.value == null ? "-" : decodeUtf8Leniently(header.value);
   };
-  return [fact("partition"), fact("offset"), fact("attempts"), shown(key), shown(value)];
+  return [headerValue("partition"), headerValue("offset"), headerValue("attempts"), preview(key), preview(value)];
 }
 
-/** One line of text, and no control characters: a record may have any bytes. */
-function shown(bytes: Uint8Array | null): string {
+/** Formats arbitrary bytes as one short line without control characters. */
+function preview(bytes: Uint8Array | null): string {
   if (bytes === null) return "-";
   const text = decodeUtf8Leniently(bytes.subarray(0, 4 * VALUE_CHARS)).replace(/\p{C}/gu, " ");
   return text.length <= VALUE_CHARS ? text : `${text.slice(0, VALUE_CHARS - 1)}…`;

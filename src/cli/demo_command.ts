@@ -12,7 +12,7 @@ import {
   EXIT_FAILED,
   fail,
   readFlags,
-  refuse,
+  usageError,
 } from "./command.ts";
 import { readSmallFile } from "./file_chunks.ts";
 import { flag, text, trueOrFalse } from "./flags.ts";
@@ -24,27 +24,37 @@ const demoFlags = () =>
     data: flag(text().default("./sample_data"), {
       valueName: "DIR",
       environment: "SENTINEL_DEMO_DATA_DIR",
-      help: "where predictions_*.csv are",
+      help: "Directory that contains predictions_*.csv",
     }),
-    topic: flag(text().default("bus-predictions"), { valueName: "TOPIC", help: "where the records go, partition 0" }),
-    full: flag(trueOrFalse().default(false), { help: "100 records, 50 ms apart, in place of 10, 200 ms apart" }),
+    topic: flag(text().default("bus-predictions"), { valueName: "TOPIC", help: "Topic to produce to (partition 0)" }),
+    full: flag(trueOrFalse().default(false), {
+      help: "Send 100 records 50 ms apart instead of 10 records 200 ms apart",
+    }),
   });
 
 type DemoFlags = z.output<ReturnType<typeof demoFlags>>;
 
 const RULE = "=".repeat(60);
-/** The reference takes so many rows of a file; `--full` needs more of each to reach its 100 records. */
+/** Rows to read per file. `--full` reads more if that is necessary to reach 100 records. */
 const FILE_ROWS_MAX = 30;
 const FILES_MAX = 3;
 const FILE_BYTES_MAX = 16 * 1024 * 1024;
 
+const HELP = `Replay sample bus arrival predictions from CSV files into a topic.
+
+Usage:
+  sentinel demo [flags]
+
+Examples:
+  sentinel demo --data examples`;
+
 export const demoCommand: Command = { name: "demo", summary: "Replay sample data (bus arrivals) into a topic", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "demo", demoFlags(), args);
+  const read = await readFlags(context, "demo", demoFlags(), args, HELP);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
-  if (positionals.length > 0) return await refuse(context, `Error: unexpected argument ${positionals[0]}`);
+  if (positionals.length > 0) return await usageError(context, `Error: unexpected argument ${positionals[0]}`);
   const { output } = context;
   const limit = values.full ? 100 : 10;
   for (const line of [RULE, "SENTINEL DEMO: Historical Data Replay", RULE]) output.line(line);
@@ -76,7 +86,7 @@ async function findFiles(disk: Disk, directory: string): Promise<string[]> {
   return (await disk.list(directory)).filter((name) => /^predictions_.*\.csv$/.test(name));
 }
 
-/** First, middle and last, each once however few there are. */
+/** Picks the first, middle and last file, without duplicates. */
 export function pickFiles(files: readonly string[]): string[] {
   const places = [0, Math.floor(files.length / 2), files.length - 1];
   return [...new Set(places)].slice(0, FILES_MAX).map((place) => files[place]!);
@@ -96,7 +106,7 @@ async function replay(
   let sent = 0;
   let failures = 0;
   for (const file of files) {
-    if (sent + failures >= limit || output.isReaderGone) break;
+    if (sent + failures >= limit || output.isPipeClosed) break;
     output.line(`\nProcessing: ${file}`);
     const rows = parseCsv(await readSmallFile(disk, `${values.data}/${file}`, FILE_BYTES_MAX));
     for (const row of rows.slice(0, Math.min(fileRowsMax, limit - sent - failures))) {
@@ -115,7 +125,7 @@ async function replay(
       RULE,
       "",
       "To consume these messages:",
-      `  sentinel consume -topic ${values.topic} -from-beginning`,
+      `  sentinel consume ${values.topic} --from-beginning`,
     ]
   ) output.line(line);
   await output.flush();
@@ -144,7 +154,7 @@ async function sendRow(
   return true;
 }
 
-/** One row of the transit agency's prediction list under readable names. */
+/** Maps the abbreviated columns of a transit agency's prediction row to readable field names. */
 export function toPrediction(row: ReadonlyMap<string, string>, nowMs: number) {
   const column = (name: string): string => row.get(name) ?? "";
   return {
@@ -164,8 +174,8 @@ function pause(clock: Clock, durationMs: number): Promise<void> {
 }
 
 /**
- * Rows of a CSV text (RFC 4180) by the names in its first line. Fields may be quoted, with `""` for a quote and with line
- * ends and commas inside. Short rows lack their last columns, empty lines are none, fields beyond the names are left out.
+ * Parses CSV (RFC 4180) into rows keyed by the names in the header line. Quoted fields can contain commas, line breaks
+ * and `""` for a quote. Empty lines and surplus fields are ignored, and short rows omit their last columns.
  */
 export function parseCsv(text: string): Map<string, string>[] {
   const [names, ...rows] = splitFields(text.startsWith("\ufeff") ? text.slice(1) : text);
@@ -175,7 +185,7 @@ export function parseCsv(text: string): Map<string, string>[] {
   );
 }
 
-/** A field with what ends it: quoted, or plain up to a comma or a line end. An unended quote takes the rest. */
+/** Matches a quoted or unquoted field and its delimiter. An unterminated quote extends to the end of the input. */
 const FIELD = /(?:"((?:[^"]|"")*)(?:"|$)([^,\r\n]*)|([^,\r\n]*))(,|\r\n|\n|\r|$)/y;
 
 function splitFields(text: string): string[][] {
@@ -185,8 +195,8 @@ function splitFields(text: string): string[][] {
   let at = 0;
   while (at < text.length || row.length > 0) {
     FIELD.lastIndex = at;
-    const [whole, quoted, afterQuote, plain, end] = FIELD.exec(text)!;
-    at += whole.length;
+    const [matched, quoted, afterQuote, plain, end] = FIELD.exec(text)!;
+    at += matched.length;
     row.push(quoted === undefined ? plain! : quoted.replaceAll('""', '"') + afterQuote);
     if (end === ",") continue;
     if (row.length > 1 || row[0] !== "") rows.push(row);

@@ -4,8 +4,8 @@ import type { Disk } from "../platform/disk.ts";
 const CHUNK_BYTES = 256 * 1024;
 
 /**
- * A file's bytes from its start to the end that it has when it is reached, a new buffer for each chunk. `onOpen` is told
- * the size that it has at first.
+ * Reads a file until EOF, including data appended meanwhile. Each chunk is a new buffer. `onOpen` receives the initial
+ * file size.
  */
 export async function* readChunks(
   disk: Disk,
@@ -21,7 +21,7 @@ export async function* readChunks(
       const chunk = new Uint8Array(CHUNK_BYTES);
       const count = await file.readAt(position, chunk).catch((thrown: unknown) => {
         if (position > 0 || sizeBytes > 0 || !isPlatformError(thrown, "io")) throw thrown;
-        const detail = `${path} cannot be read as a file; if it is a pipe, make it the standard input`;
+        const detail = `Cannot read ${path} as a regular file. If it is a pipe, redirect it to standard input`;
         throw new SentinelError("invalid_request", detail, { cause: thrown });
       });
       if (count === 0) return;
@@ -33,7 +33,7 @@ export async function* readChunks(
   }
 }
 
-/** A small file's whole text. Fails with `too_large` above `bytesMax`. */
+/** Reads an entire file as text. Throws `too_large` if it exceeds `bytesMax`. */
 export async function readSmallFile(disk: Disk, path: string, bytesMax: number): Promise<string> {
   const pieces: string[] = [];
   let bytes = 0;

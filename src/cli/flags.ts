@@ -1,29 +1,33 @@
 /**
- * Flags. One zod schema per command is the only place where a flag, its type, its default, its `SENTINEL_*` variable, its
- * name in the configuration file and its line in `--help` are written down.
+ * Command-line flag parsing. Each command has one zod schema that defines its flags: type, default, `SENTINEL_*`
+ * variable, configuration file key and help text.
  *
- * A flag is written with one dash or two, and its value after `=` or a space; `node:util`'s parser takes no `-topic`, and
- * reads a value of `-1` as another flag, hence this one.
+ * A flag starts with one or two dashes, and its value follows `=` or a space. `parseArgs` from `node:util` is not used
+ * because it rejects `-topic` and treats a value of `-1` as another flag.
  */
 import type { z } from "zod";
 import { nameOf, type OptionDetails, optionDetails } from "../base/option.ts";
 
-export { choice, flag, integer, nameOf, notBuilt, text, textList, trueOrFalse } from "../base/option.ts";
+export { choice, flag, integer, nameOf, notImplemented, text, textList, trueOrFalse } from "../base/option.ts";
+/** Help text is wrapped at this column. */
+const HELP_COLUMNS = 100;
 
-/** Flags and their values as given, before anything is checked. */
+/** The raw command-line arguments, before validation. */
 export interface GivenArguments {
-  /** By the flag's key in the schema. */
+  /** Flag values by schema key. */
   readonly flags: ReadonlyMap<string, string | readonly string[]>;
   readonly positionals: readonly string[];
 }
 
-export type ArgumentsAnswer =
+export type ArgumentsResult =
   | ({ readonly kind: "given" } & GivenArguments)
   | { readonly kind: "help" }
-  | { readonly kind: "fault"; readonly message: string };
+  | { readonly kind: "error"; readonly message: string };
 
-/** Splits a command's arguments into flags of `schema` and the rest. A value may begin with a dash; `--` ends the flags. */
-export function readArguments(schema: z.ZodObject, args: readonly string[]): ArgumentsAnswer {
+/**
+ * Splits arguments into the flags of `schema` and positionals. A value can start with a dash, and `--` ends the flags.
+ */
+export function readArguments(schema: z.ZodObject, args: readonly string[]): ArgumentsResult {
   const flags = new Map<string, string | string[]>();
   const positionals: string[] = [];
   for (let at = 0; at < args.length; at++) {
@@ -40,14 +44,14 @@ export function readArguments(schema: z.ZodObject, args: readonly string[]): Arg
     if (name === "h" || name === "help") return { kind: "help" };
     const key = keyOf(name!);
     const details = detailsOf(schema, key);
-    if (details === null) return { kind: "fault", message: `Unknown flag: -${name}` };
-    if (details.isNotBuilt === true) return { kind: "fault", message: `-${name} is not built yet` };
+    if (details === null) return { kind: "error", message: `unknown flag --${name}` };
+    if (details.isNotImplemented === true) return { kind: "error", message: `--${name} is not implemented` };
     let value = inlineValue!;
     if (equals === "") {
       if (details.valueName === undefined) {
         value = "true";
       } else if (at + 1 === args.length) {
-        return { kind: "fault", message: `-${name} needs a value` };
+        return { kind: "error", message: `--${name} requires a value` };
       } else {
         value = args[++at]!;
       }
@@ -58,28 +62,28 @@ export function readArguments(schema: z.ZodObject, args: readonly string[]): Arg
   return { kind: "given", flags, positionals };
 }
 
-/** Where values come from, after the flags: first match wins, then the schema's default. */
+/** The sources of values that are not given as flags, in order of precedence. */
 export interface FlagSources {
   readonly environment: ReadonlyMap<string, string>;
-  /** The configuration file's object, keys as the flags' names. */
+  /** The parsed configuration file. Its keys are flag names without the leading dashes. */
   readonly config?: Readonly<Record<string, unknown>>;
 }
 
-export type FlagsAnswer<Values> =
+export type FlagsResult<Values> =
   | { readonly kind: "values"; readonly values: Values }
-  | { readonly kind: "fault"; readonly message: string };
+  | { readonly kind: "error"; readonly message: string };
 
-/** The command's values: flag > environment > configuration file > default. */
-export function settleFlags<Schema extends z.ZodObject>(
+/** Resolves and validates the values. Precedence: flag, environment variable, configuration file, default. */
+export function resolveFlags<Schema extends z.ZodObject>(
   schema: Schema,
   given: GivenArguments,
   sources: FlagSources,
-): FlagsAnswer<z.output<Schema>> {
+): FlagsResult<z.output<Schema>> {
   const config = sources.config ?? {};
   for (const name of Object.keys(config)) {
     const details = detailsOf(schema, keyOf(name));
-    if (details === null) return { kind: "fault", message: `Unknown setting in the configuration file: ${name}` };
-    if (details.isNotBuilt === true) return { kind: "fault", message: `Setting ${name} is not built yet` };
+    if (details === null) return { kind: "error", message: `unknown setting in the configuration file: ${name}` };
+    if (details.isNotImplemented === true) return { kind: "error", message: `setting ${name} is not implemented` };
   }
   const raw: Record<string, unknown> = {};
   for (const key of Object.keys(schema.shape)) {
@@ -87,36 +91,44 @@ export function settleFlags<Schema extends z.ZodObject>(
     if (details === null) continue;
     const variable = details.environment ?? variableOf(key);
     const fromEnvironment = sources.environment.get(variable);
-    if (details.isNotBuilt === true) {
-      if (fromEnvironment !== undefined) return { kind: "fault", message: `${variable} is not built yet` };
+    if (details.isNotImplemented === true) {
+      if (fromEnvironment !== undefined) return { kind: "error", message: `${variable} is not implemented` };
       continue;
     }
     const value = given.flags.get(key) ?? splitList(fromEnvironment, details) ?? config[nameOf(key)];
     if (value !== undefined) raw[key] = value;
   }
-  // To compile a parser takes longer than to read the flags once.
+  // The schema is used only once, so compiling a parser would cost more than it saves.
   const parsed = schema.safeParse(raw, { jitless: true });
   if (parsed.success) return { kind: "values", values: parsed.data };
   const issue = parsed.error.issues[0]!;
-  return { kind: "fault", message: `-${nameOf(String(issue.path[0]))}: ${issue.message}` };
+  return { kind: "error", message: `--${nameOf(String(issue.path[0]))}: ${issue.message}` };
 }
 
-/** The lines of `--help` for a command's flags. */
-export function describeFlags(schema: z.ZodObject): string {
-  const rows = Object.entries(schema.shape)
-    .filter(([key]) => {
-      const details = detailsOf(schema, key);
-      return details !== null && details.isNotBuilt !== true;
-    })
-    .map(([key, field]): [string, string] => {
-      const details = detailsOf(schema, key)!;
-      const byDefault = defaultOf(field as z.ZodType);
-      const suffix = byDefault === null ? "" : ` (default ${byDefault})`;
-      const value = details.valueName === undefined ? "" : ` ${details.valueName}`;
-      return [`  -${nameOf(key)}${value}`, `${details.help}${suffix}`];
-    });
-  const width = Math.max(...rows.map(([left]) => left.length)) + 2;
-  return rows.map(([left, right]) => `${left.padEnd(width)}${right}\n`).join("");
+/** Formats the `--help` lines of the flags that `include` selects. Returns an empty string if there are none. */
+export function describeFlags(schema: z.ZodObject, include: (field: unknown) => boolean = () => true): string {
+  const rows = Object.entries(schema.shape).flatMap(([key, field]): [string, string[]][] => {
+    const details = detailsOf(schema, key);
+    if (details === null || details.isNotImplemented === true || !include(field)) return [];
+    const byDefault = defaultOf(field as z.ZodType);
+    const words = [...details.help!.split(" "), ...(byDefault === null ? [] : [`(default ${byDefault})`])];
+    const value = details.valueName === undefined ? "" : ` ${details.valueName}`;
+    return [[`  --${nameOf(key)}${value}`, words]];
+  });
+  const indent = Math.max(0, ...rows.map(([left]) => left.length)) + 3;
+  const newline = `\n${" ".repeat(indent)}`;
+  return rows.map(([left, words]) => `${left.padEnd(indent)}${wrap(words, HELP_COLUMNS - indent).join(newline)}\n`)
+    .join("");
+}
+
+function wrap(words: readonly string[], columns: number): string[] {
+  const lines: string[] = [];
+  for (const word of words) {
+    const last = lines.at(-1);
+    if (last !== undefined && last.length + 1 + word.length <= columns) lines[lines.length - 1] = `${last} ${word}`;
+    else lines.push(word);
+  }
+  return lines;
 }
 
 /** `httpPort` → `SENTINEL_HTTP_PORT`. */
@@ -125,7 +137,7 @@ export function variableOf(key: string): string {
 }
 
 function keyOf(name: string): string {
-  // A name in camel case is none, or `-httpPort` would be a second spelling of `-http-port`.
+  // Reject camel case, so that `--httpPort` does not become a second spelling of `--http-port`.
   return /[A-Z]/.test(name) ? "" : name.replace(/-([a-z])/g, (_, letter: string) => letter.toUpperCase());
 }
 
@@ -140,7 +152,7 @@ function splitList(value: string | undefined, details: OptionDetails): string | 
 }
 
 function defaultOf(field: z.ZodType): string | null {
-  const answer = field.safeParse(undefined);
-  if (!answer.success || answer.data === undefined || answer.data === false || Array.isArray(answer.data)) return null;
-  return answer.data === "" ? null : String(answer.data);
+  const parsed = field.safeParse(undefined);
+  if (!parsed.success || parsed.data === undefined || parsed.data === false || Array.isArray(parsed.data)) return null;
+  return parsed.data === "" ? null : String(parsed.data);
 }

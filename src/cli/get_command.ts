@@ -12,7 +12,7 @@ import {
   EXIT_FAILED,
   fail,
   readFlags,
-  refuse,
+  usageError,
 } from "./command.ts";
 import { choice, flag, integer, text, trueOrFalse } from "./flags.ts";
 import { type RecordForm, writeRecord } from "./record_printer.ts";
@@ -21,40 +21,56 @@ const getFlags = () =>
   z.object({
     ...clientFlags,
     topic: topicFlag,
-    key: flag(text().optional(), { valueName: "KEY", help: "the key (required)" }),
+    key: flag(text().optional(), { valueName: "KEY", help: "Alternative to the KEY argument" }),
     keyEncoding: flag(choice(["text", "base64url"]).default("text"), {
-      valueName: "FORM",
-      help: "text, or base64url for a key of any bytes",
+      valueName: "ENCODING",
+      help: "Encoding of the key: text, or base64url for binary keys",
     }),
     partition: flag(integer(0, LIMITS.topicPartitionsMax - 1).optional(), {
       valueName: "N",
-      help: "where to look; without it, where the broker's partitioner puts the key",
+      help: "Partition to search (default: the one that the broker's partitioner assigns to the key)",
     }),
-    json: flag(trueOrFalse().default(false), { help: "the record as the HTTP API has it, one line of JSON" }),
-    raw: flag(trueOrFalse().default(false), { help: "the value only, with a line feed" }),
+    json: flag(trueOrFalse().default(false), { help: "Print the record as a line of JSON, as in the HTTP API" }),
+    raw: flag(trueOrFalse().default(false), { help: "Print only the value, followed by a newline" }),
   });
 
 type GetFlags = z.output<ReturnType<typeof getFlags>>;
 
 const TIMEOUT_MS = 30_000;
 
-export const getCommand: Command = { name: "get", summary: "Get the newest record of a key in a compacted topic", run };
+const HELP = `Print the latest record for a key in a compacted topic.
 
-/** `get -topic T -key K`, or shorter `get T K`. */
+Exits with code 1 if the key does not exist or was deleted.
+
+Usage:
+  sentinel get TOPIC KEY [flags]
+
+Examples:
+  sentinel get users user-1 --raw`;
+
+export const getCommand: Command = {
+  name: "get",
+  summary: "Get the latest record for a key in a compacted topic",
+  run,
+};
+
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "get", getFlags(), args);
+  const read = await readFlags(context, "get", getFlags(), args, HELP);
   if (typeof read === "number") return read;
   const rest = [...read.positionals];
   const topic = read.values.topic === "" ? rest.shift() ?? "" : read.values.topic;
   const keyText = read.values.key ?? rest.shift();
-  if (topic === "") return await refuse(context, TOPIC_REQUIRED);
-  if (keyText === undefined) return await refuse(context, "Error: -key is required");
-  if (rest.length > 0) return await refuse(context, `Error: unexpected argument ${rest[0]}`);
+  if (topic === "") return await usageError(context, TOPIC_REQUIRED);
+  if (keyText === undefined) return await usageError(context, "Error: a key is required, as an argument or with --key");
+  if (rest.length > 0) return await usageError(context, `Error: unexpected argument ${rest[0]}`);
   const { json, raw, keyEncoding } = read.values;
-  if (json && raw) return await refuse(context, "Error: -json and -raw exclude each other");
+  if (json && raw) return await usageError(context, "Error: --json and --raw cannot be used together");
   const key = keyEncoding === "text" ? encodeUtf8(keyText) : decodeBase64Url(keyText);
   if (key === null) {
-    return await refuse(context, `Error: -key ${keyText} is not ${keyEncoding === "text" ? "UTF-8" : keyEncoding}`);
+    return await usageError(
+      context,
+      `Error: key ${keyText} is not valid ${keyEncoding === "text" ? "UTF-8" : keyEncoding}`,
+    );
   }
   let client: NativeClient | null = null;
   try {
@@ -77,7 +93,7 @@ async function get(
   if (found.record === null) {
     const { partition: where, highWatermark } = found;
     await output.error(
-      `key_not_found: there is no record with this key in ${topic}-${where} up to offset ${highWatermark}`,
+      `key_not_found: no record with this key in ${topic}-${where} up to offset ${highWatermark}`,
     );
     return EXIT_FAILED;
   }

@@ -4,7 +4,7 @@ import type { NativeClient } from "../client/native/native_client.ts";
 import type { DescribeGroupReply } from "../protocols/native/wire/group_messages.ts";
 import { z } from "zod";
 import { clientFlags, partitionNumber } from "./client_flags.ts";
-import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
+import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, usageError } from "./command.ts";
 import { listDeadLetters, retryDeadLetters } from "./dead_letters.ts";
 import { flag, text, trueOrFalse } from "./flags.ts";
 import { isoTime, writeTable } from "./output.ts";
@@ -16,60 +16,71 @@ const groupsFlags = () =>
     topic: flag(text().optional(), {
       valueName: "TOPIC",
       environment: "SENTINEL_GROUP_TOPIC",
-      help: "reset: the topic whose offsets are set; dead-letters, retry: only this topic",
+      help: "(reset) Topic whose offsets to reset; (dead-letters, retry) Only this topic",
     }),
     partition: flag(partitionNumber.optional(), {
       valueName: "N",
       environment: "SENTINEL_GROUP_PARTITION",
-      help: "reset: only this partition",
+      help: "(reset) Reset only this partition",
     }),
     to: flag(text().optional(), {
       valueName: "WHERE",
-      help: "reset: an offset, earliest, latest, or @MS: the first record at or after a time",
+      help: "(reset) New offset: a number, earliest, latest, or @MS for the first record at or after a Unix time in ms",
     }),
-    dryRun: flag(trueOrFalse().default(false), { help: "reset: show what would be set, and set nothing" }),
+    dryRun: flag(trueOrFalse().default(false), { help: "(reset) Print the new offsets without committing them" }),
   });
 
-const NOTES = `
-  sentinel groups list                the groups
-  sentinel groups describe GROUP      what is committed, how far behind that is, and who reads
-  sentinel groups reset GROUP         with -topic and -to, once its members are stopped
-  sentinel groups delete GROUP        the group and what it has committed
-  sentinel groups dead-letters GROUP  records that its workers over HTTP could not do
-  sentinel groups retry GROUP         appends these records to their topics again`;
+const HELP = `Manage consumer groups.
+
+Usage:
+  sentinel groups [command] [flags]
+
+Commands:
+  list                 List consumer groups (default)
+  describe GROUP       Show committed offsets, lag and members
+  reset GROUP          Reset the committed offsets of a group that has no active members
+  delete GROUP         Delete a group and its committed offsets
+  dead-letters GROUP   List the records that the group's HTTP workers failed to process
+  retry GROUP          Append the dead-lettered records to their original topics again
+
+Examples:
+  sentinel groups describe report
+  sentinel groups reset report --topic orders --to earliest`;
 
 type GroupsFlags = z.output<ReturnType<typeof groupsFlags>>;
 
 const ACTIONS = ["list", "describe", "reset", "delete", "dead-letters", "retry"] as const;
 type Action = typeof ACTIONS[number];
 
-export const groupsCommand: Command = { name: "groups", summary: "List or manage consumer groups", run };
+export const groupsCommand: Command = { name: "groups", summary: "Manage consumer groups", run };
 
 interface Request {
   readonly action: Action;
   readonly group: string;
   readonly values: GroupsFlags;
-  /** Of a reset. */
+  /** The target of `reset`, or null for other actions. */
   readonly start: Start | null;
 }
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "groups", groupsFlags(), args, NOTES);
+  const read = await readFlags(context, "groups", groupsFlags(), args, HELP);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [word = "list", group, ...more] = positionals;
   const action = ACTIONS.find((each) => each === word);
-  if (action === undefined) return await refuse(context, `Error: unknown action ${word}`);
-  if (action !== "list" && group === undefined) return await refuse(context, `Error: groups ${action} needs a group`);
+  if (action === undefined) return await usageError(context, `Error: unknown command "groups ${word}"`);
+  if (action !== "list" && group === undefined) {
+    return await usageError(context, `Error: groups ${action} requires a group`);
+  }
   const extra = action === "list" ? group : more[0];
-  if (extra !== undefined) return await refuse(context, `Error: unexpected argument ${extra}`);
+  if (extra !== undefined) return await usageError(context, `Error: unexpected argument ${extra}`);
   let start: Start | null = null;
   if (action === "reset") {
-    if (values.topic === undefined) return await refuse(context, "Error: groups reset needs -topic");
+    if (values.topic === undefined) return await usageError(context, "Error: groups reset requires --topic");
     start = values.to === undefined ? null : parseStart(values.to);
     if (start === null) {
-      const what = values.to === undefined ? "groups reset needs -to" : `-to ${values.to} is none of these`;
-      return await refuse(context, `Error: ${what}: a number, earliest, latest or @MS`);
+      const what = values.to === undefined ? "groups reset requires --to" : `invalid --to ${values.to}`;
+      return await usageError(context, `Error: ${what}: expected a number, earliest, latest or @MS`);
     }
   }
   let client: NativeClient;
@@ -114,7 +125,7 @@ async function act(context: CommandContext, client: NativeClient, request: Reque
   }
 }
 
-/** As kafka-consumer-groups shows it: what is committed, what there is, and who has it. */
+/** Prints the offsets, lag and owner of each partition, like `kafka-consumer-groups --describe`. */
 async function describe({ output }: CommandContext, client: NativeClient, group: string): Promise<void> {
   const description = await client.groups.describe(group);
   const { state, generation, protocol, members } = description;
@@ -155,7 +166,7 @@ async function describe({ output }: CommandContext, client: NativeClient, group:
   if (description.leases.length > 0) writeLeases(output, description);
 }
 
-/** What workers over HTTP have, or had and did not acknowledge. */
+/** Prints the leases of HTTP workers that are active or were never acknowledged. */
 function writeLeases(output: CommandContext["output"], { leases }: DescribeGroupReply): void {
   output.line("");
   const rows = leases.map((lease) => [
@@ -171,7 +182,7 @@ function writeLeases(output: CommandContext["output"], { leases }: DescribeGroup
   writeTable(output, [["TOPIC", "PARTITION", "LEASE", "OFFSETS", "RECORDS", "ATTEMPT", "STATE", "UNTIL"], ...rows]);
 }
 
-/** Sets positions of a group without members. An offset outside the log is set to its nearest end. */
+/** Resets the committed offsets of an empty group. An offset outside the log is clamped to the log's range. */
 async function reset({ output }: CommandContext, client: NativeClient, request: Request): Promise<void> {
   const { group, values, start } = request;
   const topic = values.topic ?? "";
@@ -184,21 +195,21 @@ async function reset({ output }: CommandContext, client: NativeClient, request: 
   }
   const listed = (await client.groups.list()).find((each) => each.group === group);
   if (listed !== undefined && listed.state !== "Empty") {
-    throw new SentinelError("group_not_empty", `Group ${group} has members (${listed.state}): stop them first`);
+    throw new SentinelError("group_not_empty", `Group ${group} has active members (${listed.state}). Stop them first`);
   }
-  const positions: { topic: string; partition: PartitionId; offset: Offset }[] = [];
+  const newOffsets: { topic: string; partition: PartitionId; offset: Offset }[] = [];
   for (const { partition, start: first, highWatermark } of wanted) {
-    const asked = await resolveStart(client, topic, partition, start ?? "latest");
-    positions.push({ topic, partition, offset: Math.min(Math.max(asked, first), highWatermark) });
+    const requested = await resolveStart(client, topic, partition, start ?? "latest");
+    newOffsets.push({ topic, partition, offset: Math.min(Math.max(requested, first), highWatermark) });
   }
   if (!values.dryRun) {
-    const { offsets } = await client.groups.commit(group, positions);
+    const { offsets } = await client.groups.commit(group, newOffsets);
     const failed = offsets.find(({ error }) => error !== undefined);
     if (failed !== undefined) {
-      throw new SentinelError("invalid_request", `${topic}-${failed.partition} was not set: ${failed.error}`);
+      throw new SentinelError("invalid_request", `Cannot commit ${topic}-${failed.partition}: ${failed.error}`);
     }
   }
-  const rows = positions.map((each) => [group, topic, String(each.partition), String(each.offset)]);
+  const rows = newOffsets.map((each) => [group, topic, String(each.partition), String(each.offset)]);
   writeTable(output, [["GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"], ...rows]);
 }
 
@@ -218,7 +229,7 @@ function ownersOf({ members }: DescribeGroupReply): Map<string, Owned> {
   );
 }
 
-/** The end of a partition, or null where there is none to be had. */
+/** Returns the end offset of a partition, or null if the broker responds with an error. */
 async function endOf(client: NativeClient, topic: string, partition: PartitionId): Promise<Offset | null> {
   try {
     return (await client.offsets(topic, partition, "latest")).offset;

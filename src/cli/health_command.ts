@@ -1,17 +1,17 @@
 import { z } from "zod";
 import { parseAddress } from "../base/address.ts";
 import { SentinelError } from "../base/errors.ts";
-import type { Connection } from "../platform/network.ts";
 import { clientFlags, readClientTls } from "./client_flags.ts";
-import { type Command, type CommandContext, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
+import { type Command, type CommandContext, EXIT_DONE, fail, readFlags, usageError } from "./command.ts";
 import { flag, text } from "./flags.ts";
+import { httpStatusLine } from "./http_probe.ts";
 
 const healthFlags = () =>
   z.object({
     http: flag(text().default("localhost:8080"), {
       valueName: "HOST:PORT",
       environment: "SENTINEL_HTTP",
-      help: "the address of the HTTP API",
+      help: "Address of the broker's HTTP API",
     }),
     tls: clientFlags.tls,
     tlsCa: clientFlags.tlsCa,
@@ -19,45 +19,34 @@ const healthFlags = () =>
     tlsKey: clientFlags.tlsKey,
   });
 
-const NOTES = `
-Exit code 0 when the broker takes work, 1 when it starts, stops or does not answer: for health checks of containers.`;
+const HELP = `Check whether a broker is ready, for example in a container health check.
 
-/** An answer's first line is enough: it has the status. */
-const ANSWER_BYTES_MAX = 64 * 1024;
+Exits with code 0 if the broker accepts requests, and with code 1 if it is starting, shutting down
+or unreachable.
 
-export const healthCommand: Command = { name: "health", summary: "Ask whether a broker is ready", run };
+Usage:
+  sentinel health [flags]
+
+Examples:
+  sentinel health --http localhost:8080`;
+
+export const healthCommand: Command = { name: "health", summary: "Check whether a broker is ready", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "health", healthFlags(), args, NOTES);
+  const read = await readFlags(context, "health", healthFlags(), args, HELP);
   if (typeof read === "number") return read;
   const address = parseAddress(read.values.http);
-  if (address === null) return await refuse(context, `Error: -http ${read.values.http} is not host:port`);
+  if (address === null) {
+    return await usageError(context, `Error: invalid --http ${read.values.http}: expected HOST:PORT`);
+  }
   try {
     const { tls } = await readClientTls(context.platform, read.values);
-    const connection = await context.platform.network.connect(address, tls);
-    const line = await askReadiness(connection, read.values.http);
-    if (!/^HTTP\/1\.[01] 200 /.test(line)) throw new SentinelError("shutting_down", `It answers ${line}`);
+    const line = await httpStatusLine(context.platform, address, tls, "/readyz");
+    if (!/^HTTP\/1\.[01] 200 /.test(line)) throw new SentinelError("shutting_down", `GET /readyz returned ${line}`);
     context.output.line("ready");
     await context.output.flush();
     return EXIT_DONE;
   } catch (thrown) {
     return await fail(context, "The broker is not ready", thrown);
-  }
-}
-
-/** The first line of the answer to `GET /readyz`. */
-async function askReadiness(connection: Connection, host: string): Promise<string> {
-  try {
-    const request = `GET /readyz HTTP/1.1\r\nhost: ${host}\r\nconnection: close\r\n\r\n`;
-    await connection.write([new TextEncoder().encode(request)]);
-    let answer = "";
-    while (!answer.includes("\r\n") && answer.length < ANSWER_BYTES_MAX) {
-      const chunk = await connection.read();
-      if (chunk === null) break;
-      answer += new TextDecoder().decode(chunk);
-    }
-    return answer.split("\r\n", 1)[0]!;
-  } finally {
-    connection.close();
   }
 }

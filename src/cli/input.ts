@@ -3,25 +3,25 @@ import { LIMITS } from "../base/limits.ts";
 import { concatBytes } from "../bytes/concat.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import { findRawValue } from "../records/raw_json.ts";
-import { type DecodedRecord, isFieldFault, recordFromJson } from "../records/record_encoding.ts";
+import { type DecodedRecord, isFieldError, recordFromJson } from "../records/record_encoding.ts";
 
 const LF = 0x0a;
 
 /**
- * Cuts a stream of bytes into lines at LF. A CR stays part of its line, and so does a last line that has no LF at its
- * end. Lines that lie in one chunk are views of it.
+ * Splits a byte stream into lines at LF. A CR remains part of its line, and a final line does not need an LF. A line
+ * that is contained in one chunk is returned as a view of that chunk.
  */
 export class LineSplitter {
   #pieces: Uint8Array[] = [];
-  #pieceBytes = 0;
+  #chunkBytes = 0;
   #lineNumber = 0;
 
-  /** Of the line that was given last; the first one is 1. */
+  /** The 1-based number of the last line returned. */
   get lineNumber(): number {
     return this.#lineNumber;
   }
 
-  /** The lines that `chunk` ends. Fails with `too_large` when a line passes the largest batch that there can be. */
+  /** Yields the lines that `chunk` completes. Throws `too_large` if a line exceeds the maximum batch size. */
   *push(chunk: Uint8Array): Generator<Uint8Array> {
     let start = 0;
     for (let end = chunk.indexOf(LF); end >= 0; end = chunk.indexOf(LF, start)) {
@@ -32,13 +32,13 @@ export class LineSplitter {
     }
     if (start === chunk.length) return;
     this.#pieces.push(chunk.subarray(start));
-    this.#pieceBytes += chunk.length - start;
-    if (this.#pieceBytes > LIMITS.batchBytesMax) {
+    this.#chunkBytes += chunk.length - start;
+    if (this.#chunkBytes > LIMITS.batchBytesMax) {
       throw new SentinelError("too_large", `line ${this.#lineNumber + 1} is longer than ${LIMITS.batchBytesMax} bytes`);
     }
   }
 
-  /** The last line, or null when the stream ended with LF or was empty. */
+  /** Returns the final unterminated line, or null if the stream ended with LF or was empty. */
   end(): Uint8Array | null {
     if (this.#pieces.length === 0) return null;
     this.#lineNumber += 1;
@@ -48,12 +48,12 @@ export class LineSplitter {
   #join(last: Uint8Array): Uint8Array {
     const line = concatBytes([...this.#pieces, last]);
     this.#pieces = [];
-    this.#pieceBytes = 0;
+    this.#chunkBytes = 0;
     return line;
   }
 }
 
-/** Chunks of a source that may stay silent for ever: `stop` ends the wait for the next one. */
+/** Reads chunks from a source that can block forever. `stop` cancels a pending read. */
 export class InputChunks {
   readonly #source: AsyncIterator<Uint8Array>;
   #end: () => void = () => {};
@@ -67,7 +67,7 @@ export class InputChunks {
     return this.#isStopped;
   }
 
-  /** Null at the source's end and after `stop`. */
+  /** Returns the next chunk, or null at the end of the source and after `stop`. */
   async next(): Promise<Uint8Array | null> {
     if (this.#isStopped) return null;
     return await new Promise((resolve, reject) => {
@@ -83,34 +83,34 @@ export class InputChunks {
 }
 
 const BYTE_ORDER_MARK = "\ufeff";
-/** JSON's own white space. */
+/** Matches a line that contains only JSON whitespace. */
 const BLANK = /^[ \t\r]*$/;
 const OPENING = /[[{]/g;
 
 /**
- * One line of `produce --json`: a record as the HTTP API has it. Null for a blank line; a byte order mark before the first
- * line is left out. Fails with `invalid_record`, which names the line.
+ * Parses one line of `produce --json`, a record in the format of the HTTP API. Returns null for a blank line, and
+ * ignores a byte order mark on the first line. Throws `invalid_record` with the line number.
  */
 export function readJsonLine(line: Uint8Array, lineNumber: number): DecodedRecord | null {
   const decoded = decodeUtf8(line);
-  if (decoded === null) throw wrongLine(lineNumber, "it is not UTF-8");
+  if (decoded === null) throw invalidLine(lineNumber, "invalid UTF-8");
   const text = lineNumber === 1 && decoded.startsWith(BYTE_ORDER_MARK) ? decoded.slice(1) : decoded;
   if (BLANK.test(text)) return null;
-  // So many brackets cannot nest deeper than they are; the parser's own stack must not end the process.
+  // Limit nesting so that the JSON parser cannot overflow the stack. Counting brackets first is a cheap upper bound.
   if ((text.match(OPENING)?.length ?? 0) > LIMITS.bodyDepthMax && depthOf(text) > LIMITS.bodyDepthMax) {
-    throw wrongLine(lineNumber, `it nests deeper than ${LIMITS.bodyDepthMax}`);
+    throw invalidLine(lineNumber, `JSON is nested deeper than ${LIMITS.bodyDepthMax} levels`);
   }
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch {
-    throw wrongLine(lineNumber, "it is not JSON");
+    throw invalidLine(lineNumber, "invalid JSON");
   }
-  const formed = recordFromJson(value, "", () => findRawValue(line));
-  if (isFieldFault(formed)) {
-    throw wrongLine(lineNumber, formed.pointer === "" ? formed.detail : `${formed.pointer}: ${formed.detail}`);
+  const parsed = recordFromJson(value, "", () => findRawValue(line));
+  if (isFieldError(parsed)) {
+    throw invalidLine(lineNumber, parsed.pointer === "" ? parsed.detail : `${parsed.pointer}: ${parsed.detail}`);
   }
-  return formed;
+  return parsed;
 }
 
 function depthOf(text: string): number {
@@ -134,6 +134,6 @@ function depthOf(text: string): number {
   return deepest;
 }
 
-function wrongLine(lineNumber: number, detail: string): SentinelError {
+function invalidLine(lineNumber: number, detail: string): SentinelError {
   return new SentinelError("invalid_record", `line ${lineNumber}: ${detail}`);
 }

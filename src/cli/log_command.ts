@@ -8,20 +8,20 @@ import {
   EXIT_WRONG_USAGE,
   fail,
   readFlags,
-  refuse,
+  usageError,
 } from "./command.ts";
 import { type Output, ProgressLine } from "./output.ts";
 
-/** What looks into a data directory without a broker. Each tells its lines as it finds them. */
+/** Offline inspection of a data directory. Both methods stream their output through callbacks. */
 export interface LogTools {
-  /** One line a batch of a segment file; false when it ends in bytes that are no batch. */
+  /** Reports one line per batch in a segment file. Returns false if the file ends with an invalid batch. */
   dumpSegment(disk: Disk, path: string, onLine: (line: string) => void): Promise<boolean>;
-  /** One line for each finding. Findings that the next start repairs do not count as damage. */
+  /** Reports one line per finding. Problems that the next startup repairs do not count as corruption. */
   verifyDataDirectory(
     disk: Disk,
     path: string,
     options: { readonly onFinding: (line: string) => void; readonly onProgress: (bytes: number) => void },
-  ): Promise<{ readonly isWhole: boolean; readonly summary: string }>;
+  ): Promise<{ readonly isIntact: boolean; readonly summary: string }>;
 }
 
 const logFlags = z.object({});
@@ -29,25 +29,30 @@ const logFlags = z.object({});
 export function logCommand(tools: LogTools): Command {
   return {
     name: "log",
-    summary: "Look into a segment file, or check a data directory",
+    summary: "Dump a segment file or verify a data directory",
     run: (context, args) => run(context, tools, args),
   };
 }
 
-const USAGE = `Usage:
-  sentinel log dump <segment file>     Print the batches of a segment
-  sentinel log verify <data dir>       Check every segment and the tree; exit 1 when something is damaged`;
+const HELP = `Inspect log files without a running broker.
+
+Usage:
+  sentinel log <command> PATH
+
+Commands:
+  dump FILE    Print the record batches in a segment file
+  verify DIR   Check all segments and the LSM store in a data directory; exit 1 on corruption
+
+Examples:
+  sentinel log dump ./data/events-0/00000000000000000000.log
+  sentinel log verify ./data`;
 
 async function run(context: CommandContext, tools: LogTools, args: readonly string[]): Promise<number> {
-  if (args.some((argument) => /^--?h(elp)?$/.test(argument))) {
-    await context.output.lineNow(USAGE);
-    return EXIT_DONE;
-  }
-  const read = await readFlags(context, "log", logFlags, args);
+  const read = await readFlags(context, "log", logFlags, args, HELP);
   if (typeof read === "number") return read;
   const [action, path, ...more] = read.positionals;
   if ((action !== "dump" && action !== "verify") || path === undefined || more.length > 0) {
-    await context.output.error(USAGE);
+    await context.output.error(HELP);
     return EXIT_WRONG_USAGE;
   }
   return action === "dump" ? await dump(context, tools, path) : await verify(context, tools, path);
@@ -55,12 +60,12 @@ async function run(context: CommandContext, tools: LogTools, args: readonly stri
 
 async function dump(context: CommandContext, tools: LogTools, path: string): Promise<number> {
   const status = await context.platform.disk.status(path);
-  if (status?.kind !== "file") return await refuse(context, `Error: ${path} is not a file`);
+  if (status?.kind !== "file") return await usageError(context, `Error: ${path} is not a file`);
   const lines = new OrderedLines(context.output);
   try {
-    const isWhole = await tools.dumpSegment(context.platform.disk, path, (line) => lines.add(line));
+    const isIntact = await tools.dumpSegment(context.platform.disk, path, (line) => lines.add(line));
     await lines.end();
-    return isWhole ? EXIT_DONE : EXIT_FAILED;
+    return isIntact ? EXIT_DONE : EXIT_FAILED;
   } catch (thrown) {
     await lines.end();
     return await fail(context, "Failed to dump", thrown);
@@ -69,18 +74,18 @@ async function dump(context: CommandContext, tools: LogTools, path: string): Pro
 
 async function verify(context: CommandContext, tools: LogTools, path: string): Promise<number> {
   const status = await context.platform.disk.status(path);
-  if (status?.kind !== "directory") return await refuse(context, `Error: ${path} is not a directory`);
+  if (status?.kind !== "directory") return await usageError(context, `Error: ${path} is not a directory`);
   const lines = new OrderedLines(context.output);
   const progress = new ProgressLine(context.terminal, context.platform.clock, "bytes");
   try {
-    const { isWhole, summary } = await tools.verifyDataDirectory(context.platform.disk, path, {
+    const { isIntact, summary } = await tools.verifyDataDirectory(context.platform.disk, path, {
       onFinding: (line) => lines.add(line),
       onProgress: (bytes) => progress.show(bytes),
     });
     await progress.end();
     lines.add(summary);
     await lines.end();
-    return isWhole ? EXIT_DONE : EXIT_FAILED;
+    return isIntact ? EXIT_DONE : EXIT_FAILED;
   } catch (thrown) {
     await progress.end();
     await lines.end();
@@ -88,7 +93,7 @@ async function verify(context: CommandContext, tools: LogTools, path: string): P
   }
 }
 
-/** Lines from a callback that cannot wait: written while more come, one flush at a time. */
+/** Buffers lines from a synchronous callback and flushes them in the background, one flush at a time. */
 class OrderedLines {
   readonly #output: Output;
   #flushing: Promise<void> | null = null;

@@ -4,11 +4,14 @@ import { isoTime } from "./output.ts";
 
 export type LogLevel = "info" | "warn" | "error";
 export type Log = (level: LogLevel, message: string) => void;
+const WAITING_LINES_MAX = 1_000;
+const CONTROLS = /[\p{Cc}\p{Zl}\p{Zp}]+/gu;
 
 /**
- * The server's log on standard error, a line an event. Lines are written one after another; a reader who does not keep up
- * loses the newest ones, and is told how many: a log must not hold up the broker or fill its memory. Nor may it end the
- * broker: lines that cannot be written (the log's disk is full) are lost and counted, too.
+ * Creates the server's logger, which writes one line per event to standard error, in order.
+ *
+ * Logging must never block or crash the broker, or use unbounded memory. If the reader is too slow or a write fails
+ * (for example, on a full disk), the logger drops the new lines and later reports how many it dropped.
  */
 export function createLogger(terminal: Terminal, clock: Clock, format: "text" | "json"): Log {
   const encoder = new TextEncoder();
@@ -19,12 +22,12 @@ export function createLogger(terminal: Terminal, clock: Clock, format: "text" | 
     isWriting = true;
     while (waiting.length > 0) {
       const lines = waiting;
-      const told = lost;
+      const reported = lost;
       waiting = [];
-      const note = told === 0 ? "" : formatLine(format, clock.nowMs(), "warn", `${told} lines of the log were lost`);
+      const warning = reported === 0 ? "" : formatLine(format, clock.nowMs(), "warn", `Dropped ${reported} log lines`);
       try {
-        await terminal.writeError(encoder.encode(lines.join("") + note));
-        lost -= told;
+        await terminal.writeError(encoder.encode(lines.join("") + warning));
+        lost -= reported;
       } catch {
         lost += lines.length;
       }
@@ -41,18 +44,14 @@ export function createLogger(terminal: Terminal, clock: Clock, format: "text" | 
   };
 }
 
-const WAITING_LINES_MAX = 1_000;
-
 function formatLine(format: "text" | "json", nowMs: number, level: LogLevel, message: string): string {
   const time = isoTime(nowMs);
-  // One event stays one line, and tells the reader's terminal nothing, whatever a peer's name or a file's path brings.
+  // Client names and paths are untrusted. Strip control characters to prevent forged lines and terminal escapes.
   if (format === "text") return `${time} [${level.toUpperCase()}] ${message.replace(CONTROLS, " ")}\n`;
   return `${JSON.stringify({ time, level, message }).replace(CONTROLS, escaped)}\n`;
 }
 
-const CONTROLS = /[\p{Cc}\p{Zl}\p{Zp}]+/gu;
-
-/** JSON itself wants that for some of them only. */
+/** Escapes the control characters that `JSON.stringify` leaves as they are. */
 function escaped(controls: string): string {
   return [...controls].map((control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, "0")}`).join("");
 }

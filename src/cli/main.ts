@@ -1,4 +1,4 @@
-/** The program: arguments in, exit code out. An adapter gives it the platform and the terminal. */
+/** The CLI entry point. Each runtime adapter calls it with its platform and terminal. */
 import type { Platform } from "../platform/platform.ts";
 import type { Terminal } from "../platform/terminal.ts";
 import { PROGRAM_VERSION } from "../server/program.ts";
@@ -29,13 +29,13 @@ import { tokensCommand } from "./tokens_command.ts";
 import { topicsCommand } from "./topics_command.ts";
 import { usersCommand } from "./users_command.ts";
 
-/** What the commands use beyond the platform; a test puts others in. */
+/** Dependencies of the commands other than the platform. Tests replace them. */
 export interface CliParts {
   readonly startServer: StartServer;
   readonly logTools: LogTools;
 }
 
-/** Runs the command that `terminal.args` name; the exit code: 0 done, 1 failed, 2 wrong usage. Never fails. */
+/** Runs the command in `terminal.args` and returns the exit code: 0 for success, 1 for failure, 2 for a usage error. */
 export async function runCli(platform: Platform, terminal: Terminal, parts: CliParts): Promise<number> {
   const output = new Output(terminal);
   const context: CommandContext = { platform, terminal, output, stops: new ShutdownSignals(terminal) };
@@ -73,12 +73,11 @@ export async function runCli(platform: Platform, terminal: Terminal, parts: CliP
       await output.lineNow(`sentinel ${PROGRAM_VERSION} (${platform.runtime})`);
       return EXIT_DONE;
     }
-    // Two flags are all that is needed: no command means serve.
+    // Flags without a command run `serve`, as in `sentinel --port 9092 --data ./data`.
     if (first.startsWith("-")) return await serve.run(context, terminal.args);
     const command = commands.find((candidate: Command) => candidate.name === first);
     if (command !== undefined) return await command.run(context, rest);
-    await output.error(`Unknown command: ${first}`);
-    await output.lineNow(usage(commands));
+    await output.error(`Error: unknown command "${first}"\nRun "sentinel --help" for usage.`);
     return EXIT_WRONG_USAGE;
   } catch (thrown) {
     await output.error(`Error: ${describeError(thrown)}`);
@@ -86,22 +85,26 @@ export async function runCli(platform: Platform, terminal: Terminal, parts: CliP
   }
 }
 
-/** The list of commands and some examples: the seeds' text with what they did not have. */
+/** Formats the top-level help. */
 export function usage(commands: readonly Command[]): string {
-  const rows = [...commands.map(({ name, summary }) => [name, summary] as const), ["help", "Show this help"] as const];
-  return `Sentinel CLI - Distributed Log Streaming
+  const rows = [
+    ...commands.map(({ name, summary }) => [name, summary] as const),
+    ["version", "Print the version"] as const,
+    ["help", "Show this help"] as const,
+  ];
+  return `Sentinel is a Kafka-compatible broker with an HTTP API.
 
 Usage:
-  sentinel <command> [options]
+  sentinel <command> [flags]
 
 Commands:
 ${rows.map(([name, summary]) => `  ${name.padEnd(12)}${summary}`).join("\n")}
 
 Examples:
-  sentinel produce -topic events -message "Hello, World!"
-  sentinel consume -topic events -from-beginning
-  sentinel topics -list
   sentinel serve --port 9092 --data ./data
+  sentinel produce events --message "Hello, World!"
+  sentinel consume events --from-beginning
+  sentinel topics list
 
-sentinel <command> -help lists a command's options.`;
+Run "sentinel <command> --help" for more information about a command.`;
 }

@@ -1,32 +1,32 @@
 import type { Clock } from "../platform/clock.ts";
 import type { Terminal } from "../platform/terminal.ts";
 
-/** Bytes that are gathered before they are written: large writes, few system calls. */
-const GATHERED_BYTES = 256 * 1024;
+/** Size of the output buffer. Large writes keep the number of system calls low. */
+const BUFFER_BYTES = 256 * 1024;
 const LF = 0x0a;
 
 /**
- * Standard output, gathered: lines and bytes pile up in a buffer that `flush` writes. A command that prints much calls
- * `isFull` and flushes, so that a slow reader of a pipe slows the whole command.
+ * Buffered standard output. A command that prints a lot checks `isFull` and awaits `flush`, so that a slow reader of a
+ * pipe applies backpressure.
  */
 export class Output {
   readonly #terminal: Terminal;
   readonly #encoder: TextEncoder = new TextEncoder();
-  #buffer: Uint8Array<ArrayBuffer> = new Uint8Array(GATHERED_BYTES);
+  #buffer: Uint8Array<ArrayBuffer> = new Uint8Array(BUFFER_BYTES);
   #filled = 0;
-  #isReaderGone = false;
+  #isPipeClosed = false;
 
   constructor(terminal: Terminal) {
     this.#terminal = terminal;
   }
 
-  /** The pipe's other side is closed: nothing more is of use. */
-  get isReaderGone(): boolean {
-    return this.#isReaderGone;
+  /** True once the reader has closed the pipe. Further output is discarded. */
+  get isPipeClosed(): boolean {
+    return this.#isPipeClosed;
   }
 
   get isFull(): boolean {
-    return this.#filled >= GATHERED_BYTES;
+    return this.#filled >= BUFFER_BYTES;
   }
 
   text(text: string): void {
@@ -39,26 +39,26 @@ export class Output {
   }
 
   bytes(bytes: Uint8Array): void {
-    this.#makeRoom(bytes.length);
+    this.#ensureCapacity(bytes.length);
     this.#buffer.set(bytes, this.#filled);
     this.#filled += bytes.length;
   }
 
   endLine(): void {
-    this.#makeRoom(1);
+    this.#ensureCapacity(1);
     this.#buffer[this.#filled++] = LF;
   }
 
-  /** Done when the operating system has taken everything. */
+  /** Resolves when the operating system has accepted all buffered bytes. */
   async flush(): Promise<void> {
     if (this.#filled === 0) return;
     const bytes = this.#buffer.subarray(0, this.#filled);
-    this.#buffer = new Uint8Array(GATHERED_BYTES);
+    this.#buffer = new Uint8Array(BUFFER_BYTES);
     this.#filled = 0;
-    if (!this.#isReaderGone && !(await this.#terminal.writeOut(bytes))) this.#isReaderGone = true;
+    if (!this.#isPipeClosed && !(await this.#terminal.writeOut(bytes))) this.#isPipeClosed = true;
   }
 
-  /** Lines that must be seen now, in the order in which they were given. */
+  /** Writes a line and flushes the buffer. */
   async lineNow(text: string): Promise<void> {
     this.line(text);
     await this.flush();
@@ -69,7 +69,7 @@ export class Output {
     await this.#terminal.writeError(this.#encoder.encode(`${line}\n`));
   }
 
-  #makeRoom(bytes: number): void {
+  #ensureCapacity(bytes: number): void {
     const needed = this.#filled + bytes;
     if (needed <= this.#buffer.length) return;
     const larger = new Uint8Array(Math.max(needed, this.#buffer.length * 2));
@@ -78,20 +78,20 @@ export class Output {
   }
 }
 
-/** Columns as wide as their widest cell. */
+/** Writes rows with each column padded to its widest cell. */
 export function writeTable(output: Output, rows: readonly (readonly string[])[]): void {
   const widths = rows[0]!.map((_, column) => Math.max(...rows.map((row) => row[column]!.length)));
   for (const row of rows) output.line(row.map((cell, column) => cell.padEnd(widths[column]!)).join("  ").trimEnd());
 }
 
-/** `2025-01-31T08:05:09.123Z`: a time in milliseconds since 1970, as people and logs write it. */
+/** Formats Unix time in milliseconds as ISO 8601: `2025-01-31T08:05:09.123Z`. */
 export function isoTime(nowMs: number): string {
   return new Date(nowMs).toISOString();
 }
 
 const UPDATE_MS = 250;
 
-/** One line on standard error that counts, for people: in a pipe or a log it stays quiet. */
+/** A progress indicator on standard error. It prints nothing unless standard error is a terminal. */
 export class ProgressLine {
   readonly #terminal: Terminal;
   readonly #clock: Clock;
@@ -110,7 +110,7 @@ export class ProgressLine {
     this.#shownMs = this.#startMs;
   }
 
-  /** Call it as often as you like. `share`: how much of the whole is done, 0 to 1, where the whole is known. */
+  /** Updates the line, at most once per `UPDATE_MS`. `share` is the completed fraction from 0 to 1, if known. */
   show(count: number, share?: number): void {
     if (!this.#isOn) return;
     const nowMs = this.#clock.monotonicMs();
@@ -123,14 +123,14 @@ export class ProgressLine {
     void this.#terminal.writeError(new TextEncoder().encode(`\r${count} ${this.#what} (${rate}/s)${rest}\x1b[K`));
   }
 
-  /** Takes the line away, so that the command's last words stand alone. */
+  /** Erases the line so that it does not mix with the command's final output. */
   async end(): Promise<void> {
     if (this.#isShown) await this.#terminal.writeError(new TextEncoder().encode("\r\x1b[K"));
     this.#isShown = false;
   }
 }
 
-/** `45%, 1:05 left`: as if the rest went as fast as what is done. */
+/** Formats progress as `45%, 1:05 left`, assuming a constant rate. */
 function describeRest(share: number, elapsedMs: number): string {
   const seconds = Math.ceil(elapsedMs * (1 - share) / share / 1_000);
   const [hours, minutes] = [Math.floor(seconds / 3_600), Math.floor(seconds / 60) % 60];

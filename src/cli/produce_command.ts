@@ -4,7 +4,7 @@ import type { NativeClient } from "../client/native/native_client.ts";
 import { RecordSender } from "../client/native/record_sender.ts";
 import type { RecordHeader } from "../records/record.ts";
 import { z } from "zod";
-import { clientFlags, partitionNumber, splitPair, TOPIC_REQUIRED, topicFlag } from "./client_flags.ts";
+import { acksFlag, clientFlags, partitionNumber, splitPair, topicFlag } from "./client_flags.ts";
 import {
   type Command,
   type CommandContext,
@@ -12,12 +12,13 @@ import {
   describeError,
   EXIT_DONE,
   EXIT_FAILED,
-  goOnAfterRestart,
   readFlags,
-  refuse,
+  readTopic,
+  reconnectHooks,
+  usageError,
 } from "./command.ts";
 import { readChunks } from "./file_chunks.ts";
-import { choice, flag, integer, text, textList, trueOrFalse } from "./flags.ts";
+import { flag, integer, text, textList, trueOrFalse } from "./flags.ts";
 import { InputChunks, LineSplitter, readJsonLine } from "./input.ts";
 import { ProgressLine } from "./output.ts";
 import { exitCodeOf, type StopSignal } from "./shutdown_signals.ts";
@@ -30,48 +31,63 @@ const produceFlags = () =>
     topic: topicFlag,
     message: flag(text().optional(), {
       valueName: "TEXT",
-      help: "the record's value; without it, each line of stdin is a record",
+      help: "Produce one record with this value instead of reading standard input",
     }),
-    key: flag(text().optional(), { valueName: "TEXT", help: "the key; equal keys go to the same partition" }),
+    key: flag(text().optional(), { valueName: "TEXT", help: "Record key; equal keys go to the same partition" }),
     partition: flag(partitionNumber.default(-1), {
       valueName: "N",
-      help: "the partition; -1: by key, or each request its own. Only one partition keeps the order of a whole file",
+      help: "Partition to write to. With -1, records are partitioned by key, or per request if they have none",
     }),
-    count: flag(integer(1, COUNT_MAX).default(1), { valueName: "N", help: "send TEXT-0 … TEXT-(N-1)" }),
-    file: flag(text().optional(), { valueName: "FILE", help: "read lines from a file in place of stdin" }),
-    header: flag(textList(), { valueName: "K=V", isList: true, help: "a header, any number of times" }),
+    count: flag(integer(1, COUNT_MAX).default(1), {
+      valueName: "N",
+      help: "With --message, produce N records with the values TEXT-0 to TEXT-(N-1)",
+    }),
+    file: flag(text().optional(), { valueName: "FILE", help: "Read lines from this file instead of standard input" }),
+    header: flag(textList(), { valueName: "K=V", isList: true, help: "Record header (repeatable)" }),
     json: flag(trueOrFalse().default(false), {
-      help: "each line is a record as the HTTP API has it, in JSON; blank lines are left out",
+      help: "Parse each line as a JSON record, as in the HTTP API; blank lines are skipped",
     }),
-    acks: flag(choice(["all", "leader", "none"]).default("all"), { valueName: "WHO", help: "all, leader or none" }),
+    acks: acksFlag,
   });
 
-const NOTES = `
-Lines are stored in order up to the first one that is refused, and none behind it; the error names the line to go on from.
-When the broker is restarted, produce waits for it and goes on: each line is stored once. With -acks none, lines may be
-missing or there twice.`;
+const HELP = `Produce records to a topic.
+
+Without --message, each line of standard input becomes one record. Order is preserved only within
+a partition. If the broker rejects a line, no later line is stored, and the error reports the line
+to resume from.
+
+If the broker restarts, the command reconnects and continues, and each line is stored exactly once.
+With --acks none, lines can be lost or duplicated.
+
+Usage:
+  sentinel produce TOPIC [flags]
+
+Examples:
+  sentinel produce events --message "Hello, World!"
+  sentinel produce orders --key user-1 --header source=cli --message paid
+  tail -f access.log | sentinel produce logs`;
 
 type ProduceFlags = z.output<ReturnType<typeof produceFlags>>;
 
-export const produceCommand: Command = { name: "produce", summary: "Send messages to a topic", run };
+export const produceCommand: Command = { name: "produce", summary: "Produce records to a topic", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "produce", produceFlags(), args, NOTES);
+  const read = await readFlags(context, "produce", produceFlags(), args, HELP);
   if (typeof read === "number") return read;
-  const { values, positionals } = read;
-  const { topic, message, count, file } = values;
-  if (topic === "") return await refuse(context, TOPIC_REQUIRED);
-  if (positionals.length > 0) return await refuse(context, `Error: unexpected argument ${positionals[0]}`);
+  const topic = await readTopic(context, read);
+  if (typeof topic === "number") return topic;
+  const values = { ...read.values, topic };
+  const { message, count, file } = values;
   if (message !== undefined && file !== undefined) {
-    return await refuse(context, "Error: -message and -file exclude each other");
+    return await usageError(context, "Error: --message and --file cannot be used together");
   }
-  if (message === undefined && count > 1) return await refuse(context, "Error: -count needs -message");
+  if (message === undefined && count > 1) return await usageError(context, "Error: --count requires --message");
   const headers = readHeaders(values.header);
-  if (headers === null) return await refuse(context, "Error: -header is not of the form k=v");
+  if (headers === null) return await usageError(context, "Error: --header must have the form KEY=VALUE");
   return await new Production(context, values, headers).run();
 }
 
-/** One run of the command. */
+/** One invocation of `produce`. */
 class Production {
   readonly #context: CommandContext;
   readonly #values: ProduceFlags;
@@ -94,9 +110,9 @@ class Production {
     let client: NativeClient | null = null;
     let sender: RecordSender | null = null;
     try {
-      // Lines may come for days. A single message is not retried: the command fails when the broker goes away.
+      // A stream of lines can run for days, so it survives broker restarts. `--message` fails instead of reconnecting.
       const isStream = message === undefined;
-      const lasting = isStream ? { lasting: goOnAfterRestart(this.#context, endProgress) } : {};
+      const lasting = isStream ? { lasting: reconnectHooks(this.#context, endProgress) } : {};
       client = await connectTo(this.#context, this.#values, lasting);
       sender = await RecordSender.open(client, clock, {
         topic,
@@ -112,7 +128,7 @@ class Production {
       await output.lineNow(`✓ Produced ${sender.acknowledged} record(s) to ${topic}${offset}`);
       return this.#stopSignal === null ? EXIT_DONE : exitCodeOf(this.#stopSignal);
     } catch (thrown) {
-      // Requests in flight may still be stored: the count below must not say less than what was acknowledged.
+      // Wait for requests in flight, so that the error does not underreport the acknowledged records.
       await sender?.finish().catch(() => {});
       await endProgress();
       await output.error(`Failed to produce: ${this.#describe(thrown, sender)}`);
@@ -138,7 +154,7 @@ class Production {
     const { file, key: keyText } = this.#values;
     const key = keyText === undefined ? null : flagBytes(keyText);
     if (file === undefined && terminal.stdinIsTerminal) {
-      await output.error("Each line that you type is a record; Ctrl-D ends");
+      await output.error("Reading records from standard input, one per line. Press Ctrl-D to finish.");
     }
     let readBytes = 0;
     let fileBytes = 0;
@@ -148,7 +164,7 @@ class Production {
     const cancelStop = stops.takeOver((signal) => {
       this.#stopSignal = signal;
       input.stop();
-      // Lines that were read are still sent, unless the broker is gone.
+      // Lines that were already read are still sent, unless the broker is unreachable.
       if (!client.isConnected) client.close();
     });
     try {
@@ -161,7 +177,7 @@ class Production {
         readBytes += chunk.length;
         this.#progress.show(sender.acknowledged, fileBytes === 0 ? undefined : readBytes / fileBytes);
       }
-      // A stop may come in the middle of a line.
+      // A signal can arrive in the middle of a line. Do not send a partial line.
       const last = input.isStopped ? null : this.#splitter.end();
       if (last !== null) await this.#sendLine(sender, last, key);
       await sender.finish();
@@ -170,34 +186,34 @@ class Production {
     }
   }
 
-  /** Null: there is nothing to wait for. */
+  /** Queues one line. Returns a promise to await for backpressure, or null if the caller can continue. */
   #sendLine(sender: RecordSender, value: Uint8Array, key: Uint8Array | null): Promise<void> | null {
     const line = this.#splitter.lineNumber;
     if (!this.#values.json) return sender.add({ record: { key, value, headers: this.#headers }, line });
-    const formed = readJsonLine(value, line);
-    if (formed === null) return null;
-    const { record, ...more } = formed;
+    const parsed = readJsonLine(value, line);
+    if (parsed === null) return null;
+    const { record, ...more } = parsed;
     const headers = [...record.headers, ...this.#headers];
     return sender.add({ ...more, record: { ...record, key: key ?? record.key, headers }, line });
   }
 
-  /** What failed, and what is stored, so that somebody can go on from there. */
+  /** Describes the failure and how much was stored, so that the user knows where to resume. */
   #describe(thrown: unknown, sender: RecordSender | null): string {
     const failure = sender?.failure ?? null;
-    const refusedLine = failure?.refused?.line;
+    const rejectedLine = failure?.refused?.line;
     const what = failure === null
       ? describeError(thrown)
-      : refusedLine === undefined || !(failure.reason instanceof SentinelError)
+      : rejectedLine === undefined || !(failure.reason instanceof SentinelError)
       ? describeError(failure.reason)
-      : `${failure.reason.code}: line ${refusedLine}: ${failure.reason.message}`;
+      : `${failure.reason.code}: line ${rejectedLine}: ${failure.reason.message}`;
     const acknowledged = sender?.acknowledged ?? 0;
     const next = failure === null ? this.#splitter.lineNumber : failure.next.line;
-    const notes = [
+    const hints = [
       ...(acknowledged === 0 ? [] : [`after ${acknowledged} acknowledged record(s)`]),
-      ...(acknowledged === 0 || next === undefined ? [] : [`go on from line ${next}`]),
-      ...(failure?.isDoubtful === true ? ["the next ones may be stored, too"] : []),
+      ...(acknowledged === 0 || next === undefined ? [] : [`resume from line ${next}`]),
+      ...(failure?.isDoubtful === true ? ["later records may also have been stored"] : []),
     ];
-    return notes.length === 0 ? what : `${what} (${notes.join("; ")})`;
+    return hints.length === 0 ? what : `${what} (${hints.join("; ")})`;
   }
 }
 
@@ -211,7 +227,7 @@ function readHeaders(pairs: readonly string[]): RecordHeader[] | null {
   return headers;
 }
 
-/** A flag's text as bytes. Arguments that are not UTF-8 reach us with U+FFFD already. */
+/** Encodes a flag value as UTF-8. The runtime has already replaced invalid bytes in arguments with U+FFFD. */
 function flagBytes(value: string): Uint8Array {
   const bytes = encodeUtf8(value);
   if (bytes === null) throw new SentinelError("invalid_request", "an argument is not valid UTF-8");

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { type Quota, QUOTA_KEYS, type QuotaChange, type QuotaEntity } from "../base/quota.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
 import { clientFlags } from "./client_flags.ts";
-import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
+import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, usageError } from "./command.ts";
 import { flag, integer, text } from "./flags.ts";
 
 const BYTES_MAX = Number.MAX_SAFE_INTEGER;
@@ -12,51 +12,63 @@ const quotasFlags = () =>
     ...clientFlags,
     clientId: flag(text().optional(), {
       valueName: "ID",
-      help: "set, remove: only for clients that call themselves so; '*' for each client id",
+      help: "(set, remove) Apply only to this client ID, or with '*' to each client ID",
     }),
     producerByteRate: flag(integer(1, BYTES_MAX).optional(), {
       valueName: "BYTES",
-      help: "set: how many bytes a second it may send",
+      help: "(set) Maximum bytes produced per second",
     }),
     consumerByteRate: flag(integer(1, BYTES_MAX).optional(), {
       valueName: "BYTES",
-      help: "set: how many bytes a second it may fetch",
+      help: "(set) Maximum bytes fetched per second",
     }),
     requestPercentage: flag(z.coerce.number().positive().optional(), {
       valueName: "PERCENT",
-      help: "set: how much of a node's time its requests may take",
+      help: "(set) Maximum percentage of a node's request processing time",
     }),
   });
 
-const NOTES = `
-  sentinel quotas set app -producer-byte-rate 1000000     for all connections of user app together, on each node
-  sentinel quotas set app -client-id web -request-percentage 5
-  sentinel quotas set '*' -consumer-byte-rate 5000000     for each user that has none of its own
-  sentinel quotas list
-  sentinel quotas remove app                              all limits of this user, but not those of its client ids
+const HELP = `Manage client quotas.
 
-The most exact quota counts: user with client id, then user, then client id. The administrator has none.`;
+A quota applies to all matching connections together, on each node separately. The most specific
+quota wins: user and client ID, then user, then client ID. The user '*' sets the default for users
+without their own quota. Quotas never apply to the administrator.
 
-export const quotasCommand: Command = { name: "quotas", summary: "Limit how much clients may send and fetch", run };
+Usage:
+  sentinel quotas [command] [flags]
+
+Commands:
+  list            List quotas (default)
+  set [USER]      Set limits for a user, a client ID, or both
+  remove [USER]   Remove all limits of exactly this user, client ID, or combination
+
+Examples:
+  sentinel quotas set app --producer-byte-rate 1000000
+  sentinel quotas set app --client-id web --request-percentage 5
+  sentinel quotas set '*' --consumer-byte-rate 5000000`;
+
+export const quotasCommand: Command = { name: "quotas", summary: "Manage client quotas", run };
 
 type QuotasFlags = z.output<ReturnType<typeof quotasFlags>>;
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "quotas", quotasFlags(), args, NOTES);
+  const read = await readFlags(context, "quotas", quotasFlags(), args, HELP);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [action = "list", user, ...more] = positionals;
-  if (!["set", "list", "remove"].includes(action)) return await refuse(context, `Error: unknown action ${action}`);
+  if (!["set", "list", "remove"].includes(action)) {
+    return await usageError(context, `Error: unknown command "quotas ${action}"`);
+  }
   const extra = action === "list" ? user : more[0];
-  if (extra !== undefined) return await refuse(context, `Error: unexpected argument ${extra}`);
+  if (extra !== undefined) return await usageError(context, `Error: unexpected argument ${extra}`);
   const entity = entityOf(user, values.clientId);
   const limits = limitsOf(values);
   if (action !== "list" && entity.user === undefined && entity.clientId === undefined) {
-    return await refuse(context, `Error: quotas ${action} needs a user or -client-id`);
+    return await usageError(context, `Error: quotas ${action} requires a user or --client-id`);
   }
   if (action === "set" && Object.keys(limits).length === 0) {
-    const flags = "-producer-byte-rate, -consumer-byte-rate or -request-percentage";
-    return await refuse(context, `Error: quotas set needs a limit: ${flags}`);
+    const flags = "--producer-byte-rate, --consumer-byte-rate or --request-percentage";
+    return await usageError(context, `Error: quotas set requires a limit: ${flags}`);
   }
   const { output } = context;
   let client: NativeClient | null = null;
@@ -67,7 +79,7 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
       output.line(`✓ ${quotaText({ ...entity, limits })}`);
     } else if (action === "remove") {
       await client.access.alterQuotas([{ ...entity, limits: NO_LIMITS }]);
-      output.line(`✓ No quota any more: ${entityText(entity)}`);
+      output.line(`✓ Removed the quota for ${entityText(entity)}`);
     } else {
       output.line("Quotas:");
       for (const quota of await client.access.quotas()) output.line(`  ${quotaText(quota)}`);
@@ -82,7 +94,7 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
 }
 
 const NO_LIMITS: QuotaChange["limits"] = Object.fromEntries(QUOTA_KEYS.map((key) => [key, null]));
-/** Stands for each user, or each client id, that has no quota of its own. */
+/** Selects the default quota, which applies to each user or client ID without its own. */
 const EACH = "*";
 
 function entityOf(user: string | undefined, clientId: string | undefined): QuotaEntity {

@@ -5,8 +5,10 @@ import type { CommandContext } from "./command.ts";
 import { type Output, ProgressLine } from "./output.ts";
 
 const RULE = "-".repeat(60);
+/** The output format: `offset=… | key=… | value=…` lines, JSON lines, or values only. */
+export type RecordForm = "lines" | "json" | "raw";
 
-/** What `consume` prints: heading, records, footer, and how many are still wanted. */
+/** Prints the heading, records and footer of `consume`, and enforces `--max-messages`. */
 export class RecordPrinter {
   readonly #context: CommandContext;
   readonly #form: RecordForm;
@@ -22,12 +24,12 @@ export class RecordPrinter {
     this.#progress = new ProgressLine(context.terminal, context.platform.clock, "records");
   }
 
-  /** How many records are still wanted; none when the output is closed. */
-  get wanted(): number {
-    return this.#context.output.isReaderGone ? 0 : this.#messagesMax - this.#consumed;
+  /** The number of records left to print, or 0 if standard output is closed. */
+  get remaining(): number {
+    return this.#context.output.isPipeClosed ? 0 : this.#messagesMax - this.#consumed;
   }
 
-  /** Only the first one is printed. */
+  /** Prints the heading. Later calls have no effect. */
   heading(line: string): void {
     if (this.#form !== "lines" || this.#hasHeading) return;
     this.#hasHeading = true;
@@ -36,20 +38,20 @@ export class RecordPrinter {
   }
 
   /**
-   * Prints those of `records` that are wanted, and says how many these were. Urgent: they are with the operating system
-   * when it is done; none of them counts when the reader of the pipe is gone.
+   * Prints at most `remaining` records and returns how many it printed. With `mustFlush`, the records are flushed
+   * before the call resolves, and the result is 0 if the reader has closed the pipe.
    */
-  async print(records: readonly StoredRecord[], partition: PartitionId, isUrgent: boolean): Promise<number> {
+  async print(records: readonly StoredRecord[], partition: PartitionId, mustFlush: boolean): Promise<number> {
     const { output, terminal } = this.#context;
     let printed = 0;
-    while (printed < records.length && this.wanted > 0) {
+    while (printed < records.length && this.remaining > 0) {
       writeRecord(output, this.#form, records[printed]!, partition);
       printed += 1;
       this.#consumed += 1;
     }
-    if (isUrgent || output.isFull) await output.flush();
+    if (mustFlush || output.isFull) await output.flush();
     if (!terminal.stdoutIsTerminal) this.#progress.show(this.#consumed);
-    return isUrgent && output.isReaderGone ? 0 : printed;
+    return mustFlush && output.isPipeClosed ? 0 : printed;
   }
 
   endProgress(): Promise<void> {
@@ -66,10 +68,7 @@ export class RecordPrinter {
   }
 }
 
-/** How `consume` prints: the seeds' lines, a line of JSON, or the value alone. */
-export type RecordForm = "lines" | "json" | "raw";
-
-/** Bytes are written as they are: a value that is not UTF-8 reaches the pipe unharmed. */
+/** Writes one record. Except in JSON, keys and values are written unchanged, even if they are not valid UTF-8. */
 export function writeRecord(output: Output, form: RecordForm, record: StoredRecord, partition: PartitionId): void {
   switch (form) {
     case "raw":

@@ -3,42 +3,51 @@ import { SETTINGS, type Settings } from "../base/settings.ts";
 import type { Disk } from "../platform/disk.ts";
 import type { Platform } from "../platform/platform.ts";
 import {
-  assertMayAdvertise,
-  assertMayCluster,
-  namesOtherMachines,
+  hasRemoteNodes,
+  validateAdvertised,
+  validateCluster,
   validateListener,
   validateTlsConfig,
 } from "../server/listener_validation.ts";
 import { plannedListeners } from "../server/listeners.ts";
-import { type Command, type CommandContext, describeError, EXIT_DONE, EXIT_FAILED, refuseUsage } from "./command.ts";
+import {
+  type Command,
+  type CommandContext,
+  describeError,
+  EXIT_DONE,
+  EXIT_FAILED,
+  printHelp,
+  usageErrorWithHint,
+} from "./command.ts";
 import { readSmallFile } from "./file_chunks.ts";
-import { describeFlags, readArguments, settleFlags } from "./flags.ts";
+import { readArguments, resolveFlags } from "./flags.ts";
 import { createLogger, type Log } from "./logger.ts";
 import type { Output } from "./output.ts";
 
-/** Where a node of a cluster on several machines listens unless it is told otherwise. */
+/** The default `--host` for a node whose cluster spans several hosts. */
 const EVERY_ADDRESS = "0.0.0.0";
 
-/** What a server tells while it starts, in this order. */
+/** Callbacks from a starting server. The three progress methods are called in the order listed. */
 export interface StartHooks {
   readonly log: Log;
-  /** Resolves when the process should end, also while a node still waits for others. */
-  readonly stopAsked: Promise<void>;
-  /** At any time: the node is not in its cluster any more. */
+  /** Resolves when shutdown is requested, which can happen while the node is still waiting for its peers. */
+  readonly shutdownRequested: Promise<void>;
+  /** Called at any time if this node is removed from its cluster. */
   readonly removed: (reason: string) => void;
   dataDirectoryReady(): void;
   loadingSegments(): void;
-  /** `highestOffset`: the largest next offset of all partitions. */
+  /** `highestOffset` is the largest log end offset of all partitions. */
   recovered(found: { readonly segments: number; readonly highestOffset: number }): void;
 }
 
-/** A server that listens and has recovered. */
+/** A server that has finished recovery and is listening. */
 export interface RunningServer {
-  /** By listener: `binary`, `binary.NAME` and `peer` as `host:port`, `http` as a URL. */
+  /** Bound addresses by listener: `host:port` for `binary`, `binary.NAME` and `peer`, and a URL for `http`. */
   readonly addresses: Readonly<Record<string, string>>;
-  /** Resolves when it takes work: a node of a cluster first catches up with the others. */
+  readonly dashboardUrl: string;
+  /** Resolves when the broker accepts requests. A cluster node first catches up with its peers. */
   whenReady(): Promise<void>;
-  /** Accepts no more, lets requests finish for at most this long, closes the storage. Idempotent. */
+  /** Stops accepting connections, waits up to `timeoutMs` for requests in flight, and closes storage. Idempotent. */
   stop(timeoutMs: number): Promise<void>;
 }
 
@@ -55,17 +64,32 @@ export function serveCommand(startServer: StartServer): Command {
 export function restoreCommand(startServer: StartServer): Command {
   return {
     name: "restore",
-    summary: "Run a new broker with what a lost one has left in its bucket",
+    summary: "Restore a lost cluster from tiered storage and run a broker",
     run: (context, args) => run(context, startServer, "restore", args),
   };
 }
 
-const RESTORE_HELP = `  sentinel restore -bucket s3://NAME/PREFIX -data EMPTY_DIRECTORY
+const SERVE_HELP = `Run a broker.
 
-Takes the bucket over with its topics, settings, groups' offsets and records, and then serves. The cluster that had it
-can never use it again: to try a restore, use a copy of the bucket. With -cluster, start the same line on each node.
+Every flag can also be set with an environment variable (SENTINEL_HTTP_PORT for --http-port) or in
+the --config file. Flags override environment variables, which override the file.
 
-`;
+Usage:
+  sentinel serve [flags]
+
+Examples:
+  sentinel serve --port 9092 --data ./data
+  sentinel serve --memory
+  sentinel serve --cluster h1:9092,h2:9092,h3:9092 --secret-file secret.txt`;
+
+const RESTORE_HELP = `Restore a lost cluster from tiered storage, then run a broker.
+
+The new cluster takes ownership of the bucket with its topics, configs, committed offsets and
+records. The previous cluster can never use the bucket again, so test a restore on a copy. With
+--cluster, run the same command on every node.
+
+Usage:
+  sentinel restore --bucket s3://NAME/PREFIX --data EMPTY_DIRECTORY [flags]`;
 
 async function run(
   context: CommandContext,
@@ -87,18 +111,18 @@ async function run(
     const log = createLogger(terminal, platform.clock, settings.logFormat);
     server = await startServer(platform, settings, {
       ...startHooks(output, log, where, () => isRecovered = true),
-      stopAsked: stop.asked,
+      shutdownRequested: stop.requested,
       removed: stop.fail,
     });
-    await announce(context, settings, { server, startMs, stopAsked: stop.asked });
+    await announce(context, settings, { server, startMs, shutdownRequested: stop.requested });
   } catch (thrown) {
-    // A node that still waited for others has nothing to close.
+    // Shutdown was requested while the node was waiting for its peers. There is nothing to close.
     if (thrown instanceof SentinelError && thrown.code === "shutting_down") return EXIT_DONE;
-    // It listens, but cannot say so: the ready file cannot be written.
+    // If the server has started, the failure came from writing the ready file or standard output.
     await server?.stop(0);
     const what = server !== null
       ? "Server error: failed to announce"
-      // A failure after the recovery is a failure to listen.
+      // After recovery, the only remaining step is to open the listeners.
       : isRecovered
       ? "Server error: failed to listen"
       : settings.cluster !== undefined
@@ -107,13 +131,13 @@ async function run(
     await output.error(`${what}: ${describeError(thrown)}`);
     return EXIT_FAILED;
   }
-  await stop.asked;
-  // Standard output may be a file on a full disk: the storage is to be closed all the same.
+  await stop.requested;
+  // Standard output can be a file on a full disk. Storage must be closed even if this write fails.
   await output.lineNow("\nShutting down...").catch(() => {});
   try {
     await server.stop(settings.shutdownTimeoutMs);
   } catch (thrown) {
-    await output.error(`Failed to stop cleanly: ${describeError(thrown)}`);
+    await output.error(`Failed to shut down cleanly: ${describeError(thrown)}`);
     return EXIT_FAILED;
   }
   stop.cancel();
@@ -122,68 +146,65 @@ async function run(
   return EXIT_FAILED;
 }
 
-/** The checked settings, or the exit code of a command that ends here. */
+/** Returns the validated settings, or the exit code after printing help or a usage error. */
 async function readSettings(
   context: CommandContext,
   name: string,
   args: readonly string[],
 ): Promise<Settings | number> {
-  const { output, platform, terminal } = context;
+  const { platform, terminal } = context;
   const restore = name === "restore";
   const given = readArguments(SETTINGS, args);
-  if (given.kind === "help") {
-    await output.lineNow(`Usage of ${name}:\n${restore ? RESTORE_HELP : ""}${describeFlags(SETTINGS)}`.trimEnd());
-    return EXIT_DONE;
-  }
-  const wrong = (message: string): Promise<number> => refuseUsage(context, name, SETTINGS, message);
-  if (given.kind === "fault") return await wrong(given.message);
-  if (given.positionals.length > 0) return await wrong(`Unexpected argument: ${given.positionals[0]}`);
+  if (given.kind === "help") return await printHelp(context, restore ? RESTORE_HELP : SERVE_HELP, SETTINGS);
+  const wrong = (message: string): Promise<number> => usageErrorWithHint(context, name, message);
+  if (given.kind === "error") return await wrong(given.message);
+  if (given.positionals.length > 0) return await wrong(`unexpected argument ${given.positionals[0]}`);
   const path = given.flags.get("config") ?? terminal.environment.get("SENTINEL_CONFIG");
   let config: Readonly<Record<string, unknown>> = {};
   if (typeof path === "string") {
     try {
       config = await readConfigFile(platform.disk, path);
     } catch (thrown) {
-      return await wrong(`-config: ${describeError(thrown)}`);
+      return await wrong(`--config: ${describeError(thrown)}`);
     }
   }
   const { environment } = terminal;
-  let settled = settleFlags(SETTINGS, given, { environment, config });
-  if (settled.kind === "values" && namesOtherMachines(settled.values.cluster ?? [])) {
-    settled = settleFlags(SETTINGS, given, { environment, config: { host: EVERY_ADDRESS, ...config } });
+  let settled = resolveFlags(SETTINGS, given, { environment, config });
+  if (settled.kind === "values" && hasRemoteNodes(settled.values.cluster ?? [])) {
+    settled = resolveFlags(SETTINGS, given, { environment, config: { host: EVERY_ADDRESS, ...config } });
   }
-  if (settled.kind === "fault") return await wrong(settled.message);
+  if (settled.kind === "error") return await wrong(settled.message);
   const { values } = settled;
   const { advertise, cluster, host, port } = values;
   const checks: readonly (readonly [string, () => void])[] = [
-    ["-cluster: ", () => assertMayCluster(values)],
-    ["-host: ", () => validateListener(values)],
-    ["-listeners: ", () => plannedListeners(values)],
+    ["--cluster: ", () => validateCluster(values)],
+    ["--host: ", () => validateListener(values)],
+    ["--listeners: ", () => plannedListeners(values)],
     ["", () => validateTlsConfig(values)],
     [
-      `-${advertise === undefined ? "host" : "advertise"}: `,
-      () => assertMayAdvertise(host, port, advertise ?? cluster?.[0]),
+      `--${advertise === undefined ? "host" : "advertise"}: `,
+      () => validateAdvertised(host, port, advertise ?? cluster?.[0]),
     ],
   ];
   for (const [flag, check] of checks) {
     try {
       check();
     } catch (thrown) {
-      return await wrong(`${flag}${describeError(thrown)}`);
+      return await wrong(`${flag}${thrown instanceof SentinelError ? thrown.message : describeError(thrown)}`);
     }
   }
-  if (restore && values.bucket === undefined) return await wrong("-bucket: say from where, as s3://NAME/PREFIX");
-  if (values.memory && values.bucket !== undefined) return await wrong("-bucket: needs a data directory, not -memory");
+  if (restore && values.bucket === undefined) return await wrong("restore requires --bucket s3://NAME/PREFIX");
+  if (values.memory && values.bucket !== undefined) return await wrong("--bucket cannot be used with --memory");
   return { ...values, restore };
 }
 
-/** The seeds' lines, as the server gets there. */
+/** Creates the hooks that print startup progress. */
 function startHooks(
   output: Output,
   log: Log,
   where: string,
   onRecovered: () => void,
-): Omit<StartHooks, "stopAsked" | "removed"> {
+): Omit<StartHooks, "shutdownRequested" | "removed"> {
   output.line("[INFO] Sentinel Broker Starting…");
   return {
     log,
@@ -200,10 +221,10 @@ function startHooks(
 async function announce(
   { output, platform, terminal }: CommandContext,
   settings: Settings,
-  { server, startMs, stopAsked }: {
+  { server, startMs, shutdownRequested }: {
     readonly server: RunningServer;
     readonly startMs: number;
-    readonly stopAsked: Promise<void>;
+    readonly shutdownRequested: Promise<void>;
   },
 ): Promise<void> {
   const { addresses } = server;
@@ -211,8 +232,9 @@ async function announce(
   output.line("[INFO] Listening for producer connections…");
   output.line(`Sentinel server listening on port ${port}`);
   for (const [name, address] of Object.entries(addresses)) output.line(`${name}: ${address}`);
+  output.line(`Dashboard: ${server.dashboardUrl}`);
   await output.flush();
-  const isReady = await Promise.race([server.whenReady().then(() => true), stopAsked.then(() => false)]);
+  const isReady = await Promise.race([server.whenReady().then(() => true), shutdownRequested.then(() => false)]);
   if (!isReady) return;
   if (settings.readyFile !== undefined) {
     await writeFile(platform, settings.readyFile, JSON.stringify({ ...addresses, pid: terminal.processId }));
@@ -221,24 +243,24 @@ async function announce(
 }
 
 interface Stop {
-  readonly asked: Promise<void>;
+  readonly requested: Promise<void>;
   readonly cancel: () => void;
-  /** Asks for the stop in place of a signal, and says why. */
+  /** Requests shutdown without a signal. The command then prints `reason` and exits with code 1. */
   readonly fail: (reason: string) => void;
   failure: string | null;
 }
 
 function listenForStop({ stops }: CommandContext): Stop {
-  const { promise: asked, resolve } = Promise.withResolvers<void>();
+  const { promise: requested, resolve } = Promise.withResolvers<void>();
   const fail = (reason: string): void => {
     stop.failure = reason;
     resolve();
   };
-  const stop: Stop = { asked, cancel: stops.takeOver(() => resolve()), fail, failure: null };
+  const stop: Stop = { requested, cancel: stops.takeOver(() => resolve()), fail, failure: null };
   return stop;
 }
 
-/** Written atomically, so another program may read the file as soon as it exists. */
+/** Writes the file atomically, so that another program can read it as soon as it exists. */
 async function writeFile({ disk }: Platform, path: string, content: string): Promise<void> {
   const temporary = `${path}.tmp`;
   await removeFile({ disk }, temporary);
@@ -248,7 +270,7 @@ async function writeFile({ disk }: Platform, path: string, content: string): Pro
   await disk.rename(temporary, path);
 }
 
-/** An old file must not say that a broker is ready which only starts. */
+/** Removes a file if it exists. A stale ready file would report a starting broker as ready. */
 async function removeFile({ disk }: Pick<Platform, "disk">, path: string): Promise<void> {
   try {
     await disk.remove(path);
@@ -259,14 +281,14 @@ async function removeFile({ disk }: Pick<Platform, "disk">, path: string): Promi
 
 const CONFIG_BYTES_MAX = 1024 * 1024;
 
-/** The configuration file's settings. Fails with `invalid_config` when it is not one JSON object. */
+/** Reads the configuration file. Throws `invalid_config` if it does not contain a JSON object. */
 export async function readConfigFile(disk: Disk, path: string): Promise<Readonly<Record<string, unknown>>> {
   const content = await readSmallFile(disk, path, CONFIG_BYTES_MAX);
   let value: unknown;
   try {
     value = JSON.parse(content);
   } catch {
-    throw new SentinelError("invalid_config", `${path} is not JSON`);
+    throw new SentinelError("invalid_config", `${path} is not valid JSON`);
   }
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     throw new SentinelError("invalid_config", `${path} is not a JSON object`);

@@ -1,4 +1,4 @@
-/** What the commands use of the broker itself: starting one, and looking into its files. */
+/** Connects the CLI to the broker and storage code, for `serve`, `restore` and `log`. */
 import { formatAddress } from "../base/address.ts";
 import { SentinelError } from "../base/errors.ts";
 import { partitionName } from "../base/ids.ts";
@@ -16,7 +16,7 @@ import type { LogTools } from "./log_command.ts";
 import type { CliParts } from "./main.ts";
 import type { RunningServer, StartHooks } from "./serve_command.ts";
 
-/** The parts that a real program runs with. `makeMemoryDisk` is what `--memory` puts in the place of files. */
+/** The production implementation of `CliParts`. `makeMemoryDisk` creates the disk that `--memory` uses. */
 export function serverCommands(makeMemoryDisk: () => Disk, startNode: typeof startServer = startServer): CliParts {
   return {
     startServer: (platform, settings, hooks) => start(platform, settings, hooks, { makeMemoryDisk, startNode }),
@@ -43,6 +43,7 @@ async function start(
       ...Object.fromEntries([...server.listeners].map(([name, address]) => [`binary.${name}`, formatAddress(address)])),
       ...(server.peer === null ? {} : { peer: formatAddress(server.peer) }),
     },
+    dashboardUrl: server.dashboardUrl,
     whenReady: () => server.whenReady(),
     stop(timeoutMs) {
       push?.stop();
@@ -54,7 +55,7 @@ async function start(
 function serverHooks(hooks: StartHooks): ServerHooks {
   return {
     log: hooks.log,
-    stopAsked: hooks.stopAsked,
+    shutdownRequested: hooks.shutdownRequested,
     onRemoved: hooks.removed,
     onStep: (step: StartStep) => {
       if (step.step === "directory-ready") {
@@ -79,31 +80,31 @@ const logTools: LogTools = {
             }`,
         ),
     });
-    if (end.fault === null) return true;
-    onLine(`position: ${end.position} ${end.sizeBytes - end.position} bytes are no batch: ${end.fault}`);
+    if (end.error === null) return true;
+    onLine(`position: ${end.position} ${end.sizeBytes - end.position} bytes are not a valid batch: ${end.error}`);
     return false;
   },
   async verifyDataDirectory(disk, path, { onFinding, onProgress }) {
-    // Every broker has it from its first start on. A wrong path must not pass for data without damage.
+    // Every data directory has the metadata log. Without this check, a mistyped path would be reported as intact.
     const metadata = partitionName(METADATA_TOPIC, 0);
     if (await disk.status(`${path}/${metadata}`) === null) {
-      throw new SentinelError("storage_error", `${path} is no data directory of a broker: it has no ${metadata}`);
+      throw new SentinelError("storage_error", `${path} is not a broker data directory: ${metadata} is missing`);
     }
-    const tell = ({ severity, path: file, position, detail }: Finding): void =>
+    const report = ({ severity, path: file, position, detail }: Finding): void =>
       onFinding(`${severity}: ${file} at ${position}: ${detail}`);
-    const summary = await verifyDataDirectory(disk, path, { onProgress, onFinding: tell });
-    const tree = await verifySharedLsmStore(disk, path, {
+    const summary = await verifyDataDirectory(disk, path, { onProgress, onFinding: report });
+    const lsm = await verifySharedLsmStore(disk, path, {
       onProgress: (bytes) => onProgress(summary.bytes + bytes),
-      onFinding: tell,
+      onFinding: report,
     });
     const { partitions, segments, batches, records } = summary;
-    const bytes = summary.bytes + (tree?.bytes ?? 0);
-    const damaged = summary.damaged + (tree?.damaged ?? 0);
-    const treeText = tree === null ? "" : `a tree of ${tree.tables} tables and ${tree.logs} logs, `;
+    const bytes = summary.bytes + (lsm?.bytes ?? 0);
+    const corruptions = summary.corruptions + (lsm?.damaged ?? 0);
+    const lsmSummary = lsm === null ? "" : `${lsm.tables} LSM tables, ${lsm.logs} WAL files, `;
     return {
-      isWhole: damaged === 0,
-      summary: `${partitions} partitions, ${segments} segments, ${batches} batches, ${records} records, ${treeText}` +
-        `${bytes} bytes: ${damaged === 0 ? "nothing is damaged" : `${damaged} damaged`}`,
+      isIntact: corruptions === 0,
+      summary: `${partitions} partitions, ${segments} segments, ${batches} batches, ${records} records, ${lsmSummary}` +
+        `${bytes} bytes: ${corruptions === 0 ? "no corruption found" : `${corruptions} corrupt`}`,
     };
   },
 };

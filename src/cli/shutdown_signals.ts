@@ -4,14 +4,15 @@ import { EXIT_FAILED } from "./exit_codes.ts";
 
 export type StopSignal = "SIGINT" | "SIGTERM";
 
-/** As a shell tells that a signal has ended a process: 128 and the signal's number. */
+/** Returns the shell's exit code for a process that a signal terminated: 128 plus the signal number. */
 export function exitCodeOf(signal: StopSignal): number {
   return 128 + (signal === "SIGINT" ? 2 : 15);
 }
 
 /**
- * SIGINT and SIGTERM. A command that has something to finish takes them over; a second one ends the process at once. Every
- * other command ends by the system's default, which process 1 of a container does not have: it gets one here.
+ * Handles SIGINT and SIGTERM. A command that needs a graceful shutdown calls `takeOver`; a second signal then exits
+ * immediately. Other commands rely on the default signal action. PID 1 in a container has no default action, so this
+ * class emulates it.
  */
 export class ShutdownSignals {
   readonly #terminal: Terminal;
@@ -25,13 +26,13 @@ export class ShutdownSignals {
     });
   }
 
-  /** Calls `run` at the first signal. */
+  /** Calls `run` on the first signal. Returns a function that removes the handler. */
   takeOver(run: (signal: StopSignal) => void): Cancel {
-    let isAsked = false;
+    let isRequested = false;
     this.#takenOver += 1;
     const cancel = this.#terminal.onStop((signal) => {
-      if (isAsked) this.#terminal.exitNow(EXIT_FAILED);
-      isAsked = true;
+      if (isRequested) this.#terminal.exitNow(EXIT_FAILED);
+      isRequested = true;
       run(signal);
     });
     return () => {

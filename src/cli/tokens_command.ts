@@ -10,7 +10,7 @@ import {
   EXIT_DONE,
   fail,
   readFlags,
-  refuse,
+  usageError,
 } from "./command.ts";
 import { flag, integer, text, trueOrFalse } from "./flags.ts";
 import { onEverything, ruleFlags, rulesOf, ruleText } from "./acl_flags.ts";
@@ -21,47 +21,59 @@ const DAYS_MAX = 36_500;
 const tokensFlags = () =>
   z.object({
     ...clientFlags,
-    name: flag(text().min(1, { error: "is empty" }).default("unnamed"), {
+    name: flag(text().min(1, { error: "must not be empty" }).default("unnamed"), {
       valueName: "NAME",
       environment: "SENTINEL_TOKEN_NAME",
-      help: "create: what people know it by",
+      help: "(create) Descriptive name of the token",
     }),
-    ...ruleFlags("create:"),
-    admin: flag(trueOrFalse().default(false), { help: "create: may do everything" }),
+    ...ruleFlags("(create)"),
+    admin: flag(trueOrFalse().default(false), { help: "(create) Allow all operations" }),
     days: flag(integer(1, DAYS_MAX).optional(), {
       valueName: "N",
-      help: "create: how long it is good; without it for ever",
+      help: "(create) Days until the token expires (default: never)",
     }),
   });
 
-const NOTES = `
-  sentinel tokens create -write 'orders*' -days 90    prints the token, this once
-  sentinel tokens list                                ids, names, rights and ends
-  sentinel tokens revoke ID                           it is refused from the next request on`;
+const HELP = `Manage bearer tokens for the HTTP API, gRPC and the CLI.
+
+Usage:
+  sentinel tokens [command] [flags]
+
+Commands:
+  list        List tokens with their IDs, rules and expiration times (default)
+  create      Create a token and print it; it cannot be displayed again
+  revoke ID   Revoke a token, effective from its next request
+
+Examples:
+  sentinel tokens create --name checkout --write 'orders*' --days 90`;
 
 type TokensFlags = z.output<ReturnType<typeof tokensFlags>>;
 
-export const tokensCommand: Command = { name: "tokens", summary: "Make, list or revoke tokens for HTTP", run };
+export const tokensCommand: Command = { name: "tokens", summary: "Manage bearer tokens", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "tokens", tokensFlags(), args, NOTES);
+  const read = await readFlags(context, "tokens", tokensFlags(), args, HELP);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [action = "list", id, ...more] = positionals;
-  if (!["create", "list", "revoke"].includes(action)) return await refuse(context, `Error: unknown action ${action}`);
-  if (action === "revoke" && id === undefined) return await refuse(context, "Error: tokens revoke needs an id");
+  if (!["create", "list", "revoke"].includes(action)) {
+    return await usageError(context, `Error: unknown command "tokens ${action}"`);
+  }
+  if (action === "revoke" && id === undefined) {
+    return await usageError(context, "Error: tokens revoke requires a token ID");
+  }
   const extra = action === "revoke" ? more[0] : id;
-  if (extra !== undefined) return await refuse(context, `Error: unexpected argument ${extra}`);
+  if (extra !== undefined) return await usageError(context, `Error: unexpected argument ${extra}`);
   let rules: readonly AclRule[];
   try {
     rules = values.admin ? onEverything("all") : rulesOf(values);
   } catch (thrown) {
-    return await refuse(context, `Error: ${describeError(thrown)}`);
+    return await usageError(context, `Error: ${describeError(thrown)}`);
   }
   if (action === "create" && rules.length === 0) {
-    return await refuse(
+    return await usageError(
       context,
-      "Error: tokens create needs what it may do: -read, -write, -group, -metrics, -rule or -admin",
+      "Error: tokens create requires at least one of --read, --write, --group, --metrics, --rule or --admin",
     );
   }
   let client: NativeClient | null = null;
@@ -81,7 +93,7 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
   }
 }
 
-/** The token alone on standard output, so that a shell can take it. */
+/** Prints only the token on standard output, so that a shell can capture it. */
 async function create(
   { output, platform }: CommandContext,
   client: NativeClient,
@@ -91,17 +103,18 @@ async function create(
   const expiresMs = days === undefined ? null : platform.clock.nowMs() + days * DAY_MS;
   const { token, description } = await client.access.createToken({ name, rules, expiresMs });
   await output.lineNow(token);
-  await output.error(`✓ Made token ${description.id} (${name}), good ${untilText(expiresMs)}. It is not shown again`);
+  const expiry = expiryText(expiresMs);
+  await output.error(`✓ Created token ${description.id} (${name}), ${expiry}. It cannot be displayed again`);
 }
 
 async function list({ output }: CommandContext, client: NativeClient): Promise<void> {
   output.line("Tokens:");
   for (const { id, name, rules, expiresMs } of await client.access.tokens()) {
-    output.line(`  ${id} ${name}: ${rules.map(ruleText).join(", ")}; good ${untilText(expiresMs)}`);
+    output.line(`  ${id} ${name}: ${rules.map(ruleText).join(", ")}; ${expiryText(expiresMs)}`);
   }
   await output.flush();
 }
 
-function untilText(expiresMs: number | null): string {
-  return expiresMs === null ? "for ever" : `until ${new Date(expiresMs).toISOString()}`;
+function expiryText(expiresMs: number | null): string {
+  return expiresMs === null ? "never expires" : `expires ${new Date(expiresMs).toISOString()}`;
 }

@@ -4,68 +4,78 @@ import type { NativeClient } from "../client/native/native_client.ts";
 import type { DescribeTopicReply } from "../protocols/native/wire/replies.ts";
 import { z } from "zod";
 import { clientFlags, splitPair } from "./client_flags.ts";
-import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
+import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, usageError } from "./command.ts";
 import { flag, integer, text, textList, trueOrFalse } from "./flags.ts";
 import { isLoopbackHost } from "../server/listener_validation.ts";
 
 const topicsFlags = () =>
   z.object({
     ...clientFlags,
-    list: flag(trueOrFalse().default(false), { help: "list the topics; the same as: topics list" }),
+    list: flag(trueOrFalse().default(false), { help: "Same as the list command" }),
     describe: flag(text().optional(), {
       valueName: "TOPIC",
-      help: "show one topic; the same as: topics describe TOPIC",
+      help: "Same as the describe command",
     }),
     partitions: flag(integer(1, LIMITS.topicPartitionsMax).optional(), {
       valueName: "N",
-      // The variables without more words are the server's, and must not alter a topic by accident.
+      // SENTINEL_PARTITIONS and SENTINEL_CONFIG configure the server, and must not alter a topic by accident.
       environment: "SENTINEL_TOPIC_PARTITIONS",
-      help: "create, alter: how many partitions",
+      help: "(create, alter) Number of partitions",
     }),
     replicas: flag(integer(-1, 32_767).optional(), {
       valueName: "N",
       environment: "SENTINEL_TOPIC_REPLICAS",
-      help: "create: copies of each partition",
+      help: "(create) Replication factor",
     }),
     config: flag(textList(), {
       valueName: "K=V",
       isList: true,
       environment: "SENTINEL_TOPIC_CONFIG",
-      help: "create, alter: a setting, any number of times; K= returns to the default",
+      help: "(create, alter) Topic config (repeatable); with alter, K= restores the default",
     }),
   });
 
-const NOTES = `
-  sentinel topics                     the brokers
-  sentinel topics list                the topics
-  sentinel topics describe TOPIC      settings, and where each partition begins and ends
-  sentinel topics create TOPIC        with -partitions, -replicas, -config
-  sentinel topics alter TOPIC         with -partitions, -config
-  sentinel topics delete TOPIC        the topic and its records`;
+const HELP = `Manage topics. Without a command, lists the brokers.
+
+Usage:
+  sentinel topics [command] [flags]
+
+Commands:
+  list             List topics
+  describe TOPIC   Show the partitions, offsets and configs of a topic
+  create TOPIC     Create a topic
+  alter TOPIC      Add partitions or change configs
+  delete TOPIC     Delete a topic and its records
+
+Examples:
+  sentinel topics create orders --partitions 3 --config retention.ms=86400000
+  sentinel topics describe orders`;
 
 type TopicsFlags = z.output<ReturnType<typeof topicsFlags>>;
 type Action = "brokers" | "list" | "describe" | "create" | "alter" | "delete";
 
 const ACTIONS: ReadonlySet<string> = new Set<Action>(["list", "describe", "create", "alter", "delete"]);
 
-export const topicsCommand: Command = { name: "topics", summary: "List or manage topics", run };
+export const topicsCommand: Command = { name: "topics", summary: "Manage topics", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "topics", topicsFlags(), args, NOTES);
+  const read = await readFlags(context, "topics", topicsFlags(), args, HELP);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [word, topic, ...more] = positionals;
-  if (word !== undefined && !ACTIONS.has(word)) return await refuse(context, `Error: unknown action ${word}`);
+  if (word !== undefined && !ACTIONS.has(word)) {
+    return await usageError(context, `Error: unknown command "topics ${word}"`);
+  }
   const action = word as Action | undefined ??
     (values.describe !== undefined ? "describe" : values.list ? "list" : "brokers");
   const name = topic ?? values.describe;
   if (action !== "list" && action !== "brokers" && name === undefined) {
-    return await refuse(context, `Error: topics ${action} needs a topic`);
+    return await usageError(context, `Error: topics ${action} requires a topic`);
   }
   const extra = action === "list" ? topic : more[0];
-  if (extra !== undefined) return await refuse(context, `Error: unexpected argument ${extra}`);
+  if (extra !== undefined) return await usageError(context, `Error: unexpected argument ${extra}`);
   const config = readConfig(values.config);
-  if (config === null) return await refuse(context, "Error: -config is not of the form k=v");
+  if (config === null) return await usageError(context, "Error: --config must have the form KEY=VALUE");
   let client: NativeClient;
   try {
     client = await connectTo(context, values);
@@ -101,7 +111,7 @@ async function act(context: CommandContext, client: NativeClient, request: Reque
       const { brokers } = await client.metadata([]);
       output.line("Brokers:");
       for (const { id, host, port } of brokers) {
-        // For people; clients are told the address, which "localhost" does not always lead to.
+        // For display only. The broker advertises the IP address, because "localhost" can resolve to a different one.
         output.line(`  ${id}: ${isLoopbackHost(host) ? "localhost" : host}:${port}`);
       }
       return;
@@ -118,7 +128,7 @@ async function act(context: CommandContext, client: NativeClient, request: Reque
       const created = await client.createTopic(name, {
         ...counts,
         ...(replicas === undefined ? {} : { replicas }),
-        config: onlyTexts(config),
+        config: requireValues(config),
       });
       output.line(`✓ Created topic ${created.name} (${created.partitions} partitions)`);
       return;
@@ -133,7 +143,7 @@ async function act(context: CommandContext, client: NativeClient, request: Reque
   }
 }
 
-/** The seeds' lines first, then what they did not have: settings, and where each partition begins and ends. */
+/** Prints the replicas and offsets of each partition, then the topic's configs. */
 function describe({ output }: CommandContext, topic: DescribeTopicReply): void {
   output.line("Topics:");
   output.line(`  ${topic.name} (${topic.partitions.length} partitions)`);
@@ -141,9 +151,9 @@ function describe({ output }: CommandContext, topic: DescribeTopicReply): void {
     output.line(`    partition=${partition} leader=${leader} replicas=[${replicas.join(" ")}] isr=[${isr.join(" ")}]`);
   }
   output.line("Offsets:");
-  for (const { partition, start, end, highWatermark, bytes, offline, damaged } of topic.partitions) {
+  for (const { partition, start, end, highWatermark, bytes, offline, corruption } of topic.partitions) {
     const state = (offline === undefined ? "" : ` offline=${JSON.stringify(offline)}`) +
-      (damaged === undefined ? "" : ` damaged=${JSON.stringify(damaged)}`);
+      (corruption === undefined ? "" : ` corruption=${JSON.stringify(corruption)}`);
     output.line(
       `    partition=${partition} start=${start} end=${end} high-watermark=${highWatermark} bytes=${bytes}${state}`,
     );
@@ -164,7 +174,7 @@ function readConfig(pairs: readonly string[]): Record<string, string | null> | n
   return Object.fromEntries(config);
 }
 
-function onlyTexts(config: Readonly<Record<string, string | null>>): Record<string, string> {
+function requireValues(config: Readonly<Record<string, string | null>>): Record<string, string> {
   const texts = new Map<string, string>();
   for (const [key, value] of Object.entries(config)) {
     if (value === null) throw new SentinelError("invalid_config", `${key} has no value`);

@@ -3,7 +3,7 @@ import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { NativeClient } from "../client/native/native_client.ts";
 import { clientFlags, readLine } from "./client_flags.ts";
-import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, refuse } from "./command.ts";
+import { type Command, type CommandContext, connectTo, EXIT_DONE, fail, readFlags, usageError } from "./command.ts";
 import { flag, text } from "./flags.ts";
 
 const usersFlags = () =>
@@ -11,26 +11,38 @@ const usersFlags = () =>
     ...clientFlags,
     newPasswordFile: flag(text().optional(), {
       valueName: "FILE",
-      help: "add: the file with the new user's password; default: standard input",
+      help: "(add) File that contains the new password (default: standard input)",
     }),
   });
 
-const NOTES = `
-  sentinel users add NAME < FILE      a user for Kafka clients, by SCRAM or PLAIN; again: another password
-  sentinel users list                 the users
-  sentinel users remove NAME          it is refused from the next request on`;
+const HELP = `Manage the users that Kafka clients authenticate as, with SASL/SCRAM or SASL/PLAIN.
 
-export const usersCommand: Command = { name: "users", summary: "Add, list or remove users for Kafka clients", run };
+Usage:
+  sentinel users [command] [flags]
+
+Commands:
+  list          List users (default)
+  add NAME      Create a user, or change the password of an existing one
+  remove NAME   Remove a user, effective from its next request
+
+Examples:
+  sentinel users add app --secret-file secret.txt < password.txt`;
+
+export const usersCommand: Command = { name: "users", summary: "Manage SASL users", run };
 
 async function run(context: CommandContext, args: readonly string[]): Promise<number> {
-  const read = await readFlags(context, "users", usersFlags(), args, NOTES);
+  const read = await readFlags(context, "users", usersFlags(), args, HELP);
   if (typeof read === "number") return read;
   const { values, positionals } = read;
   const [action = "list", name, ...more] = positionals;
-  if (!["add", "list", "remove"].includes(action)) return await refuse(context, `Error: unknown action ${action}`);
-  if (action !== "list" && name === undefined) return await refuse(context, `Error: users ${action} needs a name`);
+  if (!["add", "list", "remove"].includes(action)) {
+    return await usageError(context, `Error: unknown command "users ${action}"`);
+  }
+  if (action !== "list" && name === undefined) {
+    return await usageError(context, `Error: users ${action} requires a name`);
+  }
   const extra = action === "list" ? name : more[0];
-  if (extra !== undefined) return await refuse(context, `Error: unexpected argument ${extra}`);
+  if (extra !== undefined) return await usageError(context, `Error: unexpected argument ${extra}`);
   const { output, platform } = context;
   let client: NativeClient | null = null;
   try {
@@ -38,7 +50,7 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
     client = await connectTo(context, values);
     if (action === "add") {
       await client.access.setPassword(name!, password, platform);
-      output.line(`✓ User ${name} has this password now`);
+      output.line(`✓ Set the password of user ${name}`);
     } else if (action === "remove") {
       await client.access.removeUser(name!);
       output.line(`✓ Removed user ${name}`);
@@ -57,10 +69,10 @@ async function run(context: CommandContext, args: readonly string[]): Promise<nu
   }
 }
 
-/** One line. Never from the arguments, which other users of the machine can see. */
+/** Reads one line from a file or standard input. Never from arguments, which other users of the host can see. */
 async function readPassword({ platform, terminal, output }: CommandContext, path: string | undefined): Promise<string> {
   if (path !== undefined) return await readLine(platform.files, path);
-  if (terminal.stdinIsTerminal) await output.error("Type the password and press Enter; it is shown");
+  if (terminal.stdinIsTerminal) await output.error("Enter the password (input is not hidden):");
   const decoder = new TextDecoder();
   let line = "";
   for await (const chunk of terminal.stdin()) {
@@ -69,5 +81,5 @@ async function readPassword({ platform, terminal, output }: CommandContext, path
   }
   const password = line.split("\n")[0]!.replace(/\r$/, "");
   if (password !== "" && password.length <= LIMITS.passwordCharsMax) return password;
-  throw new SentinelError("invalid_credential", `A password has 1 to ${LIMITS.passwordCharsMax} characters`);
+  throw new SentinelError("invalid_credential", `A password must have 1 to ${LIMITS.passwordCharsMax} characters`);
 }

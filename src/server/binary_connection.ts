@@ -12,27 +12,31 @@ import { GrpcConnection, type GrpcConnectionOptions } from "./grpc_connection.ts
 import { NATIVE_TYPE_MIN } from "../protocols/native/wire/message_types.ts";
 import type { Clock } from "../platform/clock.ts";
 
-/** One dialect's side of a connection: a frame's body (what its length counts) in, the reply's slices out. */
+/**
+ * The protocol handler of one connection. It receives frame bodies (without the length prefix) and returns responses.
+ */
 export interface ProtocolSession {
   /**
-   * Null: this request has no reply. A failure ends the connection: its dialect could not even answer with an error.
-   * Called in the order of the frames; what it does before its first wait happens in that order too. `lease`: of the
-   * body's memory, held once for this call; released after its last use, or never.
+   * Handles one request and resolves to its response, or to null if the request has none. A rejection closes the
+   * connection, because it means that the protocol could not even encode an error response.
+   *
+   * Calls are made in frame order, so work before the first `await` is also ordered. `lease` is one reference to the
+   * memory of `body`: release it after the last use, or never.
    */
   handle(body: Uint8Array, lease: RefCount | null): Promise<readonly Uint8Array[] | null>;
-  /** False until the client has shown who it is; absent: no credentials are needed. */
+  /** False until the client has authenticated. Undefined if authentication is not required. */
   readonly isSignedIn?: boolean;
-  /** Until then, by the monotonic clock, nothing more is read of the client, which has used up a quota. */
+  /** The monotonic time until which the connection reads nothing, because the client exceeded a quota. */
   readonly pausedUntilMs?: number;
-  /** Whether replies must leave in the order of the requests (Kafka), or may overtake each other (native). */
+  /** True if responses must be sent in request order (Kafka), false if they can be reordered (native). */
   readonly repliesInOrder?: boolean;
-  /** A reply has been sent, to the last byte: its slices are no longer used. One that is not sent is not told. */
-  noteSent?(reply: readonly Uint8Array[]): void;
-  /** The connection ends or the broker stops: requests that wait for data answer now. */
+  /** Called when a response has been completely written, so its memory can be reused. Not called if it is dropped. */
+  onSent?(reply: readonly Uint8Array[]): void;
+  /** Completes long polls immediately. Called when the connection closes or the broker shuts down. */
   endWaits(): void;
 }
 
-/** The bounds of one connection; rows of `LIMITS`, smaller in tests. */
+/** Per-connection limits. They default to `LIMITS`; tests use smaller values. */
 export interface ConnectionLimits {
   readonly frameBytesMax: number;
   readonly connectionRequestsInFlightMax: number;
@@ -49,24 +53,24 @@ export interface ConnectionLimits {
 export interface BinaryConnectionOptions {
   readonly clock: Clock;
   readonly limits?: Partial<ConnectionLimits>;
-  /** What all connections may hold together; default: no bound but each one's own. */
+  /** The memory budget shared by all connections. By default, only the per-connection limits apply. */
   readonly budget?: MemoryBudget;
-  /** Where frames are put together; without one, in memory that is not used again. */
+  /** Buffers for reassembling frames. Without a pool, each frame gets newly allocated memory. */
   readonly buffers?: BufferPool;
-  /** Makes the sessions at their dialect's first frame. */
+  /** The session factories are called on the first frame of their protocol. */
   readonly openNativeSession: (peer: string, tls: TlsPeer | null) => ProtocolSession;
   readonly openKafkaSession: (peer: string, tls: TlsPeer | null) => ProtocolSession;
-  /** For a connection that speaks HTTP/2; without it, its first bytes are a frame that is too long. */
+  /** Handles HTTP/2 connections. Without it, the HTTP/2 preface is rejected as an oversized frame. */
   readonly openGrpcSession?: GrpcConnectionOptions["openSession"];
-  /** Clients must sign in, and may take and send little before they have. */
-  readonly asksCredentials?: boolean;
+  /** Whether clients must authenticate. Until they do, strict size and time limits apply. */
+  readonly authRequired?: boolean;
   readonly log: (level: "info" | "warn" | "error", message: string) => void;
 }
 
-/** Bytes of one write: how fast a peer takes them is seen only between writes. */
+/** Maximum size of one write. A stalled peer can only be detected between writes. */
 const WRITE_BYTES_MAX = 256 * 1024;
 
-/** A reply that waits to be written. `requestBytes` are held, too, until it is. */
+/** A response that is waiting to be written. `heldBytes` counts against the memory limits until then. */
 interface QueuedReply {
   readonly session: ProtocolSession;
   readonly slices: readonly Uint8Array[];
@@ -74,10 +78,12 @@ interface QueuedReply {
 }
 
 /**
- * One client on the binary port, from accept to close. Reads frames, hands each to its dialect's session, writes replies.
+ * One client connection on the binary port. Reads frames, dispatches each to the session of its protocol, and writes
+ * the responses.
  *
- * Back-pressure: while the requests in work or the bytes held reach their bound, nothing is
- * read; the socket's buffers fill and the client waits. One frame is always taken, however large. Nothing is dropped.
+ * Backpressure: while the number of requests in flight or the buffered bytes are at their limit, the connection stops
+ * reading, so the socket buffers fill and the client blocks. A single frame is always accepted regardless of those
+ * limits, and no request is dropped.
  */
 export class BinaryConnection {
   readonly #connection: Connection;
@@ -88,35 +94,35 @@ export class BinaryConnection {
   readonly #replies: QueuedReply[] = [];
   #native: ProtocolSession | null = null;
   #kafka: ProtocolSession | null = null;
-  /** It speaks HTTP/2, which is no frames with replies: everything is this one's from then on. */
+  /** Set if the client speaks HTTP/2, in which case the whole connection is delegated to it. */
   #grpc: GrpcConnection | null = null;
-  /** The last reply of a session whose replies keep their order. */
+  /** Resolves when the latest ordered response has been queued. */
   #lastInOrder: Promise<void> = Promise.resolve();
 
-  #requestsInWork = 0;
+  #requestsInFlight = 0;
   #heldBytes = 0;
-  /** Of them, those of replies. */
+  /** The part of `#heldBytes` that responses use. */
   #replyBytes = 0;
   #isReading = false;
   #isWriting = false;
-  /** No more frames are taken: the peer closed its side, or the broker stops. */
+  /** True once no more frames are accepted, because the peer closed its side or the broker is shutting down. */
   #isEnding = false;
   #isClosed = false;
-  /** A request failed without an answer: those behind it get none either. */
-  #hasFault = false;
+  /** True after a request failed without a response. Later responses are then dropped too. */
+  #hasFailed = false;
   #resumeReading: (() => void) | null = null;
   #resolveClosed: () => void = () => {};
   readonly #closed: Promise<void> = new Promise((resolve) => {
     this.#resolveClosed = resolve;
   });
 
-  /** When something last came or went; for the idle bound. */
+  /** Time of the last read or write, for the idle timeout. */
   #lastActiveMs: number;
-  /** When the wait for the rest of a frame began, or −1. */
+  /** When the connection started waiting for the rest of a frame, or -1. */
   #frameWaitStartMs = -1;
   #writeStartMs = -1;
-  /** What came before the client had signed in, and since when it could have. */
-  #strangerBytes = 0;
+  /** Bytes received before the client authenticated. */
+  #unauthenticatedBytes = 0;
   readonly #openedMs: number;
 
   constructor(connection: Connection, options: BinaryConnectionOptions) {
@@ -131,34 +137,34 @@ export class BinaryConnection {
     this.#lastActiveMs = this.#openedMs = options.clock.monotonicMs();
   }
 
-  /** Whether bytes are being waited for: false while a bound holds the reading up. */
+  /** True while a socket read is pending, and false under backpressure. */
   get isReading(): boolean {
     return this.#isReading;
   }
 
-  get requestsInWork(): number {
-    return this.#requestsInWork;
+  get requestsInFlight(): number {
+    return this.#requestsInFlight;
   }
 
-  /** Bytes of requests in work and of replies that the peer has not taken yet. */
+  /** Bytes of requests in flight and of responses that have not been written yet. */
   get heldBytes(): number {
     return this.#heldBytes;
   }
 
-  /** Serves the connection; done when it is closed. Never fails. */
+  /** Serves the connection and resolves when it is closed. Never rejects. */
   async run(): Promise<void> {
     try {
       await this.#readFrames();
     } catch (thrown) {
-      // The peer has reset the connection, or we have closed it. No answer is possible.
-      if (!this.#isClosed) this.#cut(describe(thrown), "info");
+      // The peer reset the connection or we closed it, so no response can be sent.
+      if (!this.#isClosed) this.#abort(describe(thrown), "info");
       return;
     }
     this.finish();
     await this.#closed;
   }
 
-  /** Takes no more frames; replies to those in work are written, then the connection closes. */
+  /** Stops accepting frames, writes the responses to requests in flight, and then closes the connection. */
   finish(): void {
     if (this.#isEnding) return;
     if (this.#grpc !== null) return this.#grpc.finish();
@@ -170,51 +176,51 @@ export class BinaryConnection {
     this.#closeIfDone();
   }
 
-  /** Ends the connection now, unsent replies and all. */
-  cut(reason: string): void {
-    this.#cut(reason, "warn");
+  /** Closes the connection immediately and discards unsent responses. */
+  abort(reason: string): void {
+    this.#abort(reason, "warn");
   }
 
-  /** Ends the connection when a bound on time has passed. The listener calls it again and again. */
+  /** Closes the connection if a timeout has expired. The listener calls this periodically. */
   checkTime(nowMonotonicMs: number): void {
     if (this.#grpc !== null) return this.#grpc.checkTime(nowMonotonicMs);
     const { connectionIdleMsMax, frameReadMsMax, authMsMax } = this.#limits;
     const writeStallMsMax = this.#share.isWanted
       ? this.#limits.responseStallMsMax
       : this.#limits.connectionWriteStallMsMax;
-    if (nowMonotonicMs - this.#openedMs > authMsMax && this.#isStranger()) {
-      this.#cut(`it did not sign in within ${authMsMax} ms`, "info");
+    if (nowMonotonicMs - this.#openedMs > authMsMax && this.#isUnauthenticated()) {
+      this.#abort(`the client did not authenticate within ${authMsMax} ms`, "info");
     } else if (this.#writeStartMs >= 0 && nowMonotonicMs - this.#writeStartMs > writeStallMsMax) {
-      this.cut(`it took no byte of its replies for ${writeStallMsMax} ms`);
+      this.abort(`the client did not read its responses for ${writeStallMsMax} ms`);
     } else if (this.#frameWaitStartMs >= 0 && nowMonotonicMs - this.#frameWaitStartMs > frameReadMsMax) {
-      this.cut(`a frame did not arrive whole within ${frameReadMsMax} ms`);
+      this.abort(`a frame was still incomplete after ${frameReadMsMax} ms`);
     } else if (this.#isIdle() && nowMonotonicMs - this.#lastActiveMs > connectionIdleMsMax) {
-      this.#cut(`it was idle for ${connectionIdleMsMax} ms`, "info");
+      this.#abort(`idle for ${connectionIdleMsMax} ms`, "info");
     }
   }
 
-  #isStranger(): boolean {
-    if (this.#options.asksCredentials !== true) return false;
+  #isUnauthenticated(): boolean {
+    if (this.#options.authRequired !== true) return false;
     return this.#kafka?.isSignedIn !== true && this.#native?.isSignedIn !== true;
   }
 
-  /** True: so many bytes are too many for one that has not signed in, and the connection is cut. */
-  #cutsStranger(bytes: number): boolean {
-    const bytesMax = this.#share.isCrowded ? this.#limits.authBytesUnderLoadMax : this.#limits.authBytesMax;
-    if (bytes > bytesMax) this.cut(`it sent or announced more than ${bytesMax} bytes before it had signed in`);
+  /** Aborts the connection and returns true if `bytes` exceeds the limit for unauthenticated clients. */
+  #abortIfOverAuthLimit(bytes: number): boolean {
+    const bytesMax = this.#share.isUnderLoad ? this.#limits.authBytesUnderLoadMax : this.#limits.authBytesMax;
+    if (bytes > bytesMax) this.abort(`the client sent or announced more than ${bytesMax} bytes before authenticating`);
     return bytes > bytesMax;
   }
 
   #isIdle(): boolean {
-    return this.#requestsInWork === 0 && !this.#isWriting && !this.#decoder.isInsideFrame;
+    return this.#requestsInFlight === 0 && !this.#isWriting && !this.#decoder.isInsideFrame;
   }
 
   async #readFrames(): Promise<void> {
     for (let isFirst = true; !this.#isEnding;) {
       if (!this.#share.mayRead(this.#decoder.isInsideFrame)) {
-        // The time in which we do not read is not the peer's fault.
+        // Time under backpressure does not count toward the frame read timeout.
         this.#frameWaitStartMs = -1;
-        await this.#share.untilRoom();
+        await this.#share.waitForCapacity();
         continue;
       }
       const chunk = await this.#readChunk();
@@ -223,28 +229,30 @@ export class BinaryConnection {
         return await this.#serveGrpc(chunk, this.#options.openGrpcSession);
       }
       isFirst = false;
-      if (this.#isStranger()) {
-        this.#strangerBytes += chunk.length;
-        if (this.#cutsStranger(this.#strangerBytes)) return;
+      if (this.#isUnauthenticated()) {
+        this.#unauthenticatedBytes += chunk.length;
+        if (this.#abortIfOverAuthLimit(this.#unauthenticatedBytes)) return;
       }
       this.#decoder.push(chunk, new RefCount(() => this.#connection.recycle(chunk)));
       while (true) {
         const body = this.#decoder.next();
         if (body === null) {
-          // A few bytes that announce a large frame take a whole buffer.
-          if (this.#isStranger() && this.#share.isCrowded && this.#cutsStranger(this.#decoder.heldBytes)) return;
+          // A length prefix alone allocates a full buffer, so check the allocated size as well.
+          if (
+            this.#isUnauthenticated() && this.#share.isUnderLoad && this.#abortIfOverAuthLimit(this.#decoder.heldBytes)
+          ) return;
           this.#hold();
           break;
         }
         if (isFrameFault(body)) {
-          this.cut(body.fault);
+          this.abort(body.fault);
           return;
         }
         this.#frameWaitStartMs = -1;
-        if (this.#pauseLeftMs() > 0) await this.#untilPauseIsOver();
+        if (this.#throttleLeftMs() > 0) await this.#waitForThrottle();
         if (this.#isEnding) return;
         this.#start(body, this.#decoder.lease);
-        if (this.#isFull()) await this.#untilRoom();
+        if (this.#isFull()) await this.#waitForCapacity();
         if (this.#isEnding) return;
       }
     }
@@ -260,7 +268,7 @@ export class BinaryConnection {
   }
 
   async #readChunk(): Promise<Uint8Array | null> {
-    // The time in which we did not read is not the peer's fault.
+    // Start the frame read timeout only now, so that it excludes time under backpressure.
     if (this.#decoder.isInsideFrame && this.#frameWaitStartMs < 0) {
       this.#frameWaitStartMs = this.#options.clock.monotonicMs();
     }
@@ -271,18 +279,18 @@ export class BinaryConnection {
     return chunk;
   }
 
-  /** Tells the budget what is held now; nothing counts any more once the connection is closed. */
+  /** Reports current memory use to the budget. A closed connection uses none. */
   #hold(): void {
     if (this.#isClosed) return this.#share.hold(0, 0);
     this.#share.hold(this.#heldBytes - this.#replyBytes + this.#decoder.heldBytes, this.#replyBytes);
   }
 
   #isFull(): boolean {
-    return this.#requestsInWork >= this.#limits.connectionRequestsInFlightMax ||
+    return this.#requestsInFlight >= this.#limits.connectionRequestsInFlightMax ||
       this.#heldBytes >= this.#limits.connectionBytesMax;
   }
 
-  async #untilRoom(): Promise<void> {
+  async #waitForCapacity(): Promise<void> {
     while (this.#isFull() && !this.#isEnding) {
       await new Promise<void>((resolve) => {
         this.#resumeReading = resolve;
@@ -291,15 +299,15 @@ export class BinaryConnection {
     }
   }
 
-  #pauseLeftMs(): number {
+  #throttleLeftMs(): number {
     const pausedUntilMs = this.#kafka?.pausedUntilMs;
     return pausedUntilMs === undefined ? 0 : pausedUntilMs - this.#options.clock.monotonicMs();
   }
 
-  async #untilPauseIsOver(): Promise<void> {
-    while (this.#pauseLeftMs() > 0 && !this.#isEnding) {
+  async #waitForThrottle(): Promise<void> {
+    while (this.#throttleLeftMs() > 0 && !this.#isEnding) {
       await new Promise<void>((resolve) => {
-        const cancel = this.#options.clock.after(this.#pauseLeftMs(), resolve);
+        const cancel = this.#options.clock.after(this.#throttleLeftMs(), resolve);
         this.#resumeReading = () => {
           cancel();
           resolve();
@@ -309,10 +317,10 @@ export class BinaryConnection {
     }
   }
 
-  /** Hands a frame to its dialect. */
+  /** Dispatches a frame to the session of its protocol. */
   #start(body: Uint8Array, lease: RefCount | null): void {
     const session = this.#sessionFor(frameType(body));
-    this.#requestsInWork += 1;
+    this.#requestsInFlight += 1;
     this.#heldBytes += body.length;
     this.#hold();
     const reply = session.handle(body, lease);
@@ -343,16 +351,16 @@ export class BinaryConnection {
       if (before !== null) await before;
     } catch (thrown) {
       if (before === null) {
-        this.#cut(noAnswer(thrown), "error");
+        this.#abort(noResponseMessage(thrown), "error");
       } else {
         await before;
-        this.#endAtFault(thrown);
+        this.#closeAfterFailure(thrown);
       }
     }
-    this.#requestsInWork -= 1;
+    this.#requestsInFlight -= 1;
     this.#heldBytes -= requestBytes;
-    // Behind a request that had no answer, the next answer would be taken for its.
-    if (slices !== null && !this.#isClosed && !this.#hasFault) {
+    // After a request without a response, the client would match the next response to the wrong request.
+    if (slices !== null && !this.#isClosed && !this.#hasFailed) {
       let heldBytes = 0;
       for (const slice of slices) heldBytes += slice.length;
       this.#heldBytes += heldBytes;
@@ -365,22 +373,22 @@ export class BinaryConnection {
     this.#closeIfDone();
   }
 
-  /** A request that cannot be answered: the answers before it still go out, and the connection closes behind them. */
-  #endAtFault(thrown: unknown): void {
-    if (this.#isClosed || this.#hasFault) return;
-    this.#hasFault = true;
-    const isOurs = !(thrown instanceof SentinelError) || thrown.code === "internal";
+  /** Handles a request that failed without a response: sends the earlier responses, then closes the connection. */
+  #closeAfterFailure(thrown: unknown): void {
+    if (this.#isClosed || this.#hasFailed) return;
+    this.#hasFailed = true;
+    const isInternal = !(thrown instanceof SentinelError) || thrown.code === "internal";
     this.#options.log(
-      isOurs ? "error" : "warn",
-      `Connection of ${this.#connection.peer} ends: ${noAnswer(thrown)}`,
+      isInternal ? "error" : "warn",
+      `Closing connection from ${this.#connection.peer}: ${noResponseMessage(thrown)}`,
     );
     this.finish();
   }
 
-  /** One write at a time: all replies that are there, cut at `WRITE_BYTES_MAX`. */
+  /** Writes all queued responses, one write of at most `WRITE_BYTES_MAX` at a time. */
   async #writeReplies(): Promise<void> {
     this.#isWriting = true;
-    // Replies that become ready in the same turn of the event loop go out together.
+    // Yield once so that responses that complete in the same tick are written together.
     await undefined;
     try {
       while (this.#replies.length > 0) {
@@ -393,13 +401,13 @@ export class BinaryConnection {
         for (const { session, slices, heldBytes } of replies) {
           this.#heldBytes -= heldBytes;
           this.#replyBytes -= heldBytes;
-          session.noteSent?.(slices);
+          session.onSent?.(slices);
         }
         this.#hold();
         this.#resumeReading?.();
       }
     } catch (thrown) {
-      this.#cut(describe(thrown), "info");
+      this.#abort(describe(thrown), "info");
     }
     this.#writeStartMs = -1;
     this.#isWriting = false;
@@ -407,18 +415,18 @@ export class BinaryConnection {
   }
 
   #closeIfDone(): void {
-    if (!this.#isEnding || this.#isClosed || this.#requestsInWork > 0 || this.#isWriting) return;
+    if (!this.#isEnding || this.#isClosed || this.#requestsInFlight > 0 || this.#isWriting) return;
     this.#isClosed = true;
     this.#share.close();
     this.#connection.close();
     this.#resolveClosed();
   }
 
-  #cut(reason: string, level: "info" | "warn" | "error"): void {
+  #abort(reason: string, level: "info" | "warn" | "error"): void {
     if (this.#isClosed) return;
-    if (this.#grpc !== null) return this.#grpc.cut(reason, level);
+    if (this.#grpc !== null) return this.#grpc.abort(reason, level);
     this.#isClosed = true;
-    this.#options.log(level, `Connection of ${this.#connection.peer} ended: ${reason}`);
+    this.#options.log(level, `Closed connection from ${this.#connection.peer}: ${reason}`);
     this.#replies.length = 0;
     this.#share.close();
     this.#connection.close({ abort: true });
@@ -427,34 +435,34 @@ export class BinaryConnection {
   }
 }
 
-/** The slices of each write. Most replies are alone and small. */
+/** Splits responses into writes, with a fast path for the common case of a single small response. */
 function writesOf(replies: readonly QueuedReply[]): Iterable<readonly Uint8Array[]> {
   const { slices, heldBytes } = replies[0]!;
   if (replies.length === 1 && heldBytes <= WRITE_BYTES_MAX) return [slices];
   return groupSlices(replies.flatMap((reply) => reply.slices), WRITE_BYTES_MAX);
 }
 
-/** The slices in order, in groups of at most `bytesMax`; a longer slice is cut. */
+/** Groups slices in order into at most `bytesMax` bytes each, splitting a slice where necessary. */
 function* groupSlices(slices: readonly Uint8Array[], bytesMax: number): Generator<Uint8Array[]> {
   let group: Uint8Array[] = [];
-  let room = bytesMax;
+  let remaining = bytesMax;
   for (const slice of slices) {
     let at = 0;
-    while (slice.length - at > room) {
-      group.push(slice.subarray(at, at + room));
-      at += room;
+    while (slice.length - at > remaining) {
+      group.push(slice.subarray(at, at + remaining));
+      at += remaining;
       yield group;
       group = [];
-      room = bytesMax;
+      remaining = bytesMax;
     }
     if (slice.length > at) group.push(at === 0 ? slice : slice.subarray(at));
-    room -= slice.length - at;
+    remaining -= slice.length - at;
   }
   if (group.length > 0) yield group;
 }
 
-function noAnswer(thrown: unknown): string {
-  return `a request failed without an answer: ${describe(thrown)}`;
+function noResponseMessage(thrown: unknown): string {
+  return `a request failed without a response: ${describe(thrown)}`;
 }
 
 function describe(thrown: unknown): string {

@@ -7,20 +7,20 @@ import { BinaryConnection, type BinaryConnectionOptions } from "./binary_connect
 export interface BinaryListenerOptions extends BinaryConnectionOptions {
   readonly network: Network;
   readonly address: Address;
-  /** Encrypts the connections: see `Network.listen`. */
+  /** Enables TLS. See `Network.listen`. */
   readonly identity?: () => ServerIdentity;
-  /** Default `LIMITS.connectionsMax`. */
+  /** Defaults to `LIMITS.connectionsMax`. */
   readonly connectionsMax?: number;
-  /** Default `LIMITS.connectionsOfAddressMax`. */
-  readonly connectionsOfAddressMax?: number;
+  /** Defaults to `LIMITS.connectionsPerIpMax`. */
+  readonly connectionsPerIpMax?: number;
 }
 
-/** How often the bounds on time are looked at. One timer for all connections: a bound may be passed by this much. */
+/** Interval of the one timer that checks the timeouts of all connections. A timeout can fire late by this much. */
 const CHECK_TIME_MS = 1_000;
 
-/** The binary port: accepts connections, which speak native frames or Kafka's protocol, frame by frame. */
+/** The listener of a binary port, which serves the Kafka, native and gRPC protocols. */
 export class BinaryListener {
-  /** Where it listens, with the real port. */
+  /** The bound address, with the actual port. */
   readonly address: Address;
   readonly #listener: Listener;
   readonly #options: BinaryListenerOptions;
@@ -40,24 +40,24 @@ export class BinaryListener {
     this.#scheduleCheck();
   }
 
-  /** Fails with a `PlatformError` (`address_in_use`, …) when it cannot listen. */
+  /** Starts listening. Throws a `PlatformError` such as `address_in_use` on failure. */
   static async open(options: BinaryListenerOptions): Promise<BinaryListener> {
     const connections = new Map<BinaryConnection, Promise<void>>();
     const countOf = new Map<string, number>();
-    const { connectionsMax, connectionsOfAddressMax } = { ...LIMITS, ...options };
-    let isRefusing = false;
+    const { connectionsMax, connectionsPerIpMax } = { ...LIMITS, ...options };
+    let isRejecting = false;
     const accept = (connection: Connection): void => {
       const address = connection.peer.slice(0, connection.peer.lastIndexOf(":"));
       const count = countOf.get(address) ?? 0;
-      if (connections.size >= connectionsMax || count >= connectionsOfAddressMax) {
+      if (connections.size >= connectionsMax || count >= connectionsPerIpMax) {
         const open = connections.size >= connectionsMax ? connectionsMax : `${count} from ${address}`;
-        // Once, not for each: a flood of connections must not become a flood of lines.
-        if (!isRefusing) options.log("warn", `Refusing connections: ${open} are open, which is the limit`);
-        isRefusing = true;
+        // Log only the first rejection, so that a connection flood does not flood the log.
+        if (!isRejecting) options.log("warn", `Rejecting new connections: limit reached with ${open} open`);
+        isRejecting = true;
         connection.close({ abort: true });
         return;
       }
-      isRefusing = false;
+      isRejecting = false;
       const served = new BinaryConnection(connection, options);
       countOf.set(address, count + 1);
       const run = served.run().then(() => {
@@ -72,19 +72,18 @@ export class BinaryListener {
     return new BinaryListener(listener, options, connections);
   }
 
-  /** Connections that are open now (sentinel_active_connections). */
+  /** The number of open connections, exported as `sentinel_active_connections`. */
   get activeConnections(): number {
     return this.#connections.size;
   }
 
-  /** Those that are open now. */
   get connections(): Iterable<BinaryConnection> {
     return this.#connections.keys();
   }
 
   /**
-   * Accepts no more, lets requests in work finish for at most `deadlineMs`, then cuts what is left: a reader that takes
-   * nothing cannot hold the stop up. Idempotent.
+   * Stops accepting connections and waits up to `deadlineMs` for requests in flight. Then aborts the remaining
+   * connections, so that a stalled client cannot block shutdown. Idempotent.
    */
   stop(deadlineMs: number): Promise<void> {
     this.#stopping ??= this.#stop(deadlineMs);
@@ -96,7 +95,7 @@ export class BinaryListener {
     for (const connection of [...this.#connections.keys()]) connection.finish();
     const cancelDeadline = this.#options.clock.after(deadlineMs, () => {
       for (const connection of [...this.#connections.keys()]) {
-        connection.cut(`the broker stops, and ${deadlineMs} ms were not enough`);
+        connection.abort(`shutdown timed out after ${deadlineMs} ms`);
       }
     });
     await Promise.all(this.#connections.values());

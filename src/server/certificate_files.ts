@@ -8,8 +8,8 @@ import type { ServerIdentity, ServerTlsFiles } from "../platform/tls.ts";
 
 type Log = (level: "info" | "warn" | "error", message: string) => void;
 
-/** Clients refuse a certificate that has ended. Renewals are due weeks before: by now one has failed. */
-const END_WARNING_MS = 7 * 24 * 3_600_000;
+/** How long before expiry to warn. Renewal is normally due weeks earlier, so by this time it has failed. */
+const EXPIRY_WARNING_MS = 7 * 24 * 3_600_000;
 
 interface Paths {
   readonly certificate: string;
@@ -24,9 +24,9 @@ interface Watched {
 }
 
 /**
- * The certificate that the listeners show, and the files that it comes from. New files are taken while the broker runs.
- * Bad ones are told in the log, and what is there goes on. Two files cannot be replaced at once: so a fault is told only
- * when it is still there at the next look.
+ * Provides the listeners' TLS certificate and reloads it when its files change. If the new files are invalid, the old
+ * certificate stays in use. The certificate and key cannot be replaced atomically, so an error is logged only if two
+ * consecutive checks find it.
  */
 export class CertificateFiles {
   readonly #platform: Platform;
@@ -34,12 +34,12 @@ export class CertificateFiles {
   readonly #paths: Paths;
   readonly #checkMs: number;
   #identity: ServerIdentity;
-  /** The text of the files that `#identity` was made of. */
+  /** The file contents that `#identity` was created from. */
   #used: string;
-  /** What was wrong with the files at the last looks, and at how many in a row. */
-  #fault: string | null = null;
-  #faultLooks = 0;
-  #isEndTold = false;
+  /** The error of the latest check, and how many consecutive checks found it. */
+  #error: string | null = null;
+  #errorCount = 0;
+  #isExpiryLogged = false;
   #cancelCheck: Cancel = () => {};
 
   private constructor(platform: Platform, { log, paths, checkMs }: Watched, files: ServerTlsFiles) {
@@ -49,11 +49,11 @@ export class CertificateFiles {
     this.#checkMs = checkMs;
     this.#used = contentOf(files);
     this.#identity = platform.tls.serverIdentity(files);
-    this.#warnOfEnd();
+    this.#warnIfExpiring();
     this.#scheduleCheck();
   }
 
-  /** Null without `--tls-cert`. Fails with `invalid_config` when no client could connect with the files. */
+  /** Returns null without `--tls-cert`. Throws `invalid_config` if the files are unusable. */
   static async open(platform: Platform, settings: Settings, log: Log): Promise<CertificateFiles | null> {
     const { tlsCert, tlsKey, tlsClientCa = null } = settings;
     if (tlsCert === undefined || tlsKey === undefined) return null;
@@ -66,7 +66,7 @@ export class CertificateFiles {
     }
   }
 
-  /** For `Network.listen` and `HttpServer.listen`. */
+  /** Returns the current certificate. Pass it to `Network.listen` and `HttpServer.listen`. */
   readonly current = (): ServerIdentity => this.#identity;
 
   stop(): void {
@@ -80,36 +80,39 @@ export class CertificateFiles {
   }
 
   async #check(): Promise<void> {
-    this.#warnOfEnd();
+    this.#warnIfExpiring();
     try {
       const files = await read(this.#platform, this.#paths);
       const content = contentOf(files);
       if (content !== this.#used) this.#use(this.#platform.tls.serverIdentity(files), content);
-      this.#fault = null;
+      this.#error = null;
     } catch (thrown) {
-      const fault = (thrown as Error).message;
-      this.#faultLooks = fault === this.#fault ? this.#faultLooks + 1 : 1;
-      this.#fault = fault;
-      if (this.#faultLooks !== 2) return;
-      this.#log("error", `The new certificate of ${describe(this.#paths)} is not used, the old one is: ${fault}`);
+      const error = (thrown as Error).message;
+      this.#errorCount = error === this.#error ? this.#errorCount + 1 : 1;
+      this.#error = error;
+      if (this.#errorCount !== 2) return;
+      this.#log(
+        "error",
+        `Cannot reload the TLS certificate from ${describe(this.#paths)}; keeping the old one: ${error}`,
+      );
     }
   }
 
   #use(identity: ServerIdentity, content: string): void {
     this.#identity = identity;
     this.#used = content;
-    this.#isEndTold = false;
-    this.#log("info", `New connections get the new certificate of ${describe(this.#paths)}`);
-    this.#warnOfEnd();
+    this.#isExpiryLogged = false;
+    this.#log("info", `Reloaded the TLS certificate from ${describe(this.#paths)}`);
+    this.#warnIfExpiring();
   }
 
-  #warnOfEnd(): void {
-    const { endsMs } = this.#identity;
-    if (this.#isEndTold || endsMs - this.#platform.clock.nowMs() > END_WARNING_MS) return;
-    this.#isEndTold = true;
+  #warnIfExpiring(): void {
+    const { expiresMs } = this.#identity;
+    if (this.#isExpiryLogged || expiresMs - this.#platform.clock.nowMs() > EXPIRY_WARNING_MS) return;
+    this.#isExpiryLogged = true;
     this.#log(
       "warn",
-      `Clients refuse the certificate ${this.#paths.certificate} from ${new Date(endsMs).toISOString()} on`,
+      `The TLS certificate ${this.#paths.certificate} expires at ${new Date(expiresMs).toISOString()}`,
     );
   }
 }
@@ -122,7 +125,7 @@ async function read({ files }: Platform, paths: Paths): Promise<ServerTlsFiles> 
   };
 }
 
-/** The file, or what a link leads to: renewals are often a link that is set anew. */
+/** Reads a file by path each time, because renewal often just repoints a symbolic link. */
 async function readText(files: Disk, path: string): Promise<string> {
   const file = await files.open(path, "read");
   try {

@@ -1,19 +1,21 @@
 /**
- * Tells the broker's log what the disk refuses: those who sent the records hear of it, but whoever runs the broker does not.
- * A full disk is told once, and again when it had room in between.
+ * Logs disk write errors for the operator, who would otherwise not see them because they are returned to producers. A
+ * full disk is logged once, and again only after writes have recovered.
  */
 import { PlatformError } from "../base/errors.ts";
 import type { DiskOutcomes } from "../metrics/instrumented_disk.ts";
 import type { Clock } from "../platform/clock.ts";
 
-/** So long without a refusal: small writes still find room on a disk that has none for others. */
-const ROOM_MS = 10_000;
+/**
+ * Writes count as recovered after this long without a failure, because small writes can succeed on a nearly full disk.
+ */
+const RECOVERY_MS = 10_000;
 
 export class DiskErrorLogger implements DiskOutcomes {
   readonly #clock: Clock;
   readonly #log: (level: "info" | "error", message: string) => void;
-  /** Of the last refusal for want of room; null: there is room. */
-  #refusedMs: number | null = null;
+  /** Time of the last failure for lack of disk space or file descriptors, or null if writes have recovered. */
+  #exhaustedMs: number | null = null;
 
   constructor(clock: Clock, log: (level: "info" | "error", message: string) => void) {
     this.#clock = clock;
@@ -21,19 +23,24 @@ export class DiskErrorLogger implements DiskOutcomes {
   }
 
   onSuccess(): void {
-    if (this.#refusedMs === null || this.#clock.monotonicMs() - this.#refusedMs < ROOM_MS) return;
-    this.#refusedMs = null;
-    this.#log("info", "The disk takes records again");
+    if (this.#exhaustedMs === null || this.#clock.monotonicMs() - this.#exhaustedMs < RECOVERY_MS) return;
+    this.#exhaustedMs = null;
+    this.#log("info", "Disk writes recovered; accepting produce requests");
   }
 
   onFailure(thrown: unknown): void {
     if (!(thrown instanceof PlatformError)) return;
     const { code, message } = thrown;
     if (code === "no_space" || code === "too_many_open_files") {
-      if (this.#refusedMs === null) this.#log("error", `${message}. Records are refused until there is room`);
-      this.#refusedMs = this.#clock.monotonicMs();
+      if (this.#exhaustedMs === null) {
+        this.#log("error", `Rejecting produce requests until disk space or file descriptors are available: ${message}`);
+      }
+      this.#exhaustedMs = this.#clock.monotonicMs();
     } else if (code !== "closed") {
-      this.#log("error", `${message}. What is stored there may take no more records until a restart`);
+      this.#log(
+        "error",
+        `Disk error; the affected partitions may reject writes until the broker is restarted: ${message}`,
+      );
     }
   }
 }

@@ -5,7 +5,7 @@ import type { TlsPeer } from "../platform/tls.ts";
 import type { GrpcMemory, GrpcSession } from "../protocols/grpc/grpc_session.ts";
 import type { BudgetShare } from "./memory_budget.ts";
 
-/** What a session tells its connection, and asks of it. */
+/** The callbacks and memory accounting that a connection provides to its session. */
 export interface GrpcSessionHooks {
   readonly memory: GrpcMemory;
   readonly onOutput: () => void;
@@ -19,20 +19,21 @@ export interface GrpcConnectionOptions {
   readonly log: (level: "info" | "warn" | "error", message: string) => void;
 }
 
-/** Bytes of one write: how fast a peer takes them is seen only between writes. */
+/** Maximum size of one write. A stalled peer can only be detected between writes. */
 const WRITE_BYTES_MAX = 256 * 1024;
 
 /**
- * The socket of a client that speaks gRPC. It is read even while all memory is taken, since what makes room may come
- * from it: the session lets no more in than it has room for. Only answers that the peer does not take stop the reading.
+ * The socket of a gRPC client. It keeps reading even when the memory budget is exhausted, because the frames that free
+ * memory can arrive on it; the session limits request data with flow control instead. Reading stops only while the peer
+ * does not read its responses.
  */
 export class GrpcConnection {
   readonly #connection: Connection;
   readonly #options: GrpcConnectionOptions;
   readonly #session: GrpcSession;
-  /** What the session holds, and what the socket has not taken yet of the write in work. */
+  /** Bytes that the session buffers for requests and responses, and bytes of the write in progress. */
   #requestBytes = 0;
-  #answerBytes = 0;
+  #responseBytes = 0;
   #writingBytes = 0;
   #isWriting = false;
   #isClosed = false;
@@ -53,14 +54,14 @@ export class GrpcConnection {
           get isFull() {
             return options.share.isFull;
           },
-          answers: options.share.answers,
-          hold: (requestBytes, answerBytes) => {
+          answers: options.share.responses,
+          hold: (requestBytes, responseBytes) => {
             this.#requestBytes = requestBytes;
-            this.#answerBytes = answerBytes;
+            this.#responseBytes = responseBytes;
             this.#hold();
           },
           mayRead: (isInsideMessage) => !this.#isClosed && options.share.mayRead(isInsideMessage),
-          untilRoom: () => options.share.untilRoom(),
+          untilRoom: () => options.share.waitForCapacity(),
         },
         onOutput: () => isOpen && this.#write(),
         onFault: (detail) => this.#log("warn", detail),
@@ -71,7 +72,7 @@ export class GrpcConnection {
     isOpen = true;
   }
 
-  /** Serves the connection, whose first bytes are these; done when it is closed. Never fails. */
+  /** Serves the connection, starting with the bytes already read, and resolves when it is closed. Never rejects. */
   async run(first: Uint8Array): Promise<void> {
     try {
       for (let chunk: Uint8Array | null = first; chunk !== null; chunk = await this.#connection.read()) {
@@ -79,7 +80,7 @@ export class GrpcConnection {
         this.#isPinged = false;
         this.#session.receive(chunk);
         this.#connection.recycle(chunk);
-        if (this.#session.isStranger) this.#boundStranger();
+        if (this.#session.isStranger) this.#limitUnauthenticated();
         this.#write();
         while (this.#session.unsentBytes > LIMITS.http2UnsentBytesMax && !this.#isClosed) {
           await new Promise<void>((resolve) => this.#resumeReading = resolve);
@@ -88,41 +89,41 @@ export class GrpcConnection {
       }
       this.#close(false);
     } catch (thrown) {
-      // The peer has reset the connection, or we have closed it. No answer is possible.
-      if (!this.#isClosed) this.cut(thrown instanceof Error ? thrown.message : String(thrown), "info");
+      // The peer reset the connection or we closed it, so no response can be sent.
+      if (!this.#isClosed) this.abort(thrown instanceof Error ? thrown.message : String(thrown), "info");
     }
   }
 
-  /** Takes no more calls; those in work are answered, those that would go on are ended, then the connection closes. */
+  /** Rejects new calls, completes calls in flight, ends long-running streams, and then closes the connection. */
   finish(): void {
     this.#session.finish();
     this.#write();
   }
 
-  /** Ends the connection now. */
-  cut(reason: string, level: "info" | "warn" | "error"): void {
+  /** Closes the connection immediately. */
+  abort(reason: string, level: "info" | "warn" | "error"): void {
     if (this.#isClosed) return;
     this.#log(level, reason);
     this.#close(true);
   }
 
-  /** Ends what has taken too long, and asks a silent peer whether it is there. */
+  /** Enforces the timeouts and pings an idle peer. */
   checkTime(nowMs: number): void {
     const { connectionWriteStallMsMax, connectionIdleMsMax, frameReadMsMax, responseStallMsMax } = LIMITS;
-    const quietMs = nowMs - this.#lastReadMs;
+    const idleMs = nowMs - this.#lastReadMs;
     const stalledMs = nowMs - this.#lastWrittenMs;
     if (this.#isWriting && stalledMs > connectionWriteStallMsMax) {
-      this.cut(`it took no byte of its answers for ${connectionWriteStallMsMax} ms`, "warn");
+      this.abort(`the client did not read its responses for ${connectionWriteStallMsMax} ms`, "warn");
     } else if (this.#options.share.isWanted && this.#session.isSending && stalledMs > responseStallMsMax) {
-      this.cut(`it took nothing for ${responseStallMsMax} ms while others waited for memory`, "warn");
-    } else if (this.#session.isInsideFrame && quietMs > frameReadMsMax) {
-      this.cut(`a frame did not arrive whole within ${frameReadMsMax} ms`, "warn");
-    } else if (quietMs > connectionIdleMsMax) {
+      this.abort(`the client read nothing for ${responseStallMsMax} ms while response memory was exhausted`, "warn");
+    } else if (this.#session.isInsideFrame && idleMs > frameReadMsMax) {
+      this.abort(`a frame was still incomplete after ${frameReadMsMax} ms`, "warn");
+    } else if (idleMs > connectionIdleMsMax) {
       if (this.#session.callCount === 0) this.finish();
-      else this.cut(`it was silent for ${connectionIdleMsMax} ms`, "info");
+      else this.abort(`received nothing for ${connectionIdleMsMax} ms`, "info");
     } else {
-      // A client that only reads sends nothing. Its answer shows that it is alive.
-      if (quietMs > connectionIdleMsMax / 2 && !this.#isPinged && this.#session.callCount > 0) {
+      // A client that only consumes a stream sends nothing, so ping it to check that it is alive.
+      if (idleMs > connectionIdleMsMax / 2 && !this.#isPinged && this.#session.callCount > 0) {
         this.#isPinged = true;
         this.#session.ping();
       }
@@ -130,12 +131,15 @@ export class GrpcConnection {
     }
   }
 
-  /** A stranger may stay, since a balancer watches our health for days. It must not take the memory of the others. */
-  #boundStranger(): void {
-    const bytesMax = this.#options.share.isCrowded ? LIMITS.authBytesUnderLoadMax : LIMITS.authBytesMax;
-    const heldBytes = this.#requestBytes + this.#answerBytes + this.#writingBytes;
+  /**
+   * Limits the memory of an unauthenticated client. There is no time limit, because load balancers watch health for
+   * days.
+   */
+  #limitUnauthenticated(): void {
+    const bytesMax = this.#options.share.isUnderLoad ? LIMITS.authBytesUnderLoadMax : LIMITS.authBytesMax;
+    const heldBytes = this.#requestBytes + this.#responseBytes + this.#writingBytes;
     if (heldBytes > bytesMax) {
-      this.cut(`it held ${heldBytes} bytes without credentials; the limit is ${bytesMax}`, "warn");
+      this.abort(`an unauthenticated client used ${heldBytes} bytes of memory; the limit is ${bytesMax}`, "warn");
     }
   }
 
@@ -146,7 +150,7 @@ export class GrpcConnection {
   async #writeAll(): Promise<void> {
     this.#isWriting = true;
     this.#lastWrittenMs = this.#options.clock.monotonicMs();
-    // Frames that become ready in one turn of the event loop are sent together.
+    // Yield once so that frames produced in the same tick are written together.
     await undefined;
     try {
       while (true) {
@@ -161,15 +165,15 @@ export class GrpcConnection {
         this.#resumeReading?.();
       }
     } catch (thrown) {
-      this.cut(thrown instanceof Error ? thrown.message : String(thrown), "info");
+      this.abort(thrown instanceof Error ? thrown.message : String(thrown), "info");
     }
     this.#isWriting = false;
     if (this.#session.isOver) this.#close(false);
   }
 
-  /** Nothing counts any more once the connection is closed. */
+  /** Reports current memory use to the budget, unless the connection is closed. */
   #hold(): void {
-    if (!this.#isClosed) this.#options.share.hold(this.#requestBytes, this.#answerBytes + this.#writingBytes);
+    if (!this.#isClosed) this.#options.share.hold(this.#requestBytes, this.#responseBytes + this.#writingBytes);
   }
 
   #close(isAborted: boolean): void {
@@ -182,6 +186,6 @@ export class GrpcConnection {
   }
 
   #log(level: "info" | "warn" | "error", reason: string): void {
-    this.#options.log(level, `Connection of ${this.#connection.peer} ended: ${reason}`);
+    this.#options.log(level, `Closed connection from ${this.#connection.peer}: ${reason}`);
   }
 }

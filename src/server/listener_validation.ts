@@ -2,14 +2,14 @@ import { SentinelError } from "../base/errors.ts";
 import type { Settings } from "../base/settings.ts";
 import type { Address } from "../platform/network.ts";
 
-/** Whether only this machine can reach a listener on `host`. */
+/** Returns true if a listener on `host` is reachable only from the local host. */
 export function isLoopbackHost(host: string): boolean {
   return host === "localhost" || host === "::1" || host === "[::1]" || /^127(?:\.\d{1,3}){3}$/.test(host);
 }
 
 /**
- * A broker with a secret asks everybody for credentials. Without one, every client may do everything. The operator must
- * choose that explicitly for an address that others can reach.
+ * Throws `invalid_parameter` if other hosts could connect without authentication and `--insecure` was not given.
+ * Without a secret every client has full access, so the operator must choose that explicitly.
  */
 export function validateListener(
   { host, secretFile, insecure }: {
@@ -19,45 +19,45 @@ export function validateListener(
   },
 ): void {
   if (secretFile !== undefined && insecure) {
-    const detail = "--secret-file asks everybody for credentials, and --insecure nobody: give one of the two";
+    const detail = "--secret-file requires authentication and --insecure disables it. Use only one of them";
     throw new SentinelError("invalid_parameter", detail);
   }
   if (secretFile !== undefined || insecure || isLoopbackHost(host)) return;
   throw new SentinelError(
     "invalid_parameter",
-    `The host ${host} can be reached from other machines, and nobody would be asked for credentials. Make a secret ` +
-      "(sentinel secret > FILE) and give --secret-file FILE, or use --host 127.0.0.1; --insecure allows it as it is",
+    `${host} is reachable from other hosts, but authentication is not enabled. Create a secret with ` +
+      '"sentinel secret > FILE" and pass --secret-file FILE, or use --host 127.0.0.1, or allow it with --insecure',
   );
 }
 
-/** Whether a list of nodes needs more than this machine. */
-export function namesOtherMachines(cluster: readonly Address[]): boolean {
+/** Returns true if any node of `--cluster` is not on a loopback address. */
+export function hasRemoteNodes(cluster: readonly Address[]): boolean {
   return !cluster.every(({ host }) => isLoopbackHost(host));
 }
 
-/** Refuses a list of nodes that could never meet, or that would trust anybody. */
-export function assertMayCluster({ cluster, secretFile, port }: Settings): void {
+/** Throws `invalid_parameter` if the nodes of `--cluster` could not reach or authenticate each other. */
+export function validateCluster({ cluster, secretFile, port }: Settings): void {
   if (cluster === undefined) return;
-  const refuse = (detail: string): never => {
+  const reject = (detail: string): never => {
     throw new SentinelError("invalid_parameter", detail);
   };
-  if (port === 0) refuse("A node of a cluster needs a --port that the others know, not any free one");
+  if (port === 0) reject("A cluster node needs a fixed --port so that its peers can reach it; 0 is not allowed");
   const wildcard = cluster.find(({ host }) => isWildcardHost(host));
-  if (wildcard !== undefined) refuse(`--cluster names ${wildcard.host}, which is no address to connect to`);
-  if (!namesOtherMachines(cluster)) return;
+  if (wildcard !== undefined) reject(`${wildcard.host} is a wildcard address that peers cannot connect to`);
+  if (!hasRemoteNodes(cluster)) return;
   const local = cluster.find(({ host }) => isLoopbackHost(host));
   if (local !== undefined) {
-    refuse(`--cluster names ${local.host}, which is another machine on each node: give the name that all nodes know`);
+    reject(`${local.host} is a loopback address, but other nodes are remote. Use a name that all nodes can reach`);
   }
   if (secretFile === undefined) {
-    refuse(
-      "Nodes on several machines know each other by a secret: make it once (sentinel secret > FILE), copy the file to " +
-        "each machine, and give --secret-file FILE",
+    reject(
+      'Nodes on different hosts authenticate each other with a shared secret. Create it once with "sentinel secret > ' +
+        'FILE", copy the file to every host, and pass --secret-file FILE',
     );
   }
 }
 
-/** One of these files without the others would be a port that is less safe than somebody believes. */
+/** Throws `invalid_parameter` for incomplete TLS settings, which would leave the ports less secure than intended. */
 export function validateTlsConfig({ tlsCert, tlsKey, tlsClientCa }: Settings): void {
   const missing = tlsCert === undefined && (tlsKey !== undefined || tlsClientCa !== undefined)
     ? "--tls-cert"
@@ -65,37 +65,32 @@ export function validateTlsConfig({ tlsCert, tlsKey, tlsClientCa }: Settings): v
     ? "--tls-key"
     : null;
   if (missing !== null) {
-    throw new SentinelError("invalid_parameter", `${missing} is missing: a certificate and its key go together`);
+    throw new SentinelError("invalid_parameter", `${missing} is missing: TLS requires both a certificate and its key`);
   }
 }
 
-/** What somebody who opens a port to others should know, or null. */
+/** Returns a warning if other hosts can connect without TLS, otherwise null. */
 export function plainTextWarning({ host, tlsCert }: Settings): string | null {
   if (tlsCert !== undefined || isLoopbackHost(host)) return null;
-  return `Connections to ${host} are not encrypted: whoever is on the way can read records and passwords. ` +
-    "Give --tls-cert and --tls-key, unless a proxy in front speaks TLS";
+  return `Connections to ${host} are not encrypted, so records and passwords can be intercepted. ` +
+    "Set --tls-cert and --tls-key unless a proxy terminates TLS";
 }
 
-/**
- * Whether `host` stands for every address of this machine: a server can listen on it, but a client cannot connect to
- * it.
- */
+/** Returns true for a wildcard address such as 0.0.0.0 or `::`, which can be listened on but not connected to. */
 export function isWildcardHost(host: string): boolean {
   return /^0+(?:\.0+){0,3}$/.test(host) || /^\[?[0:]*:[0:]*\]?$/.test(host);
 }
 
 /**
- * Clients are told where to connect to, and go there: a wildcard would send each of them to its own machine. Which of
- * our addresses is right depends on the network between us, so that it is not guessed. Kafka refuses it, too.
+ * Throws `invalid_parameter` if the advertised address would be a wildcard, as Kafka does. Clients would connect to
+ * their own host. The right address depends on the network, so the broker does not guess it.
  */
-export function assertMayAdvertise(host: string, port: number, advertised: Address | undefined): void {
+export function validateAdvertised(host: string, port: number, advertised: Address | undefined): void {
   if (advertised === undefined ? !isWildcardHost(host) : !isWildcardHost(advertised.host)) return;
   const example = `--advertise broker.example:${advertised?.port ?? (port === 0 ? 9092 : port)}`;
+  const wildcard = advertised?.host ?? host;
   throw new SentinelError(
     "invalid_parameter",
-    advertised === undefined
-      ? `Clients would be told to connect to ${host}, which is no address to connect to: say the one by which they ` +
-        `reach this broker, as in ${example}`
-      : `${advertised.host} is no address to connect to: say the one by which clients reach this broker, as in ${example}`,
+    `Cannot advertise the wildcard address ${wildcard} to clients. Specify an address they can reach, as in ${example}`,
   );
 }

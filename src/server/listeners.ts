@@ -1,8 +1,8 @@
 /**
- * The binary ports of a broker. Kafka's clients connect to the addresses that they are told, so each network that knows the
- * broker by another address needs a port of its own.
+ * Plans the listeners of a broker. Kafka clients connect to the advertised addresses, so each network that reaches the
+ * broker under a different address needs its own listener.
  */
-import type { Address } from "../base/address.ts";
+import { type Address, formatAddress } from "../base/address.ts";
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { Settings } from "../base/settings.ts";
@@ -10,30 +10,30 @@ import type { HttpServerOptions } from "../platform/http_server.ts";
 import { isLoopbackHost, isWildcardHost, validateListener } from "./listener_validation.ts";
 
 export interface ListenerPlan {
-  /** Null: that of `--host` and `--port`. */
+  /** Null for the default listener, which `--host` and `--port` configure. */
   readonly name: string | null;
   readonly address: Address;
-  /** Null: where it listens. */
+  /** Null to advertise the listen address. */
   readonly advertised: Address | null;
   readonly isEncrypted: boolean;
 }
 
-/** The one without a name comes first. Fails with `invalid_parameter` for a named one that may not be opened. */
+/** Returns the default listener followed by the named ones. Throws `invalid_parameter` if a named one is invalid. */
 export function plannedListeners(settings: Settings): ListenerPlan[] {
   const { host, port, advertise, listeners, advertisedListeners, plaintextListener } = settings;
   const hasCertificate = settings.tlsCert !== undefined;
   for (const name of [...advertisedListeners?.keys() ?? [], ...plaintextListener]) {
-    if (listeners?.has(name) !== true) refuse(`There is no listener ${name} in --listeners`);
+    if (listeners?.has(name) !== true) reject(`Listener ${name} is not defined in --listeners`);
   }
   const named = [...listeners ?? []].map(([name, address]): ListenerPlan => {
     validateListener({ ...settings, host: address.host });
     const advertised = advertisedListeners?.get(name) ?? null;
     if (isWildcardHost((advertised ?? address).host) || advertised?.port === 0) {
-      refuse(`Clients of ${name} need an address to connect to: --advertised-listeners ${name}://HOST:PORT`);
+      reject(`Listener ${name} needs an address that clients can reach: --advertised-listeners ${name}://HOST:PORT`);
     }
-    // In Kafka these names choose the protocol.
+    // In Kafka these names select the security protocol, so they would be misleading here.
     if (/^(?:SASL_)?(?:SSL|PLAINTEXT)$/i.test(name)) {
-      refuse(`${name} chooses no protocol here: name it after its network`);
+      reject(`Listener names do not select a security protocol. Name ${name} after its network instead`);
     }
     return { name, address, advertised, isEncrypted: hasCertificate && !plaintextListener.includes(name) };
   });
@@ -43,22 +43,32 @@ export function plannedListeners(settings: Settings): ListenerPlan[] {
   ];
 }
 
-/** What clients are told of a listener that has got the address `bound`. */
+/** Returns the address to advertise for a listener that is bound to `bound`. */
 export function advertisedAddress({ address: { host }, advertised }: ListenerPlan, bound: Address): Address {
-  // On loopback it is the address itself: many clients take only the first that "localhost" stands for.
+  // On loopback, advertise the bound IP address, because many clients try only the first address of "localhost".
   return advertised ?? { host: isLoopbackHost(host) ? bound.host : host, port: bound.port };
 }
+/**
+ * Returns a dashboard URL that a browser can open, given the bound HTTP port. It uses the advertised host if the listen
+ * address is a wildcard, or with TLS because that is the name that clients verify against the certificate.
+ */
+export function dashboardUrl({ host, advertise, tlsCert }: Settings, port: number): string {
+  const isTls = tlsCert !== undefined;
+  const listened = isWildcardHost(host) || host === "127.0.0.1" ? "localhost" : host;
+  const name = isTls || isWildcardHost(host) ? advertise?.host ?? listened : listened;
+  return `${isTls ? "https" : "http"}://${formatAddress({ host: name, port })}/`;
+}
 
-function refuse(detail: string): never {
+function reject(detail: string): never {
   throw new SentinelError("invalid_parameter", detail);
 }
 
-/** What the HTTP listener keeps, where nothing else is set. */
-export const HTTP_BOUNDS: HttpServerOptions = {
+/** The default limits of the HTTP listener. */
+export const HTTP_LIMITS: HttpServerOptions = {
   headerMsMax: LIMITS.httpHeaderMsMax,
   idleMsMax: LIMITS.httpIdleMsMax,
   headerBytesMax: LIMITS.httpHeaderBytesMax,
-  // One record of a topic that allows it; other bodies have smaller bounds, which the app keeps.
+  // Large enough for the largest record that a topic can allow. The app enforces smaller limits on other bodies.
   bodyBytesMax: LIMITS.batchBytesMax,
   bodyMsMax: LIMITS.httpBodyMsMax,
   writeStallMsMax: LIMITS.connectionWriteStallMsMax,

@@ -2,22 +2,24 @@ import type { Clock } from "../platform/clock.ts";
 import { ResponseBudget } from "./response_budget.ts";
 
 /**
- * The bytes that all connections hold together: frames that are arriving, requests in work, replies that were not taken,
- * over HTTP too, reads of the log for replies. While it is full, no connection reads on. One is let through at a time,
- * if it is inside a frame: else connections that each hold a part of a frame would wait for each other.
+ * The memory shared by all connections: partially received frames, requests in flight, log reads and unsent responses,
+ * including those of HTTP.
+ *
+ * While the budget is exhausted, connections stop reading. One connection at a time may overdraw the budget to complete
+ * its frame, because connections that each hold a partial frame would otherwise deadlock.
  */
 export class MemoryBudget {
   readonly bytesMax: number;
-  /** The part of it that answers may take. */
-  readonly answers: ResponseBudget;
+  /** The part of the budget that responses can use. */
+  readonly responses: ResponseBudget;
   #heldBytes = 0;
   readonly #waiting = new Set<() => void>();
-  /** The one that reads on although the budget is full. */
+  /** The connection that is currently allowed to overdraw the budget. */
   #overdrawer: BudgetShare | null = null;
 
   constructor(clock: Clock, bytesMax: number, responseBytesMax: number = bytesMax / 2) {
     this.bytesMax = bytesMax;
-    this.answers = new ResponseBudget(clock, this, responseBytesMax);
+    this.responses = new ResponseBudget(clock, this, responseBytesMax);
   }
 
   get heldBytes(): number {
@@ -32,7 +34,7 @@ export class MemoryBudget {
     return this.#heldBytes >= this.bytesMax;
   }
 
-  /** A connection's part. */
+  /** Creates the share of a new connection. */
   open(): BudgetShare {
     return new BudgetShare(this);
   }
@@ -41,10 +43,10 @@ export class MemoryBudget {
     const wasFull = this.isFull;
     this.#heldBytes += bytes;
     if (wasFull && !this.isFull) this.#wakeAll();
-    if (bytes < 0) this.answers.admitWaiting();
+    if (bytes < 0) this.responses.admitWaiting();
   }
 
-  /** Whether `share` may read: there is room, or it is inside a frame and no other share reads without room. */
+  /** Returns true if `share` may read: either memory is available, or it gets to overdraw to complete its frame. */
   admits(share: BudgetShare, isInsideFrame: boolean): boolean {
     const isChosen = this.isFull && isInsideFrame && (this.#overdrawer === null || this.#overdrawer === share);
     if (isChosen) this.#overdrawer = share;
@@ -52,7 +54,7 @@ export class MemoryBudget {
     return isChosen || !this.isFull;
   }
 
-  /** `share` reads no more without room. */
+  /** Ends the overdraft of `share`, if it has one. */
   leave(share: BudgetShare): void {
     if (this.#overdrawer !== share) return;
     this.#overdrawer = null;
@@ -74,60 +76,60 @@ export class MemoryBudget {
   }
 }
 
-/** What one connection holds of a budget. */
+/** Tracks how much of a `MemoryBudget` one connection uses. */
 export class BudgetShare {
   readonly #budget: MemoryBudget;
   #requestBytes = 0;
-  #answerBytes = 0;
+  #responseBytes = 0;
   #wake: (() => void) | null = null;
 
   constructor(budget: MemoryBudget) {
     this.#budget = budget;
   }
 
-  /** What the connection holds now of requests and of answers. */
-  hold(requestBytes: number, answerBytes: number): void {
+  /** Sets the connection's current memory use for requests and responses. */
+  hold(requestBytes: number, responseBytes: number): void {
     const requestChange = requestBytes - this.#requestBytes;
-    const answerChange = answerBytes - this.#answerBytes;
+    const responseChange = responseBytes - this.#responseBytes;
     this.#requestBytes = requestBytes;
-    this.#answerBytes = answerBytes;
+    this.#responseBytes = responseBytes;
     if (requestChange !== 0) this.#budget.change(requestChange);
-    this.#budget.answers.change(answerChange);
+    this.#budget.responses.change(responseChange);
   }
 
-  /** Whether others wait for memory that this connection may hold. */
+  /** True if other connections are waiting for memory. */
   get isWanted(): boolean {
-    return this.#budget.isFull || this.#budget.answers.isWanted;
+    return this.#budget.isFull || this.#budget.responses.isWanted;
   }
 
-  /** Whether all connections together hold as much as they may. */
+  /** True if the shared budget is exhausted. */
   get isFull(): boolean {
     return this.#budget.isFull;
   }
 
-  /** Whether they hold a quarter of that. */
-  get isCrowded(): boolean {
+  /** True if at least a quarter of the shared budget is in use. */
+  get isUnderLoad(): boolean {
     return this.#budget.heldBytes >= this.#budget.bytesMax / 4;
   }
 
-  /** The part of all connections' memory that is for answers. */
-  get answers(): ResponseBudget {
-    return this.#budget.answers;
+  /** The part of the shared budget that responses can use. */
+  get responses(): ResponseBudget {
+    return this.#budget.responses;
   }
 
   mayRead(isInsideFrame: boolean): boolean {
     return this.#budget.admits(this, isInsideFrame);
   }
 
-  /** Resolves when it is worth asking again. */
-  untilRoom(): Promise<void> {
+  /** Resolves when memory may have become available. The caller must check `mayRead` again. */
+  waitForCapacity(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
       this.#budget.waitFor(resolve);
     });
   }
 
-  /** Ends the wait for room: the connection ends. */
+  /** Resolves a pending wait for capacity, because the connection is closing. */
   wake(): void {
     if (this.#wake === null) return;
     this.#budget.forget(this.#wake);

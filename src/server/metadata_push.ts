@@ -1,11 +1,13 @@
 /**
- * Tells a copy of the metadata elsewhere (`deploy/deno-deploy`) which node leads which partition. A client finds the
- * right broker there without asking a broker.
+ * Pushes partition leadership to the external metadata API (`deploy/deno-deploy`), where clients can look up leaders
+ * without contacting a broker.
  *
- * The controller sends `PUT <url>/v1/metadata`: JSON with its epoch, a version that only grows, the time, and the metadata;
- * the header `Sentinel-Signature` is the Ed25519 signature of these bytes in base64, by a key that comes from the secret file.
- * The first message is a snapshot with all topics. Later ones name the version before as their `base`, and have only the
- * topics that were changed or `removed`: none, every ten seconds, to confirm the rest.
+ * The controller sends `PUT <url>/v1/metadata` with a JSON body that contains its epoch, a monotonically increasing
+ * version, the time and the metadata. The `Sentinel-Signature` header is the base64 Ed25519 signature of the body, with
+ * a key derived from the secret file.
+ *
+ * The first message is a full snapshot. Later messages are deltas: `base` is the previous version, and only changed and
+ * `removed` topics are listed. An empty delta is sent every ten seconds as a heartbeat.
  */
 import { assert } from "../base/assert.ts";
 import { SentinelError } from "../base/errors.ts";
@@ -19,19 +21,19 @@ import type { Platform } from "../platform/platform.ts";
 import { metadataKeys } from "../sasl/secret_file.ts";
 import { readSecretFile } from "./read_secret_file.ts";
 
-/** How often the metadata are compared with what was sent. */
-const LOOK_MS = 250;
-/** … or less often: comparing takes at most a twentieth of the time. */
-const REST_FACTOR = 20;
+/** How often the metadata is compared with what was last sent. */
+const POLL_INTERVAL_MS = 250;
+/** The pause is at least this multiple of the time spent collecting metadata, which limits CPU use to about 5%. */
+const PAUSE_FACTOR = 20;
 const RETRY_MS = 1_000;
-const CONFIRM_MS = 10_000;
-const ANSWER_MS_MAX = 5_000;
-/** Topics that are described before others get the event loop. */
+const HEARTBEAT_MS = 10_000;
+const REQUEST_TIMEOUT_MS = 5_000;
+/** The number of topics to describe before yielding to the event loop. */
 const SLICE_TOPICS = 500;
 
-/** As JSON, which is cheap to compare. */
+/** A metadata snapshot as JSON strings, which are cheap to compare. */
 interface Metadata {
-  /** All but the topics: the inside of an object. */
+  /** All fields except the topics, as a JSON object without its braces. */
   readonly cluster: string;
   readonly topics: ReadonlyMap<string, string>;
 }
@@ -40,9 +42,9 @@ export interface MetadataPushOptions {
   readonly clock: Clock;
   readonly outbound: OutboundHttp;
   readonly url: string;
-  /** Of Ed25519, 32 bytes. */
+  /** A 32-byte Ed25519 private key. */
   readonly privateKey: Uint8Array;
-  /** How this broker spreads keys over partitions. */
+  /** The name of the broker's partitioner. */
   readonly partitioner: string;
   readonly log: (level: "info" | "warn", message: string) => void;
 }
@@ -52,7 +54,7 @@ export class MetadataPush {
   #isStopped = false;
   #endPause: () => void = () => {};
   #cancelPause: Cancel = () => {};
-  /** What the other side has, and since when. */
+  /** The last snapshot that the metadata API accepted, and when. Null if its state is unknown. */
   #sent: Metadata | null = null;
   #sentMs = 0;
   #version = 0;
@@ -62,7 +64,7 @@ export class MetadataPush {
     this.#options = options;
   }
 
-  /** By the settings; null when they name no place. Fails with `invalid_config` without a secret. */
+  /** Returns null without `--metadata-push`. Throws `invalid_config` if there is no secret file. */
   static async open(
     { clock, files, outbound }: Platform,
     { metadataPush: url, secretFile, partitioner }: Settings,
@@ -70,23 +72,23 @@ export class MetadataPush {
   ): Promise<MetadataPush | null> {
     if (url === undefined) return null;
     if (secretFile === undefined) {
-      throw new SentinelError("invalid_config", "--metadata-push needs --secret-file FILE, to sign what it sends");
+      throw new SentinelError("invalid_config", "--metadata-push requires --secret-file to sign the metadata");
     }
-    assert(outbound !== undefined, "a platform with files has a way to servers elsewhere");
+    assert(outbound !== undefined, "A platform with a file system must support outbound HTTP");
     const privateKey = (await readSecretFile(files, secretFile, metadataKeys))[0]!;
     return new MetadataPush({ clock, outbound, url, privateKey, partitioner, log });
   }
 
-  /** Pushes whenever this node is the controller; resolves after `stop`. */
+  /** Pushes metadata while this node is the controller. Resolves after `stop`. */
   async run(broker: BrokerApi): Promise<void> {
     const { clock } = this.#options;
     while (!this.#isStopped) {
       const startMs = clock.monotonicMs();
       const metadata = await this.#describe(broker);
-      const restMs = REST_FACTOR * (clock.monotonicMs() - startMs);
+      const pauseMs = PAUSE_FACTOR * (clock.monotonicMs() - startMs);
       if (metadata === null) this.#sent = null;
       else await this.#pushIfDue(metadata);
-      await this.#pause(Math.max(restMs, this.#isFailing ? RETRY_MS : LOOK_MS));
+      await this.#pause(Math.max(pauseMs, this.#isFailing ? RETRY_MS : POLL_INTERVAL_MS));
     }
   }
 
@@ -96,7 +98,7 @@ export class MetadataPush {
     this.#endPause();
   }
 
-  /** Null: it is not for this node to say. */
+  /** Collects a snapshot. Returns null if this node is not ready, is not the controller, or is stopping. */
   async #describe(broker: BrokerApi): Promise<Metadata | null> {
     const { clusterId, controller, controllerEpoch: epoch, nodes } = broker.describeCluster();
     if (!broker.isReady || controller !== nodes[0]?.id) return null;
@@ -125,36 +127,41 @@ export class MetadataPush {
     const changed = [...topics].filter(([name, text]) => sent.topics.get(name) !== text).map(([, text]) => text);
     const removed = [...sent.topics.keys()].filter((name) => !topics.has(name));
     const isSame = cluster === sent.cluster && changed.length + removed.length === 0;
-    if (isSame && this.#options.clock.monotonicMs() - this.#sentMs < CONFIRM_MS) return;
+    if (isSame && this.#options.clock.monotonicMs() - this.#sentMs < HEARTBEAT_MS) return;
     await this.#push(metadata, `"base":${this.#version},"topics":[${changed}],"removed":${JSON.stringify(removed)}`);
   }
 
-  /** `topicMembers`: what the message says of topics, as the inside of a JSON object. */
+  /** Sends one message. `topicMembers` contains its topic fields, as a JSON object without braces. */
   async #push(metadata: Metadata, topicMembers: string): Promise<void> {
     const { clock, outbound, url, privateKey } = this.#options;
     const atMs = clock.nowMs();
-    // By the clock, so that it grows over restarts.
+    // The version is based on the wall clock so that it keeps increasing across restarts.
     this.#version = Math.max(atMs, this.#version + 1);
     const text = `{"version":${this.#version},"atMs":${atMs},${metadata.cluster},${topicMembers}}`;
     const body = encodeUtf8(text.toWellFormed())!;
-    // After a failure the other side's state is unknown.
+    // If this request fails, the state of the metadata API is unknown and the next message must be a full snapshot.
     this.#sent = null;
     try {
       const signature = await outbound.sign(privateKey, body);
       const headers = { "content-type": "application/json", "sentinel-signature": encodeBase64(signature) };
-      const answer = await outbound.put(`${url}/v1/metadata`, body, { headers, timeoutMs: ANSWER_MS_MAX });
-      if (answer.status >= 300) return this.#tellFailure(`It answers ${answer.status}: ${this.#refusal(answer.text)}`);
+      const response = await outbound.put(`${url}/v1/metadata`, body, { headers, timeoutMs: REQUEST_TIMEOUT_MS });
+      if (response.status >= 300) {
+        return this.#logFailure(`HTTP ${response.status}: ${this.#handleErrorResponse(response.text)}`);
+      }
     } catch (thrown) {
-      return this.#tellFailure(thrown instanceof Error ? thrown.message : String(thrown));
+      return this.#logFailure(thrown instanceof Error ? thrown.message : String(thrown));
     }
     this.#sent = metadata;
     this.#sentMs = clock.monotonicMs();
-    if (this.#isFailing) this.#options.log("info", `The metadata API at ${url} takes snapshots again`);
+    if (this.#isFailing) this.#options.log("info", `Metadata push to ${url} recovered`);
     this.#isFailing = false;
   }
 
-  /** What the answer says. A clock that was ahead has left a version to which ours must catch up. */
-  #refusal(text: string): string {
+  /**
+   * Returns the detail of an error response. On `stale_version`, adopts the higher version left by a clock that was
+   * ahead.
+   */
+  #handleErrorResponse(text: string): string {
     try {
       const { code, version, detail } = JSON.parse(text);
       if (code === "stale_version" && Number.isSafeInteger(version + 1)) this.#version = version;
@@ -164,10 +171,10 @@ export class MetadataPush {
     }
   }
 
-  /** Once, until it works again. */
-  #tellFailure(why: string): void {
+  /** Logs only the first of consecutive failures. */
+  #logFailure(reason: string): void {
     if (!this.#isFailing && !this.#isStopped) {
-      this.#options.log("warn", `The metadata API at ${this.#options.url} does not take snapshots. ${why}`);
+      this.#options.log("warn", `Metadata push to ${this.#options.url} failed: ${reason}`);
     }
     this.#isFailing = true;
   }

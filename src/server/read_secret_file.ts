@@ -1,22 +1,22 @@
 import { SentinelError } from "../base/errors.ts";
 import type { Disk } from "../platform/disk.ts";
-import type { SecretFault } from "../sasl/secret_file.ts";
+import type { SecretFileError } from "../sasl/secret_file.ts";
 
-/** Two lines of a secret take a tenth of it. */
+/** About ten times the size of a file with two secrets. */
 const FILE_BYTES_MAX = 4_096;
 
-/** What `read` makes of a secret file's text. Fails with `invalid_config`, which quotes nothing of it. */
+/** Reads a secret file and parses it with `read`. Throws `invalid_config`, which never quotes the file's contents. */
 export async function readSecretFile<Value extends object>(
   disk: Disk,
   path: string,
-  read: (text: string) => Value | SecretFault,
+  read: (text: string) => Value | SecretFileError,
 ): Promise<Value> {
   const file = await disk.open(path, "read");
   try {
     const bytes = new Uint8Array(FILE_BYTES_MAX);
     const length = await file.readAt(0, bytes);
     const value = read(new TextDecoder().decode(bytes.subarray(0, length)));
-    if ("fault" in value) throw new SentinelError("invalid_config", `The secret file ${path} ${value.fault}`);
+    if ("fault" in value) throw new SentinelError("invalid_config", `The secret file ${path} ${value.error}`);
     return value as Value;
   } finally {
     await file.close();

@@ -4,16 +4,17 @@ import type { MemoryReservation, ReadMemory } from "../partitions/types.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { MemoryBudget } from "./memory_budget.ts";
 
-/** Granted even when little is left, so that a reader goes on in small steps. */
+/** The minimum grant, even when memory is low, so that consumers keep making progress. */
 const GRANT_BYTES_MIN = LIMITS.smallRequestBytesMax;
-/** So much more may be held for readers that lack no more than that grant. */
+/** The fraction by which the budget can be exceeded for consumers that need no more than the minimum grant. */
 const RESERVE_SHARE = 0.25;
 
 /**
- * The part of all connections' memory that answers may take: from when their records are read until their clients have
- * taken them. The rest is always there for requests, so clients that do not read cannot block producers. While the part
- * is full, the next reads wait in the order in which they came; meanwhile clients are cut that have taken nothing for
- * `LIMITS.responseStallMsMax`. Readers that keep up with their logs need little, and do not wait for that.
+ * The part of the `MemoryBudget` that responses can use, from reading their records until the client has received them.
+ * The rest is reserved for requests, so stalled consumers cannot block producers.
+ *
+ * While this part is exhausted, reads wait in FIFO order, and clients that have read nothing for
+ * `LIMITS.responseStallMsMax` are disconnected. Consumers that are caught up need little memory and skip the queue.
  */
 export class ResponseBudget implements ReadMemory {
   readonly bytesMax: number;
@@ -24,7 +25,7 @@ export class ResponseBudget implements ReadMemory {
   constructor(clock: Clock, shared: MemoryBudget, bytesMax: number) {
     this.#shared = shared;
     this.bytesMax = bytesMax;
-    this.#waiting = new MemoryWaitQueue(clock, (bytes) => this.#hasRoomFor(bytes) ? this.take(bytes) : null);
+    this.#waiting = new MemoryWaitQueue(clock, (bytes) => this.#hasCapacityFor(bytes) ? this.handleFrame(bytes) : null);
   }
 
   get heldBytes(): number {
@@ -35,27 +36,33 @@ export class ResponseBudget implements ReadMemory {
     return Math.max(0, Math.min(this.bytesMax - this.#heldBytes, this.#shared.leftBytes));
   }
 
-  /** Whether a read waits for room. */
+  /** True if a read is waiting for memory. */
   get isWanted(): boolean {
     return !this.#waiting.isEmpty;
   }
 
-  /** At most half of what is left, so that one client never takes it all, but never less than a small grant. */
-  take(wantedBytes: number): number {
+  /**
+   * Grants at most half of the remaining memory, so that no client gets all of it, or the minimum grant if that is
+   * larger.
+   */
+  handleFrame(wantedBytes: number): number {
     const bytes = Math.min(wantedBytes, Math.max(Math.floor(this.leftBytes / 2), GRANT_BYTES_MIN));
     this.#heldBytes += bytes;
     this.#shared.change(bytes);
     return bytes;
   }
 
-  /** Wakes no waiter at once: the answer that was read is about to count, and its connection tells of it with `change`. */
+  /**
+   * Returns a grant without waking waiters immediately, because the connection is about to `change` in the response's
+   * size.
+   */
   giveBack(bytes: number): void {
     this.#shared.change(-bytes);
     this.#heldBytes -= bytes;
-    this.#waiting.noteRead();
+    this.#waiting.onRead();
   }
 
-  /** So many bytes of answers more are held; fewer when it is negative. */
+  /** Adjusts the memory in use by `bytes`, which can be negative. */
   change(bytes: number): void {
     this.#heldBytes += bytes;
     this.#shared.change(bytes);
@@ -63,7 +70,7 @@ export class ResponseBudget implements ReadMemory {
   }
 
   awaitRoom(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): MemoryReservation | null {
-    if (this.#hasRoomFor(wantedBytes) && !this.isWanted) return null;
+    if (this.#hasCapacityFor(wantedBytes) && !this.isWanted) return null;
     const hasReserve = this.#heldBytes < this.bytesMax * (1 + RESERVE_SHARE) && !this.#shared.isFull;
     if (hasReserve && hasAtMost?.(GRANT_BYTES_MIN)) return null;
     return this.#waiting.join(wantedBytes);
@@ -73,8 +80,8 @@ export class ResponseBudget implements ReadMemory {
     this.#waiting.admit();
   }
 
-  /** A batch comes whole, however little is granted: there must be room for an ordinary one. */
-  #hasRoomFor(wantedBytes: number): boolean {
+  /** A batch is returned in full even if the grant is smaller, so require enough memory for a typical batch. */
+  #hasCapacityFor(wantedBytes: number): boolean {
     return this.leftBytes >= Math.min(wantedBytes, LIMITS.fetchBytesDefault, this.bytesMax / 4);
   }
 }

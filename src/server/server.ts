@@ -1,9 +1,12 @@
 /**
- * One broker process: the order in which its parts start and stop.
+ * Starts and stops the components of a broker process in the right order.
  *
- * Start: data directory → recovery → listeners → ready; a request never meets a broker that does not know its topics.
- * Stop: other nodes lead what this one led → no new connections → waits end → requests in work finish, or are cut at the
- * deadline → logs are synced and marked clean → the directory is free. Acknowledged records are on disk long before.
+ * Startup: open the data directory, recover, open the listeners, become ready. Requests therefore never reach a broker
+ * that has not loaded its topics.
+ *
+ * Shutdown: transfer leadership, complete long polls, stop accepting connections, drain requests in flight (or abort
+ * them at the deadline), sync the logs and mark them clean, unlock the data directory. Durability of acknowledged
+ * records does not depend on this sequence.
  */
 import { clientAddressOf, type NamedAddress } from "../base/address.ts";
 import type { SentinelError } from "../base/errors.ts";
@@ -39,14 +42,14 @@ import { MemoryBudget } from "./memory_budget.ts";
 import { BinaryListener } from "./binary_listener.ts";
 import { CertificateFiles } from "./certificate_files.ts";
 import {
-  assertMayAdvertise,
-  assertMayCluster,
   isLoopbackHost,
   plainTextWarning,
+  validateAdvertised,
+  validateCluster,
   validateListener,
   validateTlsConfig,
 } from "./listener_validation.ts";
-import { advertisedAddress, HTTP_BOUNDS, type ListenerPlan, plannedListeners } from "./listeners.ts";
+import { advertisedAddress, dashboardUrl, HTTP_LIMITS, type ListenerPlan, plannedListeners } from "./listeners.ts";
 import { type FormedNode, joinCluster } from "./peers/bootstrap.ts";
 import { PROGRAM_NAME, PROGRAM_VERSION } from "./program.ts";
 import { readSecretFile } from "./read_secret_file.ts";
@@ -54,7 +57,7 @@ import { DiskErrorLogger } from "./disk_error_logger.ts";
 
 export type LogLevel = "info" | "warn" | "error";
 
-/** The events of a start, in this order. */
+/** Startup progress events, in the order in which they occur. */
 export type StartStep =
   | { readonly step: "directory-ready" }
   | { readonly step: "recovered"; readonly report: OpenReport }
@@ -63,9 +66,9 @@ export type StartStep =
 export interface ServerHooks {
   readonly log: (level: LogLevel, message: string) => void;
   readonly onStep?: (step: StartStep) => void;
-  /** Resolves when the process should end: a node that waits for others gives up then. */
-  readonly stopAsked?: Promise<void>;
-  /** See `FormationHooks`. */
+  /** Resolves when shutdown is requested, which aborts waiting for peers. */
+  readonly shutdownRequested?: Promise<void>;
+  /** See `BootstrapHooks.onRemoved`. */
   readonly onRemoved?: (reason: string) => void;
 }
 
@@ -73,19 +76,21 @@ export interface Server {
   readonly broker: BrokerApi;
   readonly binary: Address;
   readonly http: Address;
-  /** Where those of `--listeners` listen, by name. */
+  /** A URL at which a browser can open the dashboard. */
+  readonly dashboardUrl: string;
+  /** The bound addresses of `--listeners`, by name. */
   readonly listeners: ReadonlyMap<string, Address>;
-  /** Where other nodes reach this one; null: it stands alone. */
+  /** The bound address of the peer port, or null for a standalone broker. */
   readonly peer: Address | null;
-  /** Resolves when the broker takes work, or stops before. */
+  /** Resolves when the broker accepts requests, or shuts down before that. */
   whenReady(): Promise<void>;
-  /** Idempotent. Resolves when everything is closed, at most a little after `deadlineMs`. */
+  /** Shuts down and resolves when everything is closed, at the latest shortly after `deadlineMs`. Idempotent. */
   stop(deadlineMs: number): Promise<void>;
 }
 
 /**
- * Starts everything, or nothing: a part that cannot start takes down what was started before it. `join` finds the other
- * nodes of a cluster.
+ * Starts a broker. If a component fails to start, the components that were already started are stopped again. `join`
+ * finds the other nodes of a cluster.
  */
 export async function startServer(
   platform: Platform,
@@ -93,15 +98,15 @@ export async function startServer(
   hooks: ServerHooks,
   join: typeof joinCluster = joinCluster,
 ): Promise<Server> {
-  assertMayCluster(settings);
+  validateCluster(settings);
   validateListener(settings);
-  assertMayAdvertise(settings.host, settings.port, settings.advertise ?? settings.cluster?.[0]);
+  validateAdvertised(settings.host, settings.port, settings.advertise ?? settings.cluster?.[0]);
   validateTlsConfig(settings);
   const warning = plainTextWarning(settings);
   if (warning !== null) hooks.log("warn", warning);
   for (const { name, address, isEncrypted } of plannedListeners(settings)) {
     if (name === null || isEncrypted || isLoopbackHost(address.host)) continue;
-    hooks.log("warn", `Connections to the listener ${name} are not encrypted: whoever is on the way can read records`);
+    hooks.log("warn", `Connections to the listener ${name} are not encrypted, so records can be intercepted`);
   }
   if (settings.cluster === undefined) return await startParts(platform, settings, hooks, null);
   const node = await join(platform, settings, hooks);
@@ -113,7 +118,7 @@ export async function startServer(
   }
 }
 
-/** Clients are told the address of `--cluster` that leads to this node. */
+/** Applies the node ID, and by default advertises this node's own address from `--cluster`. */
 function settingsOfNode(settings: Settings, { directory: { nodeId }, founders }: FormedNode): Settings {
   const peer = founders.find(({ id }) => id === nodeId)?.address;
   // A loopback IP is replaced by the bound address. The name localhost is kept: TLS clients verify the advertised host.
@@ -136,7 +141,7 @@ async function startParts(
   const { clock } = platform;
   const outcomes = new DiskErrorLogger(clock, hooks.log);
   const measured = { ...platform, disk: instrumentDisk(platform.disk, clock, diskTimes, outcomes) };
-  const bucket = settings.bucket === undefined ? undefined : await openBucket(platform, settings, hooks);
+  const bucket = settings.bucket === undefined ? undefined : await openTieredStorage(platform, settings, hooks);
   const { broker, report } = await Broker.open(measured, settings, {
     tier: bucket,
     onDirectoryReady: () => hooks.onStep?.({ step: "directory-ready" }),
@@ -154,16 +159,23 @@ async function startParts(
   }
   hooks.onStep?.({ step: "recovered", report });
   const onDone = (line: string): void => hooks.log("info", line);
-  const gate = await Authenticator.open({
+  const authenticator = await Authenticator.open({
     broker: broker.routed,
     access: broker.accounts,
     platform,
     adminPasswords,
     onDone,
   });
-  // Kafka's clients find the leaders by themselves.
-  const kafkaGate = gate.to(broker);
-  const parts = new ServerParts(platform, settings, hooks, { broker, gate, kafkaGate, diskTimes, node, bucket });
+  // Kafka clients connect to the leaders themselves, so their requests are not forwarded.
+  const kafkaAuthenticator = authenticator.to(broker);
+  const parts = new ServerParts(platform, settings, hooks, {
+    broker,
+    authenticator,
+    kafkaAuthenticator,
+    diskTimes,
+    node,
+    bucket,
+  });
   try {
     await parts.listen();
   } catch (thrown) {
@@ -173,20 +185,25 @@ async function startParts(
   return parts;
 }
 
-async function openBucket(platform: Platform, settings: Settings, hooks: ServerHooks): Promise<TieredStorage> {
-  const tier = new TieredStorage(platform, await platform.outbound!.openBucket(settings.bucket!), settings, hooks.log);
-  // A restore may wait for long.
-  void hooks.stopAsked?.then(() => tier.stop());
+async function openTieredStorage(platform: Platform, settings: Settings, hooks: ServerHooks): Promise<TieredStorage> {
+  const tier = new TieredStorage(
+    platform,
+    await platform.outbound!.openTieredStorage(settings.bucket!),
+    settings,
+    hooks.log,
+  );
+  // A restore can wait for a long time, so let a shutdown request interrupt it.
+  void hooks.shutdownRequested?.then(() => tier.stop());
   return tier;
 }
 
-const FIRST_ACL = "There is a first ACL: from now on users may do only what ACLs allow, also when it is removed again";
+const FIRST_ACL = "ACLs are now enforced: users can do only what an ACL allows, even if all ACLs are removed again";
 
 interface OpenedParts {
-  readonly gate: Authenticator;
-  readonly kafkaGate: Authenticator;
+  readonly authenticator: Authenticator;
+  readonly kafkaAuthenticator: Authenticator;
   readonly broker: Broker;
-  /** Of the disk that the broker uses. */
+  /** Latencies of the broker's disk. */
   readonly diskTimes: DiskLatencies;
   readonly node: FormedNode | null;
   readonly bucket: TieredStorage | undefined;
@@ -199,8 +216,8 @@ class ServerParts implements Server {
   readonly #settings: Settings;
   readonly #hooks: ServerHooks;
   readonly #budget: MemoryBudget;
-  readonly #gate: Authenticator;
-  readonly #kafkaGate: Authenticator;
+  readonly #authenticator: Authenticator;
+  readonly #kafkaAuthenticator: Authenticator;
   readonly #diskTimes: DiskLatencies;
   readonly #node: FormedNode | null;
   readonly #bucket: TieredStorage | undefined;
@@ -218,15 +235,15 @@ class ServerParts implements Server {
     platform: Platform,
     settings: Settings,
     hooks: ServerHooks,
-    { broker, gate, kafkaGate, diskTimes, node, bucket }: OpenedParts,
+    { broker, authenticator, kafkaAuthenticator, diskTimes, node, bucket }: OpenedParts,
   ) {
     this.#platform = platform;
     this.#budget = new MemoryBudget(platform.clock, LIMITS.binaryBytesMax, LIMITS.responseBytesMax);
     this.#settings = settings;
     this.#hooks = hooks;
     this.broker = broker;
-    this.#gate = gate;
-    this.#kafkaGate = kafkaGate;
+    this.#authenticator = authenticator;
+    this.#kafkaAuthenticator = kafkaAuthenticator;
     this.#diskTimes = diskTimes;
     this.#node = node;
     this.#bucket = bucket;
@@ -241,6 +258,9 @@ class ServerParts implements Server {
 
   get http(): Address {
     return this.#httpListener?.address ?? { host: this.#settings.host, port: this.#settings.httpPort };
+  }
+  get dashboardUrl(): string {
+    return dashboardUrl(this.#settings, this.http.port);
   }
 
   get peer(): Address | null {
@@ -291,9 +311,9 @@ class ServerParts implements Server {
 
   async #stop(deadlineMs: number): Promise<void> {
     this.#certificate?.stop();
-    // First, and while clients can still ask who leads now.
+    // Transfer leadership first, while clients can still fetch the new leaders from this node.
     await this.broker.transferLeadership(Math.min(deadlineMs, LIMITS.raftElectionMs));
-    // Producers that come once more are told who leads. Those that find the door closed must look for it, which is slower.
+    // Stay open briefly so that producers learn the new leader from a response, which is faster than reconnecting.
     if (
       this.broker.describeCluster().nodes.length > 1 && this.#binaryListeners.some((each) => each.activeConnections > 0)
     ) {
@@ -303,7 +323,7 @@ class ServerParts implements Server {
     }
     this.broker.endWaits();
     this.#app?.stop();
-    // Storage needs its share of the time: requests get most of it, and are cut then.
+    // Requests get most of the deadline. The rest is reserved for closing storage.
     const requestsMs = deadlineMs * 0.8;
     await Promise.all([...this.#binaryListeners, this.#httpListener].map((listener) => listener?.stop(requestsMs)));
     for (const cancel of this.#cancelTimers) cancel();
@@ -311,32 +331,32 @@ class ServerParts implements Server {
     await this.#node?.close();
   }
 
-  /** Changes that cannot be undone are logged. */
+  /** Deleting a topic is irreversible, so it is logged. */
   readonly #onTopicDeleted = (topic: string, by: string): void =>
     this.#hooks.log("info", `Topic ${topic} was deleted by ${by}`);
 
-  /** How callers get the broker who may bring a token with each request. */
+  /** Authentication for HTTP and gRPC, where each request carries its own token. */
   get #callers(): RequestAuthenticator {
-    const gate = this.#gate;
-    if (!gate.asks) return { broker: gate.anonymous };
+    const authenticator = this.#authenticator;
+    if (!authenticator.asks) return { broker: authenticator.anonymous };
     return {
-      broker: gate.anonymous,
+      broker: authenticator.anonymous,
       brokerFor: ({ authorization, certificateName, peer }) => {
         const { notReadyError: doubt } = this.broker.accounts;
         if (doubt !== null) throw doubt;
         return authorization === null && certificateName !== null
-          ? gate.byCertificate(certificateName, addressOfPeer(peer))
-          : gate.byToken(bearerToken(authorization));
+          ? authenticator.byCertificate(certificateName, addressOfPeer(peer))
+          : authenticator.byToken(bearerToken(authorization));
       },
     };
   }
 
-  /** Null when no credentials are needed. */
-  #signIn(gate: Authenticator, peer: string, tls: TlsPeer | null): SaslSession | null {
-    if (!gate.asks) return null;
+  /** Creates the SASL session of a connection, or returns null if authentication is not required. */
+  #openSaslSession(authenticator: Authenticator, peer: string, tls: TlsPeer | null): SaslSession | null {
+    if (!authenticator.asks) return null;
     const { clock, random } = this.#platform;
     const isPrivate = tls !== null || isLoopbackHost(peer.slice(0, peer.lastIndexOf(":")));
-    return new SaslSession({ gate, clock, random }, {
+    return new SaslSession({ gate: authenticator, clock, random }, {
       peer,
       isPrivate,
       certificateName: tls?.certificateName ?? null,
@@ -354,12 +374,12 @@ class ServerParts implements Server {
     const onUnread = (): void => void (this.broker.counters.errors += 1);
     const budget = this.#budget;
     const kafkaServices: KafkaServices = {
-      broker: this.#kafkaGate.anonymous,
+      broker: this.#kafkaAuthenticator.anonymous,
       clock,
       nodeId,
       listener: name,
       fetchSessions,
-      readMemory: budget.answers,
+      readMemory: budget.responses,
       requestTimes: this.#requestTimes,
       onTopicDeleted: this.#onTopicDeleted,
       onInternalError,
@@ -370,27 +390,31 @@ class ServerParts implements Server {
       clock,
       log,
       budget,
-      asksCredentials: this.#gate.asks,
+      authRequired: this.#authenticator.asks,
       buffers,
       address,
       ...(isEncrypted ? this.#identity() : {}),
       openNativeSession: (peer, tls) =>
         new NativeSession({
-          broker: this.#gate.anonymous,
-          signIn: this.#signIn(this.#gate, peer, tls),
+          broker: this.#authenticator.anonymous,
+          openSaslSession: this.#openSaslSession(this.#authenticator, peer, tls),
           clock,
           compression,
           nodeId,
           peer,
           brokerName: `${PROGRAM_NAME}/${PROGRAM_VERSION}`,
           requestTimes: this.#requestTimes,
-          readMemory: budget.answers,
+          readMemory: budget.responses,
           onTopicDeleted: this.#onTopicDeleted,
           onInternalError,
           onUnread,
         }),
       openKafkaSession: (peer, tls) =>
-        new KafkaSession({ ...kafkaServices, signIn: this.#signIn(this.#kafkaGate, peer, tls) }, kafkaHandlers, peer),
+        new KafkaSession(
+          { ...kafkaServices, saslSession: this.#openSaslSession(this.#kafkaAuthenticator, peer, tls) },
+          kafkaHandlers,
+          peer,
+        ),
       openGrpcSession: (hooks, peer, tls) =>
         new GrpcSession({
           ...this.#callers,
@@ -418,7 +442,7 @@ class ServerParts implements Server {
       clock,
       random,
       compression,
-      sharedMemory: this.#budget.answers,
+      sharedMemory: this.#budget.responses,
       isLoopback: isLoopbackHost(host),
       advertisedHosts: advertise === undefined ? [] : [advertise.host],
       durability: memory ? "memory" : durability,
@@ -444,19 +468,19 @@ class ServerParts implements Server {
     });
     this.#app = app;
     return httpServer.listen({ host, port: httpPort }, (request, context) => app.handle(request, context), {
-      ...HTTP_BOUNDS,
+      ...HTTP_LIMITS,
       ...this.#identity(),
       idleMsMax: httpIdleTimeoutMs,
     });
   }
 }
 
-/** What people must know of a recovery: what was cut, set aside, and what is damaged. */
+/** Logs what recovery truncated, the stray directories that it found, and the replicas that are offline. */
 function logFindings(report: OpenReport, hooks: ServerHooks): void {
-  if (report.cutBytes > 0) {
+  if (report.truncatedBytes > 0) {
     hooks.log(
       "warn",
-      `Truncated ${report.cutBytes} bytes of incomplete or corrupt record batches at the end of the logs`,
+      `Truncated ${report.truncatedBytes} bytes of incomplete or corrupt record batches at the end of the logs`,
     );
   }
   for (const name of report.setAside) {
@@ -465,7 +489,7 @@ function logFindings(report: OpenReport, hooks: ServerHooks): void {
   for (const error of report.offline) hooks.log("error", `A replica is offline. ${error.message}`);
 }
 
-/** Our own bug, for the log: the text that no caller sees. */
+/** Formats an internal error with its stack trace for the log. Clients never see this text. */
 function internalErrorText(thrown: unknown): string {
   const cause = thrown instanceof Error && thrown.cause !== undefined ? thrown.cause : thrown;
   return cause instanceof Error ? cause.stack ?? cause.message : String(cause);

@@ -4,10 +4,10 @@ import { startServer } from "./server.ts";
 import type { Server } from "./server.ts";
 import type { TestBroker, TestBrokerOptions } from "./test_broker_interface.ts";
 
-/** A stop in a test does not wait for clients. */
+/** A short shutdown timeout, so that tests do not wait for lingering clients. */
 const STOP_MS = 2_000;
 
-/** What the runtimes' `testing` entries offer as `startBroker`. */
+/** Implements `startBroker` for the `testing` entry point of each runtime. */
 export async function startTestBroker(
   platform: Platform,
   options: TestBrokerOptions = {},
@@ -22,7 +22,7 @@ export async function startTestBroker(
     partitions: options.partitions ?? 1,
     storageEngine: options.storageEngine ?? "log",
     corsOrigin: [...options.corsOrigins ?? []],
-    // A test's first consumer need not wait for other members.
+    // Let the first consumer of a group start without waiting for other members.
     groupInitialRebalanceDelayMs: 0,
   });
   const server: Server = await start(platform, settings, { log: () => {} });

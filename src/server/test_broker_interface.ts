@@ -1,23 +1,40 @@
-/** What `startBroker` of the package takes and gives. The package's type declarations are this file, so it imports nothing. */
+// The package publishes this file as the type declarations of `startBroker`, so it must not import anything.
 
+/**
+ * Options for `startBroker`.
+ *
+ * @example
+ * ```ts
+ * await using broker = await startBroker({ partitions: 3 });
+ * ```
+ */
 export interface TestBrokerOptions {
-  /** Keep everything in memory (default). With false, `dataPath` says where. */
+  /** Keep all data in memory. Defaults to true unless `dataPath` is set. */
   readonly memory?: boolean;
+  /** The data directory of a broker that stores its data on disk. */
   readonly dataPath?: string;
-  /** Partitions of topics made without a number; default 1. */
+  /** The default number of partitions for new topics. Defaults to 1. */
   readonly partitions?: number;
-  /** `storage.engine` of topics made without one; default `log`. */
+  /** The default `storage.engine` for new topics. Defaults to `log`. */
   readonly storageEngine?: "log" | "lsm";
-  /** Web origins whose pages may call, for tests in a browser: `http://localhost:5173`, or `*` for any. */
+  /** Origins allowed by CORS, for browser tests: for example `http://localhost:5173`, or `*` for any. */
   readonly corsOrigins?: readonly string[];
 }
 
-/** A whole broker inside the test's own process, on free ports of the loopback interface. */
+/**
+ * A complete broker that runs in the test's process and listens on free loopback ports.
+ *
+ * @example
+ * ```ts
+ * await using broker = await startBroker();
+ * const response = await fetch(`${broker.http}/v1/topics`);
+ * ```
+ */
 export interface TestBroker extends AsyncDisposable {
-  /** `host:port` of the binary port, for Kafka clients. */
+  /** The bootstrap address for Kafka clients, as `host:port`. */
   readonly kafka: string;
-  /** `http://host:port`. */
+  /** The base URL of the HTTP API, as `http://host:port`. */
   readonly http: string;
-  /** Ends all connections and the broker. Faked timers do not hold it up. */
+  /** Closes all connections and stops the broker. Works even if the test uses fake timers. */
   stop(): Promise<void>;
 }

@@ -34,7 +34,7 @@ test("the broker calls other nodes and what its operator names, and no address t
   const files = (await readSourceFiles("src", [".ts"])).filter(({ text }) => OUTGOING.test(text));
   deepEqual(files.map(({ path }) => path), [
     // The command line and its client.
-    "src/cli/health_command.ts",
+    "src/cli/http_probe.ts",
     // Only for its public key
     "src/cli/secret_command.ts",
     "src/client/native/native_client.ts",

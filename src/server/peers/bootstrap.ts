@@ -1,11 +1,11 @@
 /**
- * How a node finds its cluster at the start. One that was in a cluster knows all it needs from its data directory. A new
- * one asks all addresses of `--cluster` who is there, until they found a cluster together. A broker that has stood alone
- * is a cluster of one, which the others join.
+ * Finds or bootstraps the cluster at startup. A node that is already a member reads its identity from the data
+ * directory. A new node probes all addresses of `--cluster` until it can bootstrap a cluster with them or join theirs.
+ * A standalone broker with data becomes a single-node cluster that the others join.
  */
 import { type Address, formatAddress, parseAddress, peerAddressOf } from "../../base/address.ts";
 import { PlatformError, SentinelError } from "../../base/errors.ts";
-import { makeUuid } from "../../base/ids.ts";
+import { randomUuid } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Settings } from "../../base/settings.ts";
 import { BufferPool } from "../../bytes/buffer_pool.ts";
@@ -18,7 +18,7 @@ import {
   openNodeDirectory,
   storeMembership,
 } from "../../storage/data_directory.ts";
-import { isLoopbackHost, namesOtherMachines } from "../listener_validation.ts";
+import { hasRemoteNodes, isLoopbackHost } from "../listener_validation.ts";
 import { PauseAwareClock } from "./pause_aware_clock.ts";
 import {
   type BootstrapInfo,
@@ -26,35 +26,35 @@ import {
   joinedMessage,
   type NodeIdentity,
   PEER_FRAMES,
-  refusalMessage,
+  rejectionMessage,
   writeMessage,
 } from "./peer_frames.ts";
 import { PeerListener } from "./peer_listener.ts";
 import { dialPeer, openPeerNetwork, type PeerDialing } from "./peer_network.ts";
 import { PeerPool } from "./peer_pool.ts";
 
-export interface FormationHooks {
+export interface BootstrapHooks {
   readonly log: (level: "info" | "warn" | "error", message: string) => void;
-  /** The process should end: a node that waits for others gives up with `shutting_down`. */
-  readonly stopAsked?: Promise<void>;
-  /** This node is not in the cluster any more, and the process should end with these words. May be called again. */
+  /** Resolves when shutdown is requested. A node that is waiting for peers then throws `shutting_down`. */
+  readonly shutdownRequested?: Promise<void>;
+  /** Called, possibly repeatedly, if this node was removed from the cluster. The process should exit with `reason`. */
   readonly onRemoved?: (reason: string) => void;
 }
 
 export interface FormedNode extends ClusterNode {
-  /** Where the peer port listens. */
+  /** The bound address of the peer port. */
   readonly peerPort: Address;
 }
 
 /**
- * Opens the data directory and the peer port, and finds or founds the cluster. Fails with `storage_error` when the
- * directory does not fit, and with `invalid_parameter` when the other nodes do not.
+ * Opens the data directory and the peer port, then joins or bootstraps the cluster. Throws `storage_error` if the data
+ * directory is unusable, and `invalid_parameter` if it conflicts with the other nodes.
  */
-export async function joinCluster(platform: Platform, settings: Settings, hooks: FormationHooks): Promise<FormedNode> {
+export async function joinCluster(platform: Platform, settings: Settings, hooks: BootstrapHooks): Promise<FormedNode> {
   const { disk, random, clock } = platform;
   const network = await openPeerNetwork(platform, settings.secretFile);
   const directory = await openNodeDirectory(disk, random, settings.data);
-  const buffers = new BufferPool({ spoils: platform.network.spoilsMemory ?? false });
+  const buffers = new BufferPool({ poisons: platform.network.poisonsMemory ?? false });
   const dialing = { network, clock, time: new PauseAwareClock(clock), buffers };
   try {
     return await new Bootstrap(platform, dialing, directory, settings.cluster ?? [], hooks).run(peerListener(settings));
@@ -64,49 +64,51 @@ export async function joinCluster(platform: Platform, settings: Settings, hooks:
   }
 }
 
-/** Where the peer port listens: other machines must reach it, whatever the clients' ports are open to. */
+/** Returns the listen address of the peer port. Remote nodes must reach it even if the client ports are on loopback. */
 function peerListener({ host, port, cluster = [] }: Settings): Address {
-  return peerAddressOf({ host: isLoopbackHost(host) && namesOtherMachines(cluster) ? "0.0.0.0" : host, port });
+  return peerAddressOf({ host: isLoopbackHost(host) && hasRemoteNodes(cluster) ? "0.0.0.0" : host, port });
 }
 
-/** A node that came later knows who was there then. They must not take themselves for founders because of it. */
-function foundingOf({ clusterId, founders = [], hasJoined }: DirectoryIdentity): BootstrapInfo {
+/**
+ * A node that joined later stores the members at that time. It hides them so that they do not act as initial voters.
+ */
+function bootstrapInfoOf({ clusterId, founders = [], hasJoined }: DirectoryIdentity): BootstrapInfo {
   return { clusterId, founders: hasJoined === true ? [] : founders };
 }
 
-const FOUNDING_RULE =
-  "A cluster begins when all addresses of --cluster have answered once. To begin without a node, take it out of the list " +
-  "on all others";
+const BOOTSTRAP_HINT =
+  "A new cluster starts once every address in --cluster has responded. To start without a node, remove it from " +
+  "--cluster on all other nodes";
 
 class Bootstrap {
   readonly #platform: Platform;
   readonly #dialing: PeerDialing;
   readonly #directory: NodeDirectory;
-  /** The peer ports of `--cluster`. */
+  /** The peer addresses of the nodes in `--cluster`. */
   readonly #addresses: readonly Address[];
-  readonly #hooks: FormationHooks;
-  /** What others are told who ask for a cluster. */
+  readonly #hooks: BootstrapHooks;
+  /** The identity that this node returns to probes. */
   #me: NodeIdentity;
-  #links: PeerPool | null = null;
-  #told = "";
-  #toldMs = -Infinity;
+  #pool: PeerPool | null = null;
+  #lastLogged = "";
+  #lastLoggedMs = -Infinity;
 
   constructor(
     platform: Platform,
     dialing: PeerDialing,
     directory: NodeDirectory,
     cluster: readonly Address[],
-    hooks: FormationHooks,
+    hooks: BootstrapHooks,
   ) {
     this.#platform = platform;
     this.#dialing = dialing;
     this.#directory = directory;
     this.#addresses = cluster.map(peerAddressOf);
     this.#hooks = hooks;
-    const runId = makeUuid((into) => platform.random.fill(into));
-    const { directoryId, identity, alone } = directory;
+    const runId = randomUuid((into) => platform.random.fill(into));
+    const { directoryId, identity, standalone: alone } = directory;
     const known = identity ?? alone;
-    const founding = known === undefined ? null : foundingOf(known);
+    const founding = known === undefined ? null : bootstrapInfoOf(known);
     this.#me = { directoryId, runId, list: cluster.map(formatAddress).join(","), founding };
   }
 
@@ -117,39 +119,39 @@ class Bootstrap {
       address,
       log,
       whoAmI: () => this.#me,
-      onJoin: (newcomer) =>
-        this.#links?.admit(newcomer) ??
-          Promise.reject(new SentinelError("not_leader", "the node has no cluster yet")),
+      onJoin: (joining) =>
+        this.#pool?.admit(joining) ??
+          Promise.reject(new SentinelError("not_leader", "the node is not in a cluster yet")),
       onHello: (hello, stream) =>
-        this.#links === null ? { reason: "the node has no cluster yet" } : this.#links.accept(hello, stream),
+        this.#pool === null ? { reason: "the node is not in a cluster yet" } : this.#pool.accept(hello, stream),
     });
     try {
-      const { lock, path, isNew, identity: known, alone } = this.#directory;
-      if (known !== null) await this.#assertNoStranger();
-      const identity = known ?? await this.#meet();
+      const { lock, path, isNonceValid, identity: known, standalone: alone } = this.#directory;
+      if (known !== null) await this.#verifyClusterId();
+      const identity = known ?? await this.#discover();
       const { founders, clusterId, nodeId, directoryId } = identity;
       const names = founders.map((founder) => formatAddress(founder.address)).join(", ");
-      const others = identity.hasJoined === true ? `in which it found ${names}` : `which began with ${names}`;
+      const others = identity.hasJoined === true ? `joined with peers ${names}` : `bootstrapped with ${names}`;
       log("info", `This is node ${nodeId} of cluster ${clusterId}, ${others}`);
       const own = founders.find(({ id }) => id === nodeId);
-      const links = new PeerPool({
+      const pool = new PeerPool({
         ...this.#dialing,
         log,
         onRemoved: (reason) => this.#hooks.onRemoved?.(`${reason}. Empty the directory ${path} to join again`),
         me: { clusterId, nodeId, directoryId, runId: this.#me.runId, ...own && { address: { ...own.address } } },
       });
-      this.#links = links;
-      links.setNodes(founders);
+      this.#pool = pool;
+      pool.setNodes(founders);
       return {
-        directory: { ...identity, lock, path, isNew, ...(alone === undefined ? {} : { wasAlone: true }) },
+        directory: { ...identity, lock, path, isNonceValid, ...(alone === undefined ? {} : { wasStandalone: true }) },
         founders,
-        peers: links,
+        peers: pool,
         peerPort: port.address,
-        begin: (events) => links.begin(events),
-        setNodes: (nodes, gone) => links.setNodes(nodes, gone),
+        begin: (events) => pool.begin(events),
+        setNodes: (nodes, gone) => pool.setNodes(nodes, gone),
         async close() {
           await port.close();
-          links.close();
+          pool.close();
         },
       };
     } catch (thrown) {
@@ -158,33 +160,39 @@ class Bootstrap {
     }
   }
 
-  async #assertNoStranger(): Promise<void> {
-    const late = this.#pause(LIMITS.foreignClusterProbeMsMax).then(() => ({ fault: "no answer" }));
-    const answers = await Promise.all(this.#addresses.map((address) => Promise.race([this.#ask(address), late])));
-    const fault = clusterIdMismatch(this.#me, this.#addresses, answers);
+  async #verifyClusterId(): Promise<void> {
+    const late = this.#pause(LIMITS.foreignClusterProbeMsMax).then(() => ({ fault: "no response" }));
+    const results = await Promise.all(this.#addresses.map((address) => Promise.race([this.#probe(address), late])));
+    const fault = clusterIdMismatch(this.#me, this.#addresses, results);
     if (fault !== null) {
       throw new SentinelError("invalid_parameter", `The data directory ${this.#directory.path} ${fault}`);
     }
   }
 
-  /** Asks all addresses until there is a cluster, and writes down which one. */
-  async #meet(): Promise<NonNullable<NodeDirectory["identity"]>> {
+  /** Probes all addresses until this node is in a cluster, and returns its identity in that cluster. */
+  async #discover(): Promise<NonNullable<NodeDirectory["identity"]>> {
     const { disk, random } = this.#platform;
     const { path, directoryId } = this.#directory;
-    const stopped = this.#hooks.stopAsked?.then(() => null) ?? new Promise<null>(() => {});
+    const stopped = this.#hooks.shutdownRequested?.then(() => null) ?? new Promise<null>(() => {});
     while (true) {
-      const answers = await Promise.race([stopped, Promise.all(this.#addresses.map((address) => this.#ask(address)))]);
-      if (answers === null) throw new SentinelError("shutting_down", "The node was stopped while it waited for others");
-      const step = nextStep(this.#me, this.#addresses, answers);
+      const results = await Promise.race([
+        stopped,
+        Promise.all(this.#addresses.map((address) => this.#probe(address))),
+      ]);
+      if (results === null) {
+        throw new SentinelError("shutting_down", "The node was shut down while waiting for its peers");
+      }
+      const step = nextStep(this.#me, this.#addresses, results);
       if (step.kind === "refuse") throw new SentinelError("invalid_parameter", step.reason);
       if (step.kind === "wait") {
-        this.#tell(step.reasons, FOUNDING_RULE);
+        this.#logWaiting(step.reasons, BOOTSTRAP_HINT);
         await this.#pause();
         continue;
       }
       if (step.kind === "grow") {
-        // The broker writes it down, when its partitions have become replicas. No peer is accepted before that.
-        const alone = this.#directory.alone!;
+        // The broker persists this identity after converting its partitions to replicas. No peer is accepted until
+        // then.
+        const alone = this.#directory.standalone!;
         return { ...alone, founders: [{ id: alone.nodeId, address: step.address, directoryId }] };
       }
       if (step.kind === "join") {
@@ -194,44 +202,44 @@ class Bootstrap {
       }
       const founding: BootstrapInfo = step.kind === "founded"
         ? step.founding
-        : { clusterId: makeUuid((into) => random.fill(into)), founders: step.founders };
+        : { clusterId: randomUuid((into) => random.fill(into)), founders: step.founders };
       const nodeId = founding.founders.find((founder) => founder.directoryId === directoryId)!.id;
       const identity = { ...founding, nodeId, directoryId };
       await storeMembership(disk, path, identity);
-      // Others hear of the cluster when a crash can no longer undo it.
+      // Announce the cluster to peers only after it is durable.
       this.#me = { ...this.#me, founding };
       return identity;
     }
   }
 
-  /** Asks the nodes of a cluster to let this one in; null: none could yet. */
+  /** Sends a join request to each member in turn. Returns null if none could accept it yet. */
   async #join(
-    { address, members }: Extract<FoundingStep, { kind: "join" }>,
+    { address, members }: Extract<BootstrapStep, { kind: "join" }>,
   ): Promise<NonNullable<NodeDirectory["identity"]> | null> {
     const { path, directoryId } = this.#directory;
     const reasons: string[] = [];
     for (const member of members) {
       try {
         const message = writeMessage({ directoryId, address: { ...address } });
-        const { stream, answer } = await dialPeer(this.#dialing, member, { type: PEER_FRAMES.join, message });
-        stream.close("it has answered");
-        if (answer.type !== PEER_FRAMES.joined) {
-          reasons.push(`${formatAddress(member)}: ${readPayload(answer.payload, refusalMessage).reason}`);
+        const { stream, response } = await dialPeer(this.#dialing, member, { type: PEER_FRAMES.join, message });
+        stream.close("the response was received");
+        if (response.type !== PEER_FRAMES.joined) {
+          reasons.push(`${formatAddress(member)}: ${readPayload(response.payload, rejectionMessage).reason}`);
           continue;
         }
-        const { clusterId, nodeId, nodes } = readPayload(answer.payload, joinedMessage);
+        const { clusterId, nodeId, nodes } = readPayload(response.payload, joinedMessage);
         const identity = { clusterId, nodeId, directoryId, founders: nodes, hasJoined: true as const };
         await storeMembership(this.#platform.disk, path, identity);
-        this.#me = { ...this.#me, founding: foundingOf(identity) };
-        const hint = "If it was in the cluster before, its disk may not be mounted";
-        this.#hooks.log("info", `This node is new in the cluster, and has nothing yet. ${hint}`);
+        this.#me = { ...this.#me, founding: bootstrapInfoOf(identity) };
+        const hint = "If it was a member before, check that its disk is mounted";
+        this.#hooks.log("info", `This node joined the cluster as a new, empty node. ${hint}`);
         return identity;
       } catch (thrown) {
         if (!(thrown instanceof PlatformError || thrown instanceof SentinelError)) throw thrown;
-        reasons.push(`${formatAddress(member)} does not answer (${thrown.message})`);
+        reasons.push(`${formatAddress(member)} is unreachable (${thrown.message})`);
       }
     }
-    this.#tell(reasons, "It asks again until the cluster can let it in");
+    this.#logWaiting(reasons, "Retrying until the cluster accepts this node");
     await this.#pause();
     return null;
   }
@@ -240,122 +248,123 @@ class Bootstrap {
     return new Promise((resolve) => void this.#platform.clock.after(durationMs, resolve));
   }
 
-  async #ask(address: Address): Promise<FoundingAnswer> {
+  async #probe(address: Address): Promise<ProbeResult> {
     try {
       const who = { type: PEER_FRAMES.who, message: writeMessage({}) };
-      const { stream, answer } = await dialPeer(this.#dialing, address, who);
-      stream.close("it has answered");
-      if (answer.type !== PEER_FRAMES.identity) return { fault: "it is no node of this kind" };
-      return readPayload(answer.payload, identityMessage);
+      const { stream, response } = await dialPeer(this.#dialing, address, who);
+      stream.close("the response was received");
+      if (response.type !== PEER_FRAMES.identity) return { fault: "not a Sentinel peer port" };
+      return readPayload(response.payload, identityMessage);
     } catch (thrown) {
       if (thrown instanceof SentinelError) return { fault: thrown.message };
       if (!(thrown instanceof PlatformError)) throw thrown;
       const isOther = thrown.code === "tls_failed";
-      return { fault: isOther ? "it has another --secret-file, or none" : thrown.code.replaceAll("_", " ") };
+      return { fault: isOther ? "its --secret-file is different or missing" : thrown.code.replaceAll("_", " ") };
     }
   }
 
-  #tell(reasons: readonly string[], rule: string): void {
+  #logWaiting(reasons: readonly string[], hint: string): void {
     const nowMs = this.#platform.clock.monotonicMs();
     const text = reasons.join("; ");
-    if (text === "" || (text === this.#told && nowMs - this.#toldMs < LIMITS.bootstrapLogMs)) return;
-    this.#told = text;
-    this.#toldMs = nowMs;
-    this.#hooks.log("info", `Waiting for a cluster: ${text}. ${rule}`);
+    if (text === "" || (text === this.#lastLogged && nowMs - this.#lastLoggedMs < LIMITS.bootstrapLogMs)) return;
+    this.#lastLogged = text;
+    this.#lastLoggedMs = nowMs;
+    this.#hooks.log("info", `Waiting for a cluster: ${text}. ${hint}`);
   }
 }
 
-/** What a node without a cluster makes of the answers of all addresses in `--cluster`. */
+/** The result of probing one address: the node's identity, or the reason for the failure. */
+export type ProbeResult = NodeIdentity | { readonly fault: string };
 
-/** What one address has answered: a node's identity, or why there is none. */
-export type FoundingAnswer = NodeIdentity | { readonly fault: string };
-
-export type FoundingStep =
-  /** This node is among the founders of a cluster that has begun, or begins one now. */
+export type BootstrapStep =
+  /** This node is an initial voter of an existing cluster (`founded`), or bootstraps a new one (`begin`). */
   | { readonly kind: "founded"; readonly founding: BootstrapInfo }
   | { readonly kind: "begin"; readonly founders: BootstrapInfo["founders"] }
-  /** There is a cluster: this node, which others reach at `address`, asks one of its nodes to let it in. */
+  /** A cluster exists. This node, reachable at `address`, must send a join request to one of `members`. */
   | { readonly kind: "join"; readonly address: Address; readonly members: readonly Address[] }
-  /** This broker has data, and becomes a cluster of one that the others join at `address`. */
+  /** This standalone broker has data, and becomes a single-node cluster that others join at `address`. */
   | { readonly kind: "grow"; readonly address: Address }
-  /** For what; empty: the first node is about to begin. */
+  /** `reasons` is empty if the first node of the list is about to bootstrap the cluster. */
   | { readonly kind: "wait"; readonly reasons: readonly string[] }
   | { readonly kind: "refuse"; readonly reason: string };
 
-/** Another node that is in a cluster, by its address. */
+/** A peer that is already in a cluster. `name` is its peer address. */
 interface Member {
   readonly name: string;
   readonly founding: BootstrapInfo;
 }
 
-const NOT_LISTED = "none of these addresses leads to this node";
+const NOT_LISTED = "none of the addresses belongs to this node";
 
 /**
- * A cluster begins only when every address has answered, from a node of its own, without a cluster, and with the same
- * list. Then the first of the list writes down who the founders are, and the others learn it when they ask again. So one
- * list never founds two clusters. `addresses` are the peer ports.
+ * Decides what a node without a cluster does next, given the probe results for `addresses` (the peer ports).
+ *
+ * A cluster is bootstrapped only after every address has responded from a distinct node that has no cluster and has the
+ * same list. The first node of the list then persists the initial voters, and the others learn them from their next
+ * probe. This guarantees that one list never creates two clusters.
  */
 export function nextStep(
   me: NodeIdentity,
   addresses: readonly Address[],
-  answers: readonly FoundingAnswer[],
-): FoundingStep {
-  const nodes = answers.flatMap((answer, place) =>
-    "fault" in answer ? [] : [{ ...answer, name: formatAddress(addresses[place]!) }]
+  results: readonly ProbeResult[],
+): BootstrapStep {
+  const nodes = results.flatMap((result, index) =>
+    "fault" in result ? [] : [{ ...result, name: formatAddress(addresses[index]!) }]
   );
-  const place = answers.findIndex((answer) => "runId" in answer && answer.runId === me.runId);
-  const members = otherMembers(me, addresses, answers);
-  if (me.founding !== null) return growStep(me.founding.clusterId, members, addresses[place] ?? null);
-  if (members.length > 0) return joinMembers(me, members, addresses[place] ?? null);
-  const reasons = answers.flatMap((answer, place) =>
-    "fault" in answer ? [`${formatAddress(addresses[place]!)} does not answer (${answer.fault})`] : []
+  const index = results.findIndex((result) => "runId" in result && result.runId === me.runId);
+  const members = otherMembers(me, addresses, results);
+  if (me.founding !== null) return growStep(me.founding.clusterId, members, addresses[index] ?? null);
+  if (members.length > 0) return joinMembers(me, members, addresses[index] ?? null);
+  const reasons = results.flatMap((result, index) =>
+    "fault" in result ? [`${formatAddress(addresses[index]!)} is unreachable (${result.fault})`] : []
   );
   for (const node of nodes) {
-    if (node.list !== me.list) reasons.push(`${node.name} has another list: --cluster ${node.list}`);
-    const twin = nodes.find((other) => other !== node && other.directoryId === node.directoryId);
-    if (twin === undefined || nodes.indexOf(twin) > nodes.indexOf(node)) continue;
-    const what = twin.runId === node.runId ? "are the same node" : "have the same data directory: one is a copy";
-    reasons.push(`${twin.name} and ${node.name} ${what}`);
+    if (node.list !== me.list) reasons.push(`${node.name} has a different node list: --cluster ${node.list}`);
+    const duplicate = nodes.find((other) => other !== node && other.directoryId === node.directoryId);
+    if (duplicate === undefined || nodes.indexOf(duplicate) > nodes.indexOf(node)) continue;
+    const what = duplicate.runId === node.runId ? "are the same node" : "have the same data directory: one is a copy";
+    reasons.push(`${duplicate.name} and ${node.name} ${what}`);
   }
-  if (place < 0 && nodes.length === answers.length) reasons.push(NOT_LISTED);
-  if (reasons.length > 0 || place > 0) return { kind: "wait", reasons };
+  if (index < 0 && nodes.length === results.length) reasons.push(NOT_LISTED);
+  if (reasons.length > 0 || index > 0) return { kind: "wait", reasons };
   const founders = nodes.map(({ directoryId }, at) => ({ id: at + 1, address: addresses[at]!, directoryId }));
   return { kind: "begin", founders };
 }
 
 /**
- * Why a node that has a cluster must not start with this list, or null. One node of another cluster among three does
- * not stop the other two.
+ * Returns an error message if at least half of the listed nodes are in a different cluster than this node, otherwise
+ * null. One misconfigured node out of three therefore does not prevent the other two from starting.
  */
 function clusterIdMismatch(
   me: NodeIdentity,
   addresses: readonly Address[],
-  answers: readonly FoundingAnswer[],
+  results: readonly ProbeResult[],
 ): string | null {
   const { clusterId } = me.founding!;
-  const strangers = otherMembers(me, addresses, answers).filter(({ founding }) => founding.clusterId !== clusterId);
-  if (2 * strangers.length < addresses.length) return null;
-  const { name, founding: { clusterId: other } } = strangers[0]!;
-  return `belongs to cluster ${clusterId}, ${name} is in ${other}. Use another directory, or empty this one to join ${other}`;
+  const foreign = otherMembers(me, addresses, results).filter(({ founding }) => founding.clusterId !== clusterId);
+  if (2 * foreign.length < addresses.length) return null;
+  const { name, founding: { clusterId: other } } = foreign[0]!;
+  return `belongs to cluster ${clusterId}, but ${name} is in cluster ${other}. ` +
+    `Use another directory, or empty this one to join ${other}`;
 }
 
-function otherMembers(me: NodeIdentity, addresses: readonly Address[], answers: readonly FoundingAnswer[]): Member[] {
-  return answers.flatMap((answer, place) =>
-    "fault" in answer || answer.founding === null || answer.runId === me.runId
+function otherMembers(me: NodeIdentity, addresses: readonly Address[], results: readonly ProbeResult[]): Member[] {
+  return results.flatMap((result, index) =>
+    "fault" in result || result.founding === null || result.runId === me.runId
       ? []
-      : [{ name: formatAddress(addresses[place]!), founding: answer.founding }]
+      : [{ name: formatAddress(addresses[index]!), founding: result.founding }]
   );
 }
 
-/** A broker with data does not wait: its clients go on while the others come. */
-function growStep(clusterId: string, [other]: readonly Member[], address: Address | null): FoundingStep {
+/** A broker with data does not wait for the other nodes, so it keeps serving clients while they join. */
+function growStep(clusterId: string, [other]: readonly Member[], address: Address | null): BootstrapStep {
   if (other === undefined) {
     return address === null ? { kind: "wait", reasons: [NOT_LISTED] } : { kind: "grow", address };
   }
   const reason = other.founding.clusterId === clusterId
-    ? `${other.name} has the data of this broker too: this directory is a copy. Empty it to join as a new node`
-    : `This broker has data of its own (cluster ${clusterId}), and so has ${other.name} (cluster ${other.founding.clusterId}). ` +
-      "They cannot become one cluster: one of them must start with an empty directory";
+    ? `${other.name} has the same data as this broker, so this directory is a copy. Empty it to join as a new node`
+    : `This broker (cluster ${clusterId}) and ${other.name} (cluster ${other.founding.clusterId}) both have data. ` +
+      "Clusters cannot be merged: one of them must start with an empty directory";
   return { kind: "refuse", reason };
 }
 
@@ -363,7 +372,7 @@ function joinMembers(
   { directoryId }: NodeIdentity,
   members: readonly Member[],
   address: Address | null,
-): FoundingStep {
+): BootstrapStep {
   const [first] = members as [Member];
   const { clusterId, founders } = first.founding;
   const other = members.find(({ founding }) => founding.clusterId !== clusterId);
@@ -377,7 +386,6 @@ function joinMembers(
     return { kind: "founded", founding: first.founding };
   }
   if (address !== null) return { kind: "join", address, members: members.map(({ name }) => parseAddress(name)!) };
-  const reason = `${first.name} is in cluster ${clusterId}. To let this node in, --cluster must name an address that ` +
-    "leads to it";
+  const reason = `${first.name} is in cluster ${clusterId}. To join it, add this node's own address to --cluster`;
   return { kind: "wait", reasons: [reason] };
 }

@@ -7,65 +7,65 @@ import { FrameDecoder, isFrameFault } from "../../protocols/native/wire/frame_de
 import type { PauseAwareClock } from "./pause_aware_clock.ts";
 
 /**
- * Frames in both directions of a connection between nodes. The other side is a stranger until `trust`: it may send little.
- * Frames that are sent in one turn of the event loop go out together.
+ * Sends and receives frames on a connection between two nodes. Until `trust` is called, the peer can send at most
+ * `peerHelloBytesMax` bytes. Frames that are sent in the same tick are written together.
  */
 export class FrameStream {
   readonly peer: string;
-  /** When something came last, by the running time. */
-  heardMs: number;
-  /** Called when less waits to be written than before. */
-  onRoom: (() => void) | null = null;
+  /** When data was last received, according to the `PauseAwareClock`. */
+  lastReceivedMs: number;
+  /** Called whenever the write queue shrinks, and on close. */
+  onDrain: (() => void) | null = null;
   readonly #connection: Connection;
   readonly #time: PauseAwareClock;
   readonly #decoder: FrameDecoder;
-  /** What it may still send before it is trusted. */
-  #strangerBytes: number = LIMITS.peerHelloBytesMax;
+  /** How many more bytes the peer can send before it must be trusted. */
+  #handshakeBytesLeft: number = LIMITS.peerHelloBytesMax;
   #unsent: Uint8Array[] = [];
-  /** Who waits until the connection has taken the stream up to there. */
+  /** Callbacks to call once the stream has been written up to `endBytes`. */
   #waiting: { readonly endBytes: number; readonly onSent: () => void }[] = [];
   #isWriting = false;
-  /** Positions in the stream: up to where the connection has taken it, was given it, and will be given it. */
-  #takenBytes = 0;
+  /** Stream positions: the end of completed writes, of started writes, and of queued data. */
+  #flushedBytes = 0;
   #writtenBytes = 0;
   #queuedBytes = 0;
-  #end: string | null = null;
+  #closeReason: string | null = null;
 
   constructor(connection: Connection, time: PauseAwareClock, buffers: BufferPool) {
     this.#decoder = new FrameDecoder({ bodyBytesMax: LIMITS.frameBytesMax, buffers });
     this.#connection = connection;
     this.peer = connection.peer;
     this.#time = time;
-    this.heardMs = time.now();
+    this.lastReceivedMs = time.now();
   }
 
-  /** Why the connection has ended, or null. */
-  get end(): string | null {
-    return this.#end;
+  /** The reason why the connection was closed, or null while it is open. */
+  get closeReason(): string | null {
+    return this.#closeReason;
   }
 
-  /** Whether something has come. */
-  get hasHeard(): boolean {
-    return this.#strangerBytes !== LIMITS.peerHelloBytesMax;
+  /** True if any data has been received. */
+  get hasReceived(): boolean {
+    return this.#handshakeBytesLeft !== LIMITS.peerHelloBytesMax;
   }
 
-  get hasRoom(): boolean {
-    return this.#end === null && this.#unsentBytes < LIMITS.peerUnsentBytesMax;
+  get hasCapacity(): boolean {
+    return this.#closeReason === null && this.#unsentBytes < LIMITS.peerUnsentBytesMax;
   }
 
-  /** Of the frame that `next` gave last, held once for it. */
+  /** One reference to the memory of the frame that `next` last returned. */
   get lease(): RefCount | null {
     return this.#decoder.lease;
   }
 
-  /** The other side has shown that it is a node. */
+  /** Lifts the handshake size limit, once the peer has identified itself as a node. */
   trust(): void {
-    this.#strangerBytes = Infinity;
+    this.#handshakeBytesLeft = Infinity;
   }
 
-  /** The next frame; null when the connection has ended, and `end` says why. One call at a time. */
+  /** Returns the next frame, or null once the connection is closed (see `closeReason`). Calls must not overlap. */
   async next(): Promise<Frame | null> {
-    while (this.#end === null) {
+    while (this.#closeReason === null) {
       const body = this.#decoder.next();
       if (isFrameFault(body)) this.close(body.fault);
       else if (body !== null) return readFrame(body);
@@ -77,10 +77,10 @@ export class FrameStream {
   async #readChunk(): Promise<void> {
     try {
       const chunk = await this.#connection.read();
-      if (chunk === null) return this.close("the other side has closed the connection");
-      this.heardMs = this.#time.now();
-      this.#strangerBytes -= chunk.length;
-      if (this.#strangerBytes < 0) return this.close("it sent too much before it said who it is");
+      if (chunk === null) return this.close("the peer closed the connection");
+      this.lastReceivedMs = this.#time.now();
+      this.#handshakeBytesLeft -= chunk.length;
+      if (this.#handshakeBytesLeft < 0) return this.close("the peer sent too much data before the handshake");
       this.#decoder.push(chunk, new RefCount(() => this.#connection.recycle(chunk)));
     } catch (thrown) {
       this.close(describe(thrown));
@@ -88,44 +88,46 @@ export class FrameStream {
   }
 
   /**
-   * Sends a frame, or nothing when the connection has ended. Returns its place in the stream, for `mayHaveLeft`. `onSent`
-   * is called when the payload's memory is needed no more, or never.
+   * Queues a frame and returns its stream position, for `mayHaveLeft`. Does nothing if the connection is closed.
+   * `onSent` is called when the payload's memory can be reused; it is never called if the connection closes first.
    */
   send(type: number, correlationId: number, payload: readonly Uint8Array[] = [], onSent?: () => void): number {
-    if (this.#end !== null) return Infinity;
-    const place = this.#queuedBytes;
+    if (this.#closeReason !== null) return Infinity;
+    const position = this.#queuedBytes;
     const payloadBytes = payload.reduce((bytes, slice) => bytes + slice.length, 0);
     const head = encodeFrameHead(type, correlationId, payloadBytes);
     this.#unsent.push(head, ...payload);
     this.#queuedBytes += head.length + payloadBytes;
     if (onSent !== undefined) this.#waiting.push({ endBytes: this.#queuedBytes, onSent });
     if (!this.#isWriting) void this.#write();
-    return place;
+    return position;
   }
 
-  /** Whether the other side may have read something of the frame at this place. */
-  mayHaveLeft(place: number): boolean {
-    return place < this.#writtenBytes;
+  /** Returns true if the peer may have received any part of the frame at this position. */
+  mayHaveLeft(position: number): boolean {
+    return position < this.#writtenBytes;
   }
 
-  /** Ends the connection when everything is written. */
+  /** Closes the connection after all queued frames have been written. */
   async finish(): Promise<void> {
-    while (this.#unsentBytes > 0 && this.#end === null) await new Promise<void>((resolve) => this.onRoom = resolve);
-    this.close("it was answered");
+    while (this.#unsentBytes > 0 && this.#closeReason === null) {
+      await new Promise<void>((resolve) => this.onDrain = resolve);
+    }
+    this.close("the response was sent");
   }
 
-  /** Ends the connection. `isLost`: the peer is gone and will not end the other direction. Idempotent. */
+  /** Closes the connection. `isLost` aborts it, for a dead peer that will never close its side. Idempotent. */
   close(reason: string, { isLost = false } = {}): void {
-    if (this.#end !== null) return;
-    this.#end = reason;
+    if (this.#closeReason !== null) return;
+    this.#closeReason = reason;
     this.#unsent = [];
     this.#waiting = [];
     this.#connection.close({ abort: isLost });
-    this.onRoom?.();
+    this.onDrain?.();
   }
 
   get #unsentBytes(): number {
-    return this.#queuedBytes - this.#takenBytes;
+    return this.#queuedBytes - this.#flushedBytes;
   }
 
   async #write(): Promise<void> {
@@ -135,9 +137,9 @@ export class FrameStream {
       while (this.#unsent.length > 0) {
         const slices = this.#nextSlices();
         await this.#connection.write(slices);
-        this.#takenBytes = this.#writtenBytes;
-        while ((this.#waiting[0]?.endBytes ?? Infinity) <= this.#takenBytes) this.#waiting.shift()!.onSent();
-        this.onRoom?.();
+        this.#flushedBytes = this.#writtenBytes;
+        while ((this.#waiting[0]?.endBytes ?? Infinity) <= this.#flushedBytes) this.#waiting.shift()!.onSent();
+        this.onDrain?.();
       }
     } catch (thrown) {
       this.close(describe(thrown));
@@ -145,7 +147,7 @@ export class FrameStream {
     this.#isWriting = false;
   }
 
-  /** About `peerWriteBytesMax`: so `hasRoom` sees the queue shrink in steps. */
+  /** Dequeues about `peerWriteBytesMax` bytes, so that capacity is freed gradually during a long backlog. */
   #nextSlices(): Uint8Array[] {
     const startBytes = this.#writtenBytes;
     let count = 0;

@@ -2,8 +2,8 @@ import { LIMITS } from "../../base/limits.ts";
 import type { Clock } from "../../platform/clock.ts";
 
 /**
- * Milliseconds in which this process ran. What it did not hear while it was stopped, or its machine asleep, says nothing
- * about other nodes.
+ * A monotonic clock that excludes time during which the process was paused or the host was suspended. Failure detection
+ * uses it, because silence during a local pause says nothing about the other nodes.
  */
 export class PauseAwareClock {
   readonly #clock: Clock;
@@ -15,7 +15,7 @@ export class PauseAwareClock {
     this.#lastMs = clock.monotonicMs();
   }
 
-  /** To be called at least every `peerPingMs`: a longer pause counts as one in which the process did not run. */
+  /** Returns milliseconds. Must be called at least every `peerPingMs`, because longer gaps are treated as pauses. */
   now(): number {
     const nowMs = this.#clock.monotonicMs();
     this.#ms += Math.min(nowMs - this.#lastMs, 2 * LIMITS.peerPingMs);

@@ -1,10 +1,10 @@
 /**
- * What nodes say to each other on their peer ports: native frames, with types of their own.
+ * The protocol of the peer port. It uses native frames with its own frame types.
  *
- * The first frame of a connection is `who`, `join` or `hello`. The first two are answered, and the connection ends. `hello`
- * is answered with `welcome`, and the connection is kept, or with `refusal` and the reason. From then on the node that
- * has dialled sends Raft's frames, or questions and their cancels, and pings. The other one says when it has `begun` to
- * take Raft's frames, and answers.
+ * A connection starts with `who`, `join` or `hello`. The first two get one response, and the connection is closed.
+ * `hello` gets either `welcome`, which keeps the connection open, or `reject` with a reason. After that, the dialing
+ * node sends pings and either Raft frames or RPC requests and cancellations. The accepting node sends `begun` when it
+ * is ready for Raft frames, and responds to pings and requests.
  */
 import { z } from "zod";
 import type { NodeId } from "../../base/ids.ts";
@@ -13,7 +13,7 @@ import { integer, text, wrong } from "../../protocols/native/wire/fields.ts";
 import { type Payload, writePayload } from "../../protocols/native/wire/payload.ts";
 import { LIMITS } from "../../base/limits.ts";
 
-/** The numbers are on the wire: append only. */
+/** Frame types. The numbers are part of the wire format, so only append. */
 export const PEER_FRAMES = {
   who: 1,
   identity: 2,
@@ -25,24 +25,24 @@ export const PEER_FRAMES = {
   raft: 8,
   question: 9,
   answer: 10,
-  /** There will be no answer to this question: a text says why. */
+  /** The request failed without a response. The payload is the reason, as text. */
   noAnswer: 11,
-  /** The caller no longer waits. */
+  /** The caller is no longer waiting for the response. */
   cancel: 12,
-  /** The node takes Raft's frames from now on. */
+  /** The node is now ready to receive Raft frames. */
   begun: 13,
-  /** An empty node wants to be in the cluster. Answered with `joined` or `refusal`, and the connection ends. */
+  /** An empty node requests to join. The response is `joined` or `reject`, and then the connection is closed. */
   join: 14,
   joined: 15,
 } as const;
 
-/** Raised when nodes of two versions cannot work together. */
+/** Increment this when nodes of two releases can no longer interoperate. */
 const PROTOCOL_VERSION = 1;
 const INT32_MAX = 2_147_483_647;
 
 const version = z.literal(PROTOCOL_VERSION, {
   error: ({ input }) =>
-    `${String(input)} is not ${PROTOCOL_VERSION}: all nodes must run the same version of the program`,
+    `protocol version ${String(input)} is not ${PROTOCOL_VERSION}: all nodes must run the same version of Sentinel`,
 });
 const id = text.min(1, { error: "is empty" }).max(100, { error: "is longer than 100 characters" });
 const nodeId = integer(0, INT32_MAX);
@@ -55,7 +55,7 @@ const greeting = z.lazy(() =>
     clusterId: id,
     nodeId,
     directoryId: id,
-    /** Drawn at each start: tells a process from a copy of its data directory. */
+    /** Random for each process. Distinguishes a node from one that runs on a copy of its data directory. */
     runId: id,
     /** The sender's peer address, for a node whose metadata does not list it yet. Older versions omit and ignore it. */
     address: address.optional(),
@@ -64,22 +64,22 @@ const greeting = z.lazy(() =>
 
 export const helloMessage = z.lazy(() =>
   greeting.unwrap().extend({
-    /** What the connection is for. */
+    /** The purpose of the connection: Raft frames or RPCs. */
     line: z.enum(["raft", "calls"], { error: wrong('"raft" or "calls"') }),
   })
 );
 
 export const welcomeMessage = greeting;
 
-export const refusalMessage = z.lazy(() =>
+export const rejectionMessage = z.lazy(() =>
   z.object({
     reason: text,
-    /** The greeting node is not in the cluster any more. */
+    /** True if the sender of the `hello` has been removed from the cluster. */
     isRemoved: z.boolean().optional(),
   })
 );
 
-const founder = z.lazy(() =>
+const initialVoter = z.lazy(() =>
   z.object({
     id: nodeId,
     address,
@@ -95,7 +95,7 @@ export const identityMessage = z.lazy(() =>
     list: text,
     founding: z.object({
       clusterId: id,
-      founders: z.array(founder, { error: wrong("a list of nodes") })
+      founders: z.array(initialVoter, { error: wrong("a list of nodes") })
         .max(LIMITS.initialVotersMax, { error: `has more than ${LIMITS.initialVotersMax} entries` }),
     }).nullable(),
   })
@@ -103,29 +103,29 @@ export const identityMessage = z.lazy(() =>
 
 export const joinMessage = z.object({ version, directoryId: id, address });
 
-export const joinedMessage = z.object({ version, clusterId: id, nodeId, nodes: z.array(founder) });
+export const joinedMessage = z.object({ version, clusterId: id, nodeId, nodes: z.array(initialVoter) });
 
-/** Which process of which cluster speaks. */
+/** Identifies a process, its node and its cluster in the handshake. */
 export type Greeting = Omit<z.output<typeof greeting>, "version">;
-export type Refusal = z.output<typeof refusalMessage>;
+export type Rejection = z.output<typeof rejectionMessage>;
 export type Hello = z.output<typeof helloMessage>;
-export type LineKind = Hello["line"];
+export type ConnectionKind = Hello["line"];
 
-/** How a cluster began. */
+/** The ID and initial voters of a cluster. */
 export interface BootstrapInfo {
   readonly clusterId: string;
-  /** Empty: this node does not know them. It came later, or is a broker with data that is about to begin. */
+  /** Empty if this node joined later, or is a standalone broker that is about to become a cluster. */
   readonly founders: readonly InitialVoter[];
 }
 
-/** A node's identity, as shown to the nodes that found a cluster with it. */
+/** A node's response to a bootstrap probe (`who`). */
 export interface NodeIdentity {
   readonly directoryId: string;
-  /** Drawn at each start. */
+  /** Random for each process. */
   readonly runId: string;
-  /** The addresses of `--cluster`, in their order. */
+  /** The addresses of `--cluster`, in order and separated by commas. */
   readonly list: string;
-  /** Null: it is in no cluster yet. */
+  /** Null if the node is not in a cluster yet. */
   readonly founding: BootstrapInfo | null;
 }
 
@@ -133,9 +133,9 @@ export function writeMessage(message: Payload): Uint8Array {
   return writePayload({ version: PROTOCOL_VERSION, ...message });
 }
 
-const plainFounder = (founder: InitialVoter) => ({ ...founder, address: { ...founder.address } });
+const plainVoter = (founder: InitialVoter) => ({ ...founder, address: { ...founder.address } });
 
-/** What a newcomer must know. */
+/** The response to a successful join request. */
 export interface Joined {
   readonly clusterId: string;
   readonly nodeId: NodeId;
@@ -143,11 +143,11 @@ export interface Joined {
 }
 
 export function writeJoined({ nodes, ...rest }: Joined): Uint8Array {
-  return writeMessage({ ...rest, nodes: nodes.map(plainFounder) });
+  return writeMessage({ ...rest, nodes: nodes.map(plainVoter) });
 }
 
 export function writeIdentity({ founding, ...identity }: NodeIdentity): Uint8Array {
   if (founding === null) return writeMessage({ ...identity, founding });
-  const founders = founding.founders.map(plainFounder);
+  const founders = founding.founders.map(plainVoter);
   return writeMessage({ ...identity, founding: { clusterId: founding.clusterId, founders } });
 }

@@ -12,7 +12,7 @@ import {
   joinMessage,
   type NodeIdentity,
   PEER_FRAMES,
-  type Refusal,
+  type Rejection,
   writeIdentity,
   writeMessage,
 } from "./peer_frames.ts";
@@ -21,72 +21,79 @@ import type { PeerDialing } from "./peer_network.ts";
 export interface PeerListenerOptions extends PeerDialing {
   readonly address: Address;
   readonly log: (level: "info" | "warn" | "error", message: string) => void;
-  /** What others are told who ask for a cluster. */
+  /** Returns the response to a bootstrap probe. */
   readonly whoAmI: () => NodeIdentity;
-  /** An empty node wants to be in the cluster. Gives the answer, or fails with a `SentinelError`. */
-  readonly onJoin: (newcomer: JoiningNode) => Promise<Uint8Array>;
-  /** Another node greets. Takes its connection over, or says why not. */
-  readonly onHello: (hello: Hello, stream: FrameStream) => Refusal | null;
+  /** Handles a join request. Resolves to the encoded response, or rejects with a `SentinelError`. */
+  readonly onJoin: (joining: JoiningNode) => Promise<Uint8Array>;
+  /** Handles a `hello`. Takes ownership of the connection and returns null, or returns a rejection. */
+  readonly onHello: (hello: Hello, stream: FrameStream) => Rejection | null;
 }
 
-/** The port on which other nodes reach this one. A connection is a stranger's until it has said who it is. */
+/** Listens on the peer port and performs the handshake. The number of connections still in the handshake is limited. */
 export class PeerListener {
   readonly address: Address;
   readonly #listener: Listener;
-  readonly #strangers: Set<FrameStream>;
+  readonly #handshaking: Set<FrameStream>;
 
-  private constructor(listener: Listener, strangers: Set<FrameStream>) {
+  private constructor(listener: Listener, handshaking: Set<FrameStream>) {
     this.address = listener.address;
     this.#listener = listener;
-    this.#strangers = strangers;
+    this.#handshaking = handshaking;
   }
 
-  /** Fails with a `PlatformError` when it cannot listen. */
+  /** Starts listening. Throws a `PlatformError` on failure. */
   static async open(options: PeerListenerOptions): Promise<PeerListener> {
-    const strangers = new Set<FrameStream>();
+    const handshaking = new Set<FrameStream>();
     const listener = await options.network.listen(options.address, (connection) => {
-      if (strangers.size >= LIMITS.unauthenticatedPeersMax) return connection.close({ abort: true });
-      void meet(connection, strangers, options);
+      if (handshaking.size >= LIMITS.unauthenticatedPeersMax) return connection.close({ abort: true });
+      void handleConnection(connection, handshaking, options);
     });
-    return new PeerListener(listener, strangers);
+    return new PeerListener(listener, handshaking);
   }
 
   async close(): Promise<void> {
     await this.#listener.close();
-    for (const stream of [...this.#strangers]) stream.close("this node stops");
+    for (const stream of [...this.#handshaking]) stream.close("this node is shutting down");
   }
 }
 
-async function meet(connection: Connection, strangers: Set<FrameStream>, options: PeerListenerOptions): Promise<void> {
+async function handleConnection(
+  connection: Connection,
+  handshaking: Set<FrameStream>,
+  options: PeerListenerOptions,
+): Promise<void> {
   const stream = new FrameStream(connection, options.time, options.buffers);
-  strangers.add(stream);
-  const late = `it did not say who it is within ${LIMITS.peerHelloMsMax} ms`;
-  const cancel = options.clock.after(LIMITS.peerHelloMsMax, () => stream.close(late, { isLost: true }));
-  const fault = await greet(stream, options);
-  if (fault !== null) {
-    options.log("warn", `Connection of ${stream.peer} to the peer port ended: ${fault}`);
-    stream.close(fault);
+  handshaking.add(stream);
+  const timeoutReason = `the handshake timed out after ${LIMITS.peerHelloMsMax} ms`;
+  const cancel = options.clock.after(LIMITS.peerHelloMsMax, () => stream.close(timeoutReason, { isLost: true }));
+  const error = await handshake(stream, options);
+  if (error !== null) {
+    options.log("warn", `Closed peer connection from ${stream.peer}: ${error}`);
+    stream.close(error);
   }
   cancel();
-  strangers.delete(stream);
+  handshaking.delete(stream);
 }
 
-/** What is wrong with what came, or null. */
-async function greet(stream: FrameStream, { whoAmI, onJoin, onHello }: PeerListenerOptions): Promise<string | null> {
+/** Handles the first frame. Returns a description of the protocol error, or null if there was none. */
+async function handshake(
+  stream: FrameStream,
+  { whoAmI, onJoin, onHello }: PeerListenerOptions,
+): Promise<string | null> {
   const first = await stream.next();
-  // A health check only connects.
-  if (first === null) return stream.hasHeard ? stream.end : null;
+  // A TCP health check connects without sending anything, which is not an error.
+  if (first === null) return stream.hasReceived ? stream.closeReason : null;
   try {
     if (first.type === PEER_FRAMES.who) {
       stream.send(PEER_FRAMES.identity, 0, [writeIdentity(whoAmI())]);
     } else if (first.type === PEER_FRAMES.join) {
       stream.send(PEER_FRAMES.joined, 0, [await onJoin(readPayload(first.payload, joinMessage))]);
     } else if (first.type === PEER_FRAMES.hello) {
-      const refusal = onHello(readPayload(first.payload, helloMessage), stream);
-      if (refusal === null) return null;
-      stream.send(PEER_FRAMES.refusal, 0, [writeMessage(refusal)]);
+      const rejection = onHello(readPayload(first.payload, helloMessage), stream);
+      if (rejection === null) return null;
+      stream.send(PEER_FRAMES.refusal, 0, [writeMessage(rejection)]);
     } else {
-      return `its first frame is of type ${formatMessageType(first.type)}`;
+      return `unexpected first frame of type ${formatMessageType(first.type)}`;
     }
   } catch (thrown) {
     if (!(thrown instanceof SentinelError)) throw thrown;

@@ -11,7 +11,9 @@ import { readSecretFile } from "../read_secret_file.ts";
 import { FrameStream } from "./frame_stream.ts";
 import type { PauseAwareClock } from "./pause_aware_clock.ts";
 
-/** How nodes connect: encrypted by the cluster's secret, or plainly where all of them are on this machine. */
+/**
+ * The transport between nodes: TLS derived from the cluster secret, or plaintext for a local cluster without a secret.
+ */
 export interface PeerNetwork {
   listen(address: Address, onConnection: (connection: Connection) => void): Promise<Listener>;
   connect(address: Address): Promise<Connection>;
@@ -27,33 +29,36 @@ export async function openPeerNetwork(platform: Platform, secretFile: string | u
   };
 }
 
-/** What it takes to reach another node. */
+/** The dependencies needed to connect to a peer. */
 export interface PeerDialing {
   readonly network: PeerNetwork;
   readonly clock: Clock;
   readonly time: PauseAwareClock;
-  /** For frames that come in pieces. */
+  /** Buffers for reassembling frames. */
   readonly buffers: BufferPool;
 }
 
-/** Connects, sends a first frame, and gives the answer to it. Fails with a `PlatformError`, at the latest after `peerHelloMsMax`. */
+/**
+ * Connects, sends the first frame and returns the response. Throws a `PlatformError`, at the latest after
+ * `peerHelloMsMax`.
+ */
 export async function dialPeer(
   { network, clock, time, buffers }: PeerDialing,
   address: Address,
   first: { readonly type: number; readonly message: Uint8Array },
-): Promise<{ readonly stream: FrameStream; readonly answer: Frame }> {
+): Promise<{ readonly stream: FrameStream; readonly response: Frame }> {
   const subject = formatAddress(address);
-  const timedOut = new PlatformError("timed_out", "reach", subject, { detail: "no answer" });
+  const timedOut = new PlatformError("timed_out", "reach", subject, { detail: "no response" });
   let stream: FrameStream | null = null;
   let isLate = false;
   const { promise: late, reject } = Promise.withResolvers<never>();
   const cancel = clock.after(LIMITS.peerHelloMsMax, () => {
     isLate = true;
-    stream?.close("no answer", { isLost: true });
+    stream?.close("no response", { isLost: true });
     reject(timedOut);
   });
   const connecting = network.connect(address).then((connection) => {
-    // The operating system may try for minutes: by then this connection is no longer wanted.
+    // The operating system can keep trying for minutes. Discard a connection that succeeds after the timeout.
     if (isLate) connection.close({ abort: true });
     return connection;
   });
@@ -61,9 +66,9 @@ export async function dialPeer(
   try {
     stream = new FrameStream(await Promise.race([connecting, late]), time, buffers);
     stream.send(first.type, 0, [first.message]);
-    const answer = await stream.next();
-    if (answer !== null) return { stream, answer };
-    throw isLate ? timedOut : new PlatformError("connection_reset", "reach", subject, { detail: stream.end! });
+    const response = await stream.next();
+    if (response !== null) return { stream, response };
+    throw isLate ? timedOut : new PlatformError("connection_reset", "reach", subject, { detail: stream.closeReason! });
   } finally {
     cancel();
   }

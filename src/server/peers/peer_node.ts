@@ -8,21 +8,21 @@ import type { Frame } from "../../protocols/native/wire/frame.ts";
 import { ReconnectingConnection, type ReconnectingConnectionOptions } from "./reconnecting_connection.ts";
 import type { FrameStream } from "./frame_stream.ts";
 import { failedCall, RpcClient, RpcServer } from "./rpc.ts";
-import { type Greeting, type LineKind, PEER_FRAMES, writeMessage } from "./peer_frames.ts";
+import { type ConnectionKind, type Greeting, PEER_FRAMES, writeMessage } from "./peer_frames.ts";
 import type { PeerDialing } from "./peer_network.ts";
 
 export interface PeerNodeOptions extends PeerDialing {
   readonly id: NodeId;
   readonly me: Greeting;
-  /** Why a process can be no other node of this cluster, or null. */
-  readonly refusalOf: (other: Greeting) => string | null;
+  /** Returns the reason why a process cannot be a peer in this cluster, or null if it can. */
+  readonly validatePeer: (other: Greeting) => string | null;
   readonly onRemoved: ReconnectingConnectionOptions["onRemoved"];
   readonly log: (level: "info" | "warn" | "error", message: string) => void;
 }
 
 /**
- * Another node, and all connections with it. We dial one for Raft's frames and one for questions, so that a large answer
- * never holds up a heartbeat; the other node dials as many to us.
+ * A peer and all connections with it. This node dials one connection for Raft frames and one for RPCs, so that a large
+ * response never delays a heartbeat. The peer dials two connections to this node in the same way.
  */
 export class PeerNode {
   readonly #options: PeerNodeOptions;
@@ -30,22 +30,22 @@ export class PeerNode {
   #raft: ReconnectingConnection | null = null;
   #calls: ReconnectingConnection | null = null;
   #outgoing: RpcClient | null = null;
-  /** What it has dialled, with its questions where it is for those. */
+  /** Inbound connections, each with its RPC server, or null for a Raft connection. */
   readonly #accepted = new Map<FrameStream, RpcServer | null>();
   #events: PeerEvents | null = null;
-  /** The process that we speak with. */
+  /** The run ID of the peer's current process. */
   #runId: string | null = null;
-  #heardMs = -Infinity;
-  /** The other node hears what comes over our connection for Raft. */
-  #isTakingFrames = false;
+  #lastReceivedMs = -Infinity;
+  /** True while the peer is ready for frames on the outbound Raft connection. */
+  #acceptsRaftFrames = false;
   #isConnected = false;
-  /** It was connected, and has not stopped since. */
+  /** True if the peer has been connected since `onStopped` was last reported. */
   #mayStop = false;
-  #isRefused = false;
-  /** Why the last try to reach it has failed, since when there is no connection, and what was logged about it. */
-  #failure = "it has not answered yet";
+  #isRejected = false;
+  /** The latest connection failure, when the connection was lost, and the failure that was last logged. */
+  #failure = "no response yet";
   #lostMs: number;
-  #told: string | null = null;
+  #loggedFailure: string | null = null;
 
   constructor(options: PeerNodeOptions) {
     this.#options = options;
@@ -53,11 +53,11 @@ export class PeerNode {
   }
 
   get isUp(): boolean {
-    return this.#options.time.now() - this.#heardMs < LIMITS.peerUpMsMax;
+    return this.#options.time.now() - this.#lastReceivedMs < LIMITS.peerUpMsMax;
   }
 
-  get hasRoom(): boolean {
-    return this.#isTakingFrames && (this.#raft?.stream?.hasRoom ?? false);
+  get hasCapacity(): boolean {
+    return this.#acceptsRaftFrames && (this.#raft?.stream?.hasCapacity ?? false);
   }
 
   begin(events: PeerEvents): void {
@@ -66,21 +66,21 @@ export class PeerNode {
     if (this.#isConnected) events.onConnected(this.#options.id);
   }
 
-  /** Where it is dialled; null: it has dialled us, and the metadata do not know it yet. */
+  /** The address that is dialed. Null if the peer connected to this node before its address was known. */
   get address(): Address | null {
     return this.#address;
   }
 
-  /** To be called once. A node that has moved is another `PeerNode`. */
+  /** Starts connecting. Call it only once: a peer whose address changes gets a new `PeerNode`. */
   dial(address: Address): void {
-    assert(this.#address === null, "A node is dialled at one address");
+    assert(this.#address === null, "A peer must be dialed only once");
     this.#address = address;
     this.#raft = this.#dial(address, "raft");
     this.#calls = this.#dial(address, "calls");
   }
 
   send(frame: readonly Uint8Array[], onSent?: () => void): void {
-    if (this.hasRoom) this.#raft!.stream!.send(PEER_FRAMES.raft, 0, frame, onSent);
+    if (this.hasCapacity) this.#raft!.stream!.send(PEER_FRAMES.raft, 0, frame, onSent);
   }
 
   call(request: Uint8Array, timeoutMs: number): PendingCall {
@@ -88,10 +88,12 @@ export class PeerNode {
     return failedCall(`Node ${this.#options.id} cannot be reached: ${this.#failure}`);
   }
 
-  /** Reads what comes over a connection that the node has dialled, until it ends. Or says why it does not. */
-  accept(stream: FrameStream, greeting: Greeting, kind: LineKind): string | null {
-    const refusal = this.#admit(greeting);
-    if (refusal !== null) return refusal;
+  /**
+   * Accepts an inbound connection and serves it until it closes. Returns the reason if it is rejected, otherwise null.
+   */
+  accept(stream: FrameStream, greeting: Greeting, kind: ConnectionKind): string | null {
+    const rejection = this.#admit(greeting);
+    if (rejection !== null) return rejection;
     stream.trust();
     stream.send(PEER_FRAMES.welcome, 0, [writeMessage({ ...this.#options.me })]);
     void this.#serve(stream, kind === "calls" ? new RpcServer(stream) : null);
@@ -100,17 +102,17 @@ export class PeerNode {
     return null;
   }
 
-  /** Asks for a sign of life, ends dead connections, and says when the node cannot be reached. */
+  /** Sends pings, closes dead connections, and logs if the peer is unreachable. Called periodically. */
   check(): void {
     const nowMs = this.#options.time.now();
     for (const stream of this.#streams) {
-      if (nowMs - stream.heardMs < LIMITS.peerSilentMsMax) continue;
-      stream.close(`nothing came for ${LIMITS.peerSilentMsMax} ms`, { isLost: true });
+      if (nowMs - stream.lastReceivedMs < LIMITS.peerIdleMsMax) continue;
+      stream.close(`received nothing for ${LIMITS.peerIdleMsMax} ms`, { isLost: true });
     }
     for (const stream of this.#dialed) stream.send(PEER_FRAMES.ping, 0);
-    const isTold = this.#told === this.#failure || nowMs - this.#lostMs < LIMITS.peerUpMsMax;
-    if (this.#isConnected || this.#address === null || isTold) return;
-    this.#told = this.#failure;
+    const skipsLog = this.#loggedFailure === this.#failure || nowMs - this.#lostMs < LIMITS.peerUpMsMax;
+    if (this.#isConnected || this.#address === null || skipsLog) return;
+    this.#loggedFailure = this.#failure;
     this.#options.log("warn", `${this.#name} cannot be reached: ${this.#failure}`);
   }
 
@@ -126,83 +128,85 @@ export class PeerNode {
   }
 
   get #dialed(): FrameStream[] {
-    return [this.#raft, this.#calls].flatMap((line) => line?.stream ?? []);
+    return [this.#raft, this.#calls].flatMap((connection) => connection?.stream ?? []);
   }
 
   get #streams(): FrameStream[] {
     return [...this.#dialed, ...this.#accepted.keys()];
   }
 
-  // -- Connections that we dial -------------------------------------------------------------------------------------
+  // -- Outbound connections -----------------------------------------------------------------------------------------
 
-  #dial(address: Address, kind: LineKind): ReconnectingConnection {
+  #dial(address: Address, kind: ConnectionKind): ReconnectingConnection {
     return new ReconnectingConnection({
       ...this.#options,
       address,
       kind,
-      refusalOf: (other) => this.#options.refusalOf(other) ?? this.#admit(other),
+      validatePeer: (other) => this.#options.validatePeer(other) ?? this.#admit(other),
       onOpen: (stream) => {
-        this.#heard();
-        this.#isRefused = false;
+        this.#markAlive();
+        this.#isRejected = false;
         this.#failure = "it is still starting";
         if (kind === "calls") this.#outgoing = new RpcClient(stream, this.#options.clock);
-        this.#noteConnected();
+        this.#checkConnected();
       },
       onFrame: (frame) => {
-        this.#heard();
-        if (kind === "calls") this.#outgoing?.take(frame);
+        this.#markAlive();
+        if (kind === "calls") this.#outgoing?.handleFrame(frame);
         if (frame.type !== PEER_FRAMES.begun) return;
-        this.#isTakingFrames = true;
-        this.#noteConnected();
+        this.#acceptsRaftFrames = true;
+        this.#checkConnected();
       },
       onEnd: (stream) => this.#ended(stream, kind),
       onFailure: (failure) => {
         this.#failure = failure instanceof Error ? failure.message : String(failure);
-        this.#isRefused = isPlatformError(failure, "connection_refused");
-        this.#noteStop();
+        this.#isRejected = isPlatformError(failure, "connection_refused");
+        this.#checkStopped();
       },
     });
   }
 
-  #noteConnected(): void {
-    if (this.#isConnected || !this.#isTakingFrames || this.#outgoing === null) return;
+  #checkConnected(): void {
+    if (this.#isConnected || !this.#acceptsRaftFrames || this.#outgoing === null) return;
     this.#isConnected = this.#mayStop = true;
-    if (this.#told !== null) this.#options.log("info", `${this.#name} is connected`);
-    this.#told = null;
+    if (this.#loggedFailure !== null) this.#options.log("info", `${this.#name} is connected`);
+    this.#loggedFailure = null;
     this.#events?.onConnected(this.#options.id);
   }
 
-  #ended(stream: FrameStream, kind: LineKind): void {
-    this.#failure = stream.end!;
+  #ended(stream: FrameStream, kind: ConnectionKind): void {
+    this.#failure = stream.closeReason!;
     if (kind === "calls") {
-      this.#outgoing?.end(stream.end!);
+      this.#outgoing?.end(stream.closeReason!);
       this.#outgoing = null;
     } else {
-      this.#isTakingFrames = false;
+      this.#acceptsRaftFrames = false;
     }
     if (this.#isConnected) this.#lostMs = this.#options.time.now();
     this.#isConnected = false;
   }
 
-  // -- Connections that the other node dials ------------------------------------------------------------------------
+  // -- Inbound connections ------------------------------------------------------------------------------------------
 
   async #serve(stream: FrameStream, calls: RpcServer | null): Promise<void> {
     this.#accepted.set(stream, calls);
     if (this.#events !== null) this.#beginWith(stream, calls);
-    this.#heard();
-    for (let frame = await stream.next(); frame !== null; frame = await stream.next()) this.#take(frame, stream, calls);
+    this.#markAlive();
+    for (let frame = await stream.next(); frame !== null; frame = await stream.next()) {
+      this.#handleFrame(frame, stream, calls);
+    }
     this.#accepted.delete(stream);
     calls?.end();
-    this.#noteStop();
+    this.#checkStopped();
   }
 
-  #take(frame: Frame, stream: FrameStream, calls: RpcServer | null): void {
-    this.#heard();
+  #handleFrame(frame: Frame, stream: FrameStream, calls: RpcServer | null): void {
+    this.#markAlive();
     if (frame.type === PEER_FRAMES.raft) {
       this.#events?.onFrame(this.#options.id, frame.payload, stream.lease);
       stream.lease?.release();
     } else if (frame.type === PEER_FRAMES.ping) stream.send(PEER_FRAMES.pong, 0);
-    else calls?.take(frame);
+    else calls?.handleFrame(frame);
   }
 
   #beginWith(stream: FrameStream, calls: RpcServer | null): void {
@@ -210,33 +214,34 @@ export class PeerNode {
     else calls.begin((request) => this.#events!.onCall(this.#options.id, request));
   }
 
-  // -- Which process it is ------------------------------------------------------------------------------------------
+  // -- Process identity and liveness --------------------------------------------------------------------------------
 
-  #heard(): void {
-    this.#heardMs = this.#options.time.now();
+  #markAlive(): void {
+    this.#lastReceivedMs = this.#options.time.now();
   }
 
   /**
-   * One process at a time speaks for a node: a copy of its data directory must not speak in its name. Another process than
-   * before says that the one before has ended.
+   * Checks the peer's identity and returns the reason for a rejection, or null. Only one process at a time can act as a
+   * node, which fences out a copy of its data directory. An accepted new run ID means that the previous process has
+   * exited.
    */
   #admit({ nodeId, runId }: Greeting): string | null {
-    if (nodeId !== this.#options.id) return `this address leads to node ${nodeId}, not to node ${this.#options.id}`;
+    if (nodeId !== this.#options.id) return `this address belongs to node ${nodeId}, not to node ${this.#options.id}`;
     if (runId === this.#runId) return null;
     const before = this.#streams;
     if (before.length > 0 && this.isUp) return `another process runs as node ${nodeId}: was its data directory copied?`;
-    for (const stream of before) stream.close("the node was started again", { isLost: true });
-    this.#tellStop();
+    for (const stream of before) stream.close("the node restarted", { isLost: true });
+    this.#reportStopped();
     this.#runId = runId;
     return null;
   }
 
-  #noteStop(): void {
-    if (this.#isRefused && this.#streams.length === 0) this.#tellStop();
+  #checkStopped(): void {
+    if (this.#isRejected && this.#streams.length === 0) this.#reportStopped();
   }
 
-  #tellStop(): void {
-    this.#heardMs = -Infinity;
+  #reportStopped(): void {
+    this.#lastReceivedMs = -Infinity;
     if (this.#mayStop) this.#events?.onStopped(this.#options.id);
     this.#mayStop = false;
   }

@@ -6,7 +6,7 @@ import type { JoiningNode, PeerAddress, PeerEvents, Peers, PendingCall } from ".
 import type { Cancel } from "../../platform/clock.ts";
 import type { FrameStream } from "./frame_stream.ts";
 import { failedCall } from "./rpc.ts";
-import { type Greeting, type Hello, type Refusal, writeJoined } from "./peer_frames.ts";
+import { type Greeting, type Hello, type Rejection, writeJoined } from "./peer_frames.ts";
 import type { PeerDialing } from "./peer_network.ts";
 import { PeerNode, type PeerNodeOptions } from "./peer_node.ts";
 
@@ -16,13 +16,13 @@ export interface PeerPoolOptions extends PeerDialing {
   readonly log: PeerNodeOptions["log"];
 }
 
-/** The connections between this node and all others of the cluster. */
+/** Manages the connections between this node and all other nodes of the cluster. */
 export class PeerPool implements Peers {
   readonly #options: PeerPoolOptions;
   readonly #nodes = new Map<NodeId, PeerNode>();
-  /** Nodes that are dialled at the address in their hello, until the metadata lists them. */
+  /** Nodes that are dialed at the address in their `hello` until the metadata lists them. */
   readonly #unlisted = new Set<NodeId>();
-  #gone: readonly NodeId[] = [];
+  #removed: readonly NodeId[] = [];
   #events: PeerEvents | null = null;
   #cancelCheck: Cancel = () => {};
 
@@ -36,19 +36,19 @@ export class PeerPool implements Peers {
     for (const node of [...this.#nodes.values()]) node.begin(events);
   }
 
-  /** Dials these nodes, and no longer those that it dialled before. Those that are `gone` are refused from now on. */
-  setNodes(nodes: readonly PeerAddress[], gone: readonly NodeId[] = []): void {
-    this.#gone = gone;
+  /** Replaces the set of nodes to dial. Connections from `removed` nodes are rejected from now on. */
+  setNodes(nodes: readonly PeerAddress[], removed: readonly NodeId[] = []): void {
+    this.#removed = removed;
     const others = nodes.filter(({ id }) => id !== this.#options.me.nodeId);
     for (const [id, node] of [...this.#nodes]) {
       const address = others.find((other) => other.id === id)?.address;
-      // One that has dialled us may be on its way into the cluster.
+      // An unlisted node that connected to us may be in the process of joining, so keep it.
       const isUnlisted = node.address === null || (this.#unlisted.has(id) && address === undefined);
-      const stays = isUnlisted ? !gone.includes(id) : address !== undefined && isSame(node.address!, address);
+      const stays = isUnlisted ? !removed.includes(id) : address !== undefined && isSame(node.address!, address);
       if (address !== undefined || !stays) this.#unlisted.delete(id);
       if (stays) continue;
       this.#nodes.delete(id);
-      node.close("the node is not there any more");
+      node.close("the node was removed or changed its address");
     }
     for (const { id, address } of others) {
       const node = this.#nodeOf(id);
@@ -56,22 +56,22 @@ export class PeerPool implements Peers {
     }
   }
 
-  /** Makes a newcomer a node of the cluster, and gives what it must know. Fails with a `SentinelError`. */
-  async admit(newcomer: JoiningNode): Promise<Uint8Array> {
+  /** Adds a joining node to the cluster and returns the encoded response. Throws a `SentinelError` on failure. */
+  async admit(joining: JoiningNode): Promise<Uint8Array> {
     if (this.#events === null) throw new SentinelError("not_leader", "the node is still starting");
     const { clusterId } = this.#options.me;
-    return writeJoined({ clusterId, ...await this.#events.onJoin(newcomer) });
+    return writeJoined({ clusterId, ...await this.#events.onJoin(joining) });
   }
 
-  /** Takes over a connection that another node has dialled. Or says why it does not. */
-  accept(hello: Hello, stream: FrameStream): Refusal | null {
+  /** Takes ownership of an inbound connection and returns null, or returns a rejection. */
+  accept(hello: Hello, stream: FrameStream): Rejection | null {
     const { clusterId, nodeId, line } = hello;
-    if (clusterId === this.#options.me.clusterId && this.#gone.includes(nodeId)) {
+    if (clusterId === this.#options.me.clusterId && this.#removed.includes(nodeId)) {
       return { reason: `Node ${nodeId} was removed from cluster ${clusterId}`, isRemoved: true };
     }
-    const reason = this.#refusalOf(hello) ?? this.#nodeOf(nodeId).accept(stream, hello, line);
+    const reason = this.#validatePeer(hello) ?? this.#nodeOf(nodeId).accept(stream, hello, line);
     if (reason !== null) return { reason };
-    // Our metadata may be behind or being rebuilt. If this node is the controller, only it can bring us up to date.
+    // Our metadata may be stale or being rebuilt. If this peer is the controller, only it can update us, so dial it.
     const node = this.#nodeOf(nodeId);
     if (node.address === null && hello.address !== undefined) {
       this.#unlisted.add(nodeId);
@@ -80,8 +80,8 @@ export class PeerPool implements Peers {
     return null;
   }
 
-  hasRoom(to: NodeId): boolean {
-    return this.#nodes.get(to)?.hasRoom ?? false;
+  hasCapacity(to: NodeId): boolean {
+    return this.#nodes.get(to)?.hasCapacity ?? false;
   }
 
   send(to: NodeId, frame: readonly Uint8Array[], onSent?: () => void): void {
@@ -98,27 +98,27 @@ export class PeerPool implements Peers {
 
   close(): void {
     this.#cancelCheck();
-    for (const node of this.#nodes.values()) node.close("this node stops");
+    for (const node of this.#nodes.values()) node.close("this node is shutting down");
     this.#nodes.clear();
   }
 
   #nodeOf(id: NodeId): PeerNode {
     const known = this.#nodes.get(id);
     if (known !== undefined) return known;
-    const node = new PeerNode({ ...this.#options, id, refusalOf: (other) => this.#refusalOf(other) });
+    const node = new PeerNode({ ...this.#options, id, validatePeer: (other) => this.#validatePeer(other) });
     this.#nodes.set(id, node);
     if (this.#events !== null) node.begin(this.#events);
     return node;
   }
 
-  /** The text is read in the logs of both nodes. */
-  #refusalOf(other: Greeting): string | null {
+  /** Returns the reason to reject a peer, or null. Both nodes log it, so it must make sense on either side. */
+  #validatePeer(other: Greeting): string | null {
     const { me } = this.#options;
     if (other.clusterId !== me.clusterId) {
       return `node ${me.nodeId} is in cluster ${me.clusterId}, node ${other.nodeId} in cluster ${other.clusterId}: ` +
         "one of them needs another data directory";
     }
-    if (other.runId === me.runId) return "this address leads to the node itself";
+    if (other.runId === me.runId) return "this address belongs to the node itself";
     if (other.nodeId !== me.nodeId && other.directoryId !== me.directoryId) return null;
     return `two processes run as node ${me.nodeId}: the data directory was copied`;
   }

@@ -5,10 +5,10 @@ import type { Frame } from "../../protocols/native/wire/frame.ts";
 import { readPayload } from "../../protocols/native/wire/payload.ts";
 import type { FrameStream } from "./frame_stream.ts";
 import {
+  type ConnectionKind,
   type Greeting,
-  type LineKind,
   PEER_FRAMES,
-  refusalMessage,
+  rejectionMessage,
   welcomeMessage,
   writeMessage,
 } from "./peer_frames.ts";
@@ -16,23 +16,23 @@ import { dialPeer, type PeerDialing } from "./peer_network.ts";
 
 export interface ReconnectingConnectionOptions extends PeerDialing {
   readonly address: Address;
-  readonly kind: LineKind;
+  readonly kind: ConnectionKind;
   /** This node's identity. */
   readonly me: Greeting;
-  /** Why we do not want to speak with this process, or null. */
-  readonly refusalOf: (other: Greeting) => string | null;
+  /** Returns the reason to reject the peer's process, or null to accept it. */
+  readonly validatePeer: (other: Greeting) => string | null;
   readonly onOpen: (stream: FrameStream) => void;
   readonly onFrame: (frame: Frame) => void;
   readonly onEnd: (stream: FrameStream) => void;
-  /** The other node says that we were removed from the cluster. */
+  /** Called if the peer reports that this node was removed from the cluster. */
   readonly onRemoved: (reason: string) => void;
-  /** A try has failed. The next one comes by itself. */
+  /** Called when a connection attempt fails. The attempt is retried automatically. */
   readonly onFailure: (failure: unknown) => void;
 }
 
-/** A connection to another node that is made again whenever it is lost. */
+/** An outbound peer connection that reconnects with exponential backoff. */
 export class ReconnectingConnection {
-  /** While both sides have greeted each other. */
+  /** The current connection, or null unless the handshake has completed. */
   stream: FrameStream | null = null;
   readonly #options: ReconnectingConnectionOptions;
   #isClosed = false;
@@ -40,27 +40,27 @@ export class ReconnectingConnection {
 
   constructor(options: ReconnectingConnectionOptions) {
     this.#options = options;
-    void this.#keep();
+    void this.#reconnectLoop();
   }
 
-  /** The other node can be reached now, as it seems: does not wait for the next try. */
+  /** Skips the remaining backoff, because the peer appears to be reachable again. */
   retryNow(): void {
     this.#endPause();
   }
 
-  /** Ends the connection, and makes no other. */
+  /** Closes the connection and stops reconnecting. */
   close(reason: string): void {
     this.#isClosed = true;
     this.#endPause();
     this.stream?.close(reason);
   }
 
-  async #keep(): Promise<void> {
+  async #reconnectLoop(): Promise<void> {
     let pauseMs: number = LIMITS.peerRetryMsMin;
     while (!this.#isClosed) {
       const openedMs = this.#options.clock.monotonicMs();
       await this.#openAndRead();
-      // A connection that has worked is made again at once: so a process that has ended is known to have ended.
+      // After a healthy connection, reconnect immediately so that a stopped process is detected quickly.
       if (this.#options.clock.monotonicMs() - openedMs >= LIMITS.peerRetryMsMax) pauseMs = 0;
       if (pauseMs > 0 && !this.#isClosed) await this.#pause(pauseMs);
       pauseMs = Math.min(Math.max(2 * pauseMs, LIMITS.peerRetryMsMin), LIMITS.peerRetryMsMax);
@@ -76,7 +76,7 @@ export class ReconnectingConnection {
       if (!this.#isClosed) onFailure(thrown);
       return;
     }
-    if (this.#isClosed) return stream.close("it is not needed any more");
+    if (this.#isClosed) return stream.close("the connection is no longer needed");
     this.stream = stream;
     onOpen(stream);
     for (let frame = await stream.next(); frame !== null; frame = await stream.next()) onFrame(frame);
@@ -85,19 +85,19 @@ export class ReconnectingConnection {
   }
 
   async #open(): Promise<FrameStream> {
-    const { address, kind, me, refusalOf } = this.#options;
+    const { address, kind, me, validatePeer } = this.#options;
     const hello = { type: PEER_FRAMES.hello, message: writeMessage({ ...me, line: kind }) };
-    const { stream, answer } = await dialPeer(this.#options, address, hello);
+    const { stream, response: answer } = await dialPeer(this.#options, address, hello);
     try {
       if (answer.type === PEER_FRAMES.refusal) {
-        const { reason, isRemoved } = readPayload(answer.payload, refusalMessage);
+        const { reason, isRemoved } = readPayload(answer.payload, rejectionMessage);
         if (isRemoved === true) this.#options.onRemoved(reason);
-        throw unfit(reason);
+        throw handshakeError(reason);
       }
-      const refusal = refusalOf(readPayload(answer.payload, welcomeMessage));
-      if (refusal !== null) throw unfit(refusal);
+      const rejection = validatePeer(readPayload(answer.payload, welcomeMessage));
+      if (rejection !== null) throw handshakeError(rejection);
     } catch (thrown) {
-      stream.close("its greeting does not fit");
+      stream.close("the handshake failed");
       throw thrown;
     }
     stream.trust();
@@ -115,4 +115,4 @@ export class ReconnectingConnection {
   }
 }
 
-const unfit = (reason: string): SentinelError => new SentinelError("invalid_config", reason);
+const handshakeError = (reason: string): SentinelError => new SentinelError("invalid_config", reason);

@@ -5,19 +5,19 @@ import { BODY_HEADER_BYTES, type Frame } from "../../protocols/native/wire/frame
 import type { FrameStream } from "./frame_stream.ts";
 import { PEER_FRAMES } from "./peer_frames.ts";
 
-interface Question {
+interface InFlightRequest {
   readonly bytes: number;
-  readonly place: number;
-  readonly resolve: (answer: Uint8Array) => void;
+  readonly position: number;
+  readonly resolve: (response: Uint8Array) => void;
   readonly reject: (failure: RpcError) => void;
   readonly cancelTimeout: Cancel;
 }
 
-/** Questions over one connection to another node, until it ends. */
+/** Sends RPC requests over one peer connection and matches the responses. */
 export class RpcClient {
   readonly #stream: FrameStream;
   readonly #clock: Clock;
-  readonly #questions = new Map<number, Question>();
+  readonly #requests = new Map<number, InFlightRequest>();
   #bytes = 0;
   #lastId = 0;
 
@@ -27,60 +27,60 @@ export class RpcClient {
   }
 
   call(request: Uint8Array, timeoutMs: number): PendingCall {
-    const refusal = this.#refusalOf(request.length);
-    if (refusal !== null) return failedCall(refusal);
+    const rejection = this.#limitError(request.length);
+    if (rejection !== null) return failedCall(rejection);
     const id = this.#lastId = (this.#lastId + 1) >>> 0;
     const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
-    // A caller that has cancelled may not look at the result any more.
+    // Avoid an unhandled rejection if the caller cancels and never awaits the result.
     promise.catch(() => {});
     const cancel = (): void => {
-      if (this.#questions.has(id)) this.#stream.send(PEER_FRAMES.cancel, id);
+      if (this.#requests.has(id)) this.#stream.send(PEER_FRAMES.cancel, id);
     };
     const cancelTimeout = this.#clock.after(timeoutMs, () => {
       cancel();
-      this.#fail(id, `${this.#stream.peer} did not answer within ${timeoutMs} ms`);
+      this.#fail(id, `${this.#stream.peer} did not respond within ${timeoutMs} ms`);
     });
-    const place = this.#stream.send(PEER_FRAMES.question, id, [request]);
-    this.#questions.set(id, { bytes: request.length, place, resolve, reject, cancelTimeout });
+    const position = this.#stream.send(PEER_FRAMES.question, id, [request]);
+    this.#requests.set(id, { bytes: request.length, position, resolve, reject, cancelTimeout });
     this.#bytes += request.length;
     return { result: promise, cancel };
   }
 
-  #refusalOf(bytes: number): string | null {
+  #limitError(bytes: number): string | null {
     const bytesMax = LIMITS.frameBytesMax - BODY_HEADER_BYTES;
-    if (bytes > bytesMax) return `a question of ${bytes} bytes is above the limit of ${bytesMax}`;
-    if (this.#questions.size >= LIMITS.peerCallsMax) return `${this.#questions.size} questions wait for an answer`;
+    if (bytes > bytesMax) return `RPC request of ${bytes} bytes exceeds the limit of ${bytesMax}`;
+    if (this.#requests.size >= LIMITS.peerCallsMax) return `Too many RPCs in flight: ${this.#requests.size}`;
     const isFull = this.#bytes > 0 && this.#bytes + bytes > LIMITS.peerCallsBytesMax;
-    return isFull ? `questions of ${this.#bytes} bytes wait for an answer` : null;
+    return isFull ? `Too many RPC bytes in flight: ${this.#bytes}` : null;
   }
 
-  /** What the other node says. An answer that comes after its time is passed over. */
-  take({ type, correlationId, payload }: Frame): void {
+  /** Handles a frame from the peer. A response that arrives after its timeout is ignored. */
+  handleFrame({ type, correlationId, payload }: Frame): void {
     if (type === PEER_FRAMES.answer) this.#end(correlationId)?.resolve(payload);
     else if (type === PEER_FRAMES.noAnswer) this.#fail(correlationId, new TextDecoder().decode(payload));
   }
 
-  /** The connection has ended. */
+  /** Fails all requests in flight because the connection closed. */
   end(reason: string): void {
-    for (const id of [...this.#questions.keys()]) this.#fail(id, `The connection has ended: ${reason}`);
+    for (const id of [...this.#requests.keys()]) this.#fail(id, `Connection closed: ${reason}`);
   }
 
   #fail(id: number, detail: string): void {
-    const question = this.#end(id);
-    question?.reject(new RpcError(detail, this.#stream.mayHaveLeft(question.place)));
+    const request = this.#end(id);
+    request?.reject(new RpcError(detail, this.#stream.mayHaveLeft(request.position)));
   }
 
-  #end(id: number): Question | undefined {
-    const question = this.#questions.get(id);
-    if (question === undefined) return undefined;
-    this.#questions.delete(id);
-    this.#bytes -= question.bytes;
-    question.cancelTimeout();
-    return question;
+  #end(id: number): InFlightRequest | undefined {
+    const request = this.#requests.get(id);
+    if (request === undefined) return undefined;
+    this.#requests.delete(id);
+    this.#bytes -= request.bytes;
+    request.cancelTimeout();
+    return request;
   }
 }
 
-/** A question that was never sent. */
+/** Returns a call that failed before it was sent. */
 export function failedCall(detail: string): PendingCall {
   const result = Promise.reject(new RpcError(detail, false));
   result.catch(() => {});
@@ -88,63 +88,65 @@ export function failedCall(detail: string): PendingCall {
 }
 
 /**
- * Another node's questions over one connection, and their answers. A call waits while there is no handler, and while
- * many earlier answers are unread. How many there are is bounded where they come from.
+ * Serves a peer's RPC requests on one connection. Requests are queued until a handler is set, and while the write queue
+ * is full. The sending `RpcClient` limits their number.
  */
 export class RpcServer {
   readonly #stream: FrameStream;
   readonly #waiting = new Map<number, Uint8Array>();
-  readonly #inWork = new Map<number, PendingCall>();
-  #answer: ((request: Uint8Array) => PendingCall) | null = null;
+  readonly #inFlight = new Map<number, PendingCall>();
+  #handler: ((request: Uint8Array) => PendingCall) | null = null;
 
   constructor(stream: FrameStream) {
     this.#stream = stream;
-    stream.onRoom = () => this.#startWaiting();
+    stream.onDrain = () => this.#startWaiting();
   }
 
-  /** From now on questions are answered. */
-  begin(answer: (request: Uint8Array) => PendingCall): void {
-    this.#answer = answer;
+  /** Sets the handler and starts serving requests. */
+  begin(handler: (request: Uint8Array) => PendingCall): void {
+    this.#handler = handler;
     this.#startWaiting();
   }
 
-  take({ type, correlationId, payload }: Frame): void {
+  handleFrame({ type, correlationId, payload }: Frame): void {
     if (type === PEER_FRAMES.question) {
       this.#waiting.set(correlationId, payload);
       this.#startWaiting();
     } else if (type === PEER_FRAMES.cancel) {
-      this.#inWork.get(correlationId)?.cancel();
-      if (this.#waiting.delete(correlationId)) this.#refuse(correlationId, "It was cancelled before it was looked at");
+      this.#inFlight.get(correlationId)?.cancel();
+      if (this.#waiting.delete(correlationId)) {
+        this.#sendFailure(correlationId, "The request was canceled before it started");
+      }
     }
   }
 
-  /** The connection has ended: its calls need no answers. */
+  /** Cancels all requests because the connection closed. */
   end(): void {
     this.#waiting.clear();
-    for (const call of [...this.#inWork.values()]) call.cancel();
+    for (const call of [...this.#inFlight.values()]) call.cancel();
   }
 
   #startWaiting(): void {
-    if (this.#answer === null) return;
+    if (this.#handler === null) return;
     for (const [id, request] of this.#waiting) {
-      if (!this.#stream.hasRoom) return;
+      if (!this.#stream.hasCapacity) return;
       this.#waiting.delete(id);
-      const call = this.#answer(request);
-      this.#inWork.set(id, call);
+      const call = this.#handler(request);
+      this.#inFlight.set(id, call);
       void this.#send(id, call);
     }
   }
 
   async #send(id: number, call: PendingCall): Promise<void> {
-    const answer = await call.result.catch(() => null);
-    this.#inWork.delete(id);
-    if (answer === null) return this.#refuse(id, "The node failed while it looked for an answer");
+    const response = await call.result.catch(() => null);
+    this.#inFlight.delete(id);
+    if (response === null) return this.#sendFailure(id, "The node failed to handle the request");
     const bytesMax = LIMITS.frameBytesMax - BODY_HEADER_BYTES;
-    if (answer.length <= bytesMax) this.#stream.send(PEER_FRAMES.answer, id, [answer]);
-    else this.#refuse(id, `The answer has ${answer.length} bytes, and ${bytesMax} is the limit`);
+    if (response.length <= bytesMax) this.#stream.send(PEER_FRAMES.answer, id, [response]);
+    else this.#sendFailure(id, `RPC response of ${response.length} bytes exceeds the limit of ${bytesMax}`);
   }
 
-  #refuse(id: number, reason: string): void {
+  #sendFailure(id: number, reason: string): void {
     this.#stream.send(PEER_FRAMES.noAnswer, id, [new TextEncoder().encode(reason)]);
   }
 }

@@ -1,0 +1,63 @@
+/** A minimal HTTP client for the two requests that the CLI sends to a broker's HTTP port. */
+import { type Address, formatAddress } from "../base/address.ts";
+import { isPlatformError } from "../base/errors.ts";
+import type { Connection } from "../platform/network.ts";
+import type { Platform } from "../platform/platform.ts";
+import type { ClientTls } from "../platform/tls.ts";
+
+const RESPONSE_CHARS_MAX = 64 * 1024;
+const PROBE_TIMEOUT_MS = 5_000;
+/** Matches the port in the `kafka` field of the response to `GET /`. */
+const KAFKA_PORT = /"kafka":"[^"]*:(\d{1,5})"/;
+
+/** Returns the status line of the response to `GET path`. Throws a `PlatformError` if the connection fails. */
+export async function httpStatusLine(
+  { network }: Platform,
+  address: Address,
+  tls: ClientTls | undefined,
+  path: string,
+): Promise<string> {
+  const response = await get(await network.connect(address, tls), address, path, /\r\n/);
+  return response.split("\r\n", 1)[0]!;
+}
+
+/**
+ * Checks whether `address` is an HTTP port, and returns null if it is not. `kafkaPort` is the port that the broker
+ * advertises, or null if the response does not include it. Throws a `PlatformError` if it cannot connect.
+ */
+export async function probeHttpPort(
+  { network, clock }: Platform,
+  address: Address,
+  tls: ClientTls | undefined,
+): Promise<{ readonly kafkaPort: number | null } | null> {
+  const connection = await network.connect(address, tls);
+  const cancelTimeout = clock.after(PROBE_TIMEOUT_MS, () => connection.close({ abort: true }));
+  try {
+    const response = await get(connection, address, "/", KAFKA_PORT);
+    if (!response.startsWith("HTTP/1.")) return null;
+    const port = Number(KAFKA_PORT.exec(response)?.[1]);
+    return { kafkaPort: port <= 65_535 ? port : null };
+  } catch (thrown) {
+    if (isPlatformError(thrown, "connection_reset") || isPlatformError(thrown, "closed")) return null;
+    throw thrown;
+  } finally {
+    cancelTimeout();
+  }
+}
+
+/** Sends a request, reads the response until it matches `until` or ends, and closes the connection. */
+async function get(connection: Connection, address: Address, path: string, until: RegExp): Promise<string> {
+  try {
+    const request = `GET ${path} HTTP/1.1\r\nhost: ${formatAddress(address)}\r\nconnection: close\r\n\r\n`;
+    await connection.write([new TextEncoder().encode(request)]);
+    let response = "";
+    while (!until.test(response) && response.length < RESPONSE_CHARS_MAX) {
+      const chunk = await connection.read();
+      if (chunk === null) break;
+      response += new TextDecoder().decode(chunk);
+    }
+    return response;
+  } finally {
+    connection.close();
+  }
+}
