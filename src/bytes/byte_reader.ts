@@ -5,19 +5,19 @@ const TWO_POW_32 = 4_294_967_296;
 const EMPTY = new Uint8Array(0);
 
 /**
- * Reads big-endian values one after another from bytes that are not trusted.
+ * Reads big-endian values sequentially from untrusted bytes.
  *
- * It never throws and never reads outside its range. The first fault is kept in `fault`; from then on every read gives
- * zero or nothing and does not move. So a parser reads straight through and looks at `fault` where it matters: before
- * it allocates by what it read, and at the end. Byte strings are views into the input.
+ * It never throws or reads out of bounds. The first error is stored in `error`, and all later reads return zero or an
+ * empty value without advancing. A parser can therefore read straight through and check `error` only before it
+ * allocates based on a value, and at the end. Byte strings are views into the input.
  */
 export class ByteReader {
   readonly bytes: Uint8Array;
   readonly end: number;
   /** Position of the next read. */
   at: number;
-  /** What was wrong first, or null. */
-  fault: string | null = null;
+  /** The first error, or null. */
+  error: string | null = null;
 
   constructor(bytes: Uint8Array, start = 0, end: number = bytes.length) {
     this.bytes = bytes;
@@ -25,14 +25,14 @@ export class ByteReader {
     this.end = Math.min(end, bytes.length);
   }
 
-  /** Bytes that are left; zero after a fault. */
+  /** Remaining bytes, or zero after an error. */
   get left(): number {
-    return this.fault === null ? this.end - this.at : 0;
+    return this.error === null ? this.end - this.at : 0;
   }
 
-  /** Keeps the first fault. A parser may add its own. */
-  fail(fault: string): void {
-    this.fault ??= `${fault} at byte ${this.at}`;
+  /** Records an error unless there already is one. Parsers may report their own errors with it. */
+  fail(error: string): void {
+    this.error ??= `${error} at byte ${this.at}`;
   }
 
   uint8(): number {
@@ -62,7 +62,7 @@ export class ByteReader {
     return at < 0 ? 0 : int32At(this.bytes, at);
   }
 
-  /** Exact within ±2^53, else the nearest double. */
+  /** Exact within ±2^53. Larger values are rounded to the nearest double. */
   int64(): number {
     const at = this.#take(8);
     return at < 0 ? 0 : int64At(this.bytes, at);
@@ -80,12 +80,12 @@ export class ByteReader {
 
   /** At most five bytes, in [0, 2^32). */
   unsignedVarint(): number {
-    if (this.fault !== null) return 0;
+    if (this.error !== null) return 0;
     let value = 0;
     let at = this.at;
     for (let shift = 0; shift < 35; shift += 7) {
       if (at >= this.end) {
-        this.fail("A varint is cut off");
+        this.fail("Truncated varint");
         return 0;
       }
       const byte = this.bytes[at++]!;
@@ -96,14 +96,14 @@ export class ByteReader {
         return value >>> 0;
       }
     }
-    this.fail("A varint has more than 32 bits");
+    this.fail("Varint exceeds 32 bits");
     return 0;
   }
 
   /** A zig-zag int32. */
   varint(): number {
     // Lengths and deltas are mostly below 64.
-    if (this.fault === null && this.at < this.end) {
+    if (this.error === null && this.at < this.end) {
       const byte = this.bytes[this.at]!;
       if (byte < 128) {
         this.at++;
@@ -114,15 +114,15 @@ export class ByteReader {
     return (value >>> 1) ^ -(value & 1);
   }
 
-  /** A zig-zag int64 of at most ten bytes: exact within ±2^53, else the nearest double. */
+  /** A zig-zag int64 of at most ten bytes. Exact within ±2^53, otherwise rounded to the nearest double. */
   varlong(): number {
-    if (this.fault !== null) return 0;
+    if (this.error !== null) return 0;
     let low = 0;
     let high = 0;
     let at = this.at;
     for (let shift = 0; shift < 70; shift += 7) {
       if (at >= this.end) {
-        this.fail("A varlong is cut off");
+        this.fail("Truncated varlong");
         return 0;
       }
       const byte = this.bytes[at++]!;
@@ -139,11 +139,11 @@ export class ByteReader {
         return halfHigh * TWO_POW_32 + (halfLow >>> 0);
       }
     }
-    this.fail("A varlong has more than 64 bits");
+    this.fail("Varlong exceeds 64 bits");
     return 0;
   }
 
-  /** The next `length` bytes as a view; a negative or too large length is a fault. */
+  /** Returns a view of the next `length` bytes. A negative or excessive length is an error. */
   take(length: number): Uint8Array {
     const at = this.#take(length);
     return at < 0 ? EMPTY : this.bytes.subarray(at, at + length);
@@ -153,40 +153,40 @@ export class ByteReader {
     this.#take(length);
   }
 
-  /** `length` bytes as text; bytes that are not UTF-8 are a fault. */
+  /** Decodes `length` bytes as a string. Invalid UTF-8 is an error. */
   text(length: number): string {
     const at = this.#take(length);
     if (at < 0) return "";
     const text = decodeUtf8(this.bytes, at, at + length);
-    if (text === null) this.fail("A text is not UTF-8");
+    if (text === null) this.fail("Invalid UTF-8 string");
     return text ?? "";
   }
 
   /**
-   * `count` of things that take at least `itemBytesMin` bytes each, or 0 with a fault when there cannot be that many:
-   * so a false length allocates nothing.
+   * Returns `count` if the remaining bytes can hold that many items of at least `itemBytesMin` bytes. Otherwise records
+   * an error and returns 0, so that a forged count allocates nothing.
    */
   checkCount(count: number, itemBytesMin: number): number {
-    if (this.fault !== null) return 0;
+    if (this.error !== null) return 0;
     if (count >= 0 && count * itemBytesMin <= this.end - this.at) return count;
-    this.fail(`A count of ${count} does not fit into ${this.end - this.at} bytes`);
+    this.fail(`Count ${count} does not fit in the remaining ${this.end - this.at} bytes`);
     return 0;
   }
 
-  /** States that nothing is left. */
+  /** Records an error if any bytes remain. */
   finish(): void {
-    if (this.fault === null && this.at !== this.end) this.fail(`${this.end - this.at} bytes are left over`);
+    if (this.error === null && this.at !== this.end) this.fail(`${this.end - this.at} unexpected trailing bytes`);
   }
 
-  /** Moves over `length` bytes and returns where they start, or −1. */
+  /** Advances by `length` bytes and returns their start position, or −1 on error. */
   #take(length: number): number {
-    if (this.fault !== null) return -1;
+    if (this.error !== null) return -1;
     const at = this.at;
     if (length >= 0 && length <= this.end - at) {
       this.at = at + length;
       return at;
     }
-    this.fail(length < 0 ? `A length of ${length}` : `${length} bytes do not fit into ${this.end - at}`);
+    this.fail(length < 0 ? `Invalid length ${length}` : `Expected ${length} bytes but only ${this.end - at} remain`);
     return -1;
   }
 }

@@ -118,12 +118,12 @@ export async function openNodeDirectory(disk: Disk, random: Random, path: string
 
 /** Durably writes the identity, which marks the directory as initialized. */
 export function storeIdentity(disk: Disk, path: string, identity: DirectoryIdentity): Promise<void> {
-  return writeMeta(disk, path, linesOf(identity));
+  return writeMeta(disk, path, parseNdjson(identity));
 }
 
 /** Durably records the cluster of a new directory, which remains marked as empty. */
 export function storeMembership(disk: Disk, path: string, identity: DirectoryIdentity): Promise<void> {
-  return writeMeta(disk, path, [...linesOf(identity), EMPTY_LINE]);
+  return writeMeta(disk, path, [...parseNdjson(identity), EMPTY_LINE]);
 }
 
 /**
@@ -150,7 +150,7 @@ function writeMeta(disk: Disk, path: string, lines: readonly string[]): Promise<
   return replaceFile(disk, path, META_FILE, new TextEncoder().encode(text));
 }
 
-function linesOf({ clusterId, nodeId, directoryId, founders, hasJoined }: DirectoryIdentity): string[] {
+function parseNdjson({ clusterId, nodeId, directoryId, founders, hasJoined }: DirectoryIdentity): string[] {
   const lines = [`cluster.id=${clusterId}`, `node.id=${nodeId}`, `directory.id=${directoryId}`];
   if (founders === undefined) return lines;
   const voters = founders.map(({ id, address }) => `${id}@${formatAddress(address)}`);

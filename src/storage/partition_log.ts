@@ -352,8 +352,8 @@ export class PartitionLog implements OpenLog {
   }
 
   #startSync(): void {
-    const shouldContinue = this.#syncTarget > this.#durableOffset && this.#writtenOffset > this.#durableOffset;
-    if (this.#syncing === null && this.#failure === null && shouldContinue) this.#syncing = this.#sync();
+    const isNeeded = this.#syncTarget > this.#durableOffset && this.#writtenOffset > this.#durableOffset;
+    if (this.#syncing === null && this.#failure === null && isNeeded) this.#syncing = this.#sync();
   }
 
   async #sync(): Promise<void> {

@@ -20,7 +20,7 @@ async function produceAnywhere(cluster: TestCluster, topic: string, value: strin
         await produce(broker, topic, value, 0);
         return broker;
       } catch (thrown) {
-        if (!(thrown instanceof SentinelError) || !thrown.row.retryable) throw thrown;
+        if (!(thrown instanceof SentinelError) || !thrown.definition.retryable) throw thrown;
       }
     }
     await new Promise((resolve) => setTimeout(resolve, 5));
@@ -81,13 +81,13 @@ test("a replica without others stays offline when it is damaged, and keeps its f
   await damage(cluster.diskOf(3), "/data/orders-0/00000000000000000000.log");
   const again = await cluster.startNode(3);
   await cluster.until(() => again.isReady);
-  assert.match(again.ownPartitions("orders")[0]!.offline ?? "", /Damaged file/);
+  assert.match(again.ownPartitions("orders")[0]!.offline ?? "", /Corrupt file/);
   const names = await cluster.diskOf(3).list("/data");
   assert.deepEqual(names.filter((name) => name.startsWith("orders")), ["orders-0"]);
 });
 
 async function rowsOn(disk: FaultyDisk): Promise<ReplicaRow[]> {
-  const directory = { ...(await readIdentity(disk, "/data"))!, path: "/data", isNew: false };
+  const directory = { ...(await readIdentity(disk, "/data"))!, path: "/data", isNonceValid: false };
   return (await NodeState.open(disk.crash("lost"), currentPlatform({ memory: true }).random, directory)).rows();
 }
 

@@ -46,7 +46,7 @@ test("log verify calls a crash during the deletion of a topic no damage", async 
       onFinding: ({ severity, path, detail }) => void findings.push(`${severity}: ${path}: ${detail}`),
     });
   }
-  assert.deepEqual(findings.filter((finding) => finding.startsWith("damage")), []);
+  assert.deepEqual(findings.filter((finding) => finding.startsWith("corruption")), []);
 });
 
 /** A disk whose names ignore case, as macOS has it. */

@@ -149,7 +149,7 @@ function fetchAt(
 
 deepTest("a fetch that is passed on waits for memory, unless it brings little", async () => {
   const { world, first, second } = await begin();
-  const { answers: memory } = new MemoryBudget(second.clock, 8_000_000);
+  const { responses: memory } = new MemoryBudget(second.clock, 8_000_000);
   const waiting = fetchAt(second, "orders", 0, 1, { memory, waitMs: 20_000 }).result;
   await world.pass(100);
   assert.equal(memory.heldBytes, 0);
@@ -232,7 +232,7 @@ deepTest("a new producer's first batch meets an election: the second does not ov
   world.crash(first);
   await world.pass(500);
   const { broker } = leaderOf(second) === idOf(second) ? second : third;
-  await assert.rejects(send(broker, 1), /sent sequence 1 where 0 is due/);
+  await assert.rejects(send(broker, 1), /sent sequence 1, expected 0/);
   assert.equal((await send(broker, 0)).first + 1, (await send(broker, 1)).first);
 });
 

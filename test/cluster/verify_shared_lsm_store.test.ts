@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
-import { makeUuid } from "../../src/base/ids.ts";
+import { randomUuid } from "../../src/base/ids.ts";
 import { SharedLsmStore, verifySharedLsmStore } from "../../src/cluster/shared_lsm_store.ts";
 import { storeIdentity } from "../../src/storage/data_directory.ts";
 import type { Finding } from "../../src/storage/scrub.ts";
@@ -11,7 +11,7 @@ import { ManualClock } from "../manual_clock.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 import { bytesOf } from "../storage/lsm_fixture.ts";
 
-const DIRECTORY_ID = makeUuid((into) => into.fill(7));
+const DIRECTORY_ID = randomUuid((into) => into.fill(7));
 const TREE = "/data/tree";
 
 async function withTree(): Promise<{ readonly disk: FaultyDisk; readonly tree: SharedLsmStore }> {
@@ -34,7 +34,7 @@ async function verify(disk: FaultyDisk): Promise<{ readonly damaged: number; rea
   const effects = disk.effects.length;
   const summary = await verifySharedLsmStore(disk, "/data", { onFinding: (finding) => found.push(finding) });
   assert.equal(disk.effects.length, effects, "it changes nothing");
-  assert.equal(summary!.damaged, found.filter(({ severity }) => severity === "damage").length);
+  assert.equal(summary!.damaged, found.filter(({ severity }) => severity === "corruption").length);
   return { damaged: summary!.damaged, found };
 }
 
@@ -78,7 +78,7 @@ test("a torn end of the newest log is a note, damage before it is damage", async
   broken[10]! ^= 1;
   image.put(path, broken);
   assert.deepEqual(
-    (await verify(image)).found.filter(({ severity }) => severity === "damage").map(({ path }) => path),
+    (await verify(image)).found.filter(({ severity }) => severity === "corruption").map(({ path }) => path),
     [
       path,
     ],
@@ -98,7 +98,9 @@ test("each file that is damaged after a clean stop is named", async () => {
       bytes[at]! ^= 1 << (at % 8);
       disk.put(path, bytes);
       const { found } = await verify(disk);
-      assert.deepEqual([...new Set(found.map((finding) => `${finding.severity} ${finding.path}`))], [`damage ${path}`]);
+      assert.deepEqual([...new Set(found.map((finding) => `${finding.severity} ${finding.path}`))], [
+        `corruption ${path}`,
+      ]);
     }
     disk.put(path, sound.subarray(0, sound.length - 5));
     assert.deepEqual((await verify(disk)).found.map((finding) => finding.path), [path]);

@@ -50,7 +50,7 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
     log.appendAsFollower(batches);
     await log.flush();
     assert.deepEqual([log.endOffset, log.epochAt(0), log.epochAt(2)], [3, 3, 4]);
-    assert.throws(() => log.appendAsFollower([batches[0]!]), /batch 0 where 3 is due/);
+    assert.throws(() => log.appendAsFollower([batches[0]!]), /batch starts at offset 0, expected 3/);
   });
 
   scenario("read() starts with the batch that holds the offset, at every offset", async (log) => {
@@ -122,8 +122,8 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
   scenario("nothing that is committed can be truncated", async (log) => {
     for (let seed = 0; seed < 3; seed++) await store(log, batchOf(seed, { records: 2 }));
     log.commitTo(4);
-    for (const offset of [0, 2, 7]) assert.throws(() => log.truncateFrom(offset), /truncation at/);
-    assert.throws(() => log.commitTo(7), /committed up to 7/);
+    for (const offset of [0, 2, 7]) assert.throws(() => log.truncateFrom(offset), /truncation offset/);
+    assert.throws(() => log.commitTo(7), /commit offset 7/);
     log.truncateFrom(4);
     await store(log, batchOf(3));
     assert.equal((await readAll(log)).length, 3);

@@ -1,11 +1,11 @@
-/** A scenario's script over a whole broker: each call asks the broker and notes in the ledger what came of it. */
+/** Drives a complete broker in a crash scenario. Each method sends a request and records its outcome in the ledger. */
 import { Broker } from "../../src/broker/broker.ts";
 import type { Settings } from "../../src/base/settings.ts";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
-import { BROKER_SETTINGS, brokerSubject } from "./broker_sut.ts";
-import { digestOf, type PartitionPlace, type ProduceAsked, type TopicState } from "./ledger.ts";
-import { observedRecords, type OpensSubject } from "./system_under_test.ts";
+import { BROKER_SETTINGS, brokerSut } from "./broker_sut.ts";
+import { digestOf, type PartitionRef, type ProduceRequested, type TopicState } from "./ledger.ts";
+import { observedRecords, type SutFactory } from "./system_under_test.ts";
 import type { IdempotentRequest } from "./idempotency_key_request.ts";
 import { Script } from "./script.ts";
 import type { SequencedBatch, SequencedProducer } from "./sequenced_producer.ts";
@@ -21,20 +21,20 @@ export interface ProduceOptions {
 }
 
 export class BrokerScript extends Script {
-  readonly opens: OpensSubject;
+  readonly opens: SutFactory;
   readonly #engine: StorageEngine;
   readonly #states = new Map<string, TopicState>();
   #incarnations = 0;
   #broker: Broker | null = null;
 
-  /** `engine`: how topics are stored that say nothing. */
+  /** `engine` is the default storage engine for topics. */
   constructor(seed: number, engine: StorageEngine = "log") {
     super(seed);
     this.#engine = engine;
-    this.opens = brokerSubject(engine);
+    this.opens = brokerSut(engine);
   }
 
-  /** What paths of files have in them that a partition's appends go to. */
+  /** Returns a substring of the paths of the files that a partition appends to. */
   logOf(partition: string): string {
     return this.#engine === "log" ? `${partition}/0` : "tree/wal";
   }
@@ -50,43 +50,43 @@ export class BrokerScript extends Script {
       (await Broker.open(platform, { ...BROKER_SETTINGS, storageEngine: this.#engine, ...options })).broker;
   }
 
-  /** A clean stop. */
+  /** Shuts the broker down cleanly. */
   async stop(): Promise<void> {
     await this.broker.close();
     this.#broker = null;
   }
 
-  placeOf(topic: string, partition = 0): PartitionPlace {
+  partitionOf(topic: string, partition = 0): PartitionRef {
     return { incarnation: this.#states.get(topic)!.incarnation, partition };
   }
 
   async create(name: string, partitions = 1, config: Readonly<Record<string, string>> = {}): Promise<void> {
     const state: TopicState = { name, incarnation: ++this.#incarnations, partitions, config };
-    this.ledger.push({ kind: "topic asked", name, state });
+    this.ledger.push({ kind: "topic requested", name, state });
     const { topicId } = await this.broker.createTopic(name, { partitions, config });
     this.#states.set(name, state);
     this.ledger.push({ kind: "topic id", incarnation: state.incarnation, topicId }, { kind: "topic done", name });
   }
 
-  /** A create that the broker is to refuse. */
-  async createInVain(
+  /** Sends a create request that the broker must reject. */
+  async createRejected(
     name: string,
     partitions: number,
     config: Readonly<Record<string, string>> = {},
   ): Promise<void> {
     const state: TopicState = { name, incarnation: ++this.#incarnations, partitions, config };
-    this.ledger.push({ kind: "topic asked", name, state });
+    this.ledger.push({ kind: "topic requested", name, state });
     try {
       await this.broker.createTopic(name, { partitions, config });
     } catch {
-      this.ledger.push({ kind: "topic refused", name });
+      this.ledger.push({ kind: "topic rejected", name });
       return;
     }
-    throw new Error(`The topic ${name} was made, and was to be refused`);
+    throw new Error(`Creating topic ${name} succeeded but should have been rejected`);
   }
 
   async delete(name: string): Promise<void> {
-    this.ledger.push({ kind: "topic asked", name, state: null });
+    this.ledger.push({ kind: "topic requested", name, state: null });
     await this.broker.deleteTopic(name);
     this.ledger.push({ kind: "topic done", name });
   }
@@ -94,90 +94,95 @@ export class BrokerScript extends Script {
   async alter(name: string, partitions: number, config: Readonly<Record<string, string>>): Promise<void> {
     const before = this.#states.get(name)!;
     const state: TopicState = { ...before, partitions, config };
-    this.ledger.push({ kind: "topic asked", name, state });
-    const gone = Object.keys(before.config).filter((setting) => !(setting in config));
-    const removed = Object.fromEntries(gone.map((setting) => [setting, null]));
+    this.ledger.push({ kind: "topic requested", name, state });
+    const dropped = Object.keys(before.config).filter((setting) => !(setting in config));
+    const removed = Object.fromEntries(dropped.map((setting) => [setting, null]));
     await this.broker.alterTopic(name, { partitions, config: { ...config, ...removed } });
     this.#states.set(name, state);
     this.ledger.push({ kind: "topic done", name });
   }
 
-  /** Produces one batch of records; true when they were acknowledged. */
+  /** Produces one batch. Returns true if it was acknowledged. */
   async produce(topic: string, partition = 0, options: ProduceOptions = {}): Promise<boolean> {
     const { connection = "one", count = 1, valueBytes = 60, expectedOffset } = options;
     const records = this.records(connection, count, valueBytes);
     const digests = records.map((record) => digestOf({ ...record, timestamp: record.timestamp! }, 0));
-    const asked: ProduceAsked = { kind: "produce asked", place: this.placeOf(topic, partition), connection, digests };
-    this.ledger.push(asked);
+    const request: ProduceRequested = {
+      kind: "produce requested",
+      place: this.partitionOf(topic, partition),
+      connection,
+      digests,
+    };
+    this.ledger.push(request);
     const produceOptions = { acks: "all" as const, ...(expectedOffset === undefined ? {} : { expectedOffset }) };
     try {
       const routed = records.map((record) => ({ record, partition }));
       const [outcome] = await this.broker.produceRecords(topic, routed, produceOptions);
       if (!outcome!.ok) throw outcome!.error;
-      this.ledger.push({ kind: "produce acked", asked, first: outcome!.ack.first });
+      this.ledger.push({ kind: "produce acked", request, first: outcome!.ack.first });
       return true;
     } catch (thrown) {
       if (!(thrown instanceof SentinelError)) throw thrown;
-      // A partition that takes no more writes says of none what became of it; a healthy one has taken the record back.
+      // On a failed partition the outcome is unknown. A healthy partition has rolled the records back.
       const isFailed = this.broker.ownPartitions(topic)[partition]?.offline !== undefined;
-      if (!isFailed) this.ledger.push({ kind: "produce refused", asked });
+      if (!isFailed) this.ledger.push({ kind: "produce rejected", request });
       return false;
     }
   }
 
-  /** Sends a producer's next batch; true when it was acknowledged. A batch that is refused is the next one again. */
+  /** Sends a producer's next batch. Returns true if it was acknowledged. A rejected batch must be retried. */
   async produceSequenced(producer: SequencedProducer, options: { readonly count?: number } = {}): Promise<boolean> {
     const { topic, partition, connection } = producer;
     const records = this.records(connection, options.count ?? 1, 30);
     const batch = producer.next(records);
     const digests = records.map((record) => digestOf({ ...record, timestamp: record.timestamp! }, 0));
     return await this.#sendSequenced(batch, {
-      kind: "produce asked",
-      place: this.placeOf(topic, partition),
+      kind: "produce requested",
+      place: this.partitionOf(topic, partition),
       connection,
       digests,
     });
   }
 
-  /** Sends a batch again that was sent before: what is answered counts as the answer to the first one. */
+  /** Retries a batch. The ledger attributes the response to the original request. */
   async retrySequenced(batch: SequencedBatch): Promise<boolean> {
-    const asked = this.#asked.get(batch)!;
-    return await this.#sendSequenced(batch, asked, !this.#refused.has(batch));
+    const request = this.#request.get(batch)!;
+    return await this.#sendSequenced(batch, request, !this.#rejected.has(batch));
   }
 
-  readonly #asked = new Map<SequencedBatch, ProduceAsked>();
-  readonly #refused = new Set<SequencedBatch>();
+  readonly #request = new Map<SequencedBatch, ProduceRequested>();
+  readonly #rejected = new Set<SequencedBatch>();
 
-  async #sendSequenced(batch: SequencedBatch, asked: ProduceAsked, isKnown = false): Promise<boolean> {
-    if (!isKnown) this.ledger.push(asked);
-    this.#asked.set(batch, asked);
-    this.#refused.delete(batch);
+  async #sendSequenced(batch: SequencedBatch, request: ProduceRequested, isKnown = false): Promise<boolean> {
+    if (!isKnown) this.ledger.push(request);
+    this.#request.set(batch, request);
+    this.#rejected.delete(batch);
     try {
       const { topic, partition } = batch.producer;
-      const { first } = await this.broker.produceBatch(topic, partition, batch.make(), { acks: "all" });
-      this.ledger.push({ kind: "produce acked", asked, first });
+      const { first } = await this.broker.produceBatch(topic, partition, batch.build(), { acks: "all" });
+      this.ledger.push({ kind: "produce acked", request, first });
       return true;
     } catch (thrown) {
       if (!(thrown instanceof SentinelError)) throw thrown;
       if (thrown.code !== "storage_error") throw thrown;
-      this.ledger.push({ kind: "produce refused", asked });
-      this.#refused.add(batch);
+      this.ledger.push({ kind: "produce rejected", request });
+      this.#rejected.add(batch);
       return false;
     }
   }
 
-  /** Sends a request with an idempotency key; true when all of it was acknowledged. */
+  /** Sends a request with an idempotency key. Returns true if all its records were acknowledged. */
   async produceKeyed(request: IdempotentRequest): Promise<boolean> {
-    const asked = new Map<number, ProduceAsked>();
+    const byPartition = new Map<number, ProduceRequested>();
     for (const { record, partition } of request.records) {
       const digests = [
-        ...asked.get(partition)?.digests ?? [],
+        ...byPartition.get(partition)?.digests ?? [],
         digestOf({ ...record, timestamp: record.timestamp! }, 0),
       ];
-      const place = this.placeOf(request.topic, partition);
-      asked.set(partition, { kind: "produce asked", place, connection: request.key, digests });
+      const place = this.partitionOf(request.topic, partition);
+      byPartition.set(partition, { kind: "produce requested", place, connection: request.key, digests });
     }
-    if (!this.#keyed.has(request)) this.ledger.push(...asked.values());
+    if (!this.#keyed.has(request)) this.ledger.push(...byPartition.values());
     this.#keyed.add(request);
     try {
       const { outcomes } = await this.broker.produceOnce(request.topic, request.key, request.records, { acks: "all" });
@@ -185,7 +190,7 @@ export class BrokerScript extends Script {
         if (!outcome.ok) continue;
         const { partition, first } = outcome.ack;
         const digests = outcome.indexes.map((index) => request.digests[index]!);
-        this.ledger.push({ kind: "produce acked", asked: { ...asked.get(partition)!, digests }, first });
+        this.ledger.push({ kind: "produce acked", request: { ...byPartition.get(partition)!, digests }, first });
       }
       return outcomes.every(({ ok }) => ok);
     } catch (thrown) {
@@ -197,24 +202,24 @@ export class BrokerScript extends Script {
   readonly #keyed = new Set<IdempotentRequest>();
 
   async trim(topic: string, offset: number, partition = 0): Promise<void> {
-    const place = this.placeOf(topic, partition);
-    this.ledger.push({ kind: "start asked", place, offset, isLimit: false });
+    const place = this.partitionOf(topic, partition);
+    this.ledger.push({ kind: "start requested", place, offset, isLimit: false });
     await this.broker.deleteRecordsBefore(topic, partition, offset);
-    this.ledger.push({ kind: "start told", place, offset });
+    this.ledger.push({ kind: "start reported", place, offset });
   }
 
-  /** A reader looks at everything that is committed now. */
+  /** Fetches the committed records and adds them to the ledger. */
   async read(topic: string, partition = 0): Promise<void> {
-    const place = this.placeOf(topic, partition);
+    const place = this.partitionOf(topic, partition);
     const request = { partitions: [{ topic, partition, offset: "earliest" as const, maxBytes: READ_BYTES }] };
-    const [answer] = await this.broker.fetch({ ...request, minBytes: 0, waitMs: 0, maxBytes: READ_BYTES }).result;
-    if (answer!.error !== undefined) throw answer!.error;
-    const digests = observedRecords(answer!.batches, answer!.offset).map(({ digest }) => digest);
-    this.ledger.push({ kind: "read", place, first: answer!.offset, digests });
-    this.ledger.push({ kind: "start told", place, offset: answer!.logStart });
+    const [response] = await this.broker.fetch({ ...request, minBytes: 0, waitMs: 0, maxBytes: READ_BYTES }).result;
+    if (response!.error !== undefined) throw response!.error;
+    const digests = observedRecords(response!.batches, response!.offset).map(({ digest }) => digest);
+    this.ledger.push({ kind: "read", place, first: response!.offset, digests });
+    this.ledger.push({ kind: "start reported", place, offset: response!.logStart });
   }
 
-  /** The next offset, as clients are told it. */
+  /** Returns the end offset that clients see. */
   endOf(topic: string, partition = 0): number {
     return this.broker.ownPartitions(topic)[partition]!.end;
   }

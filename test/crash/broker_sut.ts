@@ -1,4 +1,4 @@
-/** A whole broker as the thing that is crashed. */
+/** A complete broker as the system under test. */
 import { Broker } from "../../src/broker/broker.ts";
 import { settingsWith } from "../../src/base/settings.ts";
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
@@ -6,28 +6,28 @@ import { OFFSETS_TOPIC } from "../../src/metadata/internal_topics.ts";
 import type { FetchedPartition, TopicDescription } from "../../src/partitions/types.ts";
 import type { StoredRecord } from "../../src/records/record.ts";
 import type { Observed, ObservedGroup, ObservedPartition, ObservedRecord, ObservedTopic } from "./observed.ts";
-import { APPENDED_VALUE, messageOf, observedRecords, type OpensSubject, storedRecords } from "./system_under_test.ts";
+import { APPENDED_VALUE, messageOf, observedRecords, storedRecords, type SutFactory } from "./system_under_test.ts";
 
 export const BROKER_SETTINGS = settingsWith({
   data: "/data",
   autoCreate: false,
   scrubBytesPerSecond: 0,
   segmentBytesMin: 100,
-  // Some tables are written in each scenario with topics in the tree.
+  // Small enough that every scenario with LSM topics flushes some tables.
   treeMemtableBytes: 8_192,
   groupInitialRebalanceDelayMs: 0,
   offsetsTopicPartitions: 1,
 });
 
-/** One answer holds a few batches: a read goes on where the one before ended. */
+/** Small enough that reading a partition takes several fetches. */
 const FETCH_BYTES = 2_000;
-/** Keys that scenarios use: those that are not in the log must not be found. */
+/** The keys that scenarios use. A lookup must not find those that are not in the log. */
 const LOOKED_UP_KEYS = ["a", "b", "c", "d", "e", "f", "g"];
-/** Searches by time in one partition. */
+/** The number of timestamp lookups per partition. */
 const SEARCHES_MAX = 6;
 
-/** `engine`: how topics are stored that say nothing. */
-export function brokerSubject(engine: StorageEngine): OpensSubject {
+/** `engine` is the default storage engine for topics. */
+export function brokerSut(engine: StorageEngine): SutFactory {
   return async (platform) => {
     const { broker } = await Broker.open(platform, { ...BROKER_SETTINGS, storageEngine: engine });
     return {
@@ -50,7 +50,7 @@ export async function observeBroker(broker: Broker): Promise<Observed> {
 }
 
 async function observeGroups(broker: Broker): Promise<ObservedGroup[]> {
-  // Asking for a group makes the topic: looking must not change what there is.
+  // A group request would create the offsets topic, and observing must not change the state.
   if (broker.partitionCount(OFFSETS_TOPIC) === null) return [];
   await broker.groups.whenLoaded("any");
   const { groups } = await broker.groups.list();
@@ -72,39 +72,39 @@ async function observePartition(
   const records: ObservedRecord[] = [];
   const stored: StoredRecord[] = [];
   const contradictions: string[] = [];
-  let fault = offline ?? null;
-  if (fault === null && highWatermark !== end) {
-    contradictions.push(`the high watermark is ${highWatermark}, the end ${end}`);
+  let error = offline ?? null;
+  if (error === null && highWatermark !== end) {
+    contradictions.push(`the high watermark is ${highWatermark}, but the end offset is ${end}`);
   }
-  for (let next = start; fault === null && next < end;) {
-    const answer = await fetchFrom(broker, topic.name, partition, next);
-    if (answer.error !== undefined) fault = answer.error.message;
-    else if (answer.batches.length === 0) fault = `nothing is at offset ${next} below the end ${end}`;
+  for (let next = start; error === null && next < end;) {
+    const response = await fetchFrom(broker, topic.name, partition, next);
+    if (response.error !== undefined) error = response.error.message;
+    else if (response.batches.length === 0) error = `empty fetch at offset ${next}, below the end offset ${end}`;
     else {
-      records.push(...observedRecords(answer.batches, next));
-      stored.push(...answer.batches.flatMap((batch) => storedRecords(batch, next)));
-      next = answer.batches.at(-1)!.endOffset;
+      records.push(...observedRecords(response.batches, next));
+      stored.push(...response.batches.flatMap((batch) => storedRecords(batch, next)));
+      next = response.batches.at(-1)!.endOffset;
     }
   }
-  if (fault === null) {
+  if (error === null) {
     try {
       contradictions.push(...await searchByTime(broker, topic.name, partition, stored));
     } catch (thrown) {
-      fault = messageOf(thrown);
+      error = messageOf(thrown);
     }
   }
-  if (fault === null && hasIndex(broker, topic.name, partition)) {
+  if (error === null && hasIndex(broker, topic.name, partition)) {
     contradictions.push(...await lookUpKeys(broker, topic.name, partition, stored));
   }
-  return { partition, start, end, records, fault, contradictions };
+  return { partition, start, end, records, error, contradictions };
 }
 
-/** Looking must not change what there is: a lookup would make an index. */
+/** A lookup would create the key index, and observing must not change the state. */
 function hasIndex(broker: Broker, topic: string, partition: number): boolean {
-  return broker.keys.progress().some((row) => row.topic === topic && row.partition === partition);
+  return broker.keys.progress().some((entry) => entry.topic === topic && entry.partition === partition);
 }
 
-/** The newest record of each key, asked for through the index and found by looking at all. */
+/** Compares key index lookups with the latest record of each key from a full scan. */
 async function lookUpKeys(
   broker: Broker,
   topic: string,
@@ -121,7 +121,9 @@ async function lookUpKeys(
     const key = new TextEncoder().encode(text);
     const { record } = await broker.keys.lookUp({ topic, partition, key, waitMs: 60_000 });
     const found = record?.offset ?? null;
-    if (found !== expected) contradictions.push(`I28: the key ${text} is at ${expected}, a lookup says ${found}`);
+    if (found !== expected) {
+      contradictions.push(`I28: key ${text} is at offset ${expected}, but the lookup returned ${found}`);
+    }
   }
   return contradictions;
 }
@@ -131,7 +133,7 @@ async function fetchFrom(broker: Broker, topic: string, partition: number, offse
   return (await broker.fetch({ ...request, maxBytes: FETCH_BYTES }).result)[0]!;
 }
 
-/** The first record at or after a time, asked for through the indexes and found by looking at all. */
+/** Compares timestamp lookups with the results of a full scan. */
 async function searchByTime(
   broker: Broker,
   topic: string,
@@ -146,7 +148,7 @@ async function searchByTime(
     const found = await broker.offsetFor(topic, partition, timestamp);
     if (found.offset !== first.offset) {
       contradictions.push(
-        `the first record at or after ${timestamp} is ${first.offset}, the search says ${found.offset}`,
+        `the first record at or after ${timestamp} is at offset ${first.offset}, but the lookup returned ${found.offset}`,
       );
     }
   }
@@ -154,21 +156,21 @@ async function searchByTime(
 }
 
 async function appendToAll(broker: Broker): Promise<string[]> {
-  const faults: string[] = [];
+  const violations: string[] = [];
   for (const name of broker.topicNames()) {
     const { config } = broker.describeTopic(name)!;
     for (const { partition, end } of broker.ownPartitions(name)) {
       const value = new TextEncoder().encode(APPENDED_VALUE);
-      // A compacted topic takes no record without a key.
+      // A compacted topic rejects records without a key.
       const isCompacted = config["cleanup.policy"]?.includes("compact") ?? false;
       const key = isCompacted ? new TextEncoder().encode("a") : null;
       const routed = [{ record: { key, value, headers: [], timestamp: 1_000 }, partition }];
       const [outcome] = await broker.produceRecords(name, routed, { acks: "all" });
-      if (!outcome!.ok) faults.push(`${name}-${partition} takes no record: ${messageOf(outcome!.error)}`);
+      if (!outcome!.ok) violations.push(`${name}-${partition} rejected an append: ${messageOf(outcome!.error)}`);
       else if (outcome!.ack.first !== end) {
-        faults.push(`${name}-${partition}: the next record got ${outcome!.ack.first}, not ${end}`);
+        violations.push(`${name}-${partition}: the next record got offset ${outcome!.ack.first}, expected ${end}`);
       }
     }
   }
-  return faults;
+  return violations;
 }

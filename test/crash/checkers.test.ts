@@ -1,32 +1,32 @@
-/** Fear: a checker that cannot fail. */
+/** Verifies that each checker detects the violations that it is meant to detect. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { checkObserved } from "./checkers/check_observed.ts";
 import { committedOffsets } from "./checkers/committed_offsets.ts";
 import { expectationOf } from "./expectation.ts";
-import type { LedgerEvent, ProduceAsked } from "./ledger.ts";
+import type { LedgerEvent, ProduceRequested } from "./ledger.ts";
 import type { ObservedPartition, ObservedTopic } from "./observed.ts";
 
 const PLACE = { incarnation: 1, partition: 0 };
 const STATE = { name: "orders", incarnation: 1, partitions: 1, config: { "segment.bytes": "500" } };
 
-const sent = (connection: string, ...digests: string[]): ProduceAsked => ({
-  kind: "produce asked",
+const sent = (connection: string, ...digests: string[]): ProduceRequested => ({
+  kind: "produce requested",
   place: PLACE,
   connection,
   digests,
 });
 const acked = sent("a", "r0", "r1");
-const refused = sent("b", "bad");
+const rejected = sent("b", "bad");
 const LEDGER: readonly LedgerEvent[] = [
-  { kind: "topic asked", name: "orders", state: STATE },
+  { kind: "topic requested", name: "orders", state: STATE },
   { kind: "topic id", incarnation: 1, topicId: "id" },
   { kind: "topic done", name: "orders" },
   acked,
-  { kind: "produce acked", asked: acked, first: 0 },
+  { kind: "produce acked", request: acked, first: 0 },
   sent("a", "r2"),
-  refused,
-  { kind: "produce refused", asked: refused },
+  rejected,
+  { kind: "produce rejected", request: rejected },
 ];
 
 const PARTITION: ObservedPartition = {
@@ -34,11 +34,11 @@ const PARTITION: ObservedPartition = {
   start: 0,
   end: 2,
   records: [{ offset: 0, digest: "r0" }, { offset: 1, digest: "r1" }],
-  fault: null,
+  error: null,
   contradictions: [],
 };
 
-function faultsOf(
+function violationsOf(
   partition: Partial<ObservedPartition>,
   topic: Partial<ObservedTopic> = {},
   more: LedgerEvent[] = [],
@@ -54,70 +54,71 @@ const withThird = (digest: string, offset = 2): Partial<ObservedPartition> => ({
   records: [...PARTITION.records, { offset, digest }],
 });
 
-test("checkObserved() finds nothing where all is as told, or what was under way is there too", () => {
-  assert.equal(faultsOf({}), "");
-  assert.equal(faultsOf(withThird("r2")), "");
+test("checkObserved(): accepts the acknowledged state, with or without in-flight records", () => {
+  assert.equal(violationsOf({}), "");
+  assert.equal(violationsOf(withThird("r2")), "");
 });
 
-test("I18, I19: a record that is lost or changed", () => {
-  assert.match(faultsOf({ end: 1, records: PARTITION.records.slice(0, 1) }), /I18: offset 1/);
-  assert.match(faultsOf({ records: [PARTITION.records[0]!, { offset: 1, digest: "r2" }] }), /I19: offset 1/);
+test("checkObserved(): detects a lost or changed record (I18, I19)", () => {
+  assert.match(violationsOf({ end: 1, records: PARTITION.records.slice(0, 1) }), /I18: offset 1/);
+  assert.match(violationsOf({ records: [PARTITION.records[0]!, { offset: 1, digest: "r2" }] }), /I19: offset 1/);
 });
 
-test("I20: a hole, and an end that nothing reaches", () => {
-  assert.match(faultsOf(withThird("r2", 3)), /I20: offset 3/);
-  assert.match(faultsOf({ end: 5 }), /I20: 2 records/);
+test("checkObserved(): detects an offset gap and a wrong end offset (I20)", () => {
+  assert.match(violationsOf(withThird("r2", 3)), /I20: offset 3/);
+  assert.match(violationsOf({ end: 5 }), /I20: 2 records/);
 });
 
-test("I22: a later record before an earlier one", () => {
-  assert.match(faultsOf({ records: [{ offset: 0, digest: "r1" }, { offset: 1, digest: "r0" }] }), /I22/);
+test("checkObserved(): detects reordered records (I22)", () => {
+  assert.match(violationsOf({ records: [{ offset: 0, digest: "r1" }, { offset: 1, digest: "r0" }] }), /I22/);
 });
 
-test("I23: a record that nobody sent, that was refused, that is there twice", () => {
-  assert.match(faultsOf(withThird("stranger")), /nobody sent/);
-  assert.match(faultsOf(withThird("bad")), /was refused/);
-  assert.match(faultsOf(withThird("r1")), /twice/);
+test("checkObserved(): detects a record that was never sent, was rejected or is duplicated (I23)", () => {
+  assert.match(violationsOf(withThird("stranger")), /was never sent/);
+  assert.match(violationsOf(withThird("bad")), /was rejected/);
+  assert.match(violationsOf(withThird("r1")), /is duplicated/);
 });
 
-test("I26: a start that nobody asked for, and one that has gone back", () => {
-  assert.match(faultsOf({ start: 1, records: PARTITION.records.slice(1) }), /I26.*nobody asked/);
-  assert.match(faultsOf({}, {}, [{ kind: "start told", place: PLACE, offset: 1 }]), /I26.*after it was told/);
+test("checkObserved(): detects a log start offset that was never requested or that moved backwards (I26)", () => {
+  assert.match(violationsOf({ start: 1, records: PARTITION.records.slice(1) }), /I26.*never requested/);
+  assert.match(violationsOf({}, {}, [{ kind: "start reported", place: PLACE, offset: 1 }]), /I26.*below the reported/);
 });
 
-test("I42, I44: an answer that contradicts the records, a partition that is offline", () => {
-  assert.match(faultsOf({ contradictions: ["the search is wrong"] }), /I42/);
-  assert.match(faultsOf({ fault: "damaged" }), /I44: damaged/);
+test("checkObserved(): detects a response that contradicts the records, and an offline partition (I42, I44)", () => {
+  assert.match(violationsOf({ contradictions: ["the search is wrong"] }), /I42/);
+  assert.match(violationsOf({ error: "corrupt" }), /I44: corrupt/);
 });
 
-test("topics: one that is gone, has another id, other settings or that nobody made", () => {
+test("checkObserved(): detects a topic that is missing, unexpected, or has the wrong id or config", () => {
   for (const topic of [{ topicId: "other" }, { config: {} }, { name: "stranger" }]) {
-    assert.match(faultsOf({}, topic), /topics: /);
+    assert.match(violationsOf({}, topic), /topics: /);
   }
 });
 
-test("I29, I30: a position that is gone, went back or that nobody committed; a generation that is given out again", () => {
-  const commit = (offset: number | null) => ({ kind: "commit asked", group: "g", place: "orders-0", offset }) as const;
+test("committedOffsets(): detects a lost, regressed or unexpected offset, and a reused generation (I29, I30)", () => {
+  const commit = (offset: number | null) =>
+    ({ kind: "commit requested", group: "g", place: "orders-0", offset }) as const;
   const first = commit(5);
-  const events: LedgerEvent[] = [first, { kind: "commit done", asked: first }, commit(7)];
-  const told: LedgerEvent = { kind: "generation told", group: "g", generation: 2 };
-  const groupsFaults = (offsets: Record<string, number>, generation: number, more: LedgerEvent[] = []): string => {
+  const events: LedgerEvent[] = [first, { kind: "commit done", request: first }, commit(7)];
+  const reported: LedgerEvent = { kind: "generation reported", group: "g", generation: 2 };
+  const groupViolations = (offsets: Record<string, number>, generation: number, more: LedgerEvent[] = []): string => {
     const groups = [{ group: "g", generation, offsets }];
     return committedOffsets({ topics: [], groups }, expectationOf([...events, ...more])).join("\n");
   };
-  assert.equal(groupsFaults({ "orders-0": 5 }, 0), "");
-  assert.equal(groupsFaults({ "orders-0": 7 }, 2, [told]), "");
-  assert.match(groupsFaults({ "orders-0": 4 }, 0), /is at 4/);
-  assert.match(groupsFaults({}, 0), /is at null/);
-  assert.match(groupsFaults({ "orders-0": 5, "orders-1": 1 }, 0), /never committed for orders-1/);
-  const shown: LedgerEvent = { kind: "commit told", group: "g", place: "orders-0", offset: 7 };
-  assert.match(groupsFaults({ "orders-0": 5 }, 0, [shown]), /is at 5/);
-  assert.match(groupsFaults({ "orders-0": 7 }, 1, [told]), /generation 1, members were told 2/);
+  assert.equal(groupViolations({ "orders-0": 5 }, 0), "");
+  assert.equal(groupViolations({ "orders-0": 7 }, 2, [reported]), "");
+  assert.match(groupViolations({ "orders-0": 4 }, 0), /is at 4/);
+  assert.match(groupViolations({}, 0), /is at null/);
+  assert.match(groupViolations({ "orders-0": 5, "orders-1": 1 }, 0), /never committed for orders-1/);
+  const shown: LedgerEvent = { kind: "commit reported", group: "g", place: "orders-0", offset: 7 };
+  assert.match(groupViolations({ "orders-0": 5 }, 0, [shown]), /is at 5/);
+  assert.match(groupViolations({ "orders-0": 7 }, 1, [reported]), /generation 1, but members received 2/);
 });
 
-test("a truncation withdraws the promise when it begins, and forbids the records when it is done", () => {
-  const asked: LedgerEvent = { kind: "truncate asked", place: PLACE, boundary: 1 };
+test("checkObserved(): records may disappear once a truncation starts, and must be absent once it completes", () => {
+  const request: LedgerEvent = { kind: "truncate requested", place: PLACE, boundary: 1 };
   const shorter = { end: 1, records: PARTITION.records.slice(0, 1) };
-  assert.equal(faultsOf({}, {}, [asked]), "");
-  assert.equal(faultsOf(shorter, {}, [asked]), "");
-  assert.match(faultsOf({}, {}, [asked, { kind: "truncate done", place: PLACE, boundary: 1 }]), /was refused/);
+  assert.equal(violationsOf({}, {}, [request]), "");
+  assert.equal(violationsOf(shorter, {}, [request]), "");
+  assert.match(violationsOf({}, {}, [request, { kind: "truncate done", place: PLACE, boundary: 1 }]), /was rejected/);
 });

@@ -1,7 +1,7 @@
 /**
- * I36, I44: the device changes bytes that were synced. After a clean stop every byte of a log is known to be durable, so
- * damage is damage and no torn tail: it is told, never served and never cut away. Indexes, producer snapshots and
- * recovery points are made good without a word.
+ * I36, I44: corrupts bytes that were synced. After a clean shutdown every byte of a log is known to be durable, so
+ * corruption cannot be a torn write: it must be reported, and never served or truncated. Corrupt indexes, producer
+ * snapshots and recovery points must be repaired silently.
  */
 import { cutShort, flipBit } from "../../adapters/simulation/disk_corruption.ts";
 import { afterPowerLoss } from "../../adapters/simulation/power_loss.ts";
@@ -15,98 +15,102 @@ import type { Expectation } from "./expectation.ts";
 import { Recoveries } from "./recoveries.ts";
 import type { Scenario } from "./scenario.ts";
 
-/** Files that a start can do without, or makes again from others. */
+/** Files that recovery can rebuild or do without. */
 const REPLACEABLE_REGEXP = /\.index$|\.timeindex$|\.snapshot$|recovery-point$|cleaner-checkpoint(\.twin)?$/;
 const PARTITION_FILE_REGEXP = /^\/data\/(?!__cluster)[^/]+-\d+\/[^/]+$/;
 const TEXTS_KEPT = 10;
 
-export interface DamageReport {
+export interface CorruptionReport {
   readonly scenario: string;
-  /** Damaged images. */
+  /** The number of corrupted images. */
   trials: number;
-  /** Those where a partition said that it is damaged. */
-  told: number;
+  /** The number of images in which a partition reported corruption. */
+  reported: number;
   violations: number;
   readonly texts: string[];
 }
 
-/** Runs a scenario and damages the disk as it was at some of its crash points, `trials` times at each. */
-export async function runDamage(
+/** Runs a scenario and corrupts the disk images of some of its crash points, `trials` times each. */
+export async function runCorruption(
   scenario: Scenario,
   options: { readonly seed: number; readonly points: number; readonly trials: number },
-): Promise<DamageReport> {
-  const report: DamageReport = { scenario: scenario.name, trials: 0, told: 0, violations: 0, texts: [] };
+): Promise<CorruptionReport> {
+  const report: CorruptionReport = { scenario: scenario.name, trials: 0, reported: 0, violations: 0, texts: [] };
   const random = new SimulatedRandom(options.seed).stream(`damage ${scenario.name}`);
   const { script, run } = scenario.prepare(options.seed);
   await drive(script.scheduler, run());
   script.recorder.endPoint();
   const recoveries = new Recoveries(script.opens);
   const trial = { random, recoveries, report };
-  // One rotten slot leaves the other, whenever it happens: neither may ask for what is gone.
+  // At every crash point, either recovery point slot alone must suffice. Neither may refer to deleted files.
   for (const point of script.recorder.points) {
     const volume = afterPowerLoss(point.volume, { kind: "all-kept" });
     const path = random.pick(
       volume.filePaths().filter((each) => /^\/data\/(?!__cluster).*\/recovery-point$/.test(each)),
     );
-    const expectation = expectationOf(script.ledger.slice(0, point.told));
-    await damageOnce(volume, path, { ...trial, expectation, canCut: false });
+    const expectation = expectationOf(script.ledger.slice(0, point.ledgerLength));
+    await corruptOnce(volume, path, { ...trial, expectation, canTruncate: false });
   }
   for (const point of chosenPoints(script.recorder.points, options.points)) {
     const volume = await recoveries.cleanlyStopped(afterPowerLoss(point.volume, { kind: "all-kept" }));
-    const expectation = expectationOf(script.ledger.slice(0, point.told));
+    const expectation = expectationOf(script.ledger.slice(0, point.ledgerLength));
     const paths = volume.filePaths().filter((path) => PARTITION_FILE_REGEXP.test(path));
     for (let times = 0; times < options.trials; times++) {
-      await damageOnce(volume.copy(), random.pick(paths), { ...trial, expectation, canCut: true });
+      await corruptOnce(volume.copy(), random.pick(paths), { ...trial, expectation, canTruncate: true });
     }
   }
   return report;
 }
 
-/** The last one, and others at equal distances before it. */
+/** Selects the last crash point and evenly spaced earlier ones. */
 export function chosenPoints(points: readonly CrashPoint[], count: number): CrashPoint[] {
   const step = Math.max(1, Math.floor(points.length / count));
   return points.filter((_, index) => (points.length - 1 - index) % step === 0).slice(-count);
 }
 
-async function damageOnce(
+async function corruptOnce(
   volume: Volume,
   path: string,
   trial: {
     readonly random: SimulatedRandom;
     readonly recoveries: Recoveries;
     readonly expectation: Expectation;
-    readonly report: DamageReport;
-    /** Cutting a file may take both slots of a recovery point. */
-    readonly canCut: boolean;
+    readonly report: CorruptionReport;
+    /** Whether the file may be truncated, which can destroy a recovery point slot. */
+    readonly canTruncate: boolean;
   },
 ): Promise<void> {
-  const { random, recoveries, expectation, report, canCut } = trial;
-  const what = damage(volume, path, random, canCut);
+  const { random, recoveries, expectation, report, canTruncate } = trial;
+  const what = corruptFile(volume, path, random, canTruncate);
   if (what === null) return;
   report.trials += 1;
   const recovery = await recoveries.of(volume);
-  const faults = "failure" in recovery
-    ? [`it does not start: ${recovery.failure}`]
+  const violations = "failure" in recovery
+    ? [`startup failed: ${recovery.failure}`]
     : checkObserved(recovery.observed, expectation, { mayBeOffline: !REPLACEABLE_REGEXP.test(path) });
-  // What a snapshot says shows when producers send again.
-  if (path.endsWith(".snapshot")) faults.push(...await recoveries.appendFaults(volume));
+  // A wrong producer snapshot shows only when producers retry.
+  if (path.endsWith(".snapshot")) violations.push(...await recoveries.appendViolations(volume));
   if ("observed" in recovery) {
-    const isTold = recovery.observed.topics.some(({ partitions }) => partitions.some(({ fault }) => fault !== null));
-    if (isTold) report.told += 1;
+    const isReported = recovery.observed.topics.some(({ partitions }) =>
+      partitions.some(({ error: fault }) => fault !== null)
+    );
+    if (isReported) report.reported += 1;
   }
-  report.violations += faults.length;
-  report.texts.push(...faults.map((fault) => `${what}: ${fault}`).slice(0, TEXTS_KEPT - report.texts.length));
+  report.violations += violations.length;
+  report.texts.push(
+    ...violations.map((violation) => `${what}: ${violation}`).slice(0, TEXTS_KEPT - report.texts.length),
+  );
 }
 
-/** Changes one file; null when it has no bytes. */
-function damage(volume: Volume, path: string, random: SimulatedRandom, canCut: boolean): string | null {
+/** Corrupts one file and describes the change. Returns null if the file is empty. */
+function corruptFile(volume: Volume, path: string, random: SimulatedRandom, canTruncate: boolean): string | null {
   const node = volume.find(path);
   const sizeBytes = node?.kind === "file" ? node.visible.sizeBytes : 0;
   if (sizeBytes === 0) return null;
-  if (canCut && random.chance(1, 8)) {
-    const keptBytes = cutPosition(path, sizeBytes, random);
+  if (canTruncate && random.chance(1, 8)) {
+    const keptBytes = truncationPosition(path, sizeBytes, random);
     cutShort(volume, path, keptBytes);
-    return `${path} cut to ${keptBytes} of ${sizeBytes} bytes`;
+    return `${path} truncated to ${keptBytes} of ${sizeBytes} bytes`;
   }
   const position = path.endsWith("recovery-point") ? slotPosition(random) : random.below(sizeBytes);
   const bit = random.below(8);
@@ -114,16 +118,16 @@ function damage(volume: Volume, path: string, random: SimulatedRandom, canCut: b
   return `bit ${bit} of byte ${position} of ${path} flipped`;
 }
 
-/** A byte of one of the two slots: what lies between them is never read. */
+/** Picks a byte in one of the two slots. The bytes between them are never read. */
 function slotPosition(random: SimulatedRandom): number {
   return random.below(2) * 4_096 + random.below(64);
 }
 
 /**
- * A recovery point keeps its first slot. A time index is torn inside an entry: cut between two it is a shorter one that
- * nothing tells from a whole one.
+ * Picks a truncation position. A recovery point keeps its first slot. A time index is torn inside an entry, because
+ * truncating it between entries leaves a valid shorter index.
  */
-function cutPosition(path: string, sizeBytes: number, random: SimulatedRandom): number {
+function truncationPosition(path: string, sizeBytes: number, random: SimulatedRandom): number {
   if (path.endsWith("recovery-point")) return random.between(64, sizeBytes - 1);
   const keptBytes = random.below(sizeBytes);
   return path.endsWith(".timeindex") && keptBytes % 12 === 0 ? keptBytes + 1 : keptBytes;

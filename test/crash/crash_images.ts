@@ -1,20 +1,26 @@
-/** What a crash may leave of a disk: the images that are tried at one moment. */
+/** Generates the disk images that a crash at one point can leave. */
 import { afterPowerLoss, pendingSequences } from "../../adapters/simulation/power_loss.ts";
 import type { PowerLoss } from "../../adapters/simulation/power_loss.ts";
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import type { Volume } from "../../adapters/simulation/volume.ts";
 
-/** Half of them lose names as a journal does, from some moment on; the others lose any. */
+/**
+ * Half of the random losses drop a suffix of the directory changes, as a journaling file system does. The others drop
+ * any subset.
+ */
 const RANDOM_LOSSES = 20;
 
 export interface CrashImage {
   readonly name: string;
-  /** The process died and the machine did not: nothing that was visible is lost. */
+  /** Only the process died, so the page cache survives. */
   readonly isKill: boolean;
-  readonly make: () => Volume;
+  readonly build: () => Volume;
 }
 
-/** The kill, the three plain losses of a power cut, and each pending change lost alone, and random ones. */
+/**
+ * Returns a kill, power losses that lose or keep all pending changes, one that loses each single change, and random
+ * ones.
+ */
 export function crashImages(volume: Volume, random: SimulatedRandom, randomLosses = RANDOM_LOSSES): CrashImage[] {
   const losses: [string, PowerLoss][] = [
     ["all lost", { kind: "all-lost" }],
@@ -29,7 +35,7 @@ export function crashImages(volume: Volume, random: SimulatedRandom, randomLosse
     ]),
   ];
   return [
-    { name: "kill", isKill: true, make: () => volume.copy() },
-    ...losses.map(([name, loss]) => ({ name, isKill: false, make: () => afterPowerLoss(volume, loss) })),
+    { name: "kill", isKill: true, build: () => volume.copy() },
+    ...losses.map(([name, loss]) => ({ name, isKill: false, build: () => afterPowerLoss(volume, loss) })),
   ];
 }

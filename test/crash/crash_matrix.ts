@@ -1,6 +1,6 @@
 /**
- * Crashes what a scenario did: after each effect, in each way, and again inside each recovery. What is checked of a
- * recovery is the subject's to say; what of it must be the same after a second crash is its text.
+ * Crashes a scenario after each disk effect, with each kind of crash, and again during each recovery. The system under
+ * test defines the checks. A recovery's `text` is the state that must be identical after a second crash.
  */
 import { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import type { Scheduler } from "../../adapters/simulation/scheduler.ts";
@@ -10,19 +10,22 @@ import type { CrashImage } from "./crash_images.ts";
 import type { CrashPoint, CrashPointRecorder } from "./crash_point.ts";
 import { drive } from "./crash_process.ts";
 
-/** Violations that are kept as texts; the others are counted. */
+/** The number of violations whose descriptions are kept. The others are only counted. */
 const VIOLATIONS_KEPT = 10;
 const TEXT_CHARS_MAX = 2_000;
-/** A second crash: the plain losses and so many random ones. */
+/** The number of random losses for a second crash, in addition to the kill, all-lost and all-kept images. */
 const SECOND_RANDOM_LOSSES = 2;
 
 export interface CrashRunOptions {
   readonly seed: number;
-  /** Images tried at one crash point; `Infinity`: all. The kill is always one of them. */
+  /** The number of images per crash point, or `Infinity` for all. The kill is always included. */
   readonly imagesMax: number;
-  /** One of so many images is crashed again after each effect of its recovery; the plain ones always when `imagesMax` is Infinity. */
+  /**
+   * One in this many images is crashed again after each effect of its recovery. If `imagesMax` is Infinity, the kill,
+   * all-lost and all-kept images always are.
+   */
   readonly secondCrashOneIn: number;
-  /** Every kill is crashed again, too: only a start after a kill finds what was written and not synced. */
+  /** Crashes every kill image again, because only recovery after a kill sees written but unsynced data. */
   readonly crashesKillsAgain?: boolean;
   readonly stopAtFirst?: boolean;
 }
@@ -30,7 +33,7 @@ export interface CrashRunOptions {
 export interface CrashReport {
   readonly scenario: string;
   points: number;
-  /** Images that were checked, those of second crashes too. */
+  /** The number of images checked, including those of second crashes. */
   images: number;
   distinct: number;
   starts: number;
@@ -38,11 +41,11 @@ export interface CrashReport {
   readonly texts: string[];
 }
 
-/** What a start over an image found: a text of all of it, or why there is none. */
+/** The serialized state after recovering an image, or the reason why recovery failed. */
 type Outcome = { readonly text: string } | { readonly failure: string };
 
-/** A scenario that is about to run, and what is asked of the starts over its images. */
-export interface CrashSubject<Recovery extends Outcome, Expectation> {
+/** A scenario that is ready to run, and the checks for the recoveries of its images. */
+export interface CrashTarget<Recovery extends Outcome, Expectation> {
   readonly scheduler: Scheduler;
   readonly recorder: CrashPointRecorder;
   readonly run: () => Promise<void>;
@@ -53,35 +56,35 @@ export interface CrashSubject<Recovery extends Outcome, Expectation> {
     stepsOf(image: Volume): Promise<Volume[]>;
     followUp(image: Volume): Promise<string[]>;
   };
-  /** What must be, when so much of the ledger was told. */
-  expectationOf(told: number): Expectation;
-  /** What is wrong with a start, which may have found nothing. */
-  faultsOf(recovery: Recovery, expectation: Expectation): readonly string[];
+  /** Returns the expected state after the first `ledgerLength` ledger events. */
+  expectationOf(ledgerLength: number): Expectation;
+  /** Returns the violations of a recovery, which may have failed. */
+  violationsOf(recovery: Recovery, expectation: Expectation): readonly string[];
 }
 
 export async function crashEverywhere<Recovery extends Outcome, Expectation>(
   scenario: string,
-  subject: CrashSubject<Recovery, Expectation>,
+  target: CrashTarget<Recovery, Expectation>,
   options: CrashRunOptions,
 ): Promise<CrashReport> {
-  return await new CrashProduct(scenario, subject, options).run();
+  return await new CrashMatrix(scenario, target, options).run();
 }
 
-class CrashProduct<Recovery extends Outcome, Expectation> {
-  readonly #subject: CrashSubject<Recovery, Expectation>;
+class CrashMatrix<Recovery extends Outcome, Expectation> {
+  readonly #target: CrashTarget<Recovery, Expectation>;
   readonly #options: CrashRunOptions;
   readonly #report: CrashReport;
   readonly #random: SimulatedRandom;
 
-  constructor(scenario: string, subject: CrashSubject<Recovery, Expectation>, options: CrashRunOptions) {
-    this.#subject = subject;
+  constructor(scenario: string, target: CrashTarget<Recovery, Expectation>, options: CrashRunOptions) {
+    this.#target = target;
     this.#options = options;
     this.#random = new SimulatedRandom(options.seed).stream(scenario);
     this.#report = { scenario, points: 0, images: 0, distinct: 0, starts: 0, violations: 0, texts: [] };
   }
 
   async run(): Promise<CrashReport> {
-    const { scheduler, recorder, recoveries, run } = this.#subject;
+    const { scheduler, recorder, recoveries, run } = this.#target;
     try {
       await drive(scheduler, run());
     } catch (thrown) {
@@ -102,15 +105,15 @@ class CrashProduct<Recovery extends Outcome, Expectation> {
     return this.#options.stopAtFirst === true && this.#report.violations > 0;
   }
 
-  async #crashAt({ effect, volume, told }: CrashPoint): Promise<void> {
-    const expectation = this.#subject.expectationOf(told);
+  async #crashAt({ effect, volume, ledgerLength }: CrashPoint): Promise<void> {
+    const expectation = this.#target.expectationOf(ledgerLength);
     const images = crashImages(volume, this.#random.stream(`point ${effect.number} ${effect.path}`));
     for (const image of this.#sampled(images)) {
       if (this.#isOver) return;
       const where = `after effect ${this.#report.points}, ${effect.operation} ${effect.path}, ${image.name}`;
-      const crashed = image.make();
+      const crashed = image.build();
       const recovery = await this.#check(where, crashed, expectation);
-      for (const fault of await this.#subject.recoveries.followUp(crashed)) this.#violated(where, fault);
+      for (const violation of await this.#target.recoveries.followUp(crashed)) this.#violated(where, violation);
       if (this.#isCrashedAgain(image)) await this.#crashAgain(where, crashed, recovery, expectation);
     }
   }
@@ -126,33 +129,33 @@ class CrashProduct<Recovery extends Outcome, Expectation> {
 
   #isCrashedAgain(image: CrashImage): boolean {
     const { imagesMax, secondCrashOneIn } = this.#options;
-    const isPlain = image.isKill || image.name.startsWith("all");
-    const isAlways = imagesMax === Infinity ? isPlain : image.isKill && this.#options.crashesKillsAgain === true;
+    const isUncompressed = image.isKill || image.name.startsWith("all");
+    const isAlways = imagesMax === Infinity ? isUncompressed : image.isKill && this.#options.crashesKillsAgain === true;
     return isAlways || this.#random.chance(1, secondCrashOneIn);
   }
 
   async #check(where: string, image: Volume, expectation: Expectation): Promise<Recovery> {
     this.#report.images += 1;
-    const recovery = await this.#subject.recoveries.of(image);
-    if ("failure" in recovery) this.#violated(where, `it does not start: ${recovery.failure}`);
-    for (const fault of this.#subject.faultsOf(recovery, expectation)) this.#violated(where, fault);
+    const recovery = await this.#target.recoveries.of(image);
+    if ("failure" in recovery) this.#violated(where, `startup failed: ${recovery.failure}`);
+    for (const violation of this.#target.violationsOf(recovery, expectation)) this.#violated(where, violation);
     return recovery;
   }
 
-  /** I45: a crash after each effect of the recovery. After a kill the next one must find the same. */
+  /** I45: crashes after each effect of the recovery. After a kill, the next recovery must produce the same state. */
   async #crashAgain(where: string, image: Volume, first: Recovery, expectation: Expectation): Promise<void> {
-    const steps = await this.#subject.recoveries.stepsOf(image);
+    const steps = await this.#target.recoveries.stepsOf(image);
     for (const [index, step] of steps.entries()) {
       const random = this.#random.stream(`${where} step ${index}`);
       const images = crashImages(step, random, SECOND_RANDOM_LOSSES).filter(({ name }) => !name.startsWith("change"));
       for (const second of images) {
         if (this.#isOver) return;
         const place = `${where}, then after effect ${index + 1} of ${steps.length} of the recovery, ${second.name}`;
-        const found = await this.#check(place, second.make(), expectation);
+        const found = await this.#check(place, second.build(), expectation);
         if (!second.isKill || "failure" in found || "failure" in first || found.text === first.text) continue;
         this.#violated(
           place,
-          `I45: it finds ${found.text} where the first recovery found ${first.text}`.slice(0, TEXT_CHARS_MAX),
+          `I45: the second recovery found ${found.text}, but the first found ${first.text}`.slice(0, TEXT_CHARS_MAX),
         );
       }
     }

@@ -1,17 +1,17 @@
 import type { DiskEffect } from "../../adapters/simulation/disk.ts";
 import type { Volume } from "../../adapters/simulation/volume.ts";
 
-/** A moment at which the process may die: after one effect, before the next. */
+/** A point between two disk effects at which the process can die. */
 export interface CrashPoint {
-  /** The effect that was the last. */
+  /** The last effect before the crash. */
   readonly effect: DiskEffect;
-  /** The disk as that effect left it. */
+  /** The disk after that effect. */
   readonly volume: Volume;
   /**
-   * Events of the ledger before the *next* effect: a process that dies there leaves the same disk, and has told the most
-   * to its clients. An acknowledgement before its sync shows only so.
+   * The number of ledger events before the *next* effect. A process that dies just before it leaves the same disk but
+   * has acknowledged the most, which exposes an acknowledgement that precedes its sync.
    */
-  readonly told: number;
+  readonly ledgerLength: number;
 }
 
 /** Keeps a copy of the disk after every effect. */
@@ -19,22 +19,22 @@ export class CrashPointRecorder {
   readonly points: CrashPoint[] = [];
   readonly #ledger: { readonly length: number };
   #last: { readonly effect: DiskEffect; readonly volume: Volume } | null = null;
-  /** Effects before it is on are part of every image and no crash point. */
+  /** While false, effects are part of every image but are not crash points. */
   isOn = false;
 
-  /** `ledger`: what clients asked and were told, as it grows. */
+  /** `ledger` is the growing list of client requests and responses. */
   constructor(ledger: { readonly length: number }) {
     this.#ledger = ledger;
   }
 
-  note(effect: DiskEffect, volume: Volume): void {
+  record(effect: DiskEffect, volume: Volume): void {
     this.endPoint();
     if (this.isOn) this.#last = { effect, volume: volume.copy() };
   }
 
-  /** Nothing more comes after the newest effect, or something that is no effect of the process. */
+  /** Completes the latest crash point. Call it when the scenario ends, or before it modifies the disk itself. */
   endPoint(): void {
-    if (this.#last !== null) this.points.push({ ...this.#last, told: this.#ledger.length });
+    if (this.#last !== null) this.points.push({ ...this.#last, ledgerLength: this.#ledger.length });
     this.#last = null;
   }
 }

@@ -1,4 +1,4 @@
-/** A process over a simulated volume, as the crash scenarios start it: disk, clock and chance, and no network. */
+/** The platform of a process in a crash scenario: a simulated disk, clock and RNG, and no network. */
 import { SimulatedClock } from "../../adapters/simulation/clock.ts";
 import { simulatedCompression } from "../../adapters/simulation/compression.ts";
 import { type DiskEffect, SimulatedDisk } from "../../adapters/simulation/disk.ts";
@@ -13,14 +13,14 @@ import { PlatformError } from "../../src/base/errors.ts";
 import type { Network } from "../../src/platform/network.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 
-/** Macrotasks that work without a scheduler gets: it waits for nothing but microtasks, so more would not help it. */
+/** How many macrotasks `settled` waits. The work awaits only microtasks, so waiting longer would not help. */
 const MACROTASKS_MAX = 50;
-/** Virtual time after which work is taken for stuck. */
+/** The virtual time after which work is considered stuck. */
 const STUCK_US = 600_000_000;
 
-const refuse = (): Promise<never> =>
+const unavailable = (): Promise<never> =>
   Promise.reject(new PlatformError("address_not_available", "connect", "nowhere", { detail: "there is no network" }));
-const noNetwork: Network = { listen: refuse, connect: refuse };
+const noNetwork: Network = { listen: unavailable, connect: unavailable };
 
 export interface CrashProcess {
   readonly platform: Platform;
@@ -31,15 +31,15 @@ export interface CrashProcess {
 export interface CrashProcessOptions {
   readonly scheduler?: Scheduler;
   readonly random?: SimulatedRandom;
-  readonly pace?: DiskLatency;
+  readonly latency?: DiskLatency;
   readonly onEffect?: (effect: DiskEffect) => void;
 }
 
-/** Without a pace the disk answers at once, and no time passes. */
+/** Without a latency model, disk operations complete immediately and no time passes. */
 export function startCrashProcess(volume: Volume, options: CrashProcessOptions = {}): CrashProcess {
-  const { pace, onEffect } = options;
+  const { latency, onEffect } = options;
   const disk = new SimulatedDisk(volume, {
-    ...(pace === undefined ? {} : { pace }),
+    ...(latency === undefined ? {} : { pace: latency }),
     ...(onEffect === undefined ? {} : { onEffect }),
   });
   const clock = new SimulatedClock(options.scheduler ?? new Scheduler());
@@ -76,15 +76,15 @@ function watch<Result>(work: Promise<Result>): Watched<Result> {
 }
 
 function resultOf<Result>({ outcome }: Watched<Result>): Result {
-  if (outcome === null) throw new Error("It waits for something that never comes");
+  if (outcome === null) throw new Error("The operation is stuck and will never complete");
   if ("thrown" in outcome) throw outcome.thrown;
   return outcome.value;
 }
 
-/** The result of work on a disk that answers at once; fails when it waits for what cannot come. */
+/** Returns the result of work on a zero-latency disk. Throws if the work is stuck. */
 export async function settled<Result>(work: Promise<Result>): Promise<Result> {
   const watched = watch(work);
-  for (let turn = 0; turn < MACROTASKS_MAX && watched.outcome === null; turn++) await immediateMacrotask();
+  for (let tick = 0; tick < MACROTASKS_MAX && watched.outcome === null; tick++) await immediateMacrotask();
   return resultOf(watched);
 }
 

@@ -1,6 +1,6 @@
 /**
- * Runs a broker's scenario once, then crashes it everywhere. This is the product of issue "Nothing acknowledged is lost";
- * a sampled size of it is part of `npm test`.
+ * Runs a broker scenario once, then checks recovery from a crash at every point. `npm test` runs a sample of the crash
+ * points.
  */
 import { checkObserved } from "./checkers/check_observed.ts";
 import { crashEverywhere, type CrashReport, type CrashRunOptions } from "./crash_matrix.ts";
@@ -15,7 +15,7 @@ export async function runCrashes(scenario: Scenario, options: CrashRunOptions): 
     recorder: script.recorder,
     run,
     recoveries: new Recoveries(script.opens),
-    expectationOf: (told) => expectationOf(script.ledger.slice(0, told)),
-    faultsOf: (recovery, expectation) => "failure" in recovery ? [] : checkObserved(recovery.observed, expectation),
+    expectationOf: (ledgerLength) => expectationOf(script.ledger.slice(0, ledgerLength)),
+    violationsOf: (recovery, expectation) => "failure" in recovery ? [] : checkObserved(recovery.observed, expectation),
   }, options);
 }

@@ -1,42 +1,42 @@
-/** A ledger's prefix, folded into what a start after a crash must find. */
-import type { LedgerEvent, PartitionPlace, TopicState } from "./ledger.ts";
+/** Folds a prefix of the ledger into the state that recovery must produce. */
+import type { LedgerEvent, PartitionRef, TopicState } from "./ledger.ts";
 
-/** A record that somebody sent. */
+/** A record that a client sent. */
 export interface SentRecord {
   readonly connection: string;
-  /** Place in the order of sending, of all connections. */
+  /** The position in the send order across all connections. */
   readonly order: number;
-  /** It was refused, or truncated away: it must not be there. */
-  isRefused: boolean;
+  /** The record was rejected or truncated, so it must not be in the log. */
+  isRejected: boolean;
 }
 
 export class ExpectedPartition {
-  /** By offset: acknowledged to a producer, or shown to a reader. */
+  /** The digests of records that were acknowledged or fetched, by offset. */
   readonly promised = new Map<number, string>();
-  /** By digest: everything that was ever sent here. */
+  /** Every record that was sent to this partition, by digest. */
   readonly sent = new Map<string, SentRecord>();
-  /** Where the log may start, in any order. */
+  /** The allowed log start offsets. */
   starts = new Set([0]);
-  /** Retention may have moved the start as far as this. */
+  /** Retention may have advanced the log start offset up to this offset. */
   startLimit = 0;
-  /** Where it is known to start, at least. */
+  /** The highest log start offset that was reported to a client. */
   startMin = 0;
-  /** Below it records that are superseded below it may be gone; 0: it was never compacted. */
+  /** Records that are superseded below this offset may have been removed. 0 if the log was never compacted. */
   compactedUpTo = 0;
-  /** Below it tombstones may be gone. */
+  /** Tombstones below this offset may have been removed. */
   tombstonesUpTo = 0;
 }
 
 export interface Expectation {
-  /** By topic name: the states that it may be in; null: it is not there. */
+  /** The allowed states of each topic, by name. Null means that it does not exist. */
   readonly topics: ReadonlyMap<string, readonly (TopicState | null)[]>;
-  /** By incarnation, where it was told. */
+  /** The topic ids that were returned to a client, by incarnation. */
   readonly topicIds: ReadonlyMap<number, string>;
-  /** By group and `topic-partition`: the positions that there may be; null: none. */
+  /** The allowed committed offsets, by group and `topic-partition`. Null means no offset. */
   readonly offsets: ReadonlyMap<string, ReadonlyMap<string, readonly (number | null)[]>>;
-  /** By group: a generation that somebody was given partitions in. */
+  /** The last generation in which a member received an assignment, by group. */
   readonly generations: ReadonlyMap<string, number>;
-  partition(place: PartitionPlace): ExpectedPartition;
+  partition(place: PartitionRef): ExpectedPartition;
 }
 
 export function expectationOf(events: readonly LedgerEvent[]): Expectation {
@@ -53,7 +53,7 @@ class Fold implements Expectation {
   readonly #partitions = new Map<string, ExpectedPartition>();
   #order = 0;
 
-  partition({ incarnation, partition }: PartitionPlace): ExpectedPartition {
+  partition({ incarnation, partition }: PartitionRef): ExpectedPartition {
     const key = `${incarnation}-${partition}`;
     let found = this.#partitions.get(key);
     if (found === undefined) this.#partitions.set(key, found = new ExpectedPartition());
@@ -62,27 +62,27 @@ class Fold implements Expectation {
 
   apply(event: LedgerEvent): void {
     switch (event.kind) {
-      case "topic asked":
+      case "topic requested":
         this.topics.set(event.name, [...this.topics.get(event.name) ?? [null], event.state]);
         return;
       case "topic done":
         this.topics.set(event.name, this.topics.get(event.name)!.slice(-1));
         return;
-      case "topic refused":
+      case "topic rejected":
         this.topics.set(event.name, this.topics.get(event.name)!.slice(0, -1));
         return;
       case "topic id":
         this.topicIds.set(event.incarnation, event.topicId);
         return;
-      case "produce asked":
+      case "produce requested":
       case "produce acked":
-      case "produce refused":
+      case "produce rejected":
         return this.#applyProduce(event);
-      case "commit asked":
+      case "commit requested":
       case "commit done":
-      case "commit told":
+      case "commit reported":
         return this.#applyCommit(event);
-      case "generation told":
+      case "generation reported":
         this.generations.set(event.group, event.generation);
         return;
       default:
@@ -90,30 +90,33 @@ class Fold implements Expectation {
     }
   }
 
-  /** What was acknowledged or shown is there, or what was asked for after it. */
+  /** The allowed offsets are the last one that was acknowledged or fetched, and any that were requested after it. */
   #applyCommit(event: LedgerEvent & { kind: `commit ${string}` }): void {
-    const { group, place, offset } = event.kind === "commit done" ? event.asked : event;
+    const { group, place, offset } = event.kind === "commit done" ? event.request : event;
     let places = this.offsets.get(group);
     if (places === undefined) this.offsets.set(group, places = new Map());
     const possible = places.get(place) ?? [null];
-    places.set(place, event.kind === "commit asked" ? [...possible, offset] : possible.slice(possible.indexOf(offset)));
+    places.set(
+      place,
+      event.kind === "commit requested" ? [...possible, offset] : possible.slice(possible.indexOf(offset)),
+    );
   }
 
   #applyProduce(event: LedgerEvent & { kind: `produce ${string}` }): void {
-    const asked = event.kind === "produce asked" ? event : event.asked;
-    const partition = this.partition(asked.place);
-    asked.digests.forEach((digest, index) => {
-      if (event.kind === "produce asked") {
-        partition.sent.set(digest, { connection: asked.connection, order: this.#order++, isRefused: false });
+    const request = event.kind === "produce requested" ? event : event.request;
+    const partition = this.partition(request.place);
+    request.digests.forEach((digest, index) => {
+      if (event.kind === "produce requested") {
+        partition.sent.set(digest, { connection: request.connection, order: this.#order++, isRejected: false });
       } else if (event.kind === "produce acked") partition.promised.set(event.first + index, digest);
-      else partition.sent.get(digest)!.isRefused = true;
+      else partition.sent.get(digest)!.isRejected = true;
     });
   }
 
   #applyToLog(
     event: Exclude<
       LedgerEvent,
-      { kind: `produce ${string}` | `topic ${string}` | `commit ${string}` | "generation told" }
+      { kind: `produce ${string}` | `topic ${string}` | `commit ${string}` | "generation reported" }
     >,
     partition: ExpectedPartition,
   ): void {
@@ -121,29 +124,29 @@ class Fold implements Expectation {
       case "read":
         event.digests.forEach((digest, index) => partition.promised.set(event.first + index, digest));
         return;
-      case "start asked":
+      case "start requested":
         if (event.isLimit) partition.startLimit = event.offset;
         else partition.starts.add(event.offset);
         return;
-      case "start told":
+      case "start reported":
         partition.startMin = Math.max(partition.startMin, event.offset);
         partition.starts.add(partition.startMin);
         return;
-      case "clean asked":
+      case "compaction requested":
         partition.compactedUpTo = Math.max(partition.compactedUpTo, event.upTo);
-        if (event.tombstonesGo) partition.tombstonesUpTo = Math.max(partition.tombstonesUpTo, event.upTo);
+        if (event.tombstonesExpired) partition.tombstonesUpTo = Math.max(partition.tombstonesUpTo, event.upTo);
         return;
-      case "truncate asked":
+      case "truncate requested":
         for (const offset of partition.promised.keys()) {
           if (offset >= event.boundary) this.#withdraw(partition, offset);
         }
         return;
       case "truncate done":
-        for (const digest of this.#withdrawn.get(partition) ?? []) partition.sent.get(digest)!.isRefused = true;
+        for (const digest of this.#withdrawn.get(partition) ?? []) partition.sent.get(digest)!.isRejected = true;
     }
   }
 
-  /** Records that a truncation is taking away. */
+  /** The records that a truncation is removing. */
   readonly #withdrawn = new Map<ExpectedPartition, string[]>();
 
   #withdraw(partition: ExpectedPartition, offset: number): void {

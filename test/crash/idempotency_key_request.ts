@@ -1,4 +1,4 @@
-/** Requests with idempotency keys of a scenario, and a start that has each of them sent again. */
+/** Requests with idempotency keys, and a system under test that retries each of them after recovery. */
 import { Broker } from "../../src/broker/broker.ts";
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
 import type { RecordInput } from "../../src/records/record.ts";
@@ -6,7 +6,7 @@ import { BROKER_SETTINGS, observeBroker } from "./broker_sut.ts";
 import { digestOf } from "./ledger.ts";
 import type { Observed } from "./observed.ts";
 import { messageOf } from "./system_under_test.ts";
-import type { OpensSubject } from "./system_under_test.ts";
+import type { SutFactory } from "./system_under_test.ts";
 
 export class IdempotentRequest {
   readonly topic: string;
@@ -27,11 +27,11 @@ export class IdempotentRequest {
   }
 }
 
-/** As the broker's own subject, but that what it appends are the requests, all of them, again. */
-export function keyedSubject(
+/** Like the broker's system under test, but its `append` retries all the requests. */
+export function idempotencyKeySut(
   requests: readonly IdempotentRequest[],
   storageEngine: StorageEngine = "log",
-): OpensSubject {
+): SutFactory {
   return async (platform) => {
     const { broker } = await Broker.open(platform, { ...BROKER_SETTINGS, storageEngine });
     return {
@@ -42,21 +42,23 @@ export function keyedSubject(
   };
 }
 
-/** Every request again, twice: each record is there once, in order, at the offset that both answers say. */
+/** Retries every request twice. Each record must be stored once, in order, at the offset in both responses. */
 async function sendAgain(broker: Broker, requests: readonly IdempotentRequest[]): Promise<string[]> {
-  const faults: string[] = [];
+  const violations: string[] = [];
   for (const request of requests) {
     if (broker.describeTopic(request.topic) === null) continue;
-    const first = await answerOf(broker, request);
-    const second = await answerOf(broker, request);
-    if (first !== second) faults.push(`I21: ${request.key} was answered with ${first}, then with ${second}`);
-    const told: [number, number][] = first.startsWith("[") ? JSON.parse(first) : [];
+    const first = await responseOf(broker, request);
+    const second = await responseOf(broker, request);
+    if (first !== second) violations.push(`I21: ${request.key} returned ${first}, then ${second}`);
+    const positions: [number, number][] = first.startsWith("[") ? JSON.parse(first) : [];
     const observed = await observeBroker(broker);
-    if (told.length !== request.digests.length) faults.push(`I21: ${request.key} was answered with ${first}`);
-    for (const [index, [partition, offset]] of told.entries()) {
+    if (positions.length !== request.digests.length) violations.push(`I21: ${request.key} returned ${first}`);
+    for (const [index, [partition, offset]] of positions.entries()) {
       const found = recordsOf(observed, request.topic, partition).find((record) => record.offset === offset);
       if (found?.digest !== request.digests[index]) {
-        faults.push(`I21: record ${index} of ${request.key} is not at ${partition}:${offset}, but ${found?.digest}`);
+        violations.push(
+          `I21: expected record ${index} of ${request.key} at ${partition}:${offset}, found ${found?.digest}`,
+        );
       }
     }
     for (const partition of new Set(request.records.map((record) => record.partition))) {
@@ -64,24 +66,24 @@ async function sendAgain(broker: Broker, requests: readonly IdempotentRequest[])
       const found = recordsOf(observed, request.topic, partition).map(({ digest }) => digest)
         .filter((digest) => sent.includes(digest));
       if (found.join("\n") !== sent.join("\n")) {
-        faults.push(`I21: ${request.key} sent ${sent.length} records to ${partition}, there are ${found.join()}`);
+        violations.push(`I21: ${request.key} sent ${sent.length} records to ${partition}, found ${found.join()}`);
       }
     }
   }
-  return faults;
+  return violations;
 }
 
-/** Partition and offset of each record, as a text; or why there is none. */
-async function answerOf(broker: Broker, request: IdempotentRequest): Promise<string> {
+/** Sends the request. Returns the partition and offset of each record as JSON, or the error message. */
+async function responseOf(broker: Broker, request: IdempotentRequest): Promise<string> {
   try {
     const { outcomes } = await broker.produceOnce(request.topic, request.key, request.records, { acks: "all" });
-    const told: (readonly [number, number])[] = [];
+    const positions: (readonly [number, number])[] = [];
     for (const outcome of outcomes) {
       if (!outcome.ok) return messageOf(outcome.error);
       const { partition, first } = outcome.ack;
-      for (const [at, index] of outcome.indexes.entries()) told[index] = [partition, first + at];
+      for (const [at, index] of outcome.indexes.entries()) positions[index] = [partition, first + at];
     }
-    return JSON.stringify(told);
+    return JSON.stringify(positions);
   } catch (thrown) {
     return messageOf(thrown);
   }

@@ -1,26 +1,26 @@
-/** A scenario's script over one partition's log. */
+/** Drives a single partition log in a crash scenario. */
 import { simulatedCompression } from "../../adapters/simulation/compression.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { compressBatch } from "../../src/records/compressed_batch.ts";
 import type { RecordInput } from "../../src/records/record.ts";
 import type { LogSettings, PartitionLog } from "../../src/storage/partition_log.ts";
 import { digestOf } from "./ledger.ts";
-import type { PartitionPlace, ProduceAsked } from "./ledger.ts";
-import { type HostedLog, LOG_SETTINGS, LOG_TOPIC, type LogHost, logSubjectOf, SEGMENTS_HOST } from "./log_sut.ts";
+import type { PartitionRef, ProduceRequested } from "./ledger.ts";
+import { type HostedLog, LOG_SETTINGS, LOG_TOPIC, type LogHost, logSut, SEGMENTS_HOST } from "./log_sut.ts";
 import { Script } from "./script.ts";
-import type { OpensSubject } from "./system_under_test.ts";
+import type { SutFactory } from "./system_under_test.ts";
 
-const PLACE: PartitionPlace = { incarnation: 1, partition: 0 };
+const PLACE: PartitionRef = { incarnation: 1, partition: 0 };
 
 export class LogScript extends Script {
-  readonly opens: OpensSubject;
+  readonly opens: SutFactory;
   readonly #settings: LogSettings;
   readonly #host: LogHost;
   #hosted!: HostedLog;
 
   constructor(seed: number, settings: Partial<LogSettings> = {}, host = SEGMENTS_HOST) {
     super(seed);
-    this.opens = logSubjectOf(host);
+    this.opens = logSut(host);
     this.#settings = { ...LOG_SETTINGS, ...settings };
     this.#host = host;
   }
@@ -29,26 +29,26 @@ export class LogScript extends Script {
     return this.#hosted.log;
   }
 
-  /** Makes the log; no crash point may come before. */
-  async make(): Promise<void> {
+  /** Creates the log. Call it before `beginCrashes`. */
+  async create(): Promise<void> {
     const state = { name: LOG_TOPIC, incarnation: 1, partitions: 1, config: {} };
-    this.ledger.push({ kind: "topic asked", name: LOG_TOPIC, state }, { kind: "topic done", name: LOG_TOPIC });
+    this.ledger.push({ kind: "topic requested", name: LOG_TOPIC, state }, { kind: "topic done", name: LOG_TOPIC });
     const { platform } = this.startProcess();
-    await this.#host.make(platform);
+    await this.#host.create(platform);
     this.#hosted = await this.#host.open(platform, this.#settings);
   }
 
-  /** A new process over what the last one left. */
+  /** Starts a new process on the disk that the previous one left. */
   async start(): Promise<void> {
     this.#hosted = await this.#host.open(this.startProcess().platform, this.#settings);
   }
 
-  /** Appends one batch; the promise is its durability. */
+  /** Appends one batch and resolves when it is durable. */
   async append(epoch: number, count = 1, valueBytes = 60): Promise<void> {
     await this.#append(epoch, this.records("one", count, valueBytes));
   }
 
-  /** The same with keys of one's own: `a b-` are a record of key a and a tombstone of key b. */
+  /** Like `append`, with explicit keys. For example, `a b-` is a record with key `a` and a tombstone for key `b`. */
   async appendKeyed(
     epoch: number,
     keys: string,
@@ -62,7 +62,7 @@ export class LogScript extends Script {
     await this.#append(epoch, records, options.isCompressed, options.producerId);
   }
 
-  /** One batch of an idempotent producer. */
+  /** Appends one batch of an idempotent producer. */
   async appendSequenced(epoch: number, producerId: bigint, count = 1): Promise<void> {
     await this.#append(epoch, this.records("one", count, 60), false, producerId);
   }
@@ -74,13 +74,13 @@ export class LogScript extends Script {
     producerId: bigint | null = null,
   ): Promise<void> {
     const digests = records.map((record) => digestOf({ ...record, timestamp: record.timestamp! }, epoch));
-    const asked: ProduceAsked = { kind: "produce asked", place: PLACE, connection: "one", digests };
-    this.ledger.push(asked);
+    const request: ProduceRequested = { kind: "produce requested", place: PLACE, connection: "one", digests };
+    this.ledger.push(request);
     const plain = buildRecordBatch(records, { nowMs: 0, ...this.#sequenceOf(producerId) });
     const batch = isCompressed ? await compressBatch(plain, "snappy", simulatedCompression) : plain;
     const { baseOffset } = this.log.appendAsLeader(batch, epoch);
     await this.log.flush();
-    this.ledger.push({ kind: "produce acked", asked, first: baseOffset });
+    this.ledger.push({ kind: "produce acked", request, first: baseOffset });
   }
 
   #sequenceOf(producerId: bigint | null) {
@@ -89,16 +89,19 @@ export class LogScript extends Script {
     return { producerId, producerEpoch: 0, baseSequence: (last?.lastSequence ?? -1) + 1 };
   }
 
-  /** One pass over everything below `upTo`. `tombstonesGo`: so late that tombstones of earlier passes may go. */
-  async compact(nowMs: number, upTo: number, tombstonesGo = false): Promise<void> {
+  /**
+   * Runs one compaction pass below `upTo`. Set `tombstonesExpired` if `nowMs` is past the delete horizon of earlier
+   * passes.
+   */
+  async compact(nowMs: number, upTo: number, tombstonesExpired = false): Promise<void> {
     this.log.commitTo(upTo);
-    this.ledger.push({ kind: "clean asked", place: PLACE, upTo, tombstonesGo });
+    this.ledger.push({ kind: "compaction requested", place: PLACE, upTo, tombstonesExpired });
     const tools = { compression: simulatedCompression, seed: [1, 2] as const };
     await this.log.compaction!.compact({ nowMs, upTo, abortedTransactions: [] }, tools);
   }
 
   async truncate(boundary: number): Promise<void> {
-    this.ledger.push({ kind: "truncate asked", place: PLACE, boundary });
+    this.ledger.push({ kind: "truncate requested", place: PLACE, boundary });
     this.log.truncateFrom(boundary);
     await this.log.flushToSystem();
     await this.#hosted.sync();
@@ -106,25 +109,25 @@ export class LogScript extends Script {
   }
 
   async trim(offset: number): Promise<void> {
-    this.ledger.push({ kind: "start asked", place: PLACE, offset, isLimit: false });
-    // What is committed ends with a batch.
+    this.ledger.push({ kind: "start requested", place: PLACE, offset, isLimit: false });
+    // The commit offset must be a batch boundary.
     const [last] = await this.log.read(Math.max(this.log.startOffset, offset - 1), {
       maxBytes: 1,
       upTo: this.log.endOffset,
     });
     this.log.commitTo(last?.endOffset ?? offset);
     await this.log.trimBefore(offset);
-    this.ledger.push({ kind: "start told", place: PLACE, offset });
+    this.ledger.push({ kind: "start reported", place: PLACE, offset });
   }
 
-  /** Retention may move the start as far as `limit`. */
+  /** Applies size-based retention, which may advance the log start offset up to `limit`. */
   async retain(retentionBytes: number, limit: number): Promise<void> {
-    this.ledger.push({ kind: "start asked", place: PLACE, offset: limit, isLimit: true });
+    this.ledger.push({ kind: "start requested", place: PLACE, offset: limit, isLimit: true });
     this.log.commitTo(limit);
     this.log.configure({ ...this.#settings, retentionBytes });
     await this.log.applyRetention(0);
     this.log.configure(this.#settings);
-    this.ledger.push({ kind: "start told", place: PLACE, offset: this.log.startOffset });
+    this.ledger.push({ kind: "start reported", place: PLACE, offset: this.log.startOffset });
   }
 
   async close(): Promise<void> {

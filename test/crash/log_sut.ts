@@ -1,7 +1,10 @@
-/** One partition's log, in either storage engine, as the thing that is crashed: for what only its replica does to it. */
+/**
+ * A single partition log, on either storage engine, as the system under test. Covers operations that only a replica
+ * performs.
+ */
 import { SentinelError } from "../../src/base/errors.ts";
 import type { LogSettings, PartitionLog } from "../../src/storage/partition_log.ts";
-import { createWal, type LogLocation } from "../../src/storage/segments/create_log.ts";
+import { createLog, type LogLocation } from "../../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../../src/storage/tail_cache.ts";
 import type { Platform } from "../../src/platform/platform.ts";
@@ -13,12 +16,12 @@ import {
   APPENDED_VALUE,
   messageOf,
   observedRecords,
-  type OpensSubject,
-  type OpenSubject,
   storedRecords,
+  type SutFactory,
+  type SystemUnderTest,
 } from "./system_under_test.ts";
 
-/** The one partition that a log is shown as. */
+/** The topic name under which the log is reported. */
 export const LOG_TOPIC = "log";
 const READ_BYTES = 1_000;
 
@@ -31,20 +34,20 @@ export const LOG_SETTINGS: LogSettings = {
   batchBytesMax: 1_048_588,
 };
 
-/** An open log, and what it lies in. */
+/** An open log and its underlying store. */
 export interface HostedLog {
   readonly log: PartitionLog;
-  /** What is wrong with what is stored beside the batches, as texts. */
+  /** Returns a description of each violation in the metadata that is stored with the batches. */
   inspect(): Promise<string[]>;
-  /** What has reached the files survives a power loss when it resolves. */
+  /** Makes everything that has been written durable. */
   sync(): Promise<void>;
   close(): Promise<void>;
 }
 
-/** Where a log lies. */
+/** Creates and opens a log in one storage engine. */
 export interface LogHost {
-  /** Makes a new one; durable when it resolves. */
-  make(platform: Platform): Promise<void>;
+  /** Durably creates an empty log. */
+  create(platform: Platform): Promise<void>;
   open(platform: Platform, settings: LogSettings): Promise<HostedLog>;
 }
 
@@ -54,19 +57,19 @@ function logLocation({ disk, clock }: Platform): LogLocation {
 }
 
 export const SEGMENTS_HOST: LogHost = {
-  make: async (platform) => {
-    await createWal(logLocation(platform));
+  create: async (platform) => {
+    await createLog(logLocation(platform));
     await platform.disk.syncDirectory("/data");
     await platform.disk.syncDirectory("/");
   },
   open: async (platform, settings) => {
-    // No cache: what is read must come from the files.
+    // No cache, so that reads come from the files.
     const { log } = await openSegmentLog(logLocation(platform), settings, new TailCacheBudget(0));
     return { log: own(log, false), inspect: async () => [], sync: async () => {}, close: () => log.close() };
   },
 };
 
-export function logSubjectOf(host: LogHost): OpensSubject {
+export function logSut(host: LogHost): SutFactory {
   return async (platform) => {
     let hosted: HostedLog;
     try {
@@ -75,7 +78,7 @@ export function logSubjectOf(host: LogHost): OpensSubject {
       if (!(thrown instanceof SentinelError)) throw thrown;
       return offline(thrown.message);
     }
-    // A start finds nobody else: everything that is there is committed.
+    // There are no other replicas, so everything that was recovered is committed.
     const log = own(hosted.log);
     return {
       observe: () => observeLog(hosted, platform.clock.monotonicMs()),
@@ -91,30 +94,30 @@ export function logSubjectOf(host: LogHost): OpensSubject {
   };
 }
 
-/** As a broker shows a partition whose log does not open. */
-function offline(fault: string): OpenSubject {
-  const partition: ObservedPartition = { partition: 0, start: 0, end: 0, records: [], fault, contradictions: [] };
+/** Reports a log that fails to open as an offline partition, as a broker does. */
+function offline(error: string): SystemUnderTest {
+  const partition: ObservedPartition = { partition: 0, start: 0, end: 0, records: [], error, contradictions: [] };
   const observed: Observed = { topics: [{ name: LOG_TOPIC, topicId: "", config: {}, partitions: [partition] }] };
-  return { observe: async () => observed, append: async () => [fault], close: async () => {} };
+  return { observe: async () => observed, append: async () => [error], close: async () => {} };
 }
 
 async function observeLog({ log, inspect }: HostedLog, nowMs: number): Promise<Observed> {
   const batches: RecordBatch[] = [];
-  let fault: string | null = null;
+  let error: string | null = null;
   try {
     for (let next = log.startOffset; next < log.endOffset; next = batches.at(-1)!.endOffset) {
       batches.push(...await log.read(next, { maxBytes: READ_BYTES, upTo: log.endOffset }));
     }
   } catch (thrown) {
-    fault = messageOf(thrown);
+    error = messageOf(thrown);
   }
   const partition: ObservedPartition = {
     partition: 0,
     start: log.startOffset,
     end: log.endOffset,
     records: observedRecords(batches, log.startOffset),
-    fault,
-    contradictions: fault === null
+    error,
+    contradictions: error === null
       ? [
         ...epochContradictions(log, batches),
         ...await searchByTime(log, batches),
@@ -133,18 +136,18 @@ function epochContradictions(log: PartitionLog, batches: readonly RecordBatch[])
     const offset = Math.max(baseOffset, log.startOffset);
     if (log.epochAt(offset) !== leaderEpoch || log.epochAt(lastOffset) !== leaderEpoch) {
       contradictions.push(
-        `the batch at ${offset} has epoch ${leaderEpoch}, the checkpoint says ${log.epochAt(offset)}`,
+        `the batch at ${offset} has epoch ${leaderEpoch}, but the checkpoint has ${log.epochAt(offset)}`,
       );
     }
     const next = batches[at + 1];
     if (next?.leaderEpoch === leaderEpoch) continue;
     const end = next?.baseOffset ?? log.endOffset;
-    const told = log.endOffsetForEpoch(leaderEpoch);
-    // Compaction may have taken the batches around the epoch's end.
-    const isInGap = told !== null && told > lastOffset && told < end;
-    if (told !== end && !isInGap) {
+    const reported = log.endOffsetForEpoch(leaderEpoch);
+    // Compaction may have removed the batches around the end of the epoch.
+    const isInGap = reported !== null && reported > lastOffset && reported < end;
+    if (reported !== end && !isInGap) {
       contradictions.push(
-        `epoch ${leaderEpoch} ends at ${end}, the checkpoint says ${log.endOffsetForEpoch(leaderEpoch)}`,
+        `epoch ${leaderEpoch} ends at ${end}, but the checkpoint has ${log.endOffsetForEpoch(leaderEpoch)}`,
       );
     }
   }
@@ -159,20 +162,20 @@ async function searchByTime(log: PartitionLog, batches: readonly RecordBatch[]):
     const found = await log.batchForTimestamp(maxTimestamp, log.endOffset);
     if (found?.baseOffset !== first.baseOffset) {
       contradictions.push(
-        `the first batch at or after ${maxTimestamp} is ${first.baseOffset}, the search says ${found?.baseOffset}`,
+        `the first batch at or after ${maxTimestamp} is ${first.baseOffset}, but the lookup returned ${found?.baseOffset}`,
       );
     }
   }
   const last = batches.at(-1);
   const ends = last?.endOffset ?? log.endOffset;
-  const isWhole = last !== undefined && last.recordCount === last.lastOffsetDelta + 1;
-  if (isWhole && storedRecords(last, 0).at(-1)!.offset + 1 !== ends) {
+  const isComplete = last !== undefined && last.recordCount === last.lastOffsetDelta + 1;
+  if (isComplete && storedRecords(last, 0).at(-1)!.offset + 1 !== ends) {
     contradictions.push(`the last batch does not end at ${ends}`);
   }
   return contradictions;
 }
 
-/** What is known of a producer is what the log has of it; what was trimmed may be known, what was cut may not. */
+/** The producer state must match the log. It may include trimmed batches, but not truncated ones. */
 function producerContradictions(log: PartitionLog, batches: readonly RecordBatch[], nowMs: number): string[] {
   const contradictions: string[] = [];
   const last = new Map(
@@ -181,13 +184,13 @@ function producerContradictions(log: PartitionLog, batches: readonly RecordBatch
   for (const [id, { lastOffset }] of last) {
     const known = log.producers.get(id, nowMs)?.batches.at(-1)?.lastOffset;
     if (known !== lastOffset) {
-      contradictions.push(`the last batch of producer ${id} ends at ${lastOffset}, and ${known} is known`);
+      contradictions.push(`the last batch of producer ${id} ends at ${lastOffset}, but its state has ${known}`);
     }
   }
   for (const { producerId, batches: known } of log.producers.active(nowMs)) {
     const { lastOffset } = known.at(-1)!;
     if (lastOffset >= log.startOffset && !last.has(producerId)) {
-      contradictions.push(`a batch of producer ${producerId} that ends at ${lastOffset} is known, and not there`);
+      contradictions.push(`the state of producer ${producerId} has a batch ending at ${lastOffset} that is missing`);
     }
   }
   return contradictions;

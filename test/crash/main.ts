@@ -1,21 +1,23 @@
 /**
- * `npm run crash -- [--scenario NAME] [--seed S] [--images N] [--stop-at-first]`: every scenario crashed after each of
- * its effects in every way, and files damaged after a clean stop; with `--images`, N ways at each point and few second
- * crashes, unless `--kills-again` asks for one inside each start after a kill.
+ * `npm run crash -- [--scenario NAME] [--seed S] [--images N] [--kills-again] [--stop-at-first]`
+ *
+ * Crashes every scenario after each of its effects with every kind of crash, and corrupts files after a clean shutdown.
+ * `--images` limits the crash images per point to N and samples the second crashes. `--kills-again` then still crashes
+ * every recovery that follows a kill.
  */
 import process from "node:process";
 import { parseArgs } from "node:util";
 import type { CrashReport } from "./crash_matrix.ts";
 import { RUNS } from "./runs.ts";
 
-/** One of so many random images is crashed again inside its recovery. */
+/** One in this many random images is crashed again during its recovery. */
 const SECOND_CRASH_ONE_IN = 20;
 
-/** Damaged images at each of so many moments. */
-const DAMAGE_TRIALS = 1_000;
-const DAMAGE_POINTS = 4;
+/** The number of corrupted images per crash point, and the number of crash points. */
+const CORRUPTION_TRIALS = 1_000;
+const CORRUPTION_POINTS = 4;
 
-/** What breaks where nobody waits for it is a violation of the scenario that runs. */
+/** An unhandled rejection counts as a violation of the running scenario. */
 const stray: string[] = [];
 process.on("unhandledRejection", (thrown) => {
   stray.push(thrown instanceof Error ? thrown.message : String(thrown));
@@ -33,7 +35,7 @@ async function main(): Promise<number> {
   });
   const scenarios = RUNS.filter(({ name }) => values.scenario === undefined || name === values.scenario);
   if (scenarios.length === 0) {
-    console.error(`--scenario is one of ${RUNS.map(({ name }) => name).join(", ")}, not ${values.scenario}`);
+    console.error(`--scenario must be one of ${RUNS.map(({ name }) => name).join(", ")}, got ${values.scenario}`);
     return 2;
   }
   const options = {
@@ -43,7 +45,7 @@ async function main(): Promise<number> {
     crashesKillsAgain: values["kills-again"],
     stopAtFirst: values["stop-at-first"],
   };
-  const sums = { points: 0, images: 0, distinct: 0, starts: 0, damaged: 0, violations: 0 };
+  const sums = { points: 0, images: 0, distinct: 0, starts: 0, corrupted: 0, violations: 0 };
   const startMs = performance.now();
   for (const scenario of scenarios) {
     const startedMs = performance.now();
@@ -51,15 +53,21 @@ async function main(): Promise<number> {
     report.violations += stray.length;
     report.texts.push(...stray.splice(0));
     for (const name of ["points", "images", "distinct", "starts", "violations"] as const) sums[name] += report[name];
-    tell(report, (performance.now() - startedMs) / 1_000);
+    printReport(report, (performance.now() - startedMs) / 1_000);
     if (options.stopAtFirst && sums.violations > 0) break;
-    if (scenario.damage === null) continue;
-    const damage = await scenario.damage({ seed: options.seed, points: DAMAGE_POINTS, trials: DAMAGE_TRIALS });
-    sums.damaged += damage.trials;
-    sums.violations += damage.violations;
-    for (const text of damage.texts) console.log(`${scenario.name}: ${text}`);
+    if (scenario.corrupt === null) continue;
+    const corruption = await scenario.corrupt({
+      seed: options.seed,
+      points: CORRUPTION_POINTS,
+      trials: CORRUPTION_TRIALS,
+    });
+    sums.corrupted += corruption.trials;
+    sums.violations += corruption.violations;
+    for (const text of corruption.texts) console.log(`${scenario.name}: ${text}`);
     console.log(
-      `${" ".repeat(18)} ${damage.trials} damaged images, ${damage.told} told, ${damage.violations} violations`,
+      `${
+        " ".repeat(18)
+      } ${corruption.trials} corrupted images, ${corruption.reported} reported, ${corruption.violations} violations`,
     );
   }
   const seconds = Math.round((performance.now() - startMs) / 100) / 10;
@@ -68,7 +76,7 @@ async function main(): Promise<number> {
   return sums.violations === 0 ? 0 : 1;
 }
 
-function tell(report: CrashReport, seconds: number): void {
+function printReport(report: CrashReport, seconds: number): void {
   for (const text of report.texts) console.log(`${report.scenario}: ${text}`);
   const { scenario, points, images, distinct, starts, violations } = report;
   console.log(

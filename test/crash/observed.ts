@@ -1,4 +1,4 @@
-/** What a start finds: everything that a client can see, in a form that can be compared. */
+/** The client-visible state after a recovery, in a comparable form. */
 
 export interface ObservedRecord {
   readonly offset: number;
@@ -9,11 +9,11 @@ export interface ObservedPartition {
   readonly partition: number;
   readonly start: number;
   readonly end: number;
-  /** Read from the start on, up to the end or to a fault. */
+  /** The records from the log start offset to the end, or to the first error. */
   readonly records: readonly ObservedRecord[];
-  /** Why it cannot be read as a whole: it is offline, or a read failed. */
-  readonly fault: string | null;
-  /** Answers that contradict the records, for instance of a search by time. */
+  /** Set if the partition is offline or a read failed. */
+  readonly error: string | null;
+  /** Responses that contradict the records, such as a wrong timestamp lookup. */
   readonly contradictions: readonly string[];
 }
 
@@ -24,7 +24,7 @@ export interface ObservedTopic {
   readonly partitions: readonly ObservedPartition[];
 }
 
-/** What a group's coordinator says. */
+/** A group as its coordinator reports it. */
 export interface ObservedGroup {
   readonly group: string;
   readonly generation: number;
@@ -34,11 +34,11 @@ export interface ObservedGroup {
 
 export interface Observed {
   readonly topics: readonly ObservedTopic[];
-  /** None where the log alone is looked at. */
+  /** Absent if the system under test is a single log. */
   readonly groups?: readonly ObservedGroup[];
 }
 
-/** Equal texts: clients cannot tell one from the other. */
+/** Serializes the state. States with equal strings are indistinguishable to clients. */
 export function textOfObserved(observed: Observed): string {
   return JSON.stringify(observed);
 }

@@ -1,26 +1,26 @@
-/** Starts over images, each distinct image once. */
+/** Recovers the system under test from crash images, once per distinct image. */
 import { afterPowerLoss } from "../../adapters/simulation/power_loss.ts";
 import type { Volume } from "../../adapters/simulation/volume.ts";
 import { settled, startCrashProcess } from "./crash_process.ts";
-import { indexFaults } from "./index_files.ts";
+import { indexViolations } from "./index_files.ts";
 import { textOfObserved } from "./observed.ts";
 import type { Observed } from "./observed.ts";
 import { messageOf } from "./system_under_test.ts";
-import type { OpensSubject, OpenSubject } from "./system_under_test.ts";
+import type { SutFactory, SystemUnderTest } from "./system_under_test.ts";
 
-const ROOM_BYTES = 2 ** 40;
+const AMPLE_CAPACITY_BYTES = 2 ** 40;
 
-/** What a start over an image finds, or why it does not start. */
+/** The state after recovering an image, or the reason why startup failed. */
 export type Recovery = { readonly observed: Observed; readonly text: string } | { readonly failure: string };
 
 export class Recoveries {
-  readonly #opens: OpensSubject;
+  readonly #opens: SutFactory;
   readonly #byHash = new Map<string, Recovery>();
   readonly #followed = new Set<string>();
-  /** Starts that were run. */
+  /** The number of startups so far. */
   starts = 0;
 
-  constructor(opens: OpensSubject) {
+  constructor(opens: SutFactory) {
     this.#opens = opens;
   }
 
@@ -29,7 +29,7 @@ export class Recoveries {
     return this.#byHash.size;
   }
 
-  /** What a start over this image finds. The image is left alone. */
+  /** Recovers a copy of the image and returns the result. */
   async of(image: Volume): Promise<Recovery> {
     const hash = image.hash();
     const known = this.#byHash.get(hash);
@@ -39,24 +39,24 @@ export class Recoveries {
     return recovery;
   }
 
-  /** The disk after a start over this image and a clean stop. */
+  /** Returns the disk after a recovery of this image and a clean shutdown. */
   async cleanlyStopped(image: Volume): Promise<Volume> {
     const volume = image.copy();
-    const { recovery } = await this.#start(volume, undefined, (subject) => subject.close());
-    if ("failure" in recovery) throw new Error(`It does not start: ${recovery.failure}`);
+    const { recovery } = await this.#start(volume, undefined, (sut) => sut.close());
+    if ("failure" in recovery) throw new Error(`Startup failed: ${recovery.failure}`);
     return volume;
   }
 
-  /** What is wrong with the answers when clients go on after a start over this image. */
-  async appendFaults(image: Volume): Promise<string[]> {
-    const faults: string[] = [];
-    await this.#start(image.copy(), undefined, async (subject) => {
-      faults.push(...await subject.append());
+  /** Recovers the image, resumes the clients, and returns the violations in their responses. */
+  async appendViolations(image: Volume): Promise<string[]> {
+    const violations: string[] = [];
+    await this.#start(image.copy(), undefined, async (sut) => {
+      violations.push(...await sut.append());
     });
-    return faults;
+    return violations;
   }
 
-  /** The disk after each effect of the start over this image. */
+  /** Returns the disk after each effect of recovering this image. */
   async stepsOf(image: Volume): Promise<Volume[]> {
     const volume = image.copy();
     const steps: Volume[] = [];
@@ -65,9 +65,9 @@ export class Recoveries {
   }
 
   /**
-   * Goes on after the start over this image: what was served must outlive a power loss, the log takes records, a
-   * clean stop leaves true indexes, and the start after it finds the same. Texts of what is wrong; once for each
-   * distinct image.
+   * Continues after recovering this image, and checks that the served state survives a power loss, that appends
+   * succeed, that a clean shutdown leaves valid indexes, and that the next startup finds the same state. Returns the
+   * violations, once per distinct image.
    */
   async followUp(image: Volume): Promise<string[]> {
     const hash = image.hash();
@@ -75,46 +75,48 @@ export class Recoveries {
     this.#followed.add(hash);
     const first = image.copy();
     const { recovery } = await this.#start(first);
-    // What did not start is told by whoever asked for the recovery.
+    // The caller has already reported the failed startup.
     if ("failure" in recovery) return [];
     const second = afterPowerLoss(first, { kind: "all-lost" });
-    // A full disk takes no record and no index; what a start makes of it was seen above.
-    second.capacityBytes = ROOM_BYTES;
-    const faults: string[] = [];
-    const { recovery: next } = await this.#start(second, undefined, async (subject) => {
-      faults.push(...await subject.append());
+    // Appends and indexes need free space. Startup on a full disk was checked above.
+    second.capacityBytes = AMPLE_CAPACITY_BYTES;
+    const violations: string[] = [];
+    const { recovery: next } = await this.#start(second, undefined, async (sut) => {
+      violations.push(...await sut.append());
     });
-    if ("failure" in next) return [`I45: it does not start after a power loss behind its recovery: ${next.failure}`];
+    if ("failure" in next) return [`I45: startup failed after a post-recovery power loss: ${next.failure}`];
     if (next.text !== recovery.text) {
-      faults.push(`I45: after a power loss ${next.text} where ${recovery.text} was served`);
+      violations.push(`I45: served ${recovery.text}, but found ${next.text} after a power loss`);
     }
-    faults.push(...await this.#cleanStop(second));
-    return faults;
+    violations.push(...await this.#checkCleanShutdown(second));
+    return violations;
   }
 
-  /** A clean stop of a new process over this disk, and the start after it. */
-  async #cleanStop(volume: Volume): Promise<string[]> {
-    const { recovery: before } = await this.#start(volume, undefined, (subject) => subject.close());
-    if ("failure" in before) return [`I45: it does not start after an append: ${before.failure}`];
+  /** Starts a process on this disk, shuts it down cleanly, and checks the next startup. */
+  async #checkCleanShutdown(volume: Volume): Promise<string[]> {
+    const { recovery: before } = await this.#start(volume, undefined, (sut) => sut.close());
+    if ("failure" in before) return [`I45: startup failed after an append: ${before.failure}`];
     const { recovery: after } = await this.#start(afterPowerLoss(volume, { kind: "all-lost" }));
-    if ("failure" in after) return [`I45: it does not start after a clean stop: ${after.failure}`];
-    const faults = before.text === after.text ? [] : [`I45: after a clean stop ${after.text} where ${before.text} was`];
-    return [...faults, ...indexFaults(volume)];
+    if ("failure" in after) return [`I45: startup failed after a clean shutdown: ${after.failure}`];
+    const violations = before.text === after.text
+      ? []
+      : [`I45: found ${after.text} after a clean shutdown, expected ${before.text}`];
+    return [...violations, ...indexViolations(volume)];
   }
 
-  /** One process from its start to its death; `then` works with it after it was looked at. */
+  /** Starts a process, observes its state, runs `then`, and kills it. */
   async #start(
     volume: Volume,
     onEffect?: () => void,
-    then: (subject: OpenSubject) => Promise<void> = async () => {},
+    then: (sut: SystemUnderTest) => Promise<void> = async () => {},
   ): Promise<{ recovery: Recovery }> {
     this.starts += 1;
     const process = startCrashProcess(volume, onEffect === undefined ? {} : { onEffect });
     try {
       return await settled((async () => {
-        const subject = await this.#opens(process.platform);
-        const observed = await subject.observe();
-        await then(subject);
+        const sut = await this.#opens(process.platform);
+        const observed = await sut.observe();
+        await then(sut);
         return { recovery: { observed, text: textOfObserved(observed) } };
       })());
     } catch (thrown) {

@@ -1,13 +1,13 @@
-/** Everything that `npm run crash` and the mutants can run, by name: the broker's scenarios, and the LSM tree's. */
+/** All scenarios that `npm run crash` and the mutation tests can run, by name. */
 import type { CrashReport, CrashRunOptions } from "./crash_matrix.ts";
 import { runCrashes } from "./crash_run.ts";
-import { type DamageReport, runDamage } from "./corruption_run.ts";
-import { DAMAGED_SCENARIOS, SCENARIOS } from "./scenarios.ts";
-import { runTreeDamage } from "./lsm/lsm_corruption.ts";
-import { runTreeCrashes } from "./lsm/lsm_run.ts";
-import { TREE_SCENARIOS } from "./lsm/lsm_scenarios.ts";
+import { type CorruptionReport, runCorruption } from "./corruption_run.ts";
+import { CORRUPTION_SCENARIOS, SCENARIOS } from "./scenarios.ts";
+import { runLsmCorruption } from "./lsm/lsm_corruption.ts";
+import { runLsmCrashes } from "./lsm/lsm_run.ts";
+import { LSM_SCENARIOS } from "./lsm/lsm_scenarios.ts";
 
-interface DamageOptions {
+interface CorruptionOptions {
   readonly seed: number;
   readonly points: number;
   readonly trials: number;
@@ -16,19 +16,19 @@ interface DamageOptions {
 export interface Run {
   readonly name: string;
   readonly crash: (options: CrashRunOptions) => Promise<CrashReport>;
-  /** Null: its files are not damaged. */
-  readonly damage: ((options: DamageOptions) => Promise<DamageReport>) | null;
+  /** Null if the scenario has no corruption run. */
+  readonly corrupt: ((options: CorruptionOptions) => Promise<CorruptionReport>) | null;
 }
 
 export const RUNS: readonly Run[] = [
   ...SCENARIOS.map((scenario): Run => ({
     name: scenario.name,
     crash: (options) => runCrashes(scenario, options),
-    damage: DAMAGED_SCENARIOS.includes(scenario) ? (options) => runDamage(scenario, options) : null,
+    corrupt: CORRUPTION_SCENARIOS.includes(scenario) ? (options) => runCorruption(scenario, options) : null,
   })),
-  ...TREE_SCENARIOS.map((scenario): Run => ({
+  ...LSM_SCENARIOS.map((scenario): Run => ({
     name: scenario.name,
-    crash: (options) => runTreeCrashes(scenario, options),
-    damage: (options) => runTreeDamage(scenario, options),
+    crash: (options) => runLsmCrashes(scenario, options),
+    corrupt: (options) => runLsmCorruption(scenario, options),
   })),
 ];

@@ -1,19 +1,19 @@
 import type { Script } from "./script.ts";
-import type { OpensSubject } from "./system_under_test.ts";
+import type { SutFactory } from "./system_under_test.ts";
 
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
 
-/** A script of operations; it is run once, and crashed after each of its effects. */
+/** A sequence of operations that is run once and then crashed after each of its disk effects. */
 export interface Scenario {
   readonly name: string;
   /**
-   * A script that has not begun. The seed decides which answers of the disk overtake others; `engine` says how its topics
-   * are stored, where it is about a whole broker.
+   * Creates the script without running it. The seed determines the order in which disk operations complete. `engine` is
+   * the default storage engine of a broker scenario.
    */
   readonly prepare: (seed: number, engine?: StorageEngine) => PreparedScenario;
 }
 
 export interface PreparedScenario {
-  readonly script: Script & { readonly opens: OpensSubject };
+  readonly script: Script & { readonly opens: SutFactory };
   readonly run: () => Promise<void>;
 }

@@ -1,10 +1,10 @@
 import type { Scenario } from "./scenario.ts";
-import { cleanStop } from "./scenarios/clean_shutdown.ts";
-import { compact, treeLogCompact } from "./scenarios/compact.ts";
+import { cleanShutdown } from "./scenarios/clean_shutdown.ts";
+import { compact, lsmLogCompact } from "./scenarios/compact.ts";
 import { engines } from "./scenarios/engines.ts";
 import { failedSync } from "./scenarios/failed_sync.ts";
 import { fullDisk } from "./scenarios/full_disk.ts";
-import { idempotentCutBack } from "./scenarios/idempotent_rollback.ts";
+import { idempotentRollback } from "./scenarios/idempotent_rollback.ts";
 import { idempotentProduce } from "./scenarios/idempotent_produce.ts";
 import { idempotencyKey } from "./scenarios/idempotency_key.ts";
 import { ifMatch } from "./scenarios/if_match.ts";
@@ -18,11 +18,11 @@ import { roll } from "./scenarios/roll.ts";
 import { topicChange } from "./scenarios/topic_change.ts";
 import { topicCreate } from "./scenarios/topic_create.ts";
 import { topicDelete } from "./scenarios/topic_delete.ts";
-import { treeLogCuts } from "./scenarios/lsm_log_truncation.ts";
-import { treeLogRecovery } from "./scenarios/lsm_log_recovery.ts";
-import { treeLogTrim } from "./scenarios/lsm_log_trim.ts";
+import { lsmLogTruncation } from "./scenarios/lsm_log_truncation.ts";
+import { lsmLogRecovery } from "./scenarios/lsm_log_recovery.ts";
+import { lsmLogTrim } from "./scenarios/lsm_log_trim.ts";
 import { trim } from "./scenarios/trim.ts";
-import { trimAfterCleanStop } from "./scenarios/trim_after_clean_shutdown.ts";
+import { trimAfterCleanShutdown } from "./scenarios/trim_after_clean_shutdown.ts";
 import { truncate } from "./scenarios/truncate.ts";
 
 export const SCENARIOS: readonly Scenario[] = [
@@ -30,26 +30,26 @@ export const SCENARIOS: readonly Scenario[] = [
   roll,
   truncate,
   trim,
-  trimAfterCleanStop,
+  trimAfterCleanShutdown,
   retention,
   topicCreate,
   topicDelete,
   topicChange,
   ifMatch,
   idempotentProduce,
-  idempotentCutBack,
+  idempotentRollback,
   idempotencyKey,
   offsetCommits,
   failedSync,
   fullDisk,
-  cleanStop,
+  cleanShutdown,
   recovery,
   metadataSnapshot,
   compact,
-  treeLogCompact,
-  treeLogCuts,
-  treeLogRecovery,
-  treeLogTrim,
+  lsmLogCompact,
+  lsmLogTruncation,
+  lsmLogRecovery,
+  lsmLogTrim,
   keyLookup,
   keyLookupLsm,
   engines,
@@ -60,26 +60,29 @@ export const SCENARIOS: readonly Scenario[] = [
     topicDelete,
     topicChange,
     idempotentProduce,
-    idempotentCutBack,
+    idempotentRollback,
     failedSync,
     fullDisk,
-    cleanStop,
+    cleanShutdown,
     recovery,
-  ].map(inTree),
+  ].map(onLsmEngine),
 ];
 
-/** The same with its topics in the node's tree. */
-function inTree({ name, prepare }: Scenario): Scenario {
-  return { name: `lsm_${name}`, prepare: (seed) => prepare(seed, "lsm") };
+/** The same scenario with its topics in the LSM engine. */
+function onLsmEngine({ name, prepare }: Scenario): Scenario {
+  return { name: `broker_lsm_${name}`, prepare: (seed) => prepare(seed, "lsm") };
 }
 
-/** Those whose files are damaged too: between them they have sealed segments, epochs, trims, several partitions and producers. */
-export const DAMAGED_SCENARIOS: readonly Scenario[] = [
+/**
+ * The scenarios that also have a corruption run. Together they cover sealed segments, epochs, trims, multiple
+ * partitions and producers.
+ */
+export const CORRUPTION_SCENARIOS: readonly Scenario[] = [
   produce,
   roll,
   truncate,
   trim,
-  cleanStop,
+  cleanShutdown,
   idempotentProduce,
   compact,
 ];

@@ -1,4 +1,6 @@
-/** What every scenario's script has: a disk, time, chance, and the ledger of what clients were told. */
+/**
+ * The base class of scenario scripts: a simulated disk, clock and RNG, and the ledger of client requests and responses.
+ */
 import { afterPowerLoss, type PowerLoss } from "../../adapters/simulation/power_loss.ts";
 import { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import { ScheduledLatency } from "../../adapters/simulation/disk_latency.ts";
@@ -12,9 +14,9 @@ import type { Observed } from "./observed.ts";
 
 export type Ledger = LedgerEvent[];
 
-/** Syncs are slow beside writes, so that several writes wait for one sync, as on a real disk. */
+/** Syncs are much slower than writes, so that several writes share one sync, as on a real disk. */
 const TIMING = { cachedUs: 20, syncUs: 400, stallOneIn: 40, stallUs: 3_000 };
-/** The records' own times: around it, out of order. */
+/** The base of record timestamps, which are deliberately out of order. */
 const RECORD_TIME_MS = 1_767_225_600_000;
 
 export class Script {
@@ -44,19 +46,19 @@ export class Script {
     this.#process = startCrashProcess(volume, {
       scheduler,
       random: this.random.stream(`process ${this.#starts}`),
-      pace: new ScheduledLatency(scheduler, this.random.stream(`disk ${this.#starts}`), TIMING),
-      onEffect: (effect) => this.recorder.note(effect, volume),
+      latency: new ScheduledLatency(scheduler, this.random.stream(`disk ${this.#starts}`), TIMING),
+      onEffect: (effect) => this.recorder.record(effect, volume),
     });
     return this.#process;
   }
 
-  /** The process dies; the page cache lives on. */
+  /** Kills the process. The page cache survives. */
   kill(): void {
     this.process.halt();
     this.recorder.endPoint();
   }
 
-  /** The process and the page cache die. */
+  /** Kills the process and drops the page cache. */
   losePower(loss: PowerLoss): void {
     this.kill();
     this.volume = afterPowerLoss(this.volume, loss);
@@ -67,32 +69,32 @@ export class Script {
     this.recorder.isOn = true;
   }
 
-  /** Lets time pass. */
+  /** Waits for `delayMs` of virtual time. */
   async pass(delayMs: number): Promise<void> {
     await new Promise<void>((resolve) => void this.scheduler.after(delayMs * 1_000, "pass", resolve));
   }
 
-  /** What was seen by somebody is promised: it must be there after every later crash. */
-  noteSeen(observed: Observed, incarnationOf: (topic: string) => number): void {
+  /** Adds an observed state to the ledger, because what a client has seen must survive every later crash. */
+  recordObserved(observed: Observed, incarnationOf: (topic: string) => number): void {
     for (const { name, partitions } of observed.topics) {
       for (const { partition, start, records } of partitions) {
         const place = { incarnation: incarnationOf(name), partition };
         this.ledger.push({ kind: "read", place, first: start, digests: records.map(({ digest }) => digest) });
-        this.ledger.push({ kind: "start told", place, offset: start });
+        this.ledger.push({ kind: "start reported", place, offset: start });
       }
     }
   }
 
-  /** Records that differ from all others in every part that they have. */
+  /** Builds records whose keys, values and headers are unique in the scenario. */
   records(connection: string, count: number, valueBytes: number): RecordInput[] {
     return Array.from({ length: count }, (): RecordInput => {
       const number = ++this.#recordNumber;
       const value = `${connection}-${number}-`.padEnd(valueBytes, String(number));
-      const isPlain = number % 3 === 0;
+      const isUncompressed = number % 3 === 0;
       return {
-        key: isPlain ? null : encode(`key ${number}`),
+        key: isUncompressed ? null : encode(`key ${number}`),
         value: encode(value),
-        headers: isPlain ? [] : [{ key: "number", value: encode(String(number)) }, { key: "none", value: null }],
+        headers: isUncompressed ? [] : [{ key: "number", value: encode(String(number)) }, { key: "none", value: null }],
         timestamp: RECORD_TIME_MS + number * 10 - this.random.below(50),
       };
     });

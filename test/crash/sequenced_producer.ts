@@ -1,4 +1,4 @@
-/** Idempotent producers of a scenario, and a start that has each of them send everything again. */
+/** Idempotent producers, and a system under test that retries all their batches after recovery. */
 import { Broker } from "../../src/broker/broker.ts";
 import type { StorageEngine } from "../../src/cluster/partition_store.ts";
 import { SentinelError } from "../../src/base/errors.ts";
@@ -9,13 +9,13 @@ import { RecordBatch } from "../../src/records/record_batch.ts";
 import { BROKER_SETTINGS, observeBroker } from "./broker_sut.ts";
 import { digestOf } from "./ledger.ts";
 import type { Observed, ObservedRecord } from "./observed.ts";
-import { messageOf, type OpensSubject } from "./system_under_test.ts";
+import { messageOf, type SutFactory } from "./system_under_test.ts";
 
 export interface SequencedBatch {
   readonly producer: SequencedProducer;
   readonly digests: readonly string[];
-  /** The bytes as they were first sent; the broker keeps what it is given. */
-  make(): RecordBatch;
+  /** Returns a copy of the original bytes, because the broker takes ownership of the batch. */
+  build(): RecordBatch;
 }
 
 export class SequencedProducer {
@@ -40,18 +40,18 @@ export class SequencedProducer {
     const batch: SequencedBatch = {
       producer: this,
       digests: records.map((record) => digestOf({ ...record, timestamp: record.timestamp! }, 0)),
-      make: () => new RecordBatch(bytes.slice()),
+      build: () => new RecordBatch(bytes.slice()),
     };
     this.batches.push(batch);
     return batch;
   }
 }
 
-/** As the broker's own subject, but that what it appends are the producers' batches, all of them, again. */
-export function sequencedSubject(
+/** Like the broker's system under test, but its `append` retries all the producers' batches. */
+export function sequencedSut(
   producers: readonly SequencedProducer[],
   storageEngine: StorageEngine = "log",
-): OpensSubject {
+): SutFactory {
   return async (platform) => {
     const { broker } = await Broker.open(platform, { ...BROKER_SETTINGS, storageEngine });
     return {
@@ -63,24 +63,24 @@ export function sequencedSubject(
 }
 
 /**
- * Every batch again, in order. One that is there is answered with its place, if it is one of the producer's last five;
- * one that is not is appended; afterwards each is there once, and in order.
+ * Retries every batch in order. A stored batch among the producer's last five must return its original offset, and a
+ * missing batch must be appended. Afterwards each batch must be stored once, in order.
  */
 async function sendAgain(broker: Broker, producers: readonly SequencedProducer[]): Promise<string[]> {
-  const faults: string[] = [];
+  const violations: string[] = [];
   const before = await observeBroker(broker);
   for (const producer of producers) {
     const found = recordsOf(before, producer);
     if (found === null) continue;
-    const there = producer.batches.filter(({ digests }) => found.some(({ digest }) => digest === digests[0]));
+    const stored = producer.batches.filter(({ digests }) => found.some(({ digest }) => digest === digests[0]));
     for (const [at, batch] of producer.batches.entries()) {
-      const isThere = there.includes(batch);
-      if (isThere && at !== there.indexOf(batch)) {
-        faults.push(`I22: ${batch.digests[0]} is there, one before it is not`);
+      const exists = stored.includes(batch);
+      if (exists && at !== stored.indexOf(batch)) {
+        violations.push(`I22: ${batch.digests[0]} is stored, but an earlier batch is missing`);
       }
-      // A retry that is so late is out of order.
-      if (isThere && at < there.length - LIMITS.producerBatchesMax) continue;
-      faults.push(...await sendOne(broker, batch, isThere ? found : null));
+      // A retry of an older batch would be rejected as out of order.
+      if (exists && at < stored.length - LIMITS.producerBatchesMax) continue;
+      violations.push(...await sendOne(broker, batch, exists ? found : null));
     }
   }
   const after = await observeBroker(broker);
@@ -88,33 +88,33 @@ async function sendAgain(broker: Broker, producers: readonly SequencedProducer[]
     const sent = producer.batches.flatMap(({ digests }) => digests);
     const found = recordsOf(after, producer)?.map(({ digest }) => digest).filter((digest) => sent.includes(digest));
     if (found !== undefined && found.join("\n") !== sent.join("\n")) {
-      faults.push(
-        `I21: ${producer.connection} sent ${sent.length} records, there are ${found.length}: ${found.join()}`,
+      violations.push(
+        `I21: ${producer.connection} sent ${sent.length} records, found ${found.length}: ${found.join()}`,
       );
     }
   }
-  return faults;
+  return violations;
 }
 
 async function sendOne(
   broker: Broker,
   batch: SequencedBatch,
-  there: readonly ObservedRecord[] | null,
+  stored: readonly ObservedRecord[] | null,
 ): Promise<string[]> {
   const { topic, partition } = batch.producer;
   try {
-    const { first } = await broker.produceBatch(topic, partition, batch.make(), { acks: "all" });
-    const place = there?.find(({ digest }) => digest === batch.digests[0])?.offset;
-    return place === undefined || place === first
+    const { first } = await broker.produceBatch(topic, partition, batch.build(), { acks: "all" });
+    const offset = stored?.find(({ digest }) => digest === batch.digests[0])?.offset;
+    return offset === undefined || offset === first
       ? []
-      : [`I21: ${batch.digests[0]} is at offset ${place}, its retry was answered with ${first}`];
+      : [`I21: ${batch.digests[0]} is at offset ${offset}, but its retry returned ${first}`];
   } catch (thrown) {
-    const code = thrown instanceof SentinelError ? thrown.code : "no answer";
-    return [`I21: the retry of ${batch.digests[0]} is refused: ${code} ${messageOf(thrown)}`];
+    const code = thrown instanceof SentinelError ? thrown.code : "no response";
+    return [`I21: the retry of ${batch.digests[0]} was rejected: ${code} ${messageOf(thrown)}`];
   }
 }
 
-/** Null: the topic is not there. */
+/** Returns null if the topic does not exist. */
 function recordsOf(observed: Observed, { topic, partition }: SequencedProducer): readonly ObservedRecord[] | null {
   return observed.topics.find(({ name }) => name === topic)?.partitions[partition]?.records ?? null;
 }

@@ -1,27 +1,27 @@
-/** What a scenario crashes, opened again over an image. */
+/** The interface through which the harness inspects a broker or a log after recovering it from a crash image. */
 import { decompressSnappy } from "../../adapters/node/snappy.ts";
 import type { Platform } from "../../src/platform/platform.ts";
 import type { StoredRecord } from "../../src/records/record.ts";
-import { isRecordsFault, readRecords } from "../../src/records/read_records.ts";
+import { isRecordsDecodeError, readRecords } from "../../src/records/read_records.ts";
 import type { RecordBatch } from "../../src/records/record_batch.ts";
 import { digestOf } from "./ledger.ts";
 import type { Observed, ObservedRecord } from "./observed.ts";
 
-export interface OpenSubject {
+export interface SystemUnderTest {
   observe(): Promise<Observed>;
-  /** Appends one record to each partition; what is wrong with the answers. */
+  /** Appends one record to each partition and returns the violations in the responses. */
   append(): Promise<string[]>;
   close(): Promise<void>;
 }
 
-export type OpensSubject = (platform: Platform) => Promise<OpenSubject>;
+export type SutFactory = (platform: Platform) => Promise<SystemUnderTest>;
 
-const OPENED_BYTES_MAX = 1_000_000;
+const DECOMPRESSED_BYTES_MAX = 1_000_000;
 
 /** The value of the records that `append` sends. */
 export const APPENDED_VALUE = "appended after the crash";
 
-/** The records of batches, from an offset on. */
+/** Returns the offset and digest of each record from offset `from` on. */
 export function observedRecords(batches: readonly RecordBatch[], from: number): ObservedRecord[] {
   return batches.flatMap((batch) =>
     storedRecords(batch, from).map((record) => ({
@@ -32,10 +32,10 @@ export function observedRecords(batches: readonly RecordBatch[], from: number): 
 }
 
 export function storedRecords(batch: RecordBatch, from: number): StoredRecord[] {
-  const plain = batch.codec === "snappy" ? { plain: decompressSnappy(batch.payload, OPENED_BYTES_MAX) } : {};
+  const plain = batch.codec === "snappy" ? { plain: decompressSnappy(batch.payload, DECOMPRESSED_BYTES_MAX) } : {};
   const records = readRecords(batch, { from, ...plain });
-  if (isRecordsFault(records)) {
-    throw new Error(`The batch at offset ${batch.baseOffset} cannot be read: ${records.fault}`);
+  if (isRecordsDecodeError(records)) {
+    throw new Error(`Cannot read the batch at offset ${batch.baseOffset}: ${records.error}`);
   }
   return records;
 }

@@ -119,5 +119,5 @@ test("bytes behind the clean mark of the last run are damage", async () => {
   const disk = await stoppedDisk();
   disk.put(LOG, Uint8Array.of(...disk.bytesOf(LOG), 0));
   await using again = await openBroker(IN_DIRECTORIES, disk);
-  assert.match(again.report.offline[0]!.message, /bytes behind the end that the clean stop noted/);
+  assert.match(again.report.offline[0]!.message, /unexpected data after the clean shutdown marker/);
 });

@@ -249,7 +249,7 @@ test("a partition that is damaged is offline with file and position; the others 
   disk.put(path, bytes);
   await using again = await openBroker(IN_DIRECTORIES, disk);
   assert.match(again.report.offline[0]!.message, /orders-0\/00000000000000000000\.log at position 0/);
-  assert.match(again.broker.ownPartitions("orders")[0]!.offline!, /Damaged/);
+  assert.match(again.broker.ownPartitions("orders")[0]!.offline!, /Corrupt file/);
   assert.deepEqual(await values(again.broker, "orders", 1), ["b"]);
   assert.deepEqual(disk.bytesOf(path), bytes);
 });

@@ -80,7 +80,7 @@ deepTest("damage of the node's tree is found by log verify, which names the tabl
   await writeFile(table, bytes);
   const damaged = await sentinel(["log", "verify", dataPath]);
   assert.equal(damaged.code, 1);
-  assert.match(damaged.out, new RegExp(`^damage: .*tree/${name} at 0: the block's checksum is wrong$`, "m"));
+  assert.match(damaged.out, new RegExp(`^corruption: .*tree/${name} at 0: the block's checksum is wrong$`, "m"));
   assert.match(damaged.out, /1 damaged$/m);
 });
 

@@ -2,26 +2,28 @@ import { BATCH_HEADER_BYTES } from "../../src/records/record_batch.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 import type { CrashMode } from "../storage/faulty_disk.ts";
-import { batchOf, createLogger, DIRECTORY, newLog, readAll } from "../storage/log_fixture.ts";
+import { batchOf, DIRECTORY, newLog, openLog, readAll } from "../storage/log_fixture.ts";
 import { runScripts } from "./run_scripts.ts";
 
-/** Batches of this many bytes: positions in scripts are easy to tell. */
+/** Every batch has this size, so that file positions in the scripts are easy to compute. */
 const BATCH_BYTES = 100;
 const RECORD_FRONT_BYTES = 7;
 const SETTINGS = { segmentBytes: 300, indexIntervalBytes: 0 };
 
 /**
- * `create [uncommitted]`: else what is durable is committed ·
+ * Interprets the log recovery scripts. Durable batches are committed unless the log is created as `uncommitted`.
+ *
+ * Commands: `create [uncommitted]` ·
  * `append COUNT [epoch]` (synced) · `write COUNT [epoch]` (not synced) · `crash kill|lost` · `open` · `close` ·
- * `truncate OFFSET` · `trim OFFSET` · `read` · `files` · `epochs` · `flip|cut|pad|remove FILE [NUMBER]`
+ * `truncate OFFSET` · `trim OFFSET` · `read` · `files` · `epochs` · `flip|shorten|pad|remove FILE [NUMBER]`
  */
 class LogInterpreter {
   #disk = new FaultyDisk();
   #log: PartitionLog | null = null;
   #seed = 0;
 
-  async run(command: string, words: readonly string[]): Promise<string> {
-    const [first = "", second = ""] = words;
+  async run(command: string, args: readonly string[]): Promise<string> {
+    const [first = "", second = ""] = args;
     switch (command) {
       case "create":
         this.#log = await newLog(this.#disk, SETTINGS, undefined, first !== "uncommitted");
@@ -53,7 +55,7 @@ class LogInterpreter {
       case "epochs":
         return new TextDecoder().decode(this.#disk.bytesOf(`${DIRECTORY}/leader-epoch-checkpoint`)).trimEnd();
       default:
-        return await this.#damage(command, `${DIRECTORY}/${first}`, Number(second));
+        return await this.#corrupt(command, `${DIRECTORY}/${first}`, Number(second));
     }
   }
 
@@ -68,9 +70,9 @@ class LogInterpreter {
   }
 
   async #open(): Promise<string> {
-    const { log, report } = await createLogger(this.#disk, SETTINGS);
+    const { log, report } = await openLog(this.#disk, SETTINGS);
     this.#log = log;
-    return `${this.#ends()}\nsegments ${report.segments} cut ${report.cutBytes} rewritten ${report.rewrittenBytes}`;
+    return `${this.#ends()}\nsegments ${report.segments} truncated ${report.truncatedBytes} rewritten ${report.rewrittenBytes}`;
   }
 
   async #append(count: number, epoch: number, isSynced: boolean): Promise<string> {
@@ -92,21 +94,21 @@ class LogInterpreter {
     return lines.join("\n");
   }
 
-  async #damage(command: string, path: string, number: number): Promise<string> {
+  async #corrupt(command: string, path: string, number: number): Promise<string> {
     if (command === "remove") {
       await this.#disk.remove(path);
       return "";
     }
     const bytes = this.#disk.bytesOf(path);
     if (command === "flip") this.#disk.put(path, bytes.map((byte, at) => (at === number ? byte ^ 1 : byte)));
-    else if (command === "cut") this.#disk.put(path, bytes.slice(0, number));
+    else if (command === "shorten") this.#disk.put(path, bytes.slice(0, number));
     else if (command === "pad") this.#disk.put(path, Uint8Array.from([...bytes, ...new Uint8Array(number)]));
-    else throw new Error(`There is no command ${command}`);
+    else throw new Error(`Unknown command ${command}`);
     return `${this.#disk.bytesOf(path).length} bytes`;
   }
 }
 
 runScripts("log_recovery", () => {
   const interpreter = new LogInterpreter();
-  return (command, words) => interpreter.run(command, words);
+  return (command, args) => interpreter.run(command, args);
 });

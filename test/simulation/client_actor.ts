@@ -1,5 +1,5 @@
 /** A client of the simulated world: it decides online what to do next, and tells the checkers what it sees. */
-import { TREE_DIRECTORY } from "../../src/cluster/shared_lsm_store.ts";
+import { LSM_DIRECTORY } from "../../src/cluster/shared_lsm_store.ts";
 import { SimulatedClock } from "../../adapters/simulation/clock.ts";
 import type { SimulatedHost } from "../../adapters/simulation/network.ts";
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
@@ -161,7 +161,7 @@ export class ClientActor {
     };
     const isStrict = topic.durability === "fsync";
     // One log serves all that is in the tree.
-    const log = topic.engine === "lsm" ? TREE_DIRECTORY : `${slot.name}-${partition.partition}`;
+    const log = topic.engine === "lsm" ? LSM_DIRECTORY : `${slot.name}-${partition.partition}`;
     const syncHadFailed = world.node.failedSyncs.has(log);
     try {
       const isBatch = random.chance(1, 2);
@@ -260,7 +260,8 @@ export function isRefusal(thrown: unknown, recordCount = 0): boolean {
   if (!(thrown instanceof SentinelError)) return false;
   if (REFUSALS.has(thrown.code)) return true;
   // A write that failed was cut back, and the log says so in these words. Of several batches the first may be stored.
-  return recordCount === 1 && thrown.code === "storage_error" && thrown.message.includes("could not store");
+  return recordCount === 1 && thrown.code === "storage_error" &&
+    /Cannot write to log|could not store/.test(thrown.message);
 }
 
 function pickWeighted(random: SimulatedRandom, weights: Readonly<Record<ClientAction, number>>): ClientAction {

@@ -212,8 +212,8 @@ async function verifyFiles(world: World): Promise<void> {
   const damaged = [...world.model.damagedDirectories].map((directory) => `${DATA_PATH}/${directory}/`);
   const summary = await verifyDataDirectory(new SimulatedDisk(world.volume.copy()), DATA_PATH, {
     onFinding: ({ severity, path, position, detail }) => {
-      if (severity === "damage") world.scrub.compare(path, detail);
-      if (severity === "damage" && !damaged.some((directory) => path.startsWith(directory))) {
+      if (severity === "corruption") world.scrub.compare(path, detail);
+      if (severity === "corruption" && !damaged.some((directory) => path.startsWith(directory))) {
         world.violate("I42", `after a clean stop ${path} is damaged at ${position}: ${detail}`);
       }
     },

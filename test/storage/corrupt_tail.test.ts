@@ -11,15 +11,15 @@ import { LeaderEpochs, loadLeaderEpochs, storeLeaderEpochs } from "../../src/sto
 import { buildVotersBatch } from "../../src/storage/voters_batch.ts";
 import { ManualClock } from "../manual_clock.ts";
 import { FaultyDisk } from "./faulty_disk.ts";
-import { type LogEngine, SEGMENTS, treeEngine } from "./log_engines.ts";
+import { type LogEngine, lsmEngine, SEGMENTS } from "./log_engines.ts";
 import { batchOf, DIRECTORY, newLog, readAll, segmentPath, SETTINGS, store } from "./log_fixture.ts";
-import { TREE_DIRECTORY } from "./lsm_fixture.ts";
+import { LSM_DIRECTORY } from "./lsm_fixture.ts";
 
-/** A disk as a kill leaves it, `idleMs` after one acknowledged record, and without the last byte of its log. */
+/** Returns the disk after a kill `idleMs` after one acknowledged record, with the last byte of the log removed. */
 async function diskWithShortTail(engine: LogEngine, directory: string, idleMs: number): Promise<FaultyDisk> {
   const [scheduler, disk] = [new Scheduler(), new FaultyDisk()];
   const clock = new SimulatedClock(scheduler);
-  const { log } = await engine.open(disk, {}, { clock, isNew: true, commits: false });
+  const { log } = await engine.open(disk, {}, { clock, isNonceValid: true, commits: false });
   const settings = { durability: "fsync", log: SETTINGS } as const;
   const replica = new LocalReplica(log, {
     node: 1,
@@ -42,10 +42,10 @@ async function logFileIn(disk: Disk, directory: string): Promise<string> {
   return `${directory}/${(await disk.list(directory)).find((name) => name.endsWith(".log"))}`;
 }
 
-for (const [engine, directory] of [[SEGMENTS, DIRECTORY], [treeEngine("written"), TREE_DIRECTORY]] as const) {
+for (const [engine, directory] of [[SEGMENTS, DIRECTORY], [lsmEngine("written"), LSM_DIRECTORY]] as const) {
   test(`${engine.name}: an idle log is checkpointed, so a lost tail is reported as corruption`, async () => {
     const disk = await diskWithShortTail(engine, directory, 3 * LIMITS.recoveryPointMsMax);
-    await assert.rejects(engine.open(disk, {}, { clock: new ManualClock() }), /Damaged file/);
+    await assert.rejects(engine.open(disk, {}, { clock: new ManualClock() }), /Corrupt file/);
   });
 
   test(`${engine.name}: recovery truncates a recent tail only after the guard has recorded the loss`, async () => {
@@ -82,7 +82,7 @@ test("leader epoch checkpoint: no flipped bit changes the epochs or voters of a 
   await file.readAt(0, bytes);
   for (let bit = 0; bit < 8 * bytes.length; bit += 1) {
     await file.writeAt(0, [bytes.with(bit >> 3, bytes[bit >> 3]! ^ (1 << bit % 8))]);
-    // Recovery discards what lies beyond the end of the log, as it does with the checksum line in older versions.
+    // Recovery discards entries beyond the end of the log, as older versions do with the checksum line.
     const loaded = (await loadLeaderEpochs(disk, DIRECTORY))?.below(100);
     if (loaded !== undefined) assert.deepEqual([loaded.starts, loaded.voterSets], [epochs.starts, voterSets]);
   }

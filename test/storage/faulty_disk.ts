@@ -1,9 +1,9 @@
 /**
- * A disk in memory that knows what a power loss would leave. Each file keeps its synced bytes and the writes since;
- * each directory keeps its synced entries. `crash` makes the disk that the next start would see.
+ * An in-memory disk that models power loss. Each file tracks its synced bytes and later writes, and each directory its
+ * synced entries. `crash` returns the disk that the next startup would see.
  *
- * Hooks see every effect: `before` may hold it back or throw, which is how a test makes one fail; `after` may take a
- * crash image at that very point.
+ * Hooks observe every operation. `before` can delay it or throw to inject a fault, and `after` can take a crash image
+ * at that exact point.
  */
 import { Buffer } from "node:buffer";
 import { PlatformError, type PlatformErrorCode } from "../../src/base/errors.ts";
@@ -27,8 +27,8 @@ export interface Effect {
 }
 
 /**
- * What of the unsynced survives: `kill` everything (the process died, the machine lives), `lost` nothing, `some` an
- * arbitrary part of the writes and of the directory entries, writes torn at any byte.
+ * Which unsynced changes survive a crash. `kill`: all of them (only the process died). `lost`: none. `some`: a random
+ * subset of writes and directory entries, with writes torn at any byte.
  */
 export type CrashMode = "kill" | "lost" | "some";
 
@@ -78,15 +78,15 @@ export class FaultyDisk implements Disk {
   before: (effect: Effect) => void | Promise<void> = () => {};
   after: (effect: Effect) => void = () => {};
   readonly effects: Effect[] = [];
-  /** Files that are open now: what is left at the end was leaked. */
+  /** The number of open files. A nonzero value at the end of a test is a leak. */
   openFiles = 0;
 
-  /** How many effects of one kind there were, on paths that end so. */
+  /** Counts the operations of one kind on paths that end with `suffix`. */
   count(operation: Operation, suffix = ""): number {
     return this.effects.filter((effect) => effect.operation === operation && effect.path.endsWith(suffix)).length;
   }
 
-  /** Lets the next effect of this kind, on a path that ends so, fail; `skip` of them go well before. */
+  /** Fails the next operation of this kind on a path that ends with `suffix`, after letting `skip` of them succeed. */
   failNext(
     operation: Operation,
     code: PlatformErrorCode,
@@ -104,7 +104,7 @@ export class FaultyDisk implements Disk {
     };
   }
 
-  /** The disk as the next start finds it. This one goes on as if nothing had happened. */
+  /** Returns the disk that the next startup would see. This disk is not affected. */
   crash(mode: CrashMode, random?: SeededRandom): FaultyDisk {
     const disk = new FaultyDisk();
     const copies = new Map<FileNode | DirectoryNode, FileNode | DirectoryNode>();
@@ -112,10 +112,10 @@ export class FaultyDisk implements Disk {
     const copy = (node: FileNode | DirectoryNode): FileNode | DirectoryNode => {
       const known = copies.get(node);
       if (known !== undefined) return known;
-      const made = node.kind === "file" ? copyFile(node) : new DirectoryNode();
-      copies.set(node, made);
-      if (node.kind === "directory") copyEntries(node, made as DirectoryNode);
-      return made;
+      const copied = node.kind === "file" ? copyFile(node) : new DirectoryNode();
+      copies.set(node, copied);
+      if (node.kind === "directory") copyEntries(node, copied as DirectoryNode);
+      return copied;
     };
     const copyFile = (node: FileNode): FileNode => {
       const file = new FileNode();
@@ -131,25 +131,25 @@ export class FaultyDisk implements Disk {
       file.sync();
       return file;
     };
-    const copyEntries = (node: DirectoryNode, made: DirectoryNode): void => {
+    const copyEntries = (node: DirectoryNode, copied: DirectoryNode): void => {
       for (const name of new Set([...node.synced.keys(), ...node.entries.keys()])) {
         const before = node.synced.get(name);
         const now = node.entries.get(name);
         const kept = before === now || !survives() ? before : now;
-        if (kept !== undefined) made.entries.set(name, copy(kept));
+        if (kept !== undefined) copied.entries.set(name, copy(kept));
       }
-      made.synced = new Map(made.entries);
+      copied.synced = new Map(copied.entries);
     };
     copyEntries(this.root, disk.root);
     return disk;
   }
 
-  /** The bytes of a file as they are now, for tests that look or do damage. */
+  /** Returns the current bytes of a file, for inspection or corruption. */
   bytesOf(path: string): Uint8Array {
     return this.#file(path).bytes;
   }
 
-  /** Puts bytes into a file, synced, as if they had always been there. */
+  /** Replaces the contents of a file durably, without calling the hooks. */
   put(path: string, bytes: Uint8Array): void {
     const { directory, name } = this.#parent("open", path);
     const node = directory.entries.get(name) ?? new FileNode();
@@ -196,12 +196,12 @@ export class FaultyDisk implements Disk {
       },
       writeAt: async (position, slices) => {
         mustBeOpen("write");
-        const whole = new Uint8Array(Buffer.concat(slices));
+        const bytes = new Uint8Array(Buffer.concat(slices));
         try {
-          await this.#effect("write", path, () => node.apply({ kind: "write", position, bytes: whole }));
+          await this.#effect("write", path, () => node.apply({ kind: "write", position, bytes }));
         } catch (thrown) {
-          // A write that fails has written some of its bytes.
-          if (whole.length > 1) node.apply({ kind: "write", position, bytes: whole.slice(0, whole.length >> 1) });
+          // A failed write is partly applied.
+          if (bytes.length > 1) node.apply({ kind: "write", position, bytes: bytes.slice(0, bytes.length >> 1) });
           throw thrown;
         }
       },

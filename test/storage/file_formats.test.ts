@@ -1,8 +1,11 @@
-/** Fear: bytes of a damaged file make a decoder throw, hang or take memory. And what is written must be read again. */
+/**
+ * Verifies that every file format round-trips, and that corrupt input never makes a decoder throw, hang or exhaust
+ * memory.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
-import { makeUuid } from "../../src/base/ids.ts";
+import { randomUuid } from "../../src/base/ids.ts";
 import { crc32c } from "../../src/bytes/crc32c.ts";
 import { memoryDisk } from "../../adapters/memory/disk.ts";
 import {
@@ -37,7 +40,7 @@ function mutations(seed: number, bytes: Uint8Array, check: (mutated: Uint8Array)
   for (let count = 0; count < MUTATIONS; count++) check(random.mutate(bytes));
 }
 
-test("OffsetIndex.decode() takes what encode() wrote, and of anything else only what can be an index", () => {
+test("OffsetIndex.decode(): round-trips, and accepts mutated bytes only if they are a valid index", () => {
   const index = new OffsetIndex(100);
   for (let entry = 1; entry <= 40; entry++) index.append(100 + entry * 3, entry * 500);
   const bytes = index.encode();
@@ -53,7 +56,7 @@ test("OffsetIndex.decode() takes what encode() wrote, and of anything else only 
   });
 });
 
-test("TimeIndex.decode() takes what encode() wrote, and of anything else only what can be one", () => {
+test("TimeIndex.decode(): round-trips, and accepts mutated bytes only if they are a valid index", () => {
   const index = new TimeIndex(100);
   for (let entry = 1; entry <= 40; entry++) index.maybeAppend(1_700_000_000_000 + entry, 100 + entry * 3);
   const bytes = index.encode();
@@ -67,7 +70,7 @@ test("TimeIndex.decode() takes what encode() wrote, and of anything else only wh
   });
 });
 
-test("decodeSlot() takes a slot of this log, this place and this format only", () => {
+test("decodeSlot(): rejects a slot of another log, position or format", () => {
   const point = { segmentBaseOffset: 5, position: 900, endOffset: 17, logStartOffset: 3, clean: true };
   const bytes = encodeSlot(point, 7, 1, IDENTITY);
   assert.deepEqual(decodeSlot(bytes, 1, IDENTITY), { sequence: 7, point });
@@ -79,7 +82,7 @@ test("decodeSlot() takes a slot of this log, this place and this format only", (
   });
 });
 
-test("decodeLeaderEpochs() takes what encodeLeaderEpochs() wrote, and of anything else only increasing epochs", () => {
+test("decodeLeaderEpochs(): round-trips, and accepts mutated bytes only with increasing epochs", () => {
   const starts = [{ epoch: 1, startOffset: 0 }, { epoch: 4, startOffset: 20 }, {
     epoch: 7,
     startOffset: 9_007_199_254_740_990,
@@ -95,7 +98,7 @@ test("decodeLeaderEpochs() takes what encodeLeaderEpochs() wrote, and of anythin
   });
 });
 
-test("decodeProducerSnapshot() takes what encodeProducerSnapshot() wrote, and no other bytes", () => {
+test("decodeProducerSnapshot(): round-trips and rejects any mutation", () => {
   const batch = (firstSequence: number, lastSequence: number, baseOffset: number, lastOffset: number) => (
     { firstSequence, lastSequence, baseOffset, lastOffset, timestamp: 1_700_000_000_000 }
   );
@@ -106,7 +109,7 @@ test("decodeProducerSnapshot() takes what encodeProducerSnapshot() wrote, and no
   const bytes = encodeProducerSnapshot(states);
   assert.equal(bytes.length, 10 + 3 * 46);
   assert.deepEqual(decodeProducerSnapshot(bytes, 15), states);
-  assert.equal(decodeProducerSnapshot(bytes, 14), null, "it tells of a batch that the log does not have");
+  assert.equal(decodeProducerSnapshot(bytes, 14), null, "the snapshot refers to a batch beyond the log end");
   assert.deepEqual(decodeProducerSnapshot(encodeProducerSnapshot([]), 0), []);
   mutations(8, bytes, (mutated) => {
     const decoded = decodeProducerSnapshot(mutated, 15);
@@ -114,11 +117,11 @@ test("decodeProducerSnapshot() takes what encodeProducerSnapshot() wrote, and no
   });
 });
 
-test("decodeProducerSnapshot() reads the bytes that Kafka's layout gives", () => {
+test("decodeProducerSnapshot(): reads Kafka's layout", () => {
   const hex = "0001" + "00000000" + "00000001" + "0000000000000005" + "0001" + "0000000a" + "0000000000000064" +
     "00000002" + "0000018bcfe56800" + "ffffffff" + "ffffffffffffffff";
   const bytes = Uint8Array.from(hex.match(/../g)!, (byte) => parseInt(byte, 16));
-  assert.equal(decodeProducerSnapshot(bytes, 101), null, "its checksum is wrong");
+  assert.equal(decodeProducerSnapshot(bytes, 101), null, "the checksum is wrong");
   new DataView(bytes.buffer).setUint32(2, crc32c(bytes, 6));
   const batch = {
     firstSequence: 8,
@@ -130,7 +133,7 @@ test("decodeProducerSnapshot() reads the bytes that Kafka's layout gives", () =>
   assert.deepEqual(decodeProducerSnapshot(bytes, 101), [{ producerId: 5n, epoch: 1, batches: [batch] }]);
 });
 
-test("parseSnapshotFileName() takes 20 digits and .snapshot", () => {
+test("parseSnapshotFileName(): accepts only 20 digits followed by .snapshot", () => {
   assert.equal(snapshotFileName(42), "00000000000000000042.snapshot");
   assert.equal(parseSnapshotFileName("00000000000000000042.snapshot"), 42);
   for (const name of ["42.snapshot", "00000000000000000042.log", "99999999999999999999.snapshot"]) {
@@ -138,7 +141,7 @@ test("parseSnapshotFileName() takes 20 digits and .snapshot", () => {
   }
 });
 
-test("LeaderEpochs keep the history through trims and truncations", () => {
+test("LeaderEpochs: keeps the epoch history across trims and truncations", () => {
   const epochs = new LeaderEpochs([{ epoch: 1, startOffset: 0 }, { epoch: 3, startOffset: 10 }, {
     epoch: 4,
     startOffset: 20,
@@ -154,7 +157,7 @@ test("LeaderEpochs keep the history through trims and truncations", () => {
   assert.throws(() => epochs.assign(2, 30), /epoch 2/);
 });
 
-test("LeaderEpochs know who voted when the log had an end, through trims, truncations and the file", () => {
+test("LeaderEpochs: keeps the voter sets across trims, truncations and encoding", () => {
   const voter = (node: number, incarnation = 0) => ({ node, incarnation });
   const sets = [[voter(1)], [voter(1), voter(2)], [voter(2), voter(3, Number.MAX_SAFE_INTEGER)]];
   const epochs = LeaderEpochs.before({ startOffset: 4, epoch: 2, voters: sets[0]! });
@@ -162,8 +165,8 @@ test("LeaderEpochs know who voted when the log had an end, through trims, trunca
     const batch = buildVotersBatch(voters, 1);
     batch.stamp(10 + 5 * at, 3);
     epochs.append(batch);
-    // A start may see it twice.
-    epochs.noteVoters(batch);
+    // Recovery can see the same batch twice.
+    epochs.recordVoters(batch);
   }
   const all = [4, 11, 16].map((endOffset, at) => ({ endOffset, voters: sets[at] }));
   assert.deepEqual(epochs.voterSets, all);
@@ -174,12 +177,12 @@ test("LeaderEpochs know who voted when the log had an end, through trims, trunca
   epochs.trimBefore(10);
   assert.deepEqual(epochs.voterSets, all);
   epochs.trimBefore(12);
-  assert.deepEqual(epochs.voterSets, all.slice(1), "the set that holds at the log's start stays");
+  assert.deepEqual(epochs.voterSets, all.slice(1), "the set in effect at the log start offset is retained");
   epochs.truncateFrom(15);
   assert.deepEqual(epochs.voterSets, all.slice(1, 2));
 });
 
-test("scanSegment() of any bytes ends with a position inside the file, batches in order, and no more memory than a piece", async () => {
+test("scanSegment(): on mutated bytes, returns only valid contiguous batches and stops inside the file", async () => {
   const batches = [0, 1, 2, 3].map((seed) => batchOf(seed, { records: 2 }));
   for (const [at, batch] of batches.entries()) batch.stamp(at * 2, 0);
   const bytes = Uint8Array.from(batches.flatMap((batch) => [...batch.bytes]));
@@ -191,18 +194,18 @@ test("scanSegment() of any bytes ends with a position inside the file, batches i
     await file.truncate(0);
     await file.writeAt(0, [mutated]);
     let next = 0;
-    const options = { from: 0, to: mutated.length, expectedOffset: 0, epochMin: -1, contiguous: true, pieceBytes: 100 };
+    const options = { from: 0, to: mutated.length, expectedOffset: 0, epochMin: -1, contiguous: true, chunkBytes: 100 };
     const end = await scanSegment(file, options, (batch, position) => {
       assert.ok(batch.baseOffset === next && position + batch.sizeBytes <= mutated.length && batch.hasValidCrc());
       next = batch.endOffset;
       return null;
     });
-    assert.ok(end.position <= mutated.length && (end.fault !== null || end.position === mutated.length));
+    assert.ok(end.position <= mutated.length && (end.error !== null || end.position === mutated.length));
   }
   await file.close();
 });
 
-test("loadPartitionMetadata() takes a topic id or nothing", async () => {
+test("loadPartitionMetadata(): returns a topic id or null for any input", async () => {
   const disk = new FaultyDisk();
   await disk.makeDirectory("/a");
   await storePartitionMetadata(disk, "/a", "AAAAAAAAAAAAAAAAAAAAAQ");
@@ -217,16 +220,16 @@ test("loadPartitionMetadata() takes a topic id or nothing", async () => {
   }
 });
 
-test("openDataDirectory() takes its own identity, or says that the file is damaged", async () => {
+test("openDataDirectory(): reads its identity back, and fails only with storage_error on a corrupt file", async () => {
   const disk = new FaultyDisk();
-  const chance = new SeededRandom(7);
-  const random = { fill: (into: Uint8Array) => into.set(chance.bytes(into.length)), uint32: () => chance.uint32() };
-  const made = await openDataDirectory(disk, random, "/data", 1);
-  await storeIdentity(disk, "/data", made);
-  await made.lock.release();
+  const rng = new SeededRandom(7);
+  const random = { fill: (into: Uint8Array) => into.set(rng.bytes(into.length)), uint32: () => rng.uint32() };
+  const created = await openDataDirectory(disk, random, "/data", 1);
+  await storeIdentity(disk, "/data", created);
+  await created.lock.release();
   const bytes = disk.bytesOf("/data/meta.properties").slice();
   for (let count = 0; count < MUTATIONS / 10; count++) {
-    disk.put("/data/meta.properties", chance.mutate(bytes));
+    disk.put("/data/meta.properties", rng.mutate(bytes));
     try {
       await (await openDataDirectory(disk, random, "/data", 1)).lock.release();
     } catch (thrown) {
@@ -235,13 +238,17 @@ test("openDataDirectory() takes its own identity, or says that the file is damag
   }
   disk.put("/data/meta.properties", bytes);
   const again = await openDataDirectory(disk, random, "/data", 1);
-  assert.deepEqual([again.isNew, again.clusterId, again.directoryId], [false, made.clusterId, made.directoryId]);
+  assert.deepEqual([again.isNonceValid, again.clusterId, again.directoryId], [
+    false,
+    created.clusterId,
+    created.directoryId,
+  ]);
 });
 
-test("the directory of a node keeps its id until it is in a cluster, and then its cluster", async () => {
+test("openNodeDirectory(): keeps the directory id before the node joins a cluster, and the cluster identity afterwards", async () => {
   const disk = new FaultyDisk();
-  const chance = new SeededRandom(8);
-  const random = { fill: (into: Uint8Array) => into.set(chance.bytes(into.length)), uint32: () => chance.uint32() };
+  const rng = new SeededRandom(8);
+  const random = { fill: (into: Uint8Array) => into.set(rng.bytes(into.length)), uint32: () => rng.uint32() };
   const reopen = async () => {
     const opened = await openNodeDirectory(disk, random, "/data");
     await opened.lock.release();
@@ -249,53 +256,53 @@ test("the directory of a node keeps its id until it is in a cluster, and then it
   };
   const { directoryId, identity: none } = await reopen();
   assert.deepEqual([none, (await reopen()).directoryId], [null, directoryId]);
-  const other = makeUuid(random.fill);
+  const other = randomUuid(random.fill);
   const founders = [
     { id: 1, address: { host: "::1", port: 9094 }, directoryId: other },
     { id: 2, address: { host: "n2", port: 9194 }, directoryId },
   ];
-  const identity = { clusterId: makeUuid(random.fill), nodeId: 2, directoryId, founders, hasJoined: true as const };
+  const identity = { clusterId: randomUuid(random.fill), nodeId: 2, directoryId, founders, hasJoined: true as const };
   await storeMembership(disk, "/data", identity);
   const member = await reopen();
-  assert.deepEqual([member.identity, member.isNew], [identity, true]);
+  assert.deepEqual([member.identity, member.isNonceValid], [identity, true]);
   await storeIdentity(disk, "/data", identity);
   const used = await reopen();
-  assert.deepEqual([used.identity, used.isNew], [identity, false]);
-  await assert.rejects(openDataDirectory(disk, random, "/data", 2), /belongs to node 2 of the cluster .* --cluster/);
+  assert.deepEqual([used.identity, used.isNonceValid], [identity, false]);
+  await assert.rejects(openDataDirectory(disk, random, "/data", 2), /belongs to node 2 of cluster .* --cluster/);
   const bytes = disk.bytesOf("/data/meta.properties").slice();
   for (let count = 0; count < MUTATIONS / 10; count++) {
-    disk.put("/data/meta.properties", chance.mutate(bytes));
+    disk.put("/data/meta.properties", rng.mutate(bytes));
     try {
-      // Nothing but the file itself says that the directory is empty, and then all below it is removed.
-      assert.equal((await reopen()).isNew, false);
+      // Corruption must never mark the directory as empty, because its contents would then be deleted.
+      assert.equal((await reopen()).isNonceValid, false);
     } catch (thrown) {
       assert.ok(thrown instanceof SentinelError && thrown.code === "storage_error", String(thrown));
     }
   }
 });
 
-test("a broker that stands alone takes a directory that waited for a cluster; a node learns that it stood alone", async () => {
+test("data directory: an unused node directory can become standalone, and a node detects a standalone directory", async () => {
   const disk = new FaultyDisk();
-  const chance = new SeededRandom(9);
-  const random = { fill: (into: Uint8Array) => into.set(chance.bytes(into.length)), uint32: () => chance.uint32() };
-  const waited = await openNodeDirectory(disk, random, "/data");
-  await waited.lock.release();
-  const alone = await openDataDirectory(disk, random, "/data", 1);
-  assert.deepEqual([alone.isNew, alone.directoryId], [true, waited.directoryId]);
-  await storeIdentity(disk, "/data", alone);
-  await alone.lock.release();
+  const rng = new SeededRandom(9);
+  const random = { fill: (into: Uint8Array) => into.set(rng.bytes(into.length)), uint32: () => rng.uint32() };
+  const unused = await openNodeDirectory(disk, random, "/data");
+  await unused.lock.release();
+  const standalone = await openDataDirectory(disk, random, "/data", 1);
+  assert.deepEqual([standalone.isNonceValid, standalone.directoryId], [true, unused.directoryId]);
+  await storeIdentity(disk, "/data", standalone);
+  await standalone.lock.release();
   const node = await openNodeDirectory(disk, random, "/data");
-  assert.deepEqual([node.isNew, node.identity, node.alone?.clusterId], [false, null, alone.clusterId]);
+  assert.deepEqual([node.isNonceValid, node.identity, node.standalone?.clusterId], [false, null, standalone.clusterId]);
 });
 
-test("a directory that holds something and has no identity is refused", async () => {
+test("openDataDirectory(): rejects a non-empty directory without meta.properties", async () => {
   const disk = new FaultyDisk();
   await disk.makeDirectory("/data/photos");
   const random = { fill: () => {}, uint32: () => 0 };
-  await assert.rejects(openDataDirectory(disk, random, "/data", 1), /holds photos/);
+  await assert.rejects(openDataDirectory(disk, random, "/data", 1), /contains photos/);
 });
 
-test("parseSegmentFileName() takes 20 digits and a known kind", () => {
+test("parseSegmentFileName(): accepts only 20 digits followed by a known suffix", () => {
   assert.equal(segmentFileName(42, "log"), "00000000000000000042.log");
   assert.deepEqual(parseSegmentFileName("00000000000000000042.timeindex"), { baseOffset: 42, kind: "timeindex" });
   for (

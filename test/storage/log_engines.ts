@@ -1,28 +1,28 @@
-/** Both storage engines over one disk, so that a test can run on each, or hold one against the other. */
+/** A common interface to both storage engines, so that a test can run on each or compare them. */
 import type { Clock } from "../../src/platform/clock.ts";
 import type { Disk } from "../../src/platform/disk.ts";
 import type { LogSettings, PartitionLog } from "../../src/storage/partition_log.ts";
 import type { SyncMode } from "../../src/storage/lsm/options.ts";
 import type { RecoveryGuard } from "../../src/storage/recovery_guard.ts";
-import { createLogger, newLog, SETTINGS } from "./log_fixture.ts";
+import { newLog, openLog, SETTINGS } from "./log_fixture.ts";
 import { openLsmLog } from "./lsm_log/lsm_log_fixture.ts";
-import { openTree } from "./lsm_fixture.ts";
+import { openLsmStore } from "./lsm_fixture.ts";
 
 export interface OpenEngine {
   readonly log: PartitionLog;
-  /** The log, and what it lies in. */
+  /** Closes the log and its underlying store. */
   close(): Promise<void>;
 }
 
 export interface LogEngine {
   readonly name: string;
-  /** Opens a new log, or what the disk has; `isNew`: it has nothing. */
+  /** Creates a log if `isNonceValid` is set, and otherwise recovers the one on the disk. */
   open(disk: Disk, settings: Partial<LogSettings>, options: EngineOptions): Promise<OpenEngine>;
 }
 
 export interface EngineOptions {
   readonly clock: Clock;
-  readonly isNew?: boolean;
+  readonly isNonceValid?: boolean;
   readonly cacheBytes?: number;
   /** See `own`. */
   readonly commits?: boolean;
@@ -31,19 +31,19 @@ export interface EngineOptions {
 
 export const SEGMENTS: LogEngine = {
   name: "segments",
-  open: async (disk, settings, { clock, isNew = false, cacheBytes = 0, commits = true, guard }) => {
-    const log = isNew
+  open: async (disk, settings, { clock, isNonceValid = false, cacheBytes = 0, commits = true, guard }) => {
+    const log = isNonceValid
       ? await newLog(disk, settings, clock, commits)
-      : (await createLogger(disk, settings, clock, cacheBytes, commits, guard)).log;
+      : (await openLog(disk, settings, clock, cacheBytes, commits, guard)).log;
     return { log, close: () => log.close() };
   },
 };
 
-export function treeEngine(syncMode: SyncMode): LogEngine {
+export function lsmEngine(syncMode: SyncMode): LogEngine {
   return {
-    name: `a tree in mode ${syncMode}`,
+    name: `LSM, sync mode ${syncMode}`,
     open: async (disk, settings, { clock, cacheBytes = 0, commits = true, guard }) => {
-      const store = await openTree(disk, { syncMode }, clock, guard);
+      const store = await openLsmStore(disk, { syncMode }, clock, guard);
       const log = await openLsmLog(store, { ...SETTINGS, ...settings }, { clock, cacheBytes, commits });
       return {
         log,

@@ -1,4 +1,4 @@
-/** A segment log on a faulty disk, and batches to put into it. */
+/** Helpers that create segment logs and batches for tests. */
 import type { Epoch, Offset } from "../../src/base/ids.ts";
 import type { Clock } from "../../src/platform/clock.ts";
 import type { Disk } from "../../src/platform/disk.ts";
@@ -7,7 +7,7 @@ import type { RecordBatch } from "../../src/records/record_batch.ts";
 import type { LogSettings, PartitionLog } from "../../src/storage/partition_log.ts";
 import type { RecoveryGuard } from "../../src/storage/recovery_guard.ts";
 import { type RecoveryReport } from "../../src/storage/segments/recover_segments.ts";
-import { createWal, type LogLocation } from "../../src/storage/segments/create_log.ts";
+import { createLog, type LogLocation } from "../../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../../src/storage/tail_cache.ts";
 import { ManualClock } from "../manual_clock.ts";
@@ -24,7 +24,7 @@ export const SETTINGS: LogSettings = {
 };
 export const NOW_MS = 1_700_000_000_000;
 
-/** A batch whose content tells it from all others with another seed. */
+/** Builds a batch whose contents are unique to `seed`. */
 export function batchOf(
   seed: number,
   options: { readonly records?: number; readonly valueBytes?: number; readonly timestamp?: number } = {},
@@ -39,7 +39,7 @@ export function batchOf(
   return buildRecordBatch(inputs, { nowMs: NOW_MS });
 }
 
-/** A batch of an idempotent producer; its content tells it from all others with another seed. */
+/** Builds an idempotent producer's batch whose contents are unique to `seed`. */
 export function sequencedBatch(
   seed: number,
   producer: { readonly id: number; readonly epoch?: number; readonly sequence: number; readonly records?: number },
@@ -60,14 +60,14 @@ export function locationOf(disk: Disk, clock: Clock = new ManualClock()): LogLoc
 }
 
 /**
- * Owns a log as a partition with one replica does: what is durable is committed, what is refused is taken back. Without
- * `commits` the test says what is committed: nothing is truncated below that.
+ * Attaches the listener of a single-replica partition: durable batches are committed and rejected writes are truncated.
+ * If `commits` is false, the test commits explicitly, so that it can still truncate durable batches.
  */
 export function own(log: PartitionLog, commits = true): PartitionLog {
   const onProgress = (): void => {
     if (commits) log.commitTo(log.durableOffset);
   };
-  log.owner = { onProgress, onWriteRefused: () => log.truncateFrom(log.writtenOffset), onFailure: () => {} };
+  log.owner = { onProgress, onWriteRejected: () => log.truncateFrom(log.writtenOffset), onFailure: () => {} };
   onProgress();
   return log;
 }
@@ -78,13 +78,13 @@ export async function newLog(
   clock?: Clock,
   commits = true,
 ): Promise<PartitionLog> {
-  await createWal(locationOf(disk, clock));
+  await createLog(locationOf(disk, clock));
   await disk.syncDirectory("/data");
   await disk.syncDirectory("/");
-  return (await createLogger(disk, settings, clock, 0, commits)).log;
+  return (await openLog(disk, settings, clock, 0, commits)).log;
 }
 
-export async function createLogger(
+export async function openLog(
   disk: Disk,
   settings: Partial<LogSettings> = {},
   clock?: Clock,
@@ -92,32 +92,32 @@ export async function createLogger(
   commits = true,
   guard?: RecoveryGuard,
 ): Promise<{ readonly log: PartitionLog; readonly report: RecoveryReport }> {
-  // No cache: what a test reads must come from the files.
+  // The tail cache is off by default, so that reads come from the files.
   const budget = new TailCacheBudget(cacheBytes);
   const location = { ...locationOf(disk, clock), guard };
   const { log, report } = await openSegmentLog(location, { ...SETTINGS, ...settings }, budget);
   return { log: own(log, commits), report };
 }
 
-/** Every batch of the log, read from `from` on in small steps. */
+/** Reads every batch from `from` on, in small reads. */
 export async function readAll(log: PartitionLog, from: Offset = log.startOffset): Promise<RecordBatch[]> {
   const found: RecordBatch[] = [];
   let next = from;
   while (next < log.endOffset) {
     const batches = await log.read(next, { maxBytes: 500, upTo: log.endOffset });
-    if (batches.length === 0) throw new Error(`Nothing at offset ${next} of ${log.startOffset}–${log.endOffset}`);
+    if (batches.length === 0) throw new Error(`Empty read at offset ${next} of ${log.startOffset}–${log.endOffset}`);
     found.push(...batches);
     next = batches.at(-1)!.endOffset;
   }
   return found;
 }
 
-/** Resolves when nothing is written any more beside what the test does: the checkpoint that follows a sync is stored. */
+/** Waits for the checkpoint that follows a sync, after which the log makes no background writes. */
 export function settled(log: PartitionLog): Promise<void> {
   return log.checkpointAt(log.committedOffset);
 }
 
-/** Appends a batch and waits until it is durable; its bytes as they were stored. */
+/** Appends a batch, waits until it is durable, and returns a copy of its stored bytes. */
 export async function store(log: PartitionLog, batch: RecordBatch, epoch: Epoch = 0): Promise<Uint8Array> {
   log.appendAsLeader(batch, epoch);
   await log.flush();
@@ -128,7 +128,7 @@ export function segmentPath(baseOffset: Offset, kind: "log" | "index" | "timeind
   return `${DIRECTORY}/${String(baseOffset).padStart(20, "0")}.${kind}`;
 }
 
-/** The bytes of batches, one text each, so that a difference is shown in a line. */
+/** Formats each batch as one hex string, for readable diffs. */
 export function textOf(batches: readonly (RecordBatch | Uint8Array)[]): string[] {
   return batches.map((batch) => {
     const bytes = batch instanceof Uint8Array ? batch : batch.bytes;

@@ -1,6 +1,6 @@
 /**
- * The life of one partition's log on a disk that can lose power: append, sync, commit, truncate, trim, crash, open again. Tests
- * say only this, so that they hold whatever the log looks like inside.
+ * Drives a partition log on a disk that can lose power: append, sync, commit, truncate, trim, crash and reopen. Tests
+ * that use only these operations are independent of the storage engine.
  */
 import type { Epoch, Offset } from "../../src/base/ids.ts";
 import type { RecordBatch } from "../../src/records/record_batch.ts";
@@ -9,12 +9,12 @@ import type { LogSettings, PartitionLog } from "../../src/storage/partition_log.
 import { ManualClock } from "../manual_clock.ts";
 import type { SeededRandom } from "../seeded_random.ts";
 import { type CrashMode, FaultyDisk } from "./faulty_disk.ts";
-import { type LogEngine, type OpenEngine, SEGMENTS, treeEngine } from "./log_engines.ts";
+import { type LogEngine, lsmEngine, type OpenEngine, SEGMENTS } from "./log_engines.ts";
 import { readAll, textOf } from "./log_fixture.ts";
 
-export const ENGINES: readonly LogEngine[] = [SEGMENTS, treeEngine("written")];
+export const ENGINES: readonly LogEngine[] = [SEGMENTS, lsmEngine("written")];
 
-export class LogLife {
+export class LogLifecycle {
   readonly disk: FaultyDisk;
   readonly #engine: LogEngine;
   readonly #settings: Partial<LogSettings>;
@@ -27,21 +27,21 @@ export class LogLife {
     this.#open = open;
   }
 
-  static begin(engine: LogEngine, settings: Partial<LogSettings> = {}): Promise<LogLife> {
-    return LogLife.#start(engine, settings, new FaultyDisk(), true);
+  static create(engine: LogEngine, settings: Partial<LogSettings> = {}): Promise<LogLifecycle> {
+    return LogLifecycle.#start(engine, settings, new FaultyDisk(), true);
   }
 
   static async #start(
     engine: LogEngine,
     settings: Partial<LogSettings>,
     disk: FaultyDisk,
-    isNew: boolean,
-  ): Promise<LogLife> {
-    return new LogLife(
+    isNonceValid: boolean,
+  ): Promise<LogLifecycle> {
+    return new LogLifecycle(
       engine,
       settings,
       disk,
-      await engine.open(disk, settings, { clock: new ManualClock(), isNew, commits: false }),
+      await engine.open(disk, settings, { clock: new ManualClock(), isNonceValid, commits: false }),
     );
   }
 
@@ -49,56 +49,56 @@ export class LogLife {
     return this.#open.log;
   }
 
-  /** Gives the batch the next offsets; nothing is written yet. */
+  /** Assigns the next offsets to the batch without waiting for the write. */
   append(batch: RecordBatch, epoch: Epoch = 0): void {
     this.log.appendAsLeader(batch, epoch);
   }
 
-  /** Resolves when the operating system has all that is appended. */
+  /** Resolves when all appended batches are written to the page cache. */
   write(): Promise<void> {
     return this.log.flushToSystem();
   }
 
-  /** Resolves when all that is appended survives a power loss. */
+  /** Resolves when all appended batches are durable. */
   async sync(): Promise<void> {
     await this.log.flush();
   }
 
-  /** Nothing below a batch's end is ever truncated. */
+  /** `offset` must be a batch boundary. The log can no longer be truncated below it. */
   commitTo(offset: Offset): void {
     this.log.commitTo(offset);
   }
 
-  /** Resolves when the files have followed. */
+  /** Resolves when the files have been truncated. */
   truncateFrom(offset: Offset): Promise<void> {
     this.log.truncateFrom(offset);
     return this.log.flushToSystem();
   }
 
-  /** Empties the log, which then begins at the snapshot's offset. Resolves when the files have followed. */
+  /** Resets the log to the snapshot's offset. Resolves when the files have been reset. */
   resetTo(snapshot: LogSnapshot): Promise<void> {
     this.log.resetTo(snapshot);
     return this.log.flushToSystem();
   }
 
-  /** Trims at most what is committed. */
+  /** `offset` must not exceed the committed offset. */
   trimBefore(offset: Offset): Promise<void> {
     return this.log.trimBefore(offset);
   }
 
-  /** Every batch of the log, as text. */
+  /** Returns every batch of the log as a hex string. */
   async content(): Promise<string[]> {
     return textOf(await readAll(this.log));
   }
 
-  /** The disk as a crash now would leave it. */
+  /** Returns the disk that a crash would leave now. */
   crash(mode: CrashMode, random?: SeededRandom): FaultyDisk {
     return this.disk.crash(mode, random);
   }
 
-  /** The log as a start finds it on such a disk. */
-  openAgain(disk: FaultyDisk): Promise<LogLife> {
-    return LogLife.#start(this.#engine, this.#settings, disk, false);
+  /** Recovers the log from a crash image. */
+  reopen(disk: FaultyDisk): Promise<LogLifecycle> {
+    return LogLifecycle.#start(this.#engine, this.#settings, disk, false);
   }
 
   close(): Promise<void> {

@@ -1,4 +1,4 @@
-/** LSM trees on disks in memory, and texts for keys and values. */
+/** Helpers for LSM stores on in-memory disks, with string keys and values. */
 import type { Clock } from "../../src/platform/clock.ts";
 import type { Disk } from "../../src/platform/disk.ts";
 import type { KeyValueStore, ScanOptions } from "../../src/storage/key_value_store.ts";
@@ -8,10 +8,10 @@ import type { LsmOptions } from "../../src/storage/lsm/options.ts";
 import type { RecoveryGuard } from "../../src/storage/recovery_guard.ts";
 import { ManualClock } from "../manual_clock.ts";
 
-export const TREE_DIRECTORY = "/data/tree";
-export const TREE_IDENTITY = Uint8Array.from({ length: 16 }, (_, index) => index + 1);
-/** Few bytes in everything: memtables, tables and levels fill soon. */
-export const SMALL_TREE: Partial<LsmOptions> = {
+export const LSM_DIRECTORY = "/data/tree";
+export const LSM_IDENTITY = Uint8Array.from({ length: 16 }, (_, index) => index + 1);
+/** Tiny sizes, so that memtables, tables and levels fill quickly. */
+export const SMALL_LSM_OPTIONS: Partial<LsmOptions> = {
   memtableBytes: 4_096,
   tableBytes: 4_096,
   levelBytesBase: 8_192,
@@ -25,11 +25,11 @@ const decoder = new TextDecoder();
 export const bytesOf = (text: string): Uint8Array => encoder.encode(text);
 export const textOfBytes = (bytes: Uint8Array | null): string | null => bytes === null ? null : decoder.decode(bytes);
 
-export function treeLocation(disk: Disk, clock: Clock = new ManualClock()): TreeLocation {
-  return { disk, clock, directory: TREE_DIRECTORY, identity: TREE_IDENTITY };
+export function lsmLocation(disk: Disk, clock: Clock = new ManualClock()): TreeLocation {
+  return { disk, clock, directory: LSM_DIRECTORY, identity: LSM_IDENTITY };
 }
 
-export async function openTree(
+export async function openLsmStore(
   disk: Disk,
   settings: Partial<LsmOptions> = {},
   clock?: Clock,
@@ -37,10 +37,10 @@ export async function openTree(
 ): Promise<LsmStore> {
   await disk.makeDirectory("/data");
   await disk.syncDirectory("/");
-  return await LsmStore.open({ ...treeLocation(disk, clock), guard }, { ...SMALL_TREE, ...settings });
+  return await LsmStore.open({ ...lsmLocation(disk, clock), guard }, { ...SMALL_LSM_OPTIONS, ...settings });
 }
 
-/** All pairs of a range as `key=value`. */
+/** Returns all entries of a range as `key=value` strings. */
 export async function pairsOf(store: KeyValueStore, options: ScanOptions = {}): Promise<string[]> {
   const scan = store.scan(options);
   const pairs: string[] = [];

@@ -1,4 +1,4 @@
-/** Fear: a node forgets a vote and does not know that it has. */
+/** Verifies that a node never loses a stored vote without detecting the loss. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
@@ -11,12 +11,12 @@ import { bySize } from "../test_size.ts";
 import { FaultyDisk } from "./faulty_disk.ts";
 
 const PATH = "/node-state";
-const { random: chance } = currentPlatform({ memory: true });
+const { random: rng } = currentPlatform({ memory: true });
 
-const open = (disk: FaultyDisk, isNew = false, directoryId = "one"): Promise<NodeState> =>
-  NodeState.open(disk, chance, { path: "", directoryId, isNew });
+const open = (disk: FaultyDisk, isNonceValid = false, directoryId = "one"): Promise<NodeState> =>
+  NodeState.open(disk, rng, { path: "", directoryId, isNonceValid });
 
-/** As large as a row gets: one voter more than there may be nodes, while a replica is replaced. */
+/** Builds a row of maximum size: one voter more than the limit, as during a replica replacement. */
 function row(partition: number, epoch = 0): ReplicaRow {
   const voters = Array.from(
     { length: LIMITS.initialVotersMax + 1 },
@@ -33,7 +33,7 @@ async function withRows(count: number): Promise<{ disk: FaultyDisk; state: NodeS
   return { disk, state };
 }
 
-test("a power loss after any effect keeps each vote that was stored, also while the file grows and the disk fails", async () => {
+test("NodeState: a power loss at any point keeps every stored vote, also during file growth and I/O errors", async () => {
   for (let seed = 1; seed <= bySize(1, 10, 200); seed++) {
     const random = new SeededRandom(seed);
     const { disk, state } = await withRows(12);
@@ -55,17 +55,17 @@ test("a power loss after any effect keeps each vote that was stored, also while 
   }
 });
 
-test("a copy that is damaged or stale is mended from the other; both, a cut file and another node's are a loss", async () => {
+test("NodeState: repairs one corrupt or stale copy; reports two corrupt copies, a truncated file or a foreign file as lost", async () => {
   const { disk, state } = await withRows(20);
   const old = disk.bytesOf(PATH).slice();
   await state.putRows([row(19, 7)]);
   const half = old.length / 2;
-  const flip = (...places: number[]): void =>
-    disk.put(PATH, disk.bytesOf(PATH).map((byte, at) => places.includes(at) ? byte ^ 1 : byte));
+  const flip = (...positions: number[]): void =>
+    disk.put(PATH, disk.bytesOf(PATH).map((byte, at) => positions.includes(at) ? byte ^ 1 : byte));
   const stale = (): void => disk.put(PATH, disk.bytesOf(PATH).map((byte, at) => at < half ? old[at]! : byte));
   const at = 20 * 256 + 50;
-  for (const damage of [stale, () => flip(half + at), () => flip(at), () => flip(half + at)]) {
-    damage();
+  for (const corrupt of [stale, () => flip(half + at), () => flip(at), () => flip(half + at)]) {
+    corrupt();
     assert.deepEqual((await open(disk)).get(row(19).group), row(19, 7));
   }
   assert.equal((await open(disk, false, "another")).wasLost, true);
@@ -75,18 +75,18 @@ test("a copy that is damaged or stale is mended from the other; both, a cut file
   assert.equal((await open(disk)).wasLost, true);
 });
 
-test("after a loss nothing is stored until every replica has its row", async () => {
+test("NodeState: after a loss, stores nothing until every replica has a row", async () => {
   const disk = new FaultyDisk();
   const state = await open(disk);
   const vote = state.putRows([row(0, 1)]);
   await new Promise(setImmediate);
   assert.deepEqual(disk.effects, []);
   state.adopt(row(1));
-  await Promise.all([state.begin(), vote]);
+  await Promise.all([state.finishRebuild(), vote]);
   assert.equal((await open(disk.crash("lost"))).rows().length, 2);
 });
 
-test("a full disk takes no new replica and stops no election; votes that wait together share two syncs", async () => {
+test("NodeState: a full disk rejects new replicas but not votes, and concurrent votes share two syncs", async () => {
   const { disk, state } = await withRows(15);
   disk.failNext("write", "no_space", { suffix: ".tmp" });
   await assert.rejects(state.putRows([row(15)]), { code: "no_space" });
@@ -96,7 +96,7 @@ test("a full disk takes no new replica and stops no election; votes that wait to
   assert.deepEqual((await open(disk.crash("lost"))).get(row(7).group), row(7, 3));
 });
 
-/** As a node has written them. */
+/** A `votes` file written by a format 1 node. */
 const OLD_VOTES = `2
 1317985979
 4
@@ -106,26 +106,26 @@ hd3sB3H-SdOIQBZAvPmKXw-0 3 2.0 0 2.0,3.0,1.0
 4buuAephTCWgFHiCRep2Cw-0 1 1.0 0 1.0,2.0,3.0
 `;
 
-test("the votes of format 1 are taken over, whenever the power fails, and damaged ones are not", async () => {
-  const take = (disk: FaultyDisk) => migrateV1Votes(disk, chance, { path: "", directoryId: "one" });
+test("migrateV1Votes(): migrates the votes despite a crash at any point, and rejects a corrupt file", async () => {
+  const migrate = (disk: FaultyDisk) => migrateV1Votes(disk, rng, { path: "", directoryId: "one" });
   const disk = new FaultyDisk();
   await replaceFile(disk, "", "votes", new TextEncoder().encode(OLD_VOTES.replace(" 3 ", " 2 ")));
-  await assert.rejects(take(disk), /votes is damaged/);
+  await assert.rejects(migrate(disk), /votes is corrupt/);
   await replaceFile(disk, "", "votes", new TextEncoder().encode(OLD_VOTES));
   const crashes: FaultyDisk[] = [];
   disk.after = () => void crashes.push(disk.crash("lost"), disk.crash("kill"));
-  await take(disk);
+  await migrate(disk);
   const group = "hd3sB3H-SdOIQBZAvPmKXw-0";
   const voters = [2, 3, 1].map((node) => ({ node, incarnation: 0 }));
   for (const found of crashes) {
-    await take(found);
+    await migrate(found);
     assert.equal(await found.crash("lost").status("/votes"), null);
     const wanted = { group, since: 4, isRemoved: false, incarnation: 0, epoch: 3, votedFor: voters[0], voters };
     assert.deepEqual((await open(found)).get(group), wanted);
   }
 });
 
-test("a row that is gone still says how far the metadata were known", async () => {
+test("NodeState: a freed row still contributes to metadataOffset", async () => {
   const { disk, state } = await withRows(1);
   await state.putRows([{ ...row(0), since: 99, isRemoved: true }]);
   assert.equal(state.get(row(0).group), null);
@@ -134,7 +134,7 @@ test("a row that is gone still says how far the metadata were known", async () =
   assert.deepEqual([again.rows(), again.metadataOffset], [[], 99]);
 });
 
-test("a vote outlasts a power loss also when the process before was killed while it replaced the file", async () => {
+test("NodeState: a vote survives a power loss after the previous process was killed while replacing the file", async () => {
   const { disk, state } = await withRows(1);
   await new Promise<void>((resolve) => {
     disk.after = ({ operation }) => {

@@ -1,6 +1,6 @@
 /**
- * What holds of a log after a power loss at any moment of any life: it opens, it has all that was durable, and nothing
- * that was never appended. Appends are not synced one by one here: most faults lie between two syncs.
+ * Verifies that after a power loss at any point of a random workload, the log opens, is readable and contains
+ * everything that was durable. Appends are not synced individually, so most power losses fall between two syncs.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -9,7 +9,7 @@ import type { FaultyDisk } from "./faulty_disk.ts";
 import type { LogEngine } from "./log_engines.ts";
 import { batchOf } from "./log_fixture.ts";
 import { bySize } from "../test_size.ts";
-import { ENGINES, LogLife } from "./log_lifecycle.ts";
+import { ENGINES, LogLifecycle } from "./log_lifecycle.ts";
 
 const SMALL = { segmentBytes: 600, indexIntervalBytes: 100 };
 const STEPS = 25;
@@ -17,70 +17,70 @@ const STEPS = 25;
 interface Image {
   readonly during: string;
   readonly disk: FaultyDisk;
-  /** Below it everything was durable when the power failed. */
+  /** Everything below this offset was durable when the power failed. */
   readonly durable: number;
 }
 
-/** A log's life from a seed; the disks that power losses in it would leave. */
+/** Runs a seeded workload and returns power loss images taken at random points. */
 async function imagesOf(
   engine: LogEngine,
   seed: number,
-): Promise<{ readonly life: LogLife; readonly images: Image[] }> {
+): Promise<{ readonly lifecycle: LogLifecycle; readonly images: Image[] }> {
   const random = new SeededRandom(seed);
-  const life = await LogLife.begin(engine, SMALL);
+  const lifecycle = await LogLifecycle.create(engine, SMALL);
   const images: Image[] = [];
   let during = "start";
   let durable = 0;
   let epoch = 0;
-  life.disk.after = () => {
+  lifecycle.disk.after = () => {
     if (random.below(6) !== 0) return;
-    images.push({ during, disk: life.crash(random.below(2) === 0 ? "lost" : "some", random), durable });
+    images.push({ during, disk: lifecycle.crash(random.below(2) === 0 ? "lost" : "some", random), durable });
   };
   for (let step = 0; step < STEPS; step += 1) {
     const draw = random.below(11);
-    const { startOffset, committedOffset, endOffset } = life.log;
+    const { startOffset, committedOffset, endOffset } = lifecycle.log;
     if (draw < 6) {
       during = "append";
-      life.append(batchOf(seed * 100 + step, { records: 1 + random.below(3) }), epoch);
-      if (random.below(2) === 0) await life.write();
+      lifecycle.append(batchOf(seed * 100 + step, { records: 1 + random.below(3) }), epoch);
+      if (random.below(2) === 0) await lifecycle.write();
     } else if (draw < 7) {
       during = "sync";
-      await life.sync();
-      durable = life.log.durableOffset;
-      // Also without a sync of our own, when others have it.
-      if (random.below(2) === 0) life.commitTo(endOffset);
+      await lifecycle.sync();
+      durable = lifecycle.log.durableOffset;
+      // The commit offset is independent of the local sync, because other replicas can form the quorum.
+      if (random.below(2) === 0) lifecycle.commitTo(endOffset);
     } else if (draw < 8) {
       during = "trim";
-      await life.trimBefore(startOffset + random.below(committedOffset - startOffset + 1));
+      await lifecycle.trimBefore(startOffset + random.below(committedOffset - startOffset + 1));
     } else if (draw === 10) {
       during = "reset";
-      // Behind the end, or before it: a power loss leaves the old log or the new one.
+      // Reset to an offset before or after the log end. A power loss must leave the old log or the new one.
       const newStart = Math.max(0, endOffset - 3 + random.below(10));
       durable = Math.min(durable, newStart);
-      await life.resetTo({ startOffset: newStart, epoch: newStart === 0 ? 0 : epoch, voters: [], producers: [] });
+      await lifecycle.resetTo({ startOffset: newStart, epoch: newStart === 0 ? 0 : epoch, voters: [], producers: [] });
       durable = newStart;
     } else if (endOffset > committedOffset) {
       during = "truncate";
-      await life.write();
-      const [batch] = await life.log.read(committedOffset + random.below(endOffset - committedOffset), {
+      await lifecycle.write();
+      const [batch] = await lifecycle.log.read(committedOffset + random.below(endOffset - committedOffset), {
         maxBytes: 1,
         upTo: endOffset,
       });
       if (batch === undefined) continue;
       durable = Math.min(durable, batch.baseOffset);
-      await life.truncateFrom(batch.baseOffset);
+      await lifecycle.truncateFrom(batch.baseOffset);
       epoch += 1;
     }
   }
-  life.disk.after = () => {};
-  return { life, images };
+  lifecycle.disk.after = () => {};
+  return { lifecycle, images };
 }
 
-/** What is wrong with a start on this disk, or null. */
-async function faultOf(life: LogLife, { disk, durable }: Image): Promise<string | null> {
+/** Recovers the log from the image. Returns a description of the failure, or null. */
+async function checkImage(lifecycle: LogLifecycle, { disk, durable }: Image): Promise<string | null> {
   try {
-    const next = await life.openAgain(disk);
-    if (next.log.endOffset < durable) return `it ends at ${next.log.endOffset}, and ${durable} was durable`;
+    const next = await lifecycle.reopen(disk);
+    if (next.log.endOffset < durable) return `the log ends at ${next.log.endOffset}, but was durable up to ${durable}`;
     await next.content();
     await next.close();
     return null;
@@ -90,16 +90,16 @@ async function faultOf(life: LogLife, { disk, durable }: Image): Promise<string 
 }
 
 for (const engine of ENGINES) {
-  test(`a log in ${engine.name} opens after a power loss anywhere`, async () => {
-    const faults: string[] = [];
+  test(`PartitionLog (${engine.name}): recovers after a power loss at any point`, async () => {
+    const failures: string[] = [];
     for (let seed = 1; seed <= bySize(10, 200, 10_000); seed += 1) {
-      const { life, images } = await imagesOf(engine, seed);
+      const { lifecycle, images } = await imagesOf(engine, seed);
       for (const image of images) {
-        const fault = await faultOf(life, image);
-        if (fault !== null) faults.push(`seed ${seed}, ${image.during}: ${fault}`);
+        const failure = await checkImage(lifecycle, image);
+        if (failure !== null) failures.push(`seed ${seed}, ${image.during}: ${failure}`);
       }
-      await life.close();
+      await lifecycle.close();
     }
-    assert.deepEqual(faults.slice(0, 10), []);
+    assert.deepEqual(failures.slice(0, 10), []);
   });
 }

@@ -12,7 +12,7 @@ const at = (offset: number, valueBytes = 1_000): RecordBatch => {
   return batch;
 };
 
-test("a cache holds the newest batches up to its bound and answers only for what it holds", () => {
+test("TailCache: keeps the latest batches up to its limit and serves only cached offsets", () => {
   const sizeBytes = at(0).sizeBytes;
   const budget = new TailCacheBudget(1_000_000);
   const cache = new TailCache(budget, 5 * sizeBytes);
@@ -31,11 +31,11 @@ test("a cache holds the newest batches up to its bound and answers only for what
   assert.equal(cache.read(299, 1, 300), null);
 });
 
-test("batches that followers still need stay beyond the bound, up to a second bound", () => {
-  const pieceBytes = LIMITS.tailCacheUnsentBytesMax / 4;
-  const cache = new TailCache(new TailCacheBudget(), pieceBytes);
+test("TailCache: keeps batches that followers still need beyond its limit, up to the unsent limit", () => {
+  const chunkBytes = LIMITS.tailCacheUnsentBytesMax / 4;
+  const cache = new TailCache(new TailCacheBudget(), chunkBytes);
   const starts = [0, 0, 0, 0, 0, 0, 4, Infinity].map((unsentOffset, offset) => {
-    const bytes = new Uint8Array(pieceBytes);
+    const bytes = new Uint8Array(chunkBytes);
     bytes.set(at(offset).bytes);
     cache.append(new RecordBatch(bytes), unsentOffset);
     return cache.startOffset;
@@ -43,7 +43,7 @@ test("batches that followers still need stay beyond the bound, up to a second bo
   assert.deepEqual(starts, [0, 0, 0, 0, 0, 1, 4, 7]);
 });
 
-test("all caches together stay within the broker's budget; the one that was idle longest gives way", () => {
+test("TailCacheBudget: enforces the broker-wide limit by evicting from the least recently appended cache", () => {
   const sizeBytes = at(0).sizeBytes;
   const budget = new TailCacheBudget(10 * sizeBytes);
   const caches = Array.from({ length: 4 }, () => new TailCache(budget, 5 * sizeBytes));
@@ -57,7 +57,7 @@ test("all caches together stay within the broker's budget; the one that was idle
   assert.ok(budget.usedBytes <= 10 * sizeBytes);
 });
 
-test("a batch that is a small part of its buffer is copied, so that the buffer can go", () => {
+test("TailCache: copies a batch that is a small part of its buffer, so that the buffer can be freed", () => {
   const budget = new TailCacheBudget();
   const cache = new TailCache(budget);
   const frame = new Uint8Array(100_000);
@@ -67,7 +67,7 @@ test("a batch that is a small part of its buffer is copied, so that the buffer c
   assert.equal(cache.read(0, 1, 1)![0]!.bytes.buffer.byteLength, batch.sizeBytes);
 });
 
-test("batches of one buffer are views of it, and it counts once and whole until the last of them goes", () => {
+test("TailCache: charges a shared buffer once, in full, until its last batch is evicted", () => {
   const sizeBytes = at(0, 1_000).sizeBytes;
   const bufferBytes = 4 * sizeBytes;
   const budget = new TailCacheBudget(1_000_000);
@@ -81,7 +81,7 @@ test("batches of one buffer are views of it, and it counts once and whole until 
   };
   for (let offset = 0; offset < 40; offset++) {
     appendView(offset);
-    // What is held, by the buffers themselves.
+    // Compute the retained memory from the buffers themselves.
     const kept = cache.read(cache.startOffset!, Infinity, offset + 1)!;
     assert.equal(kept.at(-1)!.bytes.buffer, chunk.buffer);
     const buffers = new Set(kept.map((batch) => batch.bytes.buffer));
@@ -101,28 +101,28 @@ test("batches of one buffer are views of it, and it counts once and whole until 
   assert.equal(budget.usedBytes, 0);
 });
 
-interface Lent {
+interface PooledBatch {
   readonly batch: RecordBatch;
-  /** Releases what others hold, and says whether the memory may be used again now. Once. */
-  readonly isOver: () => boolean;
-  readonly hasEnded: () => boolean;
+  /** Releases the references held outside the cache and returns whether the buffer is now free. Call it only once. */
+  readonly releaseOthers: () => boolean;
+  readonly isFreed: () => boolean;
 }
 
-/** A batch in memory that is used again. */
-function lent(offset: number): Lent {
+/** Builds a batch in a reference-counted buffer. */
+function pooledBatch(offset: number): PooledBatch {
   const batch = at(offset, 1_000);
-  let isOver = false;
-  const lease = new RefCount(() => isOver = true);
-  batch.setRefCount(lease);
-  // Two holds are of others here: the frame's, and the writer's, which takes the batch's own.
+  let isFreed = false;
+  const refCount = new RefCount(() => isFreed = true);
+  batch.setRefCount(refCount);
+  // Two references are held outside the cache: the frame's, and the batch's own, which the writer releases.
   const append = (): void => {
-    lease.release();
-    lease.release();
+    refCount.release();
+    refCount.release();
   };
-  return { batch, isOver: () => (append(), isOver), hasEnded: () => isOver };
+  return { batch, releaseOthers: () => (append(), isFreed), isFreed: () => isFreed };
 }
 
-test("a cache holds its batches' memory until they go, in every way in which they may go", () => {
+test("TailCache: holds a reference to each batch until any kind of removal releases it", () => {
   const ways: Readonly<Record<string, (cache: TailCache) => void>> = {
     evict: (cache) => cache.evict(1),
     dropBefore: (cache) => cache.dropBefore(1),
@@ -131,42 +131,42 @@ test("a cache holds its batches' memory until they go, in every way in which the
   };
   for (const [way, remove] of Object.entries(ways)) {
     const cache = new TailCache(new TailCacheBudget());
-    const held = lent(0);
+    const held = pooledBatch(0);
     cache.append(held.batch);
-    assert.equal(held.isOver(), false, way);
-    const gone = lent(0);
+    assert.equal(held.releaseOthers(), false, way);
+    const removed = pooledBatch(0);
     const other = new TailCache(new TailCacheBudget());
-    other.append(gone.batch);
+    other.append(removed.batch);
     remove(other);
-    assert.equal(gone.isOver(), true, way);
+    assert.equal(removed.releaseOthers(), true, way);
   }
 });
 
-test("memory of a batch is not used again before its reader releases it", () => {
+test("TailCache: a buffer is not reused before its reader releases it", () => {
   const cache = new TailCache(new TailCacheBudget());
-  const seen = lent(0);
-  const unseen = lent(1);
+  const seen = pooledBatch(0);
+  const unseen = pooledBatch(1);
   cache.append(seen.batch);
   cache.append(unseen.batch);
   const read = cache.read(0, 1, 1)!;
   cache.clear();
-  assert.equal(seen.isOver(), false);
-  read[0]!.lease!.release();
-  assert.equal(seen.hasEnded(), true);
-  assert.equal(unseen.isOver(), true);
+  assert.equal(seen.releaseOthers(), false);
+  read[0]!.refCount!.release();
+  assert.equal(seen.isFreed(), true);
+  assert.equal(unseen.releaseOthers(), true);
 });
 
-test("a small batch counts with its objects, and holds no memory of its request", () => {
+test("TailCache: copies a small batch, charges its object overhead and releases the request buffer", () => {
   const budget = new TailCacheBudget();
   const batch = at(0, 1);
-  let isOver = false;
-  const lease = new RefCount(() => isOver = true);
-  batch.setRefCount(lease);
+  let isFreed = false;
+  const refCount = new RefCount(() => isFreed = true);
+  batch.setRefCount(refCount);
   const cache = new TailCache(budget);
   cache.append(batch);
-  lease.release();
-  lease.release();
-  assert.ok(isOver);
+  refCount.release();
+  refCount.release();
+  assert.ok(isFreed);
   batch.bytes.fill(0);
   assert.deepEqual(cache.read(0, 1, 1)![0]!.bytes, at(0, 1).bytes);
   assert.equal(budget.usedBytes, batch.sizeBytes + SMALL_BATCH_OVERHEAD_BYTES);

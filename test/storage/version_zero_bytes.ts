@@ -1,4 +1,4 @@
-/** The seed's own bytes: three records of a log, and a table of two entries. */
+/** Files in format version 0: a WAL with three records and a table with two entries. */
 import { decodeHex } from "../bytes/hex.ts";
 
 export const VERSION_ZERO_LOG: Uint8Array = hex(

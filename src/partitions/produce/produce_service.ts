@@ -249,7 +249,7 @@ export class ProduceService {
     } catch (error) {
       return { ok: false, partition: run.partition, error, indexes: run.indexes };
     } finally {
-      for (const batch of batches) batch.lease?.release();
+      for (const batch of batches) batch.refCount?.release();
     }
   }
 
@@ -334,7 +334,7 @@ function assertKnown(replica: Replica, { producerId, baseSequence }: RecordBatch
   if (!replica.isLeader || replica.failure !== null || replica.producer(producerId) !== null) return;
   throw new SentinelError(
     "out_of_order_sequence",
-    `Producer ${producerId} sent sequence ${baseSequence} where 0 is due`,
+    `Producer ${producerId} sent sequence ${baseSequence}, expected 0`,
   );
 }
 

@@ -7,7 +7,7 @@
  *   invalid batch there as corruption and takes the partition offline, reporting the file and position. Above it, the
  *   log is truncated at the first invalid batch. Leader epochs, and a producer snapshot every 128 MiB and after each
  *   roll, are stored before the recovery point advances.
- * - After a clean shutdown, the recovery point carries a marker that tells the next boot that no data follows it. The
+ * - After a clean shutdown, the recovery point carries a marker that shows the next boot that no data follows it. The
  *   marker is cleared before a truncation.
  * - A trim becomes durable through the recovery point. The files are deleted afterwards.
  */
@@ -423,10 +423,10 @@ export class SegmentStorage implements LogStorage {
   // -- Checkpoint -----------------------------------------------------------------------------------------------------
 
   async checkpoint(endOffset: Offset, neededOffset = -1): Promise<void> {
-    const shouldContinue = neededOffset >= 0;
+    const isRequired = neededOffset >= 0;
     const isDue = this.#hasRolled || this.#bytesAbovePoint >= LIMITS.recoveryPointBytesMax ||
       this.#clock.monotonicMs() - this.#pointMs >= LIMITS.recoveryPointMsMax;
-    if (isDue || shouldContinue) await this.#checkpoint(endOffset, neededOffset);
+    if (isDue || isRequired) await this.#checkpoint(endOffset, neededOffset);
   }
 
   async checkpointIdle(endOffset: Offset): Promise<void> {
@@ -434,17 +434,17 @@ export class SegmentStorage implements LogStorage {
   }
 
   async #checkpoint(endOffset: Offset, neededOffset: Offset): Promise<void> {
-    const shouldContinue = neededOffset >= 0;
+    const isRequired = neededOffset >= 0;
     const needsSnapshot = this.#hasRolled || this.#snapshots.isDue || (this.#snapshots.newest ?? -1) < neededOffset;
     // Capture the producer state now, because its rollback information for this offset may be discarded later.
     const producers = needsSnapshot ? this.#producers.statesAt(endOffset) : null;
     const store = async (): Promise<void> => {
       if (this.active.indexes.shouldStore) await this.active.indexes.store({ durable: false });
       await this.#storeProducers(endOffset, producers);
-      await this.#storeCheckpoint(endOffset, {}, shouldContinue ? "both" : "next");
+      await this.#storeCheckpoint(endOffset, {}, isRequired ? "both" : "next");
     };
     // If the disk is full, an optional checkpoint is skipped and retried later.
-    await this.#exclusively(() => this.#orFailUnlessFull(shouldContinue ? store : () => ignoreDiskFull(store)));
+    await this.#exclusively(() => this.#orFailUnlessFull(isRequired ? store : () => ignoreDiskFull(store)));
   }
 
   async #storeProducers(endOffset: Offset, producers: readonly ProducerState[] | null): Promise<void> {
@@ -453,7 +453,7 @@ export class SegmentStorage implements LogStorage {
     await this.#snapshots.removeOld();
   }
 
-  /** Everything that the recovery point refers to is made durable first. The recovery point never moves backwards. */
+  /** Everything that the recovery point refers to is synced first. The recovery point never moves backwards. */
   async #storeCheckpoint(endOffset: Offset, changes: Partial<RecoveryPoint>, slots: "next" | "both"): Promise<void> {
     const checkpointOffset = Math.max(endOffset, this.#point.endOffset);
     const { epochs, text } = this.#epochsBelow(checkpointOffset);

@@ -2,27 +2,32 @@ import type { ExpectedPartition } from "../expectation.ts";
 import { keyOfDigest } from "../ledger.ts";
 import type { PartitionChecker } from "./checker.ts";
 
-/** I18, I19, I28, I43: what was acknowledged, or shown to a reader, is at its offset with all that it had, or superseded. */
+/**
+ * I18, I19, I28, I43: every record that was acknowledged or fetched is unchanged at its offset, unless compaction
+ * superseded it.
+ */
 export const acknowledgedRecords: PartitionChecker = (observed, expected) => {
-  const faults: string[] = [];
+  const violations: string[] = [];
   const found = new Map(observed.records.map((record) => [record.offset, record.digest]));
-  const goneFrom = observed.fault === null ? Infinity : (observed.records.at(-1)?.offset ?? observed.start - 1) + 1;
+  const unreadableFrom = observed.error === null
+    ? Infinity
+    : (observed.records.at(-1)?.offset ?? observed.start - 1) + 1;
   const newest = newestByKey(expected);
   for (const [offset, digest] of expected.promised) {
     if (offset < observed.start) continue;
-    const there = found.get(offset);
-    if (there === undefined) {
-      if (offset >= goneFrom || mayBeGone(offset, digest, expected, newest)) continue;
+    const actual = found.get(offset);
+    if (actual === undefined) {
+      if (offset >= unreadableFrom || mayBeCompacted(offset, digest, expected, newest)) continue;
       const why = expected.compactedUpTo > 0 ? "nothing supersedes it" : `the log ends at ${observed.end}`;
-      faults.push(`I18: offset ${offset} was acknowledged and is not there, ${why}`);
-    } else if (there !== digest) {
-      faults.push(`I19: offset ${offset} was acknowledged as ${digest} and is ${there}`);
+      violations.push(`I18: offset ${offset} was acknowledged but is missing, and ${why}`);
+    } else if (actual !== digest) {
+      violations.push(`I19: offset ${offset} was acknowledged as ${digest} but contains ${actual}`);
     }
   }
-  return faults;
+  return violations;
 };
 
-/** The newest record of each key in the part that may be compacted. */
+/** Returns the offset of the latest record of each key in the range that may have been compacted. */
 function newestByKey({ promised, compactedUpTo }: ExpectedPartition): Map<string, number> {
   const newest = new Map<string, number>();
   for (const [offset, digest] of promised) {
@@ -33,7 +38,7 @@ function newestByKey({ promised, compactedUpTo }: ExpectedPartition): Map<string
   return newest;
 }
 
-function mayBeGone(
+function mayBeCompacted(
   offset: number,
   digest: string,
   { compactedUpTo, tombstonesUpTo }: ExpectedPartition,

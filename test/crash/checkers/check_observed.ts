@@ -1,16 +1,16 @@
-/** All checkers over what a start found. */
+/** Runs all checkers on the state that a recovery produced. */
 import type { Expectation } from "../expectation.ts";
 import type { Observed } from "../observed.ts";
 import { acknowledgedRecords } from "./acknowledged_records.ts";
 import type { PartitionChecker } from "./checker.ts";
 import { committedOffsets } from "./committed_offsets.ts";
-import { consistentAnswers } from "./consistent_responses.ts";
+import { consistentResponses } from "./consistent_responses.ts";
 import { denseOffsets } from "./dense_offsets.ts";
 import { logStart } from "./log_start.ts";
 import { noPhantom } from "./no_phantom.ts";
 import { nothingOffline } from "./nothing_offline.ts";
 import { sendOrder } from "./send_order.ts";
-import { stateOf, topicsAsTold } from "./topic_metadata.ts";
+import { stateOf, topicMetadata } from "./topic_metadata.ts";
 
 const ALWAYS: readonly PartitionChecker[] = [
   acknowledgedRecords,
@@ -18,17 +18,20 @@ const ALWAYS: readonly PartitionChecker[] = [
   logStart,
   noPhantom,
   sendOrder,
-  consistentAnswers,
+  consistentResponses,
 ];
 
-/** Texts of what is wrong. `mayBeOffline`: the device has changed bytes, so a partition may say that it is damaged. */
+/**
+ * Returns a description of each violation. Set `mayBeOffline` after injecting corruption, which may take a partition
+ * offline.
+ */
 export function checkObserved(
   observed: Observed,
   expectation: Expectation,
   { mayBeOffline = false }: { readonly mayBeOffline?: boolean } = {},
 ): string[] {
-  const faults = topicsAsTold(observed, expectation);
-  if (!mayBeOffline) faults.push(...committedOffsets(observed, expectation));
+  const violations = topicMetadata(observed, expectation);
+  if (!mayBeOffline) violations.push(...committedOffsets(observed, expectation));
   const checkers = mayBeOffline ? ALWAYS : [...ALWAYS, nothingOffline];
   for (const topic of observed.topics) {
     const state = stateOf(topic, expectation.topics.get(topic.name) ?? [], expectation.topicIds);
@@ -36,8 +39,8 @@ export function checkObserved(
     for (const partition of topic.partitions) {
       const expected = expectation.partition({ incarnation: state.incarnation, partition: partition.partition });
       const found = checkers.flatMap((checker) => checker(partition, expected));
-      faults.push(...found.map((text) => `${topic.name}-${partition.partition}: ${text}`));
+      violations.push(...found.map((text) => `${topic.name}-${partition.partition}: ${text}`));
     }
   }
-  return faults;
+  return violations;
 }

@@ -1,8 +1,8 @@
 import type { Expectation, ExpectedPartition } from "../expectation.ts";
 import type { Observed, ObservedPartition } from "../observed.ts";
 
-/** What is wrong with one partition, as texts; none when it is as it must be. */
+/** Returns a description of each violation in one partition. */
 export type PartitionChecker = (observed: ObservedPartition, expected: ExpectedPartition) => string[];
 
-/** What is wrong with the whole. */
+/** Returns a description of each violation in the entire observed state. */
 export type ObservedChecker = (observed: Observed, expectation: Expectation) => string[];

@@ -1,15 +1,15 @@
 import type { PartitionChecker } from "./checker.ts";
 
-/** I23: every record was sent, was not refused, and is there once. */
+/** I23: every record was sent, was not rejected, and appears only once. */
 export const noPhantom: PartitionChecker = ({ records }, expected) => {
-  const faults: string[] = [];
+  const violations: string[] = [];
   const seen = new Set<string>();
   for (const { offset, digest } of records) {
     const sent = expected.sent.get(digest);
-    if (sent === undefined) faults.push(`I23: nobody sent what is at offset ${offset}: ${digest}`);
-    else if (sent.isRefused) faults.push(`I23: the record at offset ${offset} was refused: ${digest}`);
-    if (seen.has(digest)) faults.push(`I23: the record at offset ${offset} is there twice: ${digest}`);
+    if (sent === undefined) violations.push(`I23: the record at offset ${offset} was never sent: ${digest}`);
+    else if (sent.isRejected) violations.push(`I23: the record at offset ${offset} was rejected: ${digest}`);
+    if (seen.has(digest)) violations.push(`I23: the record at offset ${offset} is duplicated: ${digest}`);
     seen.add(digest);
   }
-  return faults;
+  return violations;
 };

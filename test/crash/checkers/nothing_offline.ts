@@ -1,4 +1,4 @@
 import type { PartitionChecker } from "./checker.ts";
 
-/** I44: a crash never looks like damage. */
-export const nothingOffline: PartitionChecker = ({ fault }) => (fault === null ? [] : [`I44: ${fault}`]);
+/** I44: a crash is never mistaken for corruption. */
+export const nothingOffline: PartitionChecker = ({ error: fault }) => (fault === null ? [] : [`I44: ${fault}`]);

@@ -2,21 +2,21 @@ import type { TopicState } from "../ledger.ts";
 import type { ObservedTopic } from "../observed.ts";
 import type { ObservedChecker } from "./checker.ts";
 
-/** Topics, their ids, partitions and settings are as acknowledged, or as the change that was under way made them. */
-export const topicsAsTold: ObservedChecker = (observed, expectation) => {
-  const faults: string[] = [];
+/** Each topic's id, partition count and config match the last acknowledged change or an in-flight one. */
+export const topicMetadata: ObservedChecker = (observed, expectation) => {
+  const violations: string[] = [];
   const byName = new Map(observed.topics.map((topic) => [topic.name, topic]));
   for (const [name, states] of expectation.topics) {
     if (stateOf(byName.get(name), states, expectation.topicIds) === undefined) {
-      faults.push(`topics: ${name} is ${textOf(byName.get(name))}, not one of ${JSON.stringify(states)}`);
+      violations.push(`topics: ${name} is ${textOf(byName.get(name))}, not one of ${JSON.stringify(states)}`);
     }
     byName.delete(name);
   }
-  for (const name of byName.keys()) faults.push(`topics: nobody made ${name}`);
-  return faults;
+  for (const name of byName.keys()) violations.push(`topics: unexpected topic ${name}`);
+  return violations;
 };
 
-/** Which of the possible states a topic is in; undefined: none. */
+/** Returns the allowed state that matches the topic, or undefined if none does. */
 export function stateOf(
   topic: ObservedTopic | undefined,
   states: readonly (TopicState | null)[],
@@ -35,6 +35,6 @@ function sortedText(config: Readonly<Record<string, string>>): string {
 }
 
 function textOf(topic: ObservedTopic | undefined): string {
-  if (topic === undefined) return "not there";
+  if (topic === undefined) return "missing";
   return `${topic.topicId} with ${topic.partitions.length} partitions and ${sortedText(topic.config)}`;
 }

@@ -1,60 +1,67 @@
 /**
- * I36, I44: the device changes bytes of a tree that were synced: flipped bits, files that are cut, files that have changed
- * places. That is told with the file's name, or changes nothing; it is never served and never cut away.
+ * I36, I44: corrupts synced bytes of an LSM store by flipping bits, truncating files and swapping files. The corruption
+ * must either be harmless or be reported with the file name. It must never be served or truncated.
  */
 import { cutShort, flipBit, overwrite } from "../../../adapters/simulation/disk_corruption.ts";
 import { afterPowerLoss } from "../../../adapters/simulation/power_loss.ts";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { Volume } from "../../../adapters/simulation/volume.ts";
 import { drive } from "../crash_process.ts";
-import { chosenPoints, type DamageReport } from "../corruption_run.ts";
+import { chosenPoints, type CorruptionReport } from "../corruption_run.ts";
 import { shortened, statesAfter } from "./lsm_expectation.ts";
-import { TreeRecoveries } from "./lsm_recoveries.ts";
-import type { TreeScenario } from "./lsm_run.ts";
-import { TREE_PATH } from "./lsm_script.ts";
+import { LsmRecoveries } from "./lsm_recoveries.ts";
+import type { LsmScenario } from "./lsm_run.ts";
+import { LSM_PATH } from "./lsm_script.ts";
 
 const TEXTS_KEPT = 10;
 
-export async function runTreeDamage(
-  scenario: TreeScenario,
+export async function runLsmCorruption(
+  scenario: LsmScenario,
   options: { readonly seed: number; readonly points: number; readonly trials: number },
-): Promise<DamageReport> {
-  const report: DamageReport = { scenario: scenario.name, trials: 0, told: 0, violations: 0, texts: [] };
+): Promise<CorruptionReport> {
+  const report: CorruptionReport = { scenario: scenario.name, trials: 0, reported: 0, violations: 0, texts: [] };
   const random = new SimulatedRandom(options.seed).stream(`damage ${scenario.name}`);
   const { script, run } = scenario.prepare(options.seed);
   await drive(script.scheduler, run());
   script.recorder.endPoint();
-  const recoveries = new TreeRecoveries(script.settings);
+  const recoveries = new LsmRecoveries(script.settings);
   for (const point of chosenPoints(script.recorder.points, options.points)) {
-    const states = statesAfter(script.ledger.slice(0, point.told));
+    const states = statesAfter(script.ledger.slice(0, point.ledgerLength));
     const crashed = afterPowerLoss(point.volume, { kind: "all-kept" });
     const stopped = await recoveries.cleanlyStopped(crashed);
     for (let times = 0; times < options.trials; times++) {
       const isStopped = random.chance(1, 2);
       const volume = (isStopped ? stopped : crashed).copy();
-      const damaged = damage(volume, damageable(volume, isStopped), random);
-      if (damaged === null) continue;
+      const corrupted = corruptFiles(volume, corruptibleFiles(volume, isStopped), random);
+      if (corrupted === null) continue;
       report.trials += 1;
       const found = await recoveries.of(volume);
-      const faults = [...found.faults];
-      if ("failure" in found || found.scrubbed.length > 0) report.told += 1;
+      const violations = [...found.violations];
+      if ("failure" in found || found.scrubbed.length > 0) report.reported += 1;
       const texts = found.scrubbed.map(({ path }) => path);
       if ("failure" in found) texts.push(found.failure);
-      else if (!states.has(found.text)) faults.push(`it finds ${shortened(found.text)}`);
+      else if (!states.has(found.text)) violations.push(`recovered unexpected state ${shortened(found.text)}`);
       for (const text of texts) {
-        if (!damaged.names.some((name) => text.includes(name))) faults.push(`it is not told which file: ${text}`);
+        if (!corrupted.names.some((name) => text.includes(name))) {
+          violations.push(`the error does not name the file: ${text}`);
+        }
       }
-      report.violations += faults.length;
-      const place = `${damaged.what}${isStopped ? " after a clean stop" : ""}`;
-      report.texts.push(...faults.map((fault) => `${place}: ${fault}`).slice(0, TEXTS_KEPT - report.texts.length));
+      report.violations += violations.length;
+      const place = `${corrupted.what}${isStopped ? " after a clean shutdown" : ""}`;
+      report.texts.push(
+        ...violations.map((violation) => `${place}: ${violation}`).slice(0, TEXTS_KEPT - report.texts.length),
+      );
     }
   }
   return report;
 }
 
-/** Files in which every byte is known to be synced. Above its recovery point the newest log may be cut by rights. */
-function damageable(volume: Volume, isStopped: boolean): string[] {
-  const paths = volume.filePaths().filter((path) => path.startsWith(`${TREE_PATH}/`) && !path.endsWith("LOCK"));
+/**
+ * Returns the files that are known to be fully synced. After a crash this excludes the latest WAL, whose tail may be
+ * truncated.
+ */
+function corruptibleFiles(volume: Volume, isStopped: boolean): string[] {
+  const paths = volume.filePaths().filter((path) => path.startsWith(`${LSM_PATH}/`) && !path.endsWith("LOCK"));
   const logs = paths.filter((path) => path.endsWith(".log"));
   return paths.filter((path) => {
     if (path.endsWith(".sst")) return true;
@@ -63,8 +70,8 @@ function damageable(volume: Volume, isStopped: boolean): string[] {
   });
 }
 
-/** Changes one file, or two that change places; null when it has no bytes. `names`: what must be in what is told. */
-function damage(
+/** Corrupts one file or swaps two. Returns null if the file is empty. An error must mention one of `names`. */
+function corruptFiles(
   volume: Volume,
   paths: readonly string[],
   random: SimulatedRandom,
@@ -79,11 +86,11 @@ function damage(
     swap(volume, path, other);
     return { what: `${path} and ${other} swapped`, names: [nameOf(path), nameOf(other)] };
   }
-  // Both slots of a recovery point lie in its first half.
+  // Do not truncate the recovery point, which could destroy both of its slots.
   if (kind === 1 && !path.endsWith("recovery-point")) {
     const keptBytes = random.below(sizeBytes);
     cutShort(volume, path, keptBytes);
-    return { what: `${path} cut to ${keptBytes} of ${sizeBytes} bytes`, names: [nameOf(path)] };
+    return { what: `${path} truncated to ${keptBytes} of ${sizeBytes} bytes`, names: [nameOf(path)] };
   }
   const position = path.endsWith("recovery-point")
     ? random.below(2) * 4_096 + random.below(64)

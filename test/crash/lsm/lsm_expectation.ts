@@ -1,12 +1,12 @@
-/** What a start over a tree may find: the writes in their order up to some moment, which no promise lies behind. */
-import type { Changes, Pairs, TreeEvent } from "./lsm_script.ts";
+/** The states that LSM recovery may produce: any prefix of the writes that includes every durable write. */
+import type { Changes, LsmEvent, Pairs } from "./lsm_script.ts";
 
-/** The texts of all states that may be found. */
-export function statesAfter(events: readonly TreeEvent[]): ReadonlySet<string> {
+/** Returns every allowed state, serialized. */
+export function statesAfter(events: readonly LsmEvent[]): ReadonlySet<string> {
   const writes: { readonly number: number; readonly changes: Changes }[] = [];
   const durable = new Set<number>();
   for (const event of events) {
-    if (event.kind === "asked") writes.push(event);
+    if (event.kind === "requested") writes.push(event);
     else if (event.kind === "durable") { for (const number of event.numbers) durable.add(number); }
     else writes.splice(writes.findIndex(({ number }) => number === event.number), 1);
   }
@@ -28,7 +28,7 @@ export function textOfPairs(pairs: Pairs): string {
   return Object.keys(pairs).sort().map((key) => `${key}=${pairs[key]!}`).join("\n");
 }
 
-/** A state in few words. */
+/** Abbreviates a serialized state for a violation message. */
 export function shortened(text: string): string {
   return text.split("\n").map((line) => line.replace(/v+$/, "")).join(", ").slice(0, 300);
 }

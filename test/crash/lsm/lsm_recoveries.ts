@@ -1,4 +1,4 @@
-/** Starts of a tree over images, each distinct image once. */
+/** Recovers an LSM store from crash images, once per distinct image. */
 import { afterPowerLoss } from "../../../adapters/simulation/power_loss.ts";
 import type { Volume } from "../../../adapters/simulation/volume.ts";
 import type { LsmStore } from "../../../src/storage/lsm/lsm_store.ts";
@@ -6,18 +6,18 @@ import type { LsmOptions } from "../../../src/storage/lsm/options.ts";
 import type { CorruptRange, ScrubThrottle } from "../../../src/storage/scrub.ts";
 import { settled, startCrashProcess } from "../crash_process.ts";
 import { textOfPairs } from "./lsm_expectation.ts";
-import { openTree, TREE_PATH } from "./lsm_script.ts";
+import { LSM_PATH, openLsmStore } from "./lsm_script.ts";
 
-const AT_ONCE: ScrubThrottle = { take: () => Promise.resolve() };
-const ROOM_BYTES = 2 ** 40;
+const UNTHROTTLED: ScrubThrottle = { acquire: () => Promise.resolve() };
+const AMPLE_CAPACITY_BYTES = 2 ** 40;
 const decoder = new TextDecoder();
 
-/** What a start finds, or why there is none; and what the scrub tells of its files, which comes before any reader. */
+/** The recovered state or the failure, and the findings of a scrub that runs before any read. */
 export type LsmRecovery =
-  & { readonly scrubbed: readonly CorruptRange[]; readonly faults: readonly string[] }
+  & { readonly scrubbed: readonly CorruptRange[]; readonly violations: readonly string[] }
   & ({ readonly text: string } | { readonly failure: string });
 
-export class TreeRecoveries {
+export class LsmRecoveries {
   readonly #settings: Partial<LsmOptions>;
   readonly #byHash = new Map<string, LsmRecovery>();
   readonly #followed = new Set<string>();
@@ -31,7 +31,7 @@ export class TreeRecoveries {
     return this.#byHash.size;
   }
 
-  /** What a start over this image finds. The image is left alone. */
+  /** Recovers a copy of the image and returns the result. */
   async of(image: Volume): Promise<LsmRecovery> {
     const hash = image.hash();
     const known = this.#byHash.get(hash);
@@ -41,7 +41,7 @@ export class TreeRecoveries {
     return recovery;
   }
 
-  /** The disk after each effect of the start over this image. */
+  /** Returns the disk after each effect of recovering this image. */
   async stepsOf(image: Volume): Promise<Volume[]> {
     const volume = image.copy();
     const steps: Volume[] = [];
@@ -49,15 +49,18 @@ export class TreeRecoveries {
     return steps;
   }
 
-  /** The disk after a start over this image and a clean stop. */
+  /** Returns the disk after a recovery of this image and a clean shutdown. */
   async cleanlyStopped(image: Volume): Promise<Volume> {
     const volume = image.copy();
     const recovery = await this.#start(volume, undefined, (store) => store.close());
-    if ("failure" in recovery) throw new Error(`It does not start: ${recovery.failure}`);
+    if ("failure" in recovery) throw new Error(`Startup failed: ${recovery.failure}`);
     return volume;
   }
 
-  /** What was served outlives a power loss; it takes writes; a clean stop and a start change nothing. */
+  /**
+   * Checks that the recovered state survives a power loss, that writes succeed, and that a clean restart changes
+   * nothing.
+   */
   async followUp(image: Volume): Promise<string[]> {
     const hash = image.hash();
     if (this.#followed.has(hash)) return [];
@@ -66,22 +69,22 @@ export class TreeRecoveries {
     const before = await this.#start(first);
     if ("failure" in before) return [];
     const second = afterPowerLoss(first, { kind: "all-lost" });
-    second.capacityBytes = ROOM_BYTES;
+    second.capacityBytes = AMPLE_CAPACITY_BYTES;
     const key = new TextEncoder().encode("~ appended");
     const next = await this.#start(second, undefined, async (store) => {
       await store.put(key, key);
       await store.sync();
     });
-    if ("failure" in next) return [`I45: no start after a power loss behind a recovery: ${next.failure}`];
-    if (next.text !== before.text) return [`I45: after a power loss ${next.text} where ${before.text} was served`];
+    if ("failure" in next) return [`I45: startup failed after a post-recovery power loss: ${next.failure}`];
+    if (next.text !== before.text) return [`I45: served ${before.text}, but found ${next.text} after a power loss`];
     const third = afterPowerLoss(second, { kind: "all-lost" });
     const stopped = await this.#start(third, undefined, (store) => store.close());
-    if ("failure" in stopped) return [`I45: no start after an append: ${stopped.failure}`];
+    if ("failure" in stopped) return [`I45: startup failed after an append: ${stopped.failure}`];
     const expected = [next.text, "~ appended=~ appended"].filter((text) => text !== "").join("\n");
-    if (stopped.text !== expected) return [`what was appended after the recovery is not there: ${stopped.text}`];
+    if (stopped.text !== expected) return [`the write after recovery is missing: ${stopped.text}`];
     const last = await this.#start(afterPowerLoss(third, { kind: "all-lost" }));
-    if ("failure" in last) return [`I45: no start after a clean stop: ${last.failure}`];
-    return last.text === expected ? [] : [`I45: after a clean stop ${last.text} where ${expected} was`];
+    if ("failure" in last) return [`I45: startup failed after a clean shutdown: ${last.failure}`];
+    return last.text === expected ? [] : [`I45: found ${last.text} after a clean shutdown, expected ${expected}`];
   }
 
   async #start(
@@ -96,22 +99,22 @@ export class TreeRecoveries {
     let isScrubbed = false;
     try {
       return await settled((async () => {
-        const store = await openTree(process.platform, this.#settings);
-        const faults = orphanFaults(before, volume, store);
-        for (const unit of store.scrubbing.units()) scrubbed.push(...await unit.scrub(AT_ONCE) ?? []);
+        const store = await openLsmStore(process.platform, this.#settings);
+        const violations = orphanViolations(before, volume, store);
+        for (const unit of store.scrubbing.units()) scrubbed.push(...await unit.scrub(UNTHROTTLED) ?? []);
         isScrubbed = true;
         const found = await observe(store);
         await then(store);
-        return { text: found.text, scrubbed, faults: [...faults, ...found.faults] };
+        return { text: found.text, scrubbed, violations: [...violations, ...found.violations] };
       })());
     } catch (thrown) {
       const failure = thrown instanceof Error ? thrown.message : String(thrown);
-      const isTold = !isScrubbed || !/Damaged file \S+\.sst/.test(failure) ||
+      const isReported = !isScrubbed || !/Corrupt file \S+\.sst/.test(failure) ||
         scrubbed.some(({ path }) => failure.includes(path));
       return {
         failure,
         scrubbed,
-        faults: isTold ? [] : [`I44: the scrub did not tell of what a reader met: ${failure}`],
+        violations: isReported ? [] : [`I44: the scrub missed corruption that a read found: ${failure}`],
       };
     } finally {
       process.halt();
@@ -119,18 +122,22 @@ export class TreeRecoveries {
   }
 }
 
-/** All pairs, by a scan up; what a scan down and lookups say otherwise. */
-async function observe(store: LsmStore): Promise<{ readonly text: string; readonly faults: readonly string[] }> {
+/** Reads all entries with a forward scan, and checks that a reverse scan and point lookups agree. */
+async function observe(store: LsmStore): Promise<{ readonly text: string; readonly violations: readonly string[] }> {
   const pairs: Record<string, string> = {};
   const up = await keysOf(store, false, pairs);
   const down = await keysOf(store, true, {});
-  const faults: string[] = [];
-  if (up.join() !== down.reverse().join()) faults.push(`I37: a scan down finds ${down.join()}, a scan up ${up.join()}`);
+  const violations: string[] = [];
+  if (up.join() !== down.reverse().join()) {
+    violations.push(`I37: reverse scan ${down.join()} differs from forward scan ${up.join()}`);
+  }
   for (const key of up) {
     const found = await store.get(new TextEncoder().encode(key));
-    if (found === null || decoder.decode(found) !== pairs[key]) faults.push(`I37: get(${key}) contradicts the scan`);
+    if (found === null || decoder.decode(found) !== pairs[key]) {
+      violations.push(`I37: get(${key}) contradicts the scan`);
+    }
   }
-  return { text: textOfPairs(pairs), faults };
+  return { text: textOfPairs(pairs), violations };
 }
 
 async function keysOf(store: LsmStore, reverse: boolean, pairs: Record<string, string>): Promise<string[]> {
@@ -145,11 +152,11 @@ async function keysOf(store: LsmStore, reverse: boolean, pairs: Record<string, s
   return keys;
 }
 
-/** I39: of the files that a start found, none is left that nobody needs. Its own work in the background makes others. */
-function orphanFaults(before: readonly string[], volume: Volume, store: LsmStore): string[] {
-  const left = volume.filePaths().filter((path) => before.includes(path) && path.startsWith(`${TREE_PATH}/`));
+/** I39: recovery deletes all obsolete files. Files that background work creates afterwards are ignored. */
+function orphanViolations(before: readonly string[], volume: Volume, store: LsmStore): string[] {
+  const left = volume.filePaths().filter((path) => before.includes(path) && path.startsWith(`${LSM_PATH}/`));
   const tables = left.filter((path) => path.endsWith(".sst")).length;
-  const faults = left.filter((path) => path.endsWith(".tmp")).map((path) => `I39: ${path} is left after a start`);
-  if (tables > store.report.tables) faults.push(`I39: ${tables} table files, ${store.report.tables} tables`);
-  return faults;
+  const violations = left.filter((path) => path.endsWith(".tmp")).map((path) => `I39: ${path} remains after recovery`);
+  if (tables > store.report.tables) violations.push(`I39: ${tables} table files, ${store.report.tables} tables`);
+  return violations;
 }

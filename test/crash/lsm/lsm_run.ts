@@ -1,34 +1,34 @@
-/** Runs a tree's scenario once, then crashes it everywhere. */
+/** Runs an LSM scenario once, then checks recovery from a crash at every point. */
 import { crashEverywhere, type CrashReport, type CrashRunOptions } from "../crash_matrix.ts";
 import { shortened, statesAfter } from "./lsm_expectation.ts";
-import { TreeRecoveries } from "./lsm_recoveries.ts";
+import { LsmRecoveries } from "./lsm_recoveries.ts";
 import type { LsmRecovery } from "./lsm_recoveries.ts";
-import type { TreeScript } from "./lsm_script.ts";
+import type { LsmScript } from "./lsm_script.ts";
 
-export interface TreeScenario {
+export interface LsmScenario {
   readonly name: string;
-  readonly prepare: (seed: number) => { readonly script: TreeScript; readonly run: () => Promise<void> };
+  readonly prepare: (seed: number) => { readonly script: LsmScript; readonly run: () => Promise<void> };
 }
 
-export async function runTreeCrashes(scenario: TreeScenario, options: CrashRunOptions): Promise<CrashReport> {
+export async function runLsmCrashes(scenario: LsmScenario, options: CrashRunOptions): Promise<CrashReport> {
   const { script, run } = scenario.prepare(options.seed);
   return await crashEverywhere(scenario.name, {
     scheduler: script.scheduler,
     recorder: script.recorder,
     run,
-    recoveries: new TreeRecoveries(script.settings),
-    expectationOf: (told) => statesAfter(script.ledger.slice(0, told)),
-    faultsOf,
+    recoveries: new LsmRecoveries(script.settings),
+    expectationOf: (ledgerLength) => statesAfter(script.ledger.slice(0, ledgerLength)),
+    violationsOf,
   }, options);
 }
 
-function faultsOf(recovery: LsmRecovery, states: ReadonlySet<string>): readonly string[] {
-  const faults = recovery.scrubbed.map(({ path, detail }) =>
-    `I42: nothing was damaged, and the scrub tells of ${path}: ${detail}`
+function violationsOf(recovery: LsmRecovery, states: ReadonlySet<string>): readonly string[] {
+  const violations = recovery.scrubbed.map(({ path, detail }) =>
+    `I42: the scrub reports corruption in intact file ${path}: ${detail}`
   );
-  faults.push(...recovery.faults);
+  violations.push(...recovery.violations);
   if ("text" in recovery && !states.has(recovery.text)) {
-    faults.push(`I37: it finds ${shortened(recovery.text)}, none of ${states.size} states that may be`);
+    violations.push(`I37: recovered ${shortened(recovery.text)}, which is none of the ${states.size} allowed states`);
   }
-  return faults;
+  return violations;
 }

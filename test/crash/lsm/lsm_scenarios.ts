@@ -1,21 +1,21 @@
-/** What is done to an LSM tree while it is crashed: flush, manifest edit, compaction and log rotation come in all of them. */
-import { TreeScript } from "./lsm_script.ts";
-import type { TreeScenario } from "./lsm_run.ts";
+/** Crash scenarios for the LSM store. They exercise flushes, manifest edits, compactions and WAL rotations. */
+import { LsmScript } from "./lsm_script.ts";
+import type { LsmScenario } from "./lsm_run.ts";
 
-type Settings = ConstructorParameters<typeof TreeScript>[1];
+type Settings = ConstructorParameters<typeof LsmScript>[1];
 
-function scenario(name: string, settings: Settings, run: (script: TreeScript) => Promise<void>): TreeScenario {
+function scenario(name: string, settings: Settings, run: (script: LsmScript) => Promise<void>): LsmScenario {
   return {
     name,
     prepare: (seed) => {
-      const script = new TreeScript(seed, settings);
+      const script = new LsmScript(seed, settings);
       return { script, run: () => run(script) };
     },
   };
 }
 
-/** Writers out of step: groups of several writes wait for one sync, and logs are rotated between them. */
-const treeWrite = scenario("tree_write", { syncMode: "always" }, async (script) => {
+/** Concurrent writers: several writes share one sync, and the WAL rotates between groups. */
+const lsmWrite = scenario("lsm_write", { syncMode: "always" }, async (script) => {
   await script.start();
   script.beginCrashes();
   const send = async (writer: string): Promise<void> => {
@@ -27,8 +27,8 @@ const treeWrite = scenario("tree_write", { syncMode: "always" }, async (script) 
   await Promise.all(["a", "b", "c"].map(send));
 });
 
-/** A first start, and one after it. */
-const treeCreate = scenario("tree_create", { syncMode: "always" }, async (script) => {
+/** The first startup, and restarts after a kill and after a clean shutdown. */
+const lsmCreate = scenario("lsm_create", { syncMode: "always" }, async (script) => {
   script.beginCrashes();
   await script.start();
   await script.put("a");
@@ -40,8 +40,8 @@ const treeCreate = scenario("tree_create", { syncMode: "always" }, async (script
   await script.put("c");
 });
 
-/** Acknowledged at once, durable with the interval, a sync or a stop. */
-const treeBatch = scenario("tree_batch", { syncMode: "batch", syncIntervalMs: 5 }, async (script) => {
+/** Writes are acknowledged immediately and become durable at the sync interval, an explicit sync or shutdown. */
+const lsmBatch = scenario("lsm_batch", { syncMode: "batch", syncIntervalMs: 5 }, async (script) => {
   await script.start();
   script.beginCrashes();
   for (let time = 0; time < 30; time++) {
@@ -52,9 +52,12 @@ const treeBatch = scenario("tree_batch", { syncMode: "batch", syncIntervalMs: 5 
   await script.close();
 });
 
-/** Deletions, batches and replaced values through all levels: what is deleted lies two levels deeper. */
-const treeCompact = scenario(
-  "tree_compact",
+/**
+ * Deletes, batches and overwrites compacted through all levels. The deleted values are two levels below their
+ * tombstones.
+ */
+const lsmCompact = scenario(
+  "lsm_compact",
   { syncMode: "always", levelsMax: 4, tableBytes: 20_000 },
   async (script) => {
     await script.start();
@@ -75,8 +78,8 @@ const treeCompact = scenario(
   },
 );
 
-/** A stop that flushes, and a start that must find no more and no less. */
-const treeStop = scenario("tree_stop", { syncMode: "batch" }, async (script) => {
+/** A shutdown that flushes, after which recovery must find exactly the same state. */
+const lsmShutdown = scenario("lsm_shutdown", { syncMode: "batch" }, async (script) => {
   await script.start();
   for (let time = 0; time < 12; time++) await script.put(`k${time}`);
   script.beginCrashes();
@@ -90,7 +93,7 @@ const treeStop = scenario("tree_stop", { syncMode: "batch" }, async (script) => 
 });
 
 /** Kills and power losses, with writes between them. */
-const treeRecovery = scenario("tree_recovery", { syncMode: "always" }, async (script) => {
+const lsmRecovery = scenario("lsm_recovery", { syncMode: "always" }, async (script) => {
   await script.start();
   for (let time = 0; time < 25; time++) await script.put(`k${time % 8}`, 170);
   script.beginCrashes();
@@ -105,8 +108,8 @@ const treeRecovery = scenario("tree_recovery", { syncMode: "always" }, async (sc
   await script.put("n2");
 });
 
-/** A disk that is full: writes are refused, nothing of them stays, and it goes on when there is room. */
-const treeFull = scenario("tree_full", { syncMode: "always" }, async (script) => {
+/** A full disk: writes are rejected and leave no trace, and succeed again when space is available. */
+const lsmFull = scenario("lsm_full", { syncMode: "always" }, async (script) => {
   await script.start();
   for (let time = 0; time < 30; time++) await script.put(`k${time}`, 170);
   script.beginCrashes();
@@ -116,19 +119,19 @@ const treeFull = scenario("tree_full", { syncMode: "always" }, async (script) =>
   volume.capacityBytes = 2 ** 40;
   await script.pass(2_500);
   for (let time = 0; time < 3; time++) await script.put(`l${time}`, 170);
-  // The whole write is there, and the answer says that it is not: a refused write must not come back.
+  // The write reaches the file but reports an error. The rejected write must not reappear.
   script.process.disk.faults.add({ operation: "write", pathPart: "wal_", code: "no_space", times: 1, effect: "all" });
   for (let time = 3; time < 6; time++) await script.put(`l${time}`, 170);
 });
 
-/** A clean stop, then starts without a block of room: what is there is read and stays, and writes come back with room. */
-const treeFullStart = scenario("tree_full_start", { syncMode: "always" }, async (script) => {
+/** Startups on a completely full disk: existing data stays readable, and writes resume when space is available. */
+const lsmFullStart = scenario("lsm_full_start", { syncMode: "always" }, async (script) => {
   await script.start();
   for (let time = 0; time < 10; time++) await script.put(`k${time}`, 170);
   await script.close();
   const { volume } = script;
-  const withoutRoom = (): void => void (volume.capacityBytes = volume.capacityBytes - volume.freeBytes);
-  withoutRoom();
+  const fillDisk = (): void => void (volume.capacityBytes = volume.capacityBytes - volume.freeBytes);
+  fillDisk();
   script.beginCrashes();
   await script.start();
   for (let time = 0; time < 2; time++) await script.put("refused");
@@ -137,7 +140,7 @@ const treeFullStart = scenario("tree_full_start", { syncMode: "always" }, async 
   await script.put("refused");
   volume.capacityBytes += 3 * 4_096;
   for (let time = 0; time < 4; time++) await script.put(`l${time}`);
-  withoutRoom();
+  fillDisk();
   script.kill();
   await script.start();
   volume.capacityBytes = 2 ** 40;
@@ -145,13 +148,13 @@ const treeFullStart = scenario("tree_full_start", { syncMode: "always" }, async 
   await script.close();
 });
 
-/** A sync of the log that fails takes the pages with it; so does one of a table. */
-const treeFailedSync = scenario("tree_failed_sync", { syncMode: "always" }, async (script) => {
+/** A failed sync drops the dirty pages, first of the WAL and then of a table. */
+const lsmFailedSync = scenario("lsm_failed_sync", { syncMode: "always" }, async (script) => {
   await script.start();
   for (let time = 0; time < 6; time++) await script.put(`k${time}`);
   script.beginCrashes();
   script.process.disk.faults.add({ operation: "sync", pathPart: "wal_", code: "io", times: 1, effect: "lost" });
-  // Nobody knows whether it is there: it was neither promised nor taken back.
+  // The outcome of this write is unknown, so remove its rejection from the ledger.
   const lost = script.put("lost");
   await lost;
   script.ledger.pop();
@@ -166,14 +169,14 @@ const treeFailedSync = scenario("tree_failed_sync", { syncMode: "always" }, asyn
   await script.put("end");
 });
 
-export const TREE_SCENARIOS: readonly TreeScenario[] = [
-  treeCreate,
-  treeWrite,
-  treeBatch,
-  treeCompact,
-  treeStop,
-  treeRecovery,
-  treeFull,
-  treeFullStart,
-  treeFailedSync,
+export const LSM_SCENARIOS: readonly LsmScenario[] = [
+  lsmCreate,
+  lsmWrite,
+  lsmBatch,
+  lsmCompact,
+  lsmShutdown,
+  lsmRecovery,
+  lsmFull,
+  lsmFullStart,
+  lsmFailedSync,
 ];

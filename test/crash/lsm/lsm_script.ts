@@ -1,4 +1,4 @@
-/** A scenario's script over one LSM tree, and the ledger of what its writers were told. */
+/** Drives one LSM store in a crash scenario and records the outcome of each write in a ledger. */
 import { afterPowerLoss, type PowerLoss } from "../../../adapters/simulation/power_loss.ts";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import { ScheduledLatency } from "../../../adapters/simulation/disk_latency.ts";
@@ -11,7 +11,7 @@ import { WriteBatch } from "../../../src/storage/write_batch.ts";
 import { CrashPointRecorder } from "../crash_point.ts";
 import { type CrashProcess, startCrashProcess } from "../crash_process.ts";
 
-export const TREE_PATH = "/data/tree";
+export const LSM_PATH = "/data/tree";
 const IDENTITY = Uint8Array.from({ length: 16 }, (_, index) => 3 * index);
 const TIMING = { cachedUs: 20, syncUs: 400, stallOneIn: 40, stallUs: 3_000 };
 const SETTINGS: Partial<LsmOptions> = {
@@ -20,32 +20,32 @@ const SETTINGS: Partial<LsmOptions> = {
   levelBytesBase: 8_192,
   levelMultiplier: 2,
   level0Trigger: 2,
-  // No cache: what is read must come from the files.
+  // No cache, so that reads come from the files.
   blockCacheBytes: 0,
 };
 
-/** One change of the store: a value, or null for a key that goes. */
+/** The changes of one write: a value for each key, or null to delete it. */
 export type Changes = Readonly<Record<string, string | null>>;
 export type Pairs = Readonly<Record<string, string>>;
 
-export type TreeEvent =
-  | { readonly kind: "asked"; readonly number: number; readonly changes: Changes }
-  /** The writes with these numbers were promised. */
+export type LsmEvent =
+  | { readonly kind: "requested"; readonly number: number; readonly changes: Changes }
+  /** The writes with these numbers were acknowledged as durable. */
   | { readonly kind: "durable"; readonly numbers: readonly number[] }
-  | { readonly kind: "refused"; readonly number: number };
+  | { readonly kind: "rejected"; readonly number: number };
 
-/** With the directory above it, as its owner makes that at each start. */
-export async function openTree(platform: Platform, settings: Partial<LsmOptions>): Promise<LsmStore> {
+/** Opens the store after creating its parent directory, as the broker does at each startup. */
+export async function openLsmStore(platform: Platform, settings: Partial<LsmOptions>): Promise<LsmStore> {
   const { disk, clock } = platform;
   await disk.makeDirectory("/data");
   await disk.syncDirectory("/");
-  return await LsmStore.open({ disk, clock, directory: TREE_PATH, identity: IDENTITY }, { ...SETTINGS, ...settings });
+  return await LsmStore.open({ disk, clock, directory: LSM_PATH, identity: IDENTITY }, { ...SETTINGS, ...settings });
 }
 
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-export class TreeScript {
-  readonly ledger: TreeEvent[] = [];
+export class LsmScript {
+  readonly ledger: LsmEvent[] = [];
   readonly scheduler = new Scheduler();
   readonly recorder = new CrashPointRecorder(this.ledger);
   readonly random: SimulatedRandom;
@@ -54,7 +54,7 @@ export class TreeScript {
   store!: LsmStore;
   #process: CrashProcess | null = null;
   #starts = 0;
-  #asked = 0;
+  #request = 0;
 
   constructor(seed: number, settings: Partial<LsmOptions>) {
     this.random = new SimulatedRandom(seed);
@@ -65,17 +65,17 @@ export class TreeScript {
     return this.#process!;
   }
 
-  /** A new process over what the last one left. */
+  /** Starts a new process on the disk that the previous one left. */
   async start(): Promise<void> {
     this.#starts += 1;
     const { volume, scheduler } = this;
     this.#process = startCrashProcess(volume, {
       scheduler,
       random: this.random.stream(`process ${this.#starts}`),
-      pace: new ScheduledLatency(scheduler, this.random.stream(`disk ${this.#starts}`), TIMING),
-      onEffect: (effect) => this.recorder.note(effect, volume),
+      latency: new ScheduledLatency(scheduler, this.random.stream(`disk ${this.#starts}`), TIMING),
+      onEffect: (effect) => this.recorder.record(effect, volume),
     });
-    this.store = await openTree(this.#process.platform, this.settings);
+    this.store = await openLsmStore(this.#process.platform, this.settings);
   }
 
   beginCrashes(): void {
@@ -96,10 +96,10 @@ export class TreeScript {
     await new Promise<void>((resolve) => void this.scheduler.after(delayMs * 1_000, "pass", resolve));
   }
 
-  /** One write; in mode `always` its answer is a promise. A refusal is noted and goes no further. */
+  /** Performs one write. In mode `always`, success means that it is durable. A rejection is recorded, not thrown. */
   async write(changes: Changes): Promise<void> {
-    const number = this.#asked++;
-    this.ledger.push({ kind: "asked", number, changes });
+    const number = this.#request++;
+    this.ledger.push({ kind: "requested", number, changes });
     const batch = new WriteBatch();
     for (const [key, value] of Object.entries(changes)) {
       if (value === null) batch.delete(encode(key));
@@ -109,23 +109,23 @@ export class TreeScript {
       await this.store.write(batch);
       if (this.settings.syncMode === "always") this.ledger.push({ kind: "durable", numbers: [number] });
     } catch {
-      this.ledger.push({ kind: "refused", number });
+      this.ledger.push({ kind: "rejected", number });
     }
   }
 
   put(key: string, valueBytes = 150): Promise<void> {
-    return this.write({ [key]: `${key} ${this.#asked} `.padEnd(valueBytes, "v") });
+    return this.write({ [key]: `${key} ${this.#request} `.padEnd(valueBytes, "v") });
   }
 
-  /** What was asked before is durable afterwards. */
+  /** Makes all earlier writes durable. */
   async sync(): Promise<void> {
-    const numbers = Array.from({ length: this.#asked }, (_, number) => number);
+    const numbers = Array.from({ length: this.#request }, (_, number) => number);
     await this.store.sync();
     this.ledger.push({ kind: "durable", numbers });
   }
 
   async close(): Promise<void> {
-    const numbers = Array.from({ length: this.#asked }, (_, number) => number);
+    const numbers = Array.from({ length: this.#request }, (_, number) => number);
     await this.store.close();
     this.ledger.push({ kind: "durable", numbers });
     this.recorder.endPoint();

@@ -1,9 +1,9 @@
 import { BrokerScript } from "../broker_script.ts";
 import type { Scenario } from "../scenario.ts";
 
-/** Clean stops with producers still at work, and the first writes after the starts that follow. */
-export const cleanStop: Scenario = {
-  name: "clean_stop",
+/** Clean shutdowns, and the first writes after each restart. */
+export const cleanShutdown: Scenario = {
+  name: "clean_shutdown",
   prepare: (seed, engine) => {
     const script = new BrokerScript(seed, engine);
     const run = async (): Promise<void> => {

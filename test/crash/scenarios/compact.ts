@@ -1,11 +1,11 @@
 import { LogScript } from "../log_script.ts";
 import { type LogHost, SEGMENTS_HOST } from "../log_sut.ts";
 import type { Scenario } from "../scenario.ts";
-import { treeLogHost } from "../lsm/lsm_log_host.ts";
+import { lsmLogHost } from "../lsm/lsm_log_host.ts";
 
 const DELETE_RETENTION_MS = 1_000;
 
-/** Passes of compaction: over dirty segments, over compacted ones, with appends, a trim and a truncation beside them. */
+/** Compaction passes over dirty and already compacted segments, with concurrent appends, a truncation and a trim. */
 function compactOver(name: string, host: LogHost): Scenario {
   const prepare: Scenario["prepare"] = (seed) => {
     const compaction = {
@@ -19,18 +19,18 @@ function compactOver(name: string, host: LogHost): Scenario {
       for (const [at, keys] of batches.entries()) await script.appendKeyed(epoch, keys, { isCompressed: at % 3 === 2 });
     };
     const run = async (): Promise<void> => {
-      await script.make();
+      await script.create();
       await append(0, "a b", "b c", "a", "b-", "c a", "d", "e-", "a b");
       script.beginCrashes();
       await append(1, "c", "d e", "b", "a");
-      // Far below the end: what only a record above the bound supersedes must stay.
+      // Stop far below the log end. Records that are superseded only above that offset must be retained.
       await script.compact(0, 6);
       const compaction = script.compact(DELETE_RETENTION_MS / 2, script.log.endOffset);
       await append(1, "f", "a-", "c", "f", "a");
       await compaction;
       await script.compact(DELETE_RETENTION_MS, script.log.endOffset, true);
       await append(2, "b", "c-", "d", "e");
-      // Cut above what is compacted, while a pass is under way: it steps aside.
+      // Truncate above the compacted range while a pass is running.
       const last = script.log.endOffset;
       const another = script.compact(2 * DELETE_RETENTION_MS, last - 2, true);
       await script.truncate(last - 1);
@@ -47,4 +47,4 @@ function compactOver(name: string, host: LogHost): Scenario {
 }
 
 export const compact = compactOver("compact", SEGMENTS_HOST);
-export const treeLogCompact = compactOver("tree_log_compact", treeLogHost({ syncMode: "always" }));
+export const lsmLogCompact = compactOver("lsm_log_compact", lsmLogHost({ syncMode: "always" }));

@@ -4,8 +4,8 @@ import type { Scenario } from "../scenario.ts";
 const LSM = { "storage.engine": "lsm" };
 
 /**
- * Topics of either engine beside each other; a name that is deleted and made again, with the same engine and with the other
- * one: nothing of an older topic comes back.
+ * Topics on both engines in one broker. A topic is deleted and recreated with the same engine and with the other one,
+ * and no data of an earlier incarnation may reappear.
  */
 export const engines: Scenario = {
   name: "engines",
@@ -15,7 +15,7 @@ export const engines: Scenario = {
       await script.start();
       await script.create("segments");
       script.beginCrashes();
-      // The first need makes the tree.
+      // The first LSM topic creates the LSM store.
       await Promise.all([script.create("orders", 2, LSM), script.produce("segments")]);
       await Promise.all([0, 1, 0].map((partition) => script.produce("orders", partition, { valueBytes: 700 })));
       await Promise.all([script.create("other", 1, LSM), script.produce("segments"), script.produce("orders", 1)]);

@@ -3,7 +3,7 @@ import type { Scenario } from "../scenario.ts";
 
 const BLOCK_BYTES = 4_096;
 
-/** The disk is full, or takes half of a write: nothing is acknowledged that is not there, and it goes on when there is room. */
+/** Full disks and partial writes. Only stored records are acknowledged, and writes resume when space is available. */
 export const fullDisk: Scenario = {
   name: "full_disk",
   prepare: (seed, engine) => {
@@ -41,8 +41,8 @@ export const fullDisk: Scenario = {
       for (let time = 0; time < 5; time++) {
         await script.produce("orders", 0, { connection: "e", count: 4, valueBytes: 300 });
       }
-      // In the tree it would fit into the bytes that are left.
-      await script.createInVain("too-much", 3, engine === "lsm" ? { "storage.engine": "log" } : {});
+      // Force the segment engine, because an LSM topic would fit into the remaining space.
+      await script.createRejected("too-much", 3, engine === "lsm" ? { "storage.engine": "log" } : {});
       await script.read("orders");
       leave(2 ** 30);
       await sendMany("f");

@@ -1,13 +1,13 @@
 import { BrokerScript } from "../broker_script.ts";
 import type { Scenario } from "../scenario.ts";
-import { SequencedProducer, sequencedSubject } from "../sequenced_producer.ts";
+import { SequencedProducer, sequencedSut } from "../sequenced_producer.ts";
 
-/** Idempotent producers with several batches under way, over rolled segments, with retries, a clean stop and a restart. */
+/** Idempotent producers with several batches in flight, across segment rolls, retries and a clean restart. */
 export const idempotentProduce: Scenario = {
   name: "idempotent_produce",
   prepare: (seed, engine) => {
     const producers = [1, 2, 3].map((id) => new SequencedProducer("orders", 0, id));
-    const script = Object.assign(new BrokerScript(seed, engine), { opens: sequencedSubject(producers, engine) });
+    const script = Object.assign(new BrokerScript(seed, engine), { opens: sequencedSut(producers, engine) });
     const send = async (producer: SequencedProducer, rounds: number): Promise<void> => {
       for (let round = 0; round < rounds; round++) {
         const batches = 1 + script.random.below(4);
@@ -15,7 +15,7 @@ export const idempotentProduce: Scenario = {
           { length: batches },
           () => script.produceSequenced(producer, { count: 1 + script.random.below(3) }),
         );
-        // A retry while the original is under way, and one of a batch before it.
+        // Retry the last batch while it is in flight, and also the one before it.
         const [last, earlier] = [producer.batches.at(-1)!, producer.batches.at(-2)];
         const retries = [script.retrySequenced(last), ...earlier === undefined ? [] : [script.retrySequenced(earlier)]];
         await Promise.all([...sent, ...retries]);

@@ -1,13 +1,15 @@
 import { BrokerScript } from "../broker_script.ts";
 import type { Scenario } from "../scenario.ts";
-import { SequencedProducer, sequencedSubject } from "../sequenced_producer.ts";
+import { SequencedProducer, sequencedSut } from "../sequenced_producer.ts";
 
-/** The disk refuses batches of idempotent producers: their sequences come again, as new ones, and retries of them fail with them. */
-export const idempotentCutBack: Scenario = {
-  name: "idempotent_cut_back",
+/**
+ * Writes of idempotent batches fail. Their in-flight retries must fail too, and their sequences must be accepted again.
+ */
+export const idempotentRollback: Scenario = {
+  name: "idempotent_rollback",
   prepare: (seed, engine) => {
     const producers = [1, 2].map((id) => new SequencedProducer("orders", 0, id));
-    const script = Object.assign(new BrokerScript(seed, engine), { opens: sequencedSubject(producers, engine) });
+    const script = Object.assign(new BrokerScript(seed, engine), { opens: sequencedSut(producers, engine) });
     const failOnce = (code: "io" | "no_space", effect: "part" | "all"): void =>
       script.process.disk.faults.add({
         operation: "write",
@@ -16,7 +18,7 @@ export const idempotentCutBack: Scenario = {
         times: 1,
         effect,
       });
-    /** Several under way, each sent again at once; then what was refused is sent again, in order. */
+    /** Sends two batches and an immediate retry concurrently, then retries the batches in order. */
     const send = async (producer: SequencedProducer): Promise<void> => {
       const from = producer.batches.length;
       const sent = [script.produceSequenced(producer), script.produceSequenced(producer, { count: 2 })];

@@ -1,7 +1,9 @@
 import { BrokerScript } from "../broker_script.ts";
 import type { Scenario } from "../scenario.ts";
 
-/** Appends that name the offset they expect: of several at once, one gets it, and the others leave no trace. */
+/**
+ * Conditional appends (If-Match). Exactly one of several concurrent appends succeeds, and the others leave no trace.
+ */
 export const ifMatch: Scenario = {
   name: "if_match",
   prepare: (seed, engine) => {
@@ -14,7 +16,9 @@ export const ifMatch: Scenario = {
         ),
       );
       const winners = won.filter((isAcknowledged) => isAcknowledged).length;
-      if (winners !== 1) throw new Error(`${winners} of three got the offset ${expectedOffset}`);
+      if (winners !== 1) {
+        throw new Error(`${winners} of three appends succeeded at offset ${expectedOffset}, expected one`);
+      }
     };
     const run = async (): Promise<void> => {
       await script.start();
@@ -22,7 +26,7 @@ export const ifMatch: Scenario = {
       script.beginCrashes();
       for (let round = 0; round < 6; round++) await contend(round);
       const isAcknowledged = await script.produce("orders", 0, { expectedOffset: script.endOf("orders") + 1 });
-      if (isAcknowledged) throw new Error("An append ahead of the end was acknowledged");
+      if (isAcknowledged) throw new Error("An append that expected an offset beyond the log end was acknowledged");
     };
     return { script, run };
   },

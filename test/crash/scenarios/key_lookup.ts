@@ -10,13 +10,16 @@ const TABLE = {
 };
 
 /**
- * Keys are looked up while records, tombstones, compaction and a trim come and go, and over a power loss. One topic
- * promises nothing beyond the process: its log may fall back behind its index. At the end one topic is deleted, and one
- * loses its policy.
+ * Key lookups interleaved with records, tombstones, compaction, a trim and a power loss. One topic has
+ * `durability: "os"`, so its log can fall behind its index. At the end, one topic is deleted and the other stops being
+ * compacted.
  */
 export const keyLookup: Scenario = { name: "key_lookup", prepare: (seed) => prepare(seed, TABLE) };
 
-/** The same where the table itself lies in the node's tree: its syncs are the index's too, and the other log's are not. */
+/**
+ * The same with the `tables` topic in the LSM engine. Its syncs then also sync the key index, while the other log's do
+ * not.
+ */
 export const keyLookupLsm: Scenario = {
   name: "key_lookup_lsm",
   prepare: (seed) => prepare(seed, { ...TABLE, "storage.engine": "lsm" }),

@@ -1,26 +1,29 @@
 import { LogScript } from "../log_script.ts";
 import type { Scenario } from "../scenario.ts";
-import { treeLogHost } from "../lsm/lsm_log_host.ts";
+import { lsmLogHost } from "../lsm/lsm_log_host.ts";
 
 const COMPACTION = { deleteRetentionMs: 100, dirtyRatioMin: 0, lagMsMin: 0, lagMsMax: Number.MAX_SAFE_INTEGER };
 
-/** Kills, power losses and stops of a log in a tree: under passes of compaction, behind cuts, between its snapshots. */
-export const treeLogRecovery: Scenario = {
-  name: "tree_log_recovery",
+/**
+ * Kills, power losses and clean shutdowns of an LSM log: during compaction, after truncations and between producer
+ * snapshots.
+ */
+export const lsmLogRecovery: Scenario = {
+  name: "lsm_log_recovery",
   prepare: (seed) => {
     const settings = { segmentBytes: 500, compaction: COMPACTION };
-    const script = new LogScript(seed, settings, treeLogHost({ syncMode: "batch", syncIntervalMs: 5 }));
+    const script = new LogScript(seed, settings, lsmLogHost({ syncMode: "batch", syncIntervalMs: 5 }));
     const append = async (epoch: number, ...batches: string[]): Promise<void> => {
       for (const keys of batches) await script.appendKeyed(epoch, keys);
     };
     const run = async (): Promise<void> => {
-      await script.make();
+      await script.create();
       await append(0, "a b", "c a", "b d", "a", "d-", "b a");
       script.beginCrashes();
       const compaction = script.compact(0, script.log.endOffset);
       await script.pass(1);
       script.kill();
-      // Its answer never comes, or says that the disk is gone.
+      // The pass either never completes or fails because the process was killed.
       compaction.catch(() => {});
       await script.start();
       await append(1, "c", "e a", "b", "d e");

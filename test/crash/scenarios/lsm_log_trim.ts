@@ -1,16 +1,16 @@
 import { LogScript } from "../log_script.ts";
 import type { Scenario } from "../scenario.ts";
-import { treeLogHost } from "../lsm/lsm_log_host.ts";
+import { lsmLogHost } from "../lsm/lsm_log_host.ts";
 
-/** Trims of a log that is larger than some of its tree's tables: those that lie in what is trimmed go as a whole. */
-export const treeLogTrim: Scenario = {
-  name: "tree_log_trim",
+/** Trims an LSM log that spans several tables. Tables that are entirely within the trimmed range are dropped. */
+export const lsmLogTrim: Scenario = {
+  name: "lsm_log_trim",
   prepare: (seed) => {
-    const script = new LogScript(seed, { segmentBytes: 4_000 }, treeLogHost({ syncMode: "always", tableBytes: 4_096 }));
+    const script = new LogScript(seed, { segmentBytes: 4_000 }, lsmLogHost({ syncMode: "always", tableBytes: 4_096 }));
     const run = async (): Promise<void> => {
-      await script.make();
+      await script.create();
       for (let time = 0; time < 50; time++) await script.append(0, 2, 180);
-      // Merges go on beside it.
+      // Let background compactions run.
       await script.pass(20);
       script.beginCrashes();
       await script.trim(41);

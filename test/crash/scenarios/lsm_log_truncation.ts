@@ -1,15 +1,15 @@
 import { LogScript } from "../log_script.ts";
 import type { Scenario } from "../scenario.ts";
-import { treeLogHost } from "../lsm/lsm_log_host.ts";
+import { lsmLogHost } from "../lsm/lsm_log_host.ts";
 
 /**
- * Truncations, trims and retention of a log in a tree, inside segments and over several, with producers and times: what
- * lies beside the batches must not outlive them.
+ * Truncations, trims and retention of an LSM log, within a segment and across several. Producer snapshots and time
+ * entries must not outlive their batches.
  */
-export const treeLogCuts: Scenario = {
-  name: "tree_log_cuts",
+export const lsmLogTruncation: Scenario = {
+  name: "lsm_log_truncation",
   prepare: (seed) => {
-    const script = new LogScript(seed, {}, treeLogHost({ syncMode: "written" }));
+    const script = new LogScript(seed, {}, lsmLogHost({ syncMode: "written" }));
     const append = async (epoch: number, times: number): Promise<void> => {
       for (let time = 0; time < times; time++) {
         if (time % 2 === 0) await script.appendSequenced(epoch, BigInt(1 + time % 3), 2);
@@ -17,13 +17,13 @@ export const treeLogCuts: Scenario = {
       }
     };
     const run = async (): Promise<void> => {
-      await script.make();
+      await script.create();
       await append(0, 6);
       script.beginCrashes();
       await append(1, 5);
       await script.truncate(16);
       await append(2, 4);
-      // Over segments that are sealed and have snapshots.
+      // Truncate across sealed segments that have producer snapshots.
       await script.truncate(6);
       await append(3, 6);
       await script.trim(3);

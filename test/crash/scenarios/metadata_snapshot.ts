@@ -7,19 +7,19 @@ import { BrokerScript } from "../broker_script.ts";
 import { BROKER_SETTINGS } from "../broker_sut.ts";
 import type { Scenario } from "../scenario.ts";
 
-/** A metadata log that has grown is replaced by a snapshot after the next change; topics change meanwhile. */
+/** A long metadata log is replaced by a snapshot after the next change, while topics keep changing. */
 export const metadataSnapshot: Scenario = {
   name: "metadata_snapshot",
   prepare: (seed, engine) => {
     const script = new BrokerScript(seed, engine);
-    /** As many changes of one topic as lead to a snapshot, in one batch: made one by one they would be as many syncs. */
+    /** Appends enough changes of one topic to trigger a snapshot. One batch avoids a sync per change. */
     const growLog = async (): Promise<void> => {
       await script.stop();
       const { platform } = script.startProcess();
       const directory = await openDataDirectory(platform.disk, platform.random, BROKER_SETTINGS.data, 1);
       const storage = await openStorage(platform, BROKER_SETTINGS, directory, {});
       const record = changeRecord(storage.topics.get("orders")!.entry);
-      // The snapshot is for the next process.
+      // Leave the snapshot to the next process.
       storage.metadata.keepShort({ size: Infinity, records: () => [] });
       await storage.metadata.append(Array.from({ length: LIMITS.metadataRecordsBeforeSnapshot }, () => record));
       await storage.topics.close(new SentinelError("shutting_down", "The log has grown"));

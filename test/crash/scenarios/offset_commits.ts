@@ -1,7 +1,7 @@
 import { GroupScript } from "../group_script.ts";
 import type { Scenario } from "../scenario.ts";
 
-/** Members come and go and commit, at once in two groups; a group is deleted; the broker stops and starts in between. */
+/** Members of two groups join, leave and commit concurrently, across a broker restart and a group deletion. */
 export const offsetCommits: Scenario = {
   name: "offset_commits",
   prepare: (seed) => {
@@ -24,7 +24,7 @@ export const offsetCommits: Scenario = {
       await script.stop();
       await script.start();
       await script.broker.groups.whenLoaded("readers");
-      await script.look("readers", "orders", 2);
+      await script.fetchOffsets("readers", "orders", 2);
       const again = await script.join("readers", "orders", 2, "fixed");
       await script.commit("readers", "orders", [9, 3], again);
       await script.deleteGroup("jobs", "orders", 2);

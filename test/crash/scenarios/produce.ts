@@ -1,7 +1,7 @@
 import { BrokerScript } from "../broker_script.ts";
 import type { Scenario } from "../scenario.ts";
 
-/** Several connections produce at once to several partitions, and a reader looks on. */
+/** Several connections produce concurrently to several partitions while a consumer fetches. */
 export const produce: Scenario = {
   name: "produce",
   prepare: (seed, engine) => {
@@ -12,7 +12,7 @@ export const produce: Scenario = {
         await script.produce("orders", partition, { connection, count, valueBytes: 20 + script.random.below(200) });
       }
     };
-    const look = async (): Promise<void> => {
+    const consume = async (): Promise<void> => {
       for (let time = 0; time < 6; time++) {
         await script.pass(1);
         await script.read("orders", time % 2);
@@ -27,9 +27,9 @@ export const produce: Scenario = {
         send("b", [0, 0, 1, 0]),
         send("c", [1, 0, 1, 1]),
         send("d", [0, 0, 0, 0]),
-        look(),
+        consume(),
       ]);
-      // After a second a sync is followed by a recovery point.
+      // After one second, the next sync also writes the recovery point.
       await script.pass(1_100);
       await Promise.all([send("a", [0, 1]), send("b", [0, 1])]);
       await Promise.all([send("c", [0, 1, 0]), send("d", [0, 1])]);

@@ -1,7 +1,7 @@
 import { BrokerScript } from "../broker_script.ts";
 import type { Scenario } from "../scenario.ts";
 
-/** Starts after kills and power losses, each crashed in turn, with tails that were never synced. */
+/** Recoveries from kills and power losses that leave unsynced tails. Each recovery is itself crashed. */
 export const recovery: Scenario = {
   name: "recovery",
   prepare: (seed, engine) => {
@@ -12,7 +12,7 @@ export const recovery: Scenario = {
       );
       await Promise.all([...sends, script.produce("orders", 1, { connection: "d", count: 3 })]);
     };
-    /** Under way when the process dies: written, and never synced. */
+    /** Leaves requests in flight, so that their records are written but not synced when the process dies. */
     const leaveUnsynced = async (): Promise<void> => {
       for (const connection of ["x", "y"]) {
         void script.produce("orders", 0, { connection, count: 2 });

@@ -1,20 +1,20 @@
 import { BrokerScript } from "../broker_script.ts";
 import type { Scenario } from "../scenario.ts";
 
-/** Retention by size and by time removes segments while producers go on. */
+/** Retention by size and by time deletes segments during concurrent produce requests. */
 export const retention: Scenario = {
   name: "retention",
   prepare: (seed, engine) => {
     const script = new BrokerScript(seed, engine);
-    /** Everything but the newest records may go: what is kept is at least the active segment. */
-    const mayMove = (topic: string): void => {
-      const place = script.placeOf(topic);
-      script.ledger.push({ kind: "start asked", place, offset: script.endOf(topic), isLimit: true });
+    /** Records in the ledger that retention may advance the log start offset up to the current end. */
+    const allowRetention = (topic: string): void => {
+      const place = script.partitionOf(topic);
+      script.ledger.push({ kind: "start requested", place, offset: script.endOf(topic), isLimit: true });
     };
     const send = async (connection: string, topic: string): Promise<void> => {
       for (let time = 0; time < 4; time++) {
         await script.produce(topic, 0, { connection, count: 2, valueBytes: 80 });
-        mayMove(topic);
+        allowRetention(topic);
         await script.pass(40);
       }
     };

@@ -2,8 +2,8 @@ import { BrokerScript } from "../broker_script.ts";
 import type { Scenario } from "../scenario.ts";
 
 /**
- * Segments of a few batches: a new one again and again, with readers of the sealed ones. The connections are out of step,
- * so that a segment is sealed while a sync runs and behind what that sync covers.
+ * Frequent rolls of small segments, with reads of the sealed ones. The connections are staggered, so that a segment is
+ * sealed during a sync and contains batches that the sync does not cover.
  */
 export const roll: Scenario = {
   name: "roll",

@@ -1,7 +1,7 @@
 import { BrokerScript } from "../broker_script.ts";
 import type { Scenario } from "../scenario.ts";
 
-/** Settings change and partitions are added, while records come in. */
+/** Config changes and partition additions during concurrent produce requests. */
 export const topicChange: Scenario = {
   name: "topic_change",
   prepare: (seed, engine) => {

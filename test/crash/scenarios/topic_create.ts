@@ -1,7 +1,9 @@
 import { BrokerScript } from "../broker_script.ts";
 import type { Scenario } from "../scenario.ts";
 
-/** The first start on an empty disk, topics made one after another and at once, the first records in them. */
+/**
+ * The first startup on an empty disk, sequential and concurrent topic creation, and the first records of each topic.
+ */
 export const topicCreate: Scenario = {
   name: "topic_create",
   prepare: (seed, engine) => {

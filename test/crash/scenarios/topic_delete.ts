@@ -1,7 +1,7 @@
 import { BrokerScript } from "../broker_script.ts";
 import type { Scenario } from "../scenario.ts";
 
-/** A topic is deleted and made again, twice: nothing of an older one comes back. */
+/** A topic is deleted and recreated twice. No data of an earlier incarnation may reappear. */
 export const topicDelete: Scenario = {
   name: "topic_delete",
   prepare: (seed, engine) => {

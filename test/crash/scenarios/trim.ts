@@ -1,7 +1,7 @@
 import { BrokerScript } from "../broker_script.ts";
 import type { Scenario } from "../scenario.ts";
 
-/** DeleteRecords: inside a batch, at a segment's end, to the very end, with producers beside it. */
+/** DeleteRecords inside a batch, at a segment boundary and at the log end, with concurrent produce requests. */
 export const trim: Scenario = {
   name: "trim",
   prepare: (seed, engine) => {

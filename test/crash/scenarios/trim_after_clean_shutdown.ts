@@ -1,9 +1,11 @@
 import { BrokerScript } from "../broker_script.ts";
 import type { Scenario } from "../scenario.ts";
 
-/** DeleteRecords on a log that nobody has written to since its clean stop: its recovery point stays clean through the trim. */
-export const trimAfterCleanStop: Scenario = {
-  name: "trim_after_clean_stop",
+/**
+ * DeleteRecords on a log that has not been written to since a clean shutdown, so its recovery point is marked clean.
+ */
+export const trimAfterCleanShutdown: Scenario = {
+  name: "trim_after_clean_shutdown",
   prepare: (seed, engine) => {
     const script = new BrokerScript(seed, engine);
     const run = async (): Promise<void> => {

@@ -1,7 +1,9 @@
 import { LogScript } from "../log_script.ts";
 import type { Scenario } from "../scenario.ts";
 
-/** What a follower does: several epochs, truncations over segments and inside one, new batches in their place. */
+/**
+ * Follower behavior: several epochs, truncations within and across segments, and new batches at the truncated offsets.
+ */
 export const truncate: Scenario = {
   name: "truncate",
   prepare: (seed) => {
@@ -10,16 +12,16 @@ export const truncate: Scenario = {
       for (let time = 0; time < times; time++) await script.append(epoch, 2);
     };
     const run = async (): Promise<void> => {
-      await script.make();
+      await script.create();
       await append(0, 3);
       await append(1, 3);
       script.beginCrashes();
       await append(3, 3);
-      // Its write may still run when the log ends before it.
-      const taken = script.append(3, 2).catch(() => {});
+      // The write of this batch may still be in flight during the truncation.
+      const truncated = script.append(3, 2).catch(() => {});
       await script.pass(script.random.pick([1, script.random.below(300)]) / 1_000);
       await script.truncate(18);
-      await taken;
+      await truncated;
       await script.truncate(14);
       await append(4, 2);
       script.log.commitTo(4);
@@ -29,7 +31,7 @@ export const truncate: Scenario = {
       await script.pass(1_100);
       await script.trim(3);
       await script.truncate(10);
-      // At the log's end: nothing to do, and nothing may change.
+      // Truncating at the log end must change nothing.
       await script.truncate(10);
       await append(6, 1);
       script.log.commitTo(script.log.endOffset);

@@ -140,7 +140,7 @@ test("a damaged partition is told once and left alone, the others are compacted"
     await afterCompaction(clock, broker, round);
   }
   assert.equal(told.length, 1);
-  assert.match(told[0]!.message, /^bad-0 cannot be compacted: Damaged file \/data\/bad-0\//);
+  assert.match(told[0]!.message, /^bad-0 cannot be compacted: Corrupt file \/data\/bad-0\//);
   assert.deepEqual([broker.counters.compactionFailures, broker.counters.compactionFailedPartitions], [1, 1]);
 });
 
@@ -201,7 +201,7 @@ test("log verify finds nothing wrong after a pass nor in the middle of one, and 
     const found: string[] = [];
     await verifyDataDirectory(image, "/data", {
       onFinding: ({ severity, path, detail }) => {
-        if (severity === "damage") found.push(`${path}: ${detail}`);
+        if (severity === "corruption") found.push(`${path}: ${detail}`);
       },
     });
     return found;

@@ -87,9 +87,9 @@ class Fixture {
     const units = this.files[name]!.map((file) => `/data/${name}/${file}`).map((path) => ({
       path,
       sizeBytes: 1_000,
-      scrub: async (pace: { take(bytes: number): Promise<void> }) => {
+      scrub: async (pace: { acquire(bytes: number): Promise<void> }) => {
         for (let slice = 0; slice < 10; slice++) {
-          await pace.take(100);
+          await pace.acquire(100);
           this.slices.push(this.clock.monotonicMs());
         }
         this.read.push({ path, atMs: this.clock.monotonicMs() });
@@ -97,7 +97,7 @@ class Fixture {
       },
     }));
     const damage = units.flatMap(({ path }) => this.damaged.get(path) ?? []);
-    return { name, scrubbing: { coldBytes: 1_000 * units.length, damage, units: () => units } };
+    return { name, scrubbing: { coldBytes: 1_000 * units.length, corruption: damage, units: () => units } };
   }
 
   async stop(): Promise<void> {
@@ -106,7 +106,12 @@ class Fixture {
   }
 }
 
-const damageAt = (path: string, position = 7): CorruptRange => ({ path, position, detail: "bad", isMended: false });
+const corruptionAt = (path: string, position = 7): CorruptRange => ({
+  path,
+  position,
+  detail: "bad",
+  isRepaired: false,
+});
 
 test("a pass goes through everything by name, within its budget, and the next comes a week later", async () => {
   const fixture = await Fixture.make({ "orders-1": ["b", "c"], "orders-0": ["a"], "tree": ["d"] });
@@ -139,7 +144,7 @@ test("a budget holds for pieces that are larger than a second's bytes", async ()
   await fixture.stop();
   const pace = new ScrubBudget(clock, 1_000, (bytes) => budget.push(bytes));
   const run = (async () => {
-    for (let piece = 0; piece < 5; piece++) await pace.take(30_000);
+    for (let piece = 0; piece < 5; piece++) await pace.acquire(30_000);
   })();
   for (let second = 0; second < 119; second++) {
     clock.advance(1_000);
@@ -214,11 +219,11 @@ test("the scrub's checkpoint is read as it was written", () => {
 test("each damaged place is reported once and counted; after a repair it may be reported again", async () => {
   const fixture = await Fixture.make({ "a-0": ["1", "2"] });
   const { clock, counters, damaged, told } = fixture;
-  damaged.set("/data/a-0/1", [damageAt("/data/a-0/1"), damageAt("/data/a-0/1", 90)]);
-  damaged.set("/data/a-0/2", [{ ...damageAt("/data/a-0/2"), isMended: true }]);
+  damaged.set("/data/a-0/1", [corruptionAt("/data/a-0/1"), corruptionAt("/data/a-0/1", 90)]);
+  damaged.set("/data/a-0/2", [{ ...corruptionAt("/data/a-0/2"), isRepaired: true }]);
   await passTime(clock, 100, 120_000, () => counters.scrubPasses === 1);
   assert.equal(told.length, 3);
-  assert.match(told[0]!.message, /Damaged file \/data\/a-0\/1 at position 7: bad/);
+  assert.match(told[0]!.message, /Corrupt file \/data\/a-0\/1 at position 7: bad/);
   assert.match(told[2]!.message, /made anew/);
   assert.deepEqual(told[0]!.facts, { file: "/data/a-0/1", position: 7 });
   clock.advance(7 * DAY_MS);

@@ -1,4 +1,7 @@
-/** What compaction does to files: segments, checkpoints, descriptors. What it does to a log is the conformance suite's. */
+/**
+ * Tests the effect of compaction on segment files, checkpoints and descriptors. The conformance suite tests its effect
+ * on records.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
@@ -16,7 +19,7 @@ import {
   settingsOf,
 } from "../../conformance/log_compaction.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { createLogger, DIRECTORY, newLog, NOW_MS, readAll, segmentPath, settled } from "../log_fixture.ts";
+import { DIRECTORY, newLog, NOW_MS, openLog, readAll, segmentPath, settled } from "../log_fixture.ts";
 import { boundsOf, COMPACTION, YieldingClock } from "./compaction_fixture.ts";
 
 async function logOf(disk: FaultyDisk, settings: Partial<LogSettings> = ONE_BATCH_EACH): Promise<PartitionLog> {
@@ -24,7 +27,7 @@ async function logOf(disk: FaultyDisk, settings: Partial<LogSettings> = ONE_BATC
 }
 
 async function reopened(disk: FaultyDisk, settings: Partial<LogSettings> = ONE_BATCH_EACH): Promise<PartitionLog> {
-  return (await createLogger(disk, settings, new YieldingClock())).log;
+  return (await openLog(disk, settings, new YieldingClock())).log;
 }
 
 function flip(disk: FaultyDisk, path: string, at: number): void {
@@ -33,7 +36,7 @@ function flip(disk: FaultyDisk, path: string, at: number): void {
   disk.put(path, bytes);
 }
 
-describeLogCompaction("segments in files", async (settings) => {
+describeLogCompaction("segment engine", async (settings) => {
   const disk = new FaultyDisk();
   let log = await logOf(disk, settings);
   return {
@@ -46,7 +49,7 @@ describeLogCompaction("segments in files", async (settings) => {
   };
 });
 
-test("small neighbours become one segment, as large as segment.bytes, and read on after a restart", async () => {
+test("compaction: merges small adjacent segments up to segment.bytes, and they are readable after a restart", async () => {
   const disk = new FaultyDisk();
   const log = await logOf(disk, ONE_BATCH_EACH);
   for (let round = 0; round < 20; round++) await append(log, `k${round % 3}=${round}`);
@@ -63,7 +66,7 @@ test("small neighbours become one segment, as large as segment.bytes, and read o
   await again.close();
 });
 
-test("need() with a lag reads many segments and keeps few of them open", async () => {
+test("compaction: need() with a minimum lag reads many segments but keeps few open", async () => {
   const disk = new FaultyDisk();
   const settings = { ...ONE_BATCH_EACH, compaction: { ...COMPACTION, lagMsMin: 1 } };
   const log = await logOf(disk, settings);
@@ -80,7 +83,7 @@ test("need() with a lag reads many segments and keeps few of them open", async (
   assert.equal(disk.openFiles, 0);
 });
 
-test("a damaged batch ends the pass, is named, and nothing is changed", async () => {
+test("compaction: a corrupt batch aborts the pass, names the file and changes nothing", async () => {
   const disk = new FaultyDisk();
   const log = await logOf(disk);
   for (const text of ["a=1", "a=2", "a=3", "b=1"]) await append(log, text);
@@ -97,7 +100,7 @@ test("a damaged batch ends the pass, is named, and nothing is changed", async ()
   await log.close();
 });
 
-test("a gap that compaction did not make is damage: in a log that was never compacted, and in a compacted segment", async () => {
+test("compaction: a gap that it did not create is corruption, in both uncompacted and compacted segments", async () => {
   const disk = new FaultyDisk();
   const log = await logOf(disk, MERGING);
   for (const text of ["a=1", "b=1", "a=2"]) await append(log, text);
@@ -107,19 +110,19 @@ test("a gap that compaction did not make is damage: in a log that was never comp
   await append(log, "d=1");
   await seal(log, MERGING);
   await log.close();
-  const damages: readonly (readonly [number, (damaged: FaultyDisk) => void])[] = [
-    // The checksum covers no offset: only the checkpoint tells this gap from the one that compaction made.
-    [0, (damaged) => flip(damaged, segmentPath(0), 7)],
-    // A whole batch is missing between two good ones, in a segment that was never compacted.
-    [3, (damaged) => removeSecondBatch(damaged, segmentPath(3))],
-    // The same in the compacted one, which has gaps of its own.
-    [0, (damaged) => removeSecondBatch(damaged, segmentPath(0))],
+  const corruptions: readonly (readonly [number, (image: FaultyDisk) => void])[] = [
+    // The CRC does not cover the offset, so only the checkpoint distinguishes this gap from a compaction gap.
+    [0, (image) => flip(image, segmentPath(0), 7)],
+    // A batch is missing between two valid ones, in a segment that was never compacted.
+    [3, (image) => removeSecondBatch(image, segmentPath(3))],
+    // The same in the compacted segment, which also has legitimate gaps.
+    [0, (image) => removeSecondBatch(image, segmentPath(0))],
   ];
-  for (const [base, damage] of damages) {
-    const damaged = disk.crash("kill");
-    damage(damaged);
+  for (const [base, corrupt] of corruptions) {
+    const image = disk.crash("kill");
+    corrupt(image);
     await assert.rejects(async () => {
-      const opened = await reopened(damaged, MERGING);
+      const opened = await reopened(image, MERGING);
       try {
         await readAll(opened);
       } finally {
@@ -136,7 +139,7 @@ function removeSecondBatch(disk: FaultyDisk, path: string): void {
   disk.put(path, Uint8Array.from([...bytes.subarray(0, first), ...bytes.subarray(first + sizeAt(first))]));
 }
 
-test("one rotten checkpoint leaves its twin; without both, a gap is damage", async () => {
+test("compaction checkpoint: survives one corrupt copy; with both corrupt, gaps are reported as corruption", async () => {
   const disk = new FaultyDisk();
   const log = await logOf(disk, MERGING);
   for (const text of ["a=1", "b=1", "a=2"]) await append(log, text);
@@ -144,22 +147,22 @@ test("one rotten checkpoint leaves its twin; without both, a gap is damage", asy
   await compact(log);
   await log.close();
   for (const name of COMPACTION_CHECKPOINT_FILES) {
-    const damaged = disk.crash("kill");
-    flip(damaged, `${DIRECTORY}/${name}`, 3);
-    const opened = await reopened(damaged, MERGING);
+    const image = disk.crash("kill");
+    flip(image, `${DIRECTORY}/${name}`, 3);
+    const opened = await reopened(image, MERGING);
     assert.deepEqual(await lines(opened), ["1 b=1", "2 a=2", "3 seal=1"]);
-    // It is made good, so that the other one may rot too.
+    // Recovery has repaired the copy, so the other one can now be corrupted.
     await opened.close();
-    flip(damaged, `${DIRECTORY}/${COMPACTION_CHECKPOINT_FILES.find((other) => other !== name)!}`, 3);
-    await (await reopened(damaged, MERGING)).close();
+    flip(image, `${DIRECTORY}/${COMPACTION_CHECKPOINT_FILES.find((other) => other !== name)!}`, 3);
+    await (await reopened(image, MERGING)).close();
   }
   for (const name of COMPACTION_CHECKPOINT_FILES) flip(disk, `${DIRECTORY}/${name}`, 3);
-  const blind = await reopened(disk, MERGING);
-  await assert.rejects(readAll(blind), SentinelError);
-  await blind.close();
+  const unchecked = await reopened(disk, MERGING);
+  await assert.rejects(readAll(unchecked), SentinelError);
+  await unchecked.close();
 });
 
-test("a full disk ends the pass and leaves the log as it was; the next pass goes through", async () => {
+test("compaction: a full disk aborts the pass and leaves the log unchanged; the next pass succeeds", async () => {
   const disk = new FaultyDisk();
   const log = await logOf(disk);
   for (const text of ["a=1", "a=2", "b=1", "c=1"]) await append(log, text);
@@ -176,7 +179,7 @@ test("a full disk ends the pass and leaves the log as it was; the next pass goes
   await log.close();
 });
 
-test("a close ends a pass that is under way, and leaves no file open", async () => {
+test("compaction: close() aborts a running pass and leaves no file open", async () => {
   const disk = new FaultyDisk();
   const log = await logOf(disk);
   for (let round = 0; round < 50; round++) await append(log, `k${round % 7}=${round}`);
@@ -198,7 +201,7 @@ test("a close ends a pass that is under way, and leaves no file open", async () 
   await again.close();
 });
 
-test("a write that fails when the checkpoint names the new segment leaves a log that the next start opens", async () => {
+test("compaction: the log recovers from a write failure after the checkpoint has committed the swap", async () => {
   const disk = new FaultyDisk();
   const log = await logOf(disk);
   for (const text of ["a=1", "a=2", "b=1", "c=1"]) await append(log, text);

@@ -1,9 +1,9 @@
-/** Keyed batches and a clock for logs that are compacted. */
+/** Keyed batches and a clock for compaction tests. */
 import { nodeCompression } from "../../../adapters/node/compression.ts";
 import type { Codec } from "../../../src/platform/compression.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
 import { compressBatch, decompressRecords } from "../../../src/records/compressed_batch.ts";
-import { isRecordsFault, readRecords } from "../../../src/records/read_records.ts";
+import { isRecordsDecodeError, readRecords } from "../../../src/records/read_records.ts";
 import type { StoredRecord } from "../../../src/records/record.ts";
 import type { RecordBatch } from "../../../src/records/record_batch.ts";
 import type { CompactionBounds, CompactionSettings, CompactionTools } from "../../../src/storage/log_compaction.ts";
@@ -19,7 +19,7 @@ export const COMPACTION: CompactionSettings = {
 
 export const TOOLS: CompactionTools = { compression: nodeCompression, seed: [1, 2] };
 
-/** Time stands still, but whoever only lets others go first goes on. */
+/** A manual clock that runs zero-delay timers immediately, so that cooperative yields complete. */
 export class YieldingClock extends ManualClock {
   yields = 0;
 
@@ -37,7 +37,7 @@ export function boundsOf(upTo: number, others: Partial<CompactionBounds> = {}): 
 
 export interface KeyedRecord {
   readonly key: string | null;
-  /** Null: a tombstone. */
+  /** Null for a tombstone. */
   readonly value: string | null;
   readonly timestamp?: number;
 }
@@ -48,7 +48,7 @@ export interface BatchOptions {
   readonly isTransactional?: boolean;
 }
 
-/** A batch of records, compressed if a codec is named. */
+/** Builds a batch, compressed if `options.codec` is set. */
 export async function keyedBatch(records: readonly KeyedRecord[], options: BatchOptions = {}): Promise<RecordBatch> {
   const inputs = records.map(({ key, value, timestamp }) => ({
     key: bytesOf(key),
@@ -62,20 +62,22 @@ export async function keyedBatch(records: readonly KeyedRecord[], options: Batch
   return codec === undefined ? batch : await compressBatch(batch, codec, nodeCompression);
 }
 
-/** The records of batches, opened. */
+/** Returns the decompressed records of the batches. */
 export async function recordsOf(batches: readonly RecordBatch[]): Promise<StoredRecord[]> {
   const found: StoredRecord[] = [];
   for (const batch of batches) {
     const plain = batch.codec === "none" ? {} : { plain: await decompressRecords(batch, nodeCompression, 1_000_000) };
     const records = readRecords(batch, plain);
-    if (isRecordsFault(records)) throw new Error(records.fault);
-    if (records.length !== batch.recordCount && !batch.isControl) throw new Error("A batch of another count");
+    if (isRecordsDecodeError(records)) throw new Error(records.error);
+    if (records.length !== batch.recordCount && !batch.isControl) {
+      throw new Error("The record count does not match the batch header");
+    }
     found.push(...records);
   }
   return found;
 }
 
-/** `offset key=value`, a tombstone without value. */
+/** Formats a record as `offset key=value`. A tombstone has an empty value. */
 export function lineOf({ offset, key, value }: StoredRecord): string {
   return `${offset} ${textOf(key)}=${textOf(value)}`;
 }

@@ -1,6 +1,6 @@
 /**
- * I28: a compacted log against arrays and maps: random appends, passes, reads, restarts and crashes, from one seed each,
- * in each storage engine.
+ * I28: compares a compacted log with an in-memory model under seeded random appends, passes, reads, restarts and
+ * crashes, on each storage engine.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -9,7 +9,7 @@ import type { PartitionLog } from "../../../src/storage/partition_log.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { bySize } from "../../test_size.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { type LogEngine, type OpenEngine, SEGMENTS, treeEngine } from "../log_engines.ts";
+import { type LogEngine, lsmEngine, type OpenEngine, SEGMENTS } from "../log_engines.ts";
 import { NOW_MS, readAll } from "../log_fixture.ts";
 import {
   boundsOf,
@@ -24,12 +24,12 @@ import {
 import type { KeyedRecord } from "./compaction_fixture.ts";
 
 const SEEDS = bySize(3, 40, 1_000);
-const SEEDS_OF_ONE_TEST = 10;
+const SEEDS_PER_TEST = 10;
 const STEPS = 60;
 
 interface ModelRecord extends KeyedRecord {
   readonly offset: number;
-  /** When a pass first had it below its map's end. */
+  /** The time of the first pass that covered this record. */
   compactedMs: number | null;
 }
 
@@ -67,13 +67,13 @@ class Model {
   }
 
   async run(): Promise<void> {
-    this.#open = await this.#engine.open(this.#disk, this.#settings, { clock: this.#clock, isNew: true });
+    this.#open = await this.#engine.open(this.#disk, this.#settings, { clock: this.#clock, isNonceValid: true });
     for (let step = 0; step < STEPS; step++) {
       await this.#step(this.#random.below(100));
       this.#nowMs += this.#random.below(400);
     }
     await this.#compact();
-    await this.#checkWhole();
+    await this.#checkLog();
     await this.#open.close();
     assert.equal(this.#disk.openFiles, 0);
   }
@@ -82,7 +82,7 @@ class Model {
     if (choice < 55) return await this.#append();
     if (choice < 70) return await this.#compact();
     if (choice < 80) return await this.#readDuringCompaction();
-    if (choice < 90) return await this.#checkWhole();
+    if (choice < 90) return await this.#checkLog();
     await this.#restart(choice < 95);
   }
 
@@ -110,12 +110,15 @@ class Model {
     this.passes += 1;
     assert.ok(result.compactedOffset > this.#compactedOffset && result.compactedOffset <= upTo);
     this.#compactedOffset = result.compactedOffset;
-    await this.#checkWhole();
+    await this.#checkLog();
     for (const record of this.#records) if (record.offset < this.#compactedOffset) record.compactedMs ??= this.#nowMs;
   }
 
-  /** The newest of each key below the clean offset and everything above it, but for tombstones whose time is over. */
-  async #checkWhole(): Promise<void> {
+  /**
+   * The log must hold the latest record of each key below the compacted offset and every record above it, except
+   * expired tombstones.
+   */
+  async #checkLog(): Promise<void> {
     const found = await recordsOf(await readAll(this.#log, 0));
     const byOffset = new Map(found.map((record) => [record.offset, record]));
     const newest = new Map<string, number>();
@@ -131,14 +134,14 @@ class Model {
         assert.equal(stored.headers.length, 1);
         assert.ok(isNewest, `${lineOf(stored)} is superseded`);
       } else if (isNewest) {
-        assert.ok(record.value === null && this.#nowMs >= horizon, `${record.offset} ${record.key} is not there`);
+        assert.ok(record.value === null && this.#nowMs >= horizon, `${record.offset} ${record.key} is missing`);
       }
     }
     assert.equal(byOffset.size, 0);
     this.#checkState(found);
   }
 
-  /** What a consumer that has read everything holds is what a map holds. */
+  /** Applying all records of the log must produce the same key-value state as the model. */
   #checkState(found: readonly StoredRecord[]): void {
     const expected = new Map<string, string>();
     for (const { key, value } of this.#records) {
@@ -153,7 +156,7 @@ class Model {
     assert.deepEqual(new Map([...state].sort()), new Map([...expected].sort()));
   }
 
-  /** A consumer that begins before a pass and ends behind it. */
+  /** Reads the entire log concurrently with a pass. */
   async #readDuringCompaction(): Promise<void> {
     const reading = readAll(this.#log, 0);
     const compaction = this.#compact();
@@ -165,7 +168,7 @@ class Model {
 
   async #restart(isCrash: boolean): Promise<void> {
     if (isCrash) {
-      // In the middle of whatever the pass is doing.
+      // Crash at a random point of the pass.
       const { before } = this.#disk;
       const dying = this.#disk;
       let left = this.#random.below(40);
@@ -182,10 +185,10 @@ class Model {
     const options = { clock: this.#clock, cacheBytes: this.#cacheBytes };
     this.#open = await this.#engine.open(this.#disk, this.#settings, options);
     assert.equal(this.#log.endOffset, this.#boundaries.at(-1));
-    // A pass that a crash cut short counts for nothing, though some of its segments may be in place.
+    // An interrupted pass may have swapped in some segments without advancing the compacted offset.
     const need = await this.#log.compaction!.need(boundsOf(this.#log.endOffset));
     if (need !== null && isCrash) await this.#finishPass();
-    await this.#checkWhole();
+    await this.#checkLog();
   }
 
   async #finishPass(): Promise<void> {
@@ -202,10 +205,10 @@ class Model {
 
 let passes = 0;
 
-for (const engine of [SEGMENTS, treeEngine("always"), treeEngine("written")]) {
-  for (let first = 1; first <= SEEDS; first += SEEDS_OF_ONE_TEST) {
-    test(`a compacted log keeps what maps keep, from seed ${first} on: ${engine.name}`, async () => {
-      for (let seed = first; seed < first + SEEDS_OF_ONE_TEST && seed <= SEEDS; seed++) {
+for (const engine of [SEGMENTS, lsmEngine("always"), lsmEngine("written")]) {
+  for (let first = 1; first <= SEEDS; first += SEEDS_PER_TEST) {
+    test(`compaction (${engine.name}): matches the model, seeds from ${first}`, async () => {
+      for (let seed = first; seed < first + SEEDS_PER_TEST && seed <= SEEDS; seed++) {
         const model = new Model(engine, seed);
         try {
           await model.run();
@@ -218,6 +221,6 @@ for (const engine of [SEGMENTS, treeEngine("always"), treeEngine("written")]) {
   }
 }
 
-test("there were passes", () => {
+test("compaction model: the runs performed enough passes", () => {
   assert.ok(passes > 3 * SEEDS, `only ${passes} passes`);
 });

@@ -14,7 +14,7 @@ const get = (map: OffsetMap, key: string): number => {
   return map.get(bytes, 0, bytes.length);
 };
 
-test("a key map does what a Map does, over its growth", () => {
+test("OffsetMap: matches a Map while it grows", () => {
   const random = new SeededRandom(1);
   const map = new OffsetMap({ keysMax: 100_000, bytesMax: 10_000_000 }, [7, 8]);
   const model = new Map<string, number>();
@@ -28,7 +28,7 @@ test("a key map does what a Map does, over its growth", () => {
   for (let absent = 20_000; absent < 20_100; absent++) assert.equal(get(map, String(absent)), -1);
 });
 
-test("a record is superseded by a newer one of its key: before, among and behind the marked offsets", () => {
+test("OffsetMap: isSuperseded() is correct before, inside and after the marked range", () => {
   const random = new SeededRandom(2);
   const base = 2 ** 40;
   const keys = Array.from({ length: 300 }, () => String(random.below(150)));
@@ -42,7 +42,7 @@ test("a record is superseded by a newer one of its key: before, among and behind
   }
 });
 
-test("a full key map refuses new keys, by count and by bytes, and goes on with those it has", () => {
+test("OffsetMap: rejects new keys at the count or byte limit but still updates existing keys", () => {
   const byCount = new OffsetMap({ keysMax: 2, bytesMax: 1_000 }, [1, 2]);
   assert.deepEqual([put(byCount, "a", 0), put(byCount, "b", 1), put(byCount, "c", 2)], [true, true, false]);
   assert.ok(put(byCount, "a", 3));
@@ -52,23 +52,23 @@ test("a full key map refuses new keys, by count and by bytes, and goes on with t
   assert.ok(put(byBytes, "", 3), "an empty key takes no bytes");
 });
 
-test("keys with the same hash are told apart: they are compared", () => {
+test("OffsetMap: distinguishes keys with the same hash", () => {
   const map = new OffsetMap({ keysMax: 10, bytesMax: 1_000 }, [1, 2]);
-  // A table that trusted its hash would be found out by any two of many keys that share one.
-  const twins = collidingKeys();
-  assert.ok(put(map, twins[0], 1) && put(map, twins[1], 2));
-  assert.deepEqual([get(map, twins[0]), get(map, twins[1])], [1, 2]);
+  // A map that compared only hashes would confuse these two keys.
+  const collision = collidingKeys();
+  assert.ok(put(map, collision[0], 1) && put(map, collision[1], 2));
+  assert.deepEqual([get(map, collision[0]), get(map, collision[1])], [1, 2]);
 });
 
-/** Found once by trying some 100,000 keys under the seed [1, 2]; the test checks that it still is a collision. */
+/** Searches for two keys with the same hash under the seed [1, 2]. This takes about 100,000 attempts. */
 function collidingKeys(): readonly [string, string] {
   const seen = new Map<number, string>();
   for (let number = 0;; number++) {
     const key = `key ${number}`;
     const bytes = encoder.encode(key);
     const hash = halfSipHash(bytes, 0, bytes.length, [1, 2]);
-    const twin = seen.get(hash);
-    if (twin !== undefined) return [twin, key];
+    const other = seen.get(hash);
+    if (other !== undefined) return [other, key];
     seen.set(hash, key);
   }
 }

@@ -5,18 +5,18 @@ import { loadManifest, Manifest } from "../../../src/storage/lsm/manifest.ts";
 import type { LsmStore } from "../../../src/storage/lsm/lsm_store.ts";
 import type { CorruptRange, ScrubThrottle } from "../../../src/storage/scrub.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { openTree, pairsOf, putText, TREE_DIRECTORY, TREE_IDENTITY, valueOf } from "../lsm_fixture.ts";
+import { LSM_DIRECTORY, LSM_IDENTITY, openLsmStore, pairsOf, putText, valueOf } from "../lsm_fixture.ts";
 import { bySize } from "../../test_size.ts";
 
 /** Of the bytes that are flipped, and of the effects behind which a scrub begins, one in so many is tried. */
 const BYTES_BETWEEN = bySize(11, 1);
 const EFFECTS_BETWEEN = bySize(10, 1);
 
-const AT_ONCE: ScrubThrottle = { take: () => Promise.resolve() };
-const MANIFEST = `${TREE_DIRECTORY}/MANIFEST`;
+const UNTHROTTLED: ScrubThrottle = { acquire: () => Promise.resolve() };
+const MANIFEST = `${LSM_DIRECTORY}/MANIFEST`;
 
 async function filled(disk: FaultyDisk, keys = 120): Promise<LsmStore> {
-  const store = await openTree(disk);
+  const store = await openLsmStore(disk);
   for (let number = 0; number < keys; number++) {
     await putText(store, `key${String(number % 90).padStart(4, "0")}`, `value ${number}`.padEnd(90, "v"));
   }
@@ -24,7 +24,7 @@ async function filled(disk: FaultyDisk, keys = 120): Promise<LsmStore> {
   return store;
 }
 
-async function scrubAll(store: LsmStore, pace: ScrubThrottle = AT_ONCE): Promise<CorruptRange[]> {
+async function scrubAll(store: LsmStore, pace: ScrubThrottle = UNTHROTTLED): Promise<CorruptRange[]> {
   const found: CorruptRange[] = [];
   for (const unit of store.scrubbing.units()) found.push(...await unit.scrub(pace) ?? []);
   return found;
@@ -42,7 +42,7 @@ test("sound tables and a sound manifest are read to their end, past the cache", 
   const expected = await pairsOf(store);
   const { blockCacheBytes } = store.stats();
   let taken = 0;
-  const pace = { take: (bytes: number) => Promise.resolve(void (taken += bytes)) };
+  const pace = { acquire: (bytes: number) => Promise.resolve(void (taken += bytes)) };
   assert.deepEqual(await scrubAll(store, pace), []);
   const bytes = store.stats().levels.reduce((sum, level) => sum + level.bytes, 0);
   assert.equal(store.scrubbing.coldBytes, bytes);
@@ -66,19 +66,19 @@ test("each flipped bit of each file is found with its name", async () => {
       if (!isLooked(at) || at % BYTES_BETWEEN !== 0) continue;
       flip(disk, path, at);
       const unit = store.scrubbing.units().find((each) => each.path === path)!;
-      const found = await unit.scrub(AT_ONCE);
+      const found = await unit.scrub(UNTHROTTLED);
       assert.deepEqual(found?.map((damage) => damage.path), [path], `byte ${at} of ${length} of ${path}`);
       flip(disk, path, at);
     }
   }
   assert.deepEqual(await scrubAll(store), []);
-  assert.deepEqual(store.scrubbing.damage, []);
+  assert.deepEqual(store.scrubbing.corruption, []);
   await store.close();
 });
 
 test("a table that is cut or missing is found, and a reader of damage hears of it", async () => {
   const disk = new FaultyDisk();
-  const store = await openTree(disk, { blockCacheBytes: 0 });
+  const store = await openLsmStore(disk, { blockCacheBytes: 0 });
   await putText(store, "a", "1");
   await store.flush();
   await putText(store, "z", "2");
@@ -90,8 +90,8 @@ test("a table that is cut or missing is found, and a reader of damage hears of i
   disk.put(first, sound);
   flip(disk, first, 20);
   assert.deepEqual((await scrubAll(store)).map(({ path }) => path), [first]);
-  assert.deepEqual(store.scrubbing.damage.map(({ path }) => path), [first]);
-  await assert.rejects(async () => await valueOf(store, "a"), /Damaged file .*checksum/);
+  assert.deepEqual(store.scrubbing.corruption.map(({ path }) => path), [first]);
+  await assert.rejects(async () => await valueOf(store, "a"), /Corrupt file .*checksum/);
   assert.equal(await valueOf(store, "z"), "2");
   assert.equal(store.failure, null);
   await disk.remove(second);
@@ -105,15 +105,15 @@ test("tables that compaction takes away while they are read are sound, and are r
     const store = await filled(disk);
     let takes = 0;
     const pace = {
-      take: async () => {
+      acquire: async () => {
         if (takes++ === at) await store.compact();
       },
     };
     assert.deepEqual(await scrubAll(store, pace), [], `at read ${at}`);
     const live = new Set(store.scrubbing.units().map(({ path }) => path));
     await store.close();
-    const files = (await disk.list(TREE_DIRECTORY)).filter((name) => name.endsWith(".sst"));
-    assert.deepEqual(files.filter((name) => !live.has(`${TREE_DIRECTORY}/${name}`)), []);
+    const files = (await disk.list(LSM_DIRECTORY)).filter((name) => name.endsWith(".sst"));
+    assert.deepEqual(files.filter((name) => !live.has(`${LSM_DIRECTORY}/${name}`)), []);
   }
 });
 
@@ -141,17 +141,17 @@ test("each effect of a flush and a compaction may meet a scrub", async () => {
 
 test("a manifest that is replaced while it is read is sound", async () => {
   const disk = new FaultyDisk();
-  const store = await openTree(disk);
+  const store = await openLsmStore(disk);
   await putText(store, "a", "1");
   await store.close();
-  const place = { disk, directory: TREE_DIRECTORY, identity: TREE_IDENTITY };
+  const place = { disk, directory: LSM_DIRECTORY, identity: LSM_IDENTITY };
   const loaded = (await loadManifest(place, null))!;
   const orFail = (sync: () => Promise<void>): Promise<void> => sync();
   const manifest = new Manifest(place, loaded.generation);
   await manifest.rewrite(loaded, orFail);
   let verified = 0;
   disk.after = () => {
-    void manifest.verify(AT_ONCE).then(() => verified += 1, (thrown) => assert.fail(String(thrown)));
+    void manifest.verify(UNTHROTTLED).then(() => verified += 1, (thrown) => assert.fail(String(thrown)));
   };
   const before = disk.effects.length;
   await manifest.rewrite({ ...loaded, tables: [] }, orFail);
@@ -166,7 +166,7 @@ test("a tree that is closed while it is scrubbed has no damage", async () => {
     const disk = new FaultyDisk();
     const store = await filled(disk);
     let takes = 0;
-    const pace = { take: async () => void (takes++ === at && await store.close()) };
+    const pace = { acquire: async () => void (takes++ === at && await store.close()) };
     assert.deepEqual(await scrubAll(store, pace), []);
     await store.close();
     assert.equal(disk.openFiles, 0);

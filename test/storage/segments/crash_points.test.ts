@@ -1,4 +1,4 @@
-/** Fear: a crash between any two effects on the disk loses what was acknowledged, or leaves a log that does not open. */
+/** Verifies that after a crash between any two disk operations, the log opens and contains every acknowledged batch. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
@@ -6,18 +6,18 @@ import { SeededRandom } from "../../seeded_random.ts";
 import { bySize } from "../../test_size.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
 import type { CrashMode } from "../faulty_disk.ts";
-import { batchOf, createLogger, newLog, readAll, store, textOf } from "../log_fixture.ts";
+import { batchOf, newLog, openLog, readAll, store, textOf } from "../log_fixture.ts";
 
-/** The crashes that are checked. Three modes follow each other: 7 takes them in turn. */
+/** Check one in this many crash images. 7 is coprime to the three crash modes, so all modes are covered. */
 const ONE_IN = bySize(7, 1);
 
-/** What must hold of a log that was reopened after a crash. */
-interface Promised {
-  /** All batches that were ever appended at these places, by base offset; the newest version last. */
+/** The guarantees that a log must meet after a crash. */
+interface Guarantees {
+  /** Every batch ever appended at each base offset, latest last. */
   readonly batches: ReadonlyMap<number, readonly string[]>;
-  /** Everything below it must be there. */
+  /** Everything below this offset must be present. */
   readonly durable: number;
-  /** The log start is one of these. */
+  /** The allowed log start offsets. */
   readonly starts: readonly number[];
 }
 
@@ -25,7 +25,7 @@ interface Crash {
   readonly disk: FaultyDisk;
   readonly mode: CrashMode;
   readonly effect: string;
-  readonly promised: Promised;
+  readonly guarantees: Guarantees;
 }
 
 class Scenario {
@@ -41,7 +41,7 @@ class Scenario {
     this.#random = new SeededRandom(seed);
   }
 
-  async begin(): Promise<void> {
+  async start(): Promise<void> {
     this.log = await newLog(this.disk, { segmentBytes: 600, indexIntervalBytes: 100 }, undefined, false);
     this.disk.after = ({ operation, path }) => {
       for (const mode of ["kill", "lost", "some"] as const) {
@@ -49,7 +49,7 @@ class Scenario {
           disk: this.disk.crash(mode, this.#random),
           mode,
           effect: `${this.disk.effects.length} ${operation} ${path}`,
-          promised: { batches: new Map(this.#batches), durable: this.#durable, starts: this.#starts },
+          guarantees: { batches: new Map(this.#batches), durable: this.#durable, starts: this.#starts },
         });
       }
     };
@@ -77,34 +77,37 @@ class Scenario {
   }
 }
 
-async function check({ disk, mode, effect, promised }: Crash): Promise<void> {
+async function check({ disk, mode, effect, guarantees }: Crash): Promise<void> {
   const where = `after effect ${effect}, ${mode}`;
   let before: string[] | null = null;
   for (let start = 0; start < 3; start++) {
-    const { log } = await createLogger(disk, { segmentBytes: 600, indexIntervalBytes: 100 });
-    assert.ok(log.endOffset >= promised.durable, `${where}: ends at ${log.endOffset}, ${promised.durable} was durable`);
+    const { log } = await openLog(disk, { segmentBytes: 600, indexIntervalBytes: 100 });
     assert.ok(
-      promised.starts.includes(log.startOffset),
-      `${where}: starts at ${log.startOffset}, not ${promised.starts}`,
+      log.endOffset >= guarantees.durable,
+      `${where}: ends at ${log.endOffset}, ${guarantees.durable} was durable`,
+    );
+    assert.ok(
+      guarantees.starts.includes(log.startOffset),
+      `${where}: starts at ${log.startOffset}, not ${guarantees.starts}`,
     );
     const batches = await readAll(log);
     for (const batch of batches) {
-      const known = promised.batches.get(batch.baseOffset) ?? [];
+      const known = guarantees.batches.get(batch.baseOffset) ?? [];
       assert.ok(
         known.includes(textOf([batch])[0]!),
-        `${where}: offset ${batch.baseOffset} holds what was never appended`,
+        `${where}: the batch at offset ${batch.baseOffset} was never appended`,
       );
-      if (batch.endOffset <= promised.durable) {
+      if (batch.endOffset <= guarantees.durable) {
         assert.equal(textOf([batch])[0], known.at(-1), `${where}: ${batch.baseOffset} is an old batch`);
       }
     }
-    // Recovery is idempotent: a second start, after another kill or a clean stop, finds the same.
+    // Recovery is idempotent: after another crash or a clean shutdown, it finds the same batches.
     if (before !== null) assert.deepEqual(textOf(batches), before, where);
     before = textOf(batches);
     if (start === 1) await log.close();
     else disk = disk.crash("lost");
   }
-  const { log } = await createLogger(disk, { segmentBytes: 600 });
+  const { log } = await openLog(disk, { segmentBytes: 600 });
   const { baseOffset } = log.appendAsLeader(batchOf(1_000), 9);
   await log.flush();
   assert.equal((await readAll(log, baseOffset)).length, 1, where);
@@ -137,15 +140,15 @@ const SCENARIOS: Readonly<Record<string, (scenario: Scenario) => Promise<void>>>
   "close, open, append": async (scenario) => {
     for (let seed = 0; seed < 3; seed++) await scenario.append(seed);
     await scenario.log.close();
-    scenario.log = (await createLogger(scenario.disk, { segmentBytes: 600 })).log;
+    scenario.log = (await openLog(scenario.disk, { segmentBytes: 600 })).log;
     for (let seed = 3; seed < 6; seed++) await scenario.append(seed, 1);
   },
 };
 
 for (const [name, run] of Object.entries(SCENARIOS)) {
-  test(`a crash after every effect of "${name}" keeps what was acknowledged`, async () => {
+  test(`segment log: a crash at any point of "${name}" keeps all acknowledged batches`, async () => {
     const scenario = new Scenario(name.length);
-    await scenario.begin();
+    await scenario.start();
     await run(scenario);
     scenario.disk.after = () => {};
     assert.ok(scenario.crashes.length > 30, `${scenario.crashes.length} crash points`);
@@ -153,27 +156,28 @@ for (const [name, run] of Object.entries(SCENARIOS)) {
   });
 }
 
-test("a crash at every byte of the last batch's write cuts that batch alone", async () => {
+test("segment log: a write torn at any byte truncates only that batch", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk);
   const stored = [await store(log, batchOf(1)), await store(log, batchOf(2))];
   const torn = batchOf(3);
   torn.stamp(2, 0);
   const path = "/data/orders-0/00000000000000000000.log";
-  const whole = disk.bytesOf(path);
+  const intact = disk.bytesOf(path);
   for (let kept = 0; kept <= torn.sizeBytes; kept++) {
     for (const padding of [0, 100]) {
       const crashed = disk.crash("kill");
-      crashed.put(path, Uint8Array.from([...whole, ...torn.bytes.subarray(0, kept), ...new Uint8Array(padding)]));
-      const { log: reopened, report } = await createLogger(crashed);
-      // Zeros that stand where zeros belong make the batch whole.
-      const isWhole = kept === torn.sizeBytes || (padding > 0 && torn.bytes.subarray(kept).every((byte) => byte === 0));
+      crashed.put(path, Uint8Array.from([...intact, ...torn.bytes.subarray(0, kept), ...new Uint8Array(padding)]));
+      const { log: reopened, report } = await openLog(crashed);
+      // Zero padding completes the batch if its missing bytes were all zeros.
+      const isComplete = kept === torn.sizeBytes ||
+        (padding > 0 && torn.bytes.subarray(kept).every((byte) => byte === 0));
       assert.deepEqual(
         textOf(await readAll(reopened)),
-        textOf(isWhole ? [...stored, torn.bytes] : stored),
+        textOf(isComplete ? [...stored, torn.bytes] : stored),
         `${kept} bytes kept`,
       );
-      assert.equal(report.cutBytes, kept + padding - (isWhole ? torn.sizeBytes : 0));
+      assert.equal(report.truncatedBytes, kept + padding - (isComplete ? torn.sizeBytes : 0));
     }
   }
 });

@@ -1,4 +1,4 @@
-/** A log in segments at the edges: an idle topic, other clocks, full disks, syncs that fail. */
+/** Edge cases of the segment log: idle topics, extreme timestamps, full disks and failed syncs. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -6,7 +6,7 @@ import { PlatformError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { RecordBatch } from "../../../src/records/record_batch.ts";
 import { RecoveryPointFile } from "../../../src/storage/recovery_point.ts";
-import { createWal } from "../../../src/storage/segments/create_log.ts";
+import { createLog } from "../../../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../../../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
 import { currentDisk } from "../../adapters/current.ts";
@@ -16,24 +16,24 @@ import { deepTest } from "../../test_size.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
 import {
   batchOf,
-  createLogger,
   DIRECTORY,
   IDENTITY,
   newLog,
   NOW_MS,
+  openLog,
   sequencedBatch,
   SETTINGS,
   store,
 } from "../log_fixture.ts";
 
-test("records of an idle topic go when retention.ms is over", async () => {
+test("retention: deletes the records of an idle topic after retention.ms", async () => {
   const log = await newLog(new FaultyDisk(), { retentionMs: 3_600_000, segmentMs: 3_600_000 });
   for (let seed = 0; seed < 5; seed += 1) await store(log, batchOf(seed));
   await log.applyRetention(NOW_MS + 2 * 3_600_000);
   assert.equal(log.startOffset, 5);
 });
 
-test("without room for the producers, a trim removes only what their last snapshot knows", async () => {
+test("trimBefore(): if the producer snapshot cannot be written, trims only up to the previous snapshot", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk, { segmentBytes: 200 });
   const produce = async (...sequences: number[]) => {
@@ -45,17 +45,17 @@ test("without room for the producers, a trim removes only what their last snapsh
     if (operation === "write" && path.includes(".snapshot")) throw new PlatformError("no_space", operation, path);
   };
   await produce(4, 5, 6, 7);
-  await assert.rejects(log.checkpointAt(8), { code: "no_space" }, "compaction must not begin");
+  await assert.rejects(log.checkpointAt(8), { code: "no_space" }, "compaction must not start");
   await assert.rejects(log.trimBefore(8), { code: "storage_error" });
   assert.deepEqual([log.failure, log.startOffset], [null, 4]);
-  const { log: recovered } = await createLogger(disk.crash("lost"));
+  const { log: recovered } = await openLog(disk.crash("lost"));
   assert.equal(recovered.producers.get(7n, 0)!.batches.at(-1)!.lastSequence, 7);
   disk.before = () => {};
   await log.trimBefore(8);
   assert.equal(log.sizeBytes, 0);
 });
 
-test("a trim on a disk without room for the recovery point does not end the log", async () => {
+test("trimBefore(): a full disk while writing the recovery point does not fail the log", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk, { segmentBytes: 300 });
   for (let seed = 0; seed < 12; seed += 1) await store(log, batchOf(seed), 1);
@@ -67,7 +67,7 @@ test("a trim on a disk without room for the recovery point does not end the log"
   assert.equal(log.failure, null);
 });
 
-test("a start reads little of a log in which one record has a time in the far future", async () => {
+test("recovery: reads little of a log that has a record with a far-future timestamp", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk, { segmentBytes: 10_000_000, indexIntervalBytes: 4_096 });
   for (let seed = 0; seed < 100; seed += 1) {
@@ -75,15 +75,15 @@ test("a start reads little of a log in which one record has a time in the far fu
   }
   await log.close();
   const read = countReads(disk);
-  await (await createLogger(disk, { segmentBytes: 10_000_000 })).log.close();
+  await (await openLog(disk, { segmentBytes: 10_000_000 })).log.close();
   assert.ok(read.bytes < 100_000, `${read.bytes} bytes were read`);
 });
 
-deepTest("a start after a kill rewrites a bounded tail, also when no sync was asked for", async () => {
+deepTest("PartitionLog: syncs without a request to limit the tail that recovery must rewrite", async () => {
   await using directory = await makeTemporaryDirectory();
   const disk = currentDisk();
   const location = { disk, clock: new ManualClock(), directory: join(directory.path, "orders-0"), identity: IDENTITY };
-  await createWal(location);
+  await createLog(location);
   const open = () => openSegmentLog(location, { ...SETTINGS, segmentBytes: 1024 ** 3 }, new TailCacheBudget(0));
   const { log } = await open();
   const { bytes } = batchOf(1, { valueBytes: 8_000_000 });
@@ -95,7 +95,7 @@ deepTest("a start after a kill rewrites a bounded tail, also when no sync was as
   await log.close();
 });
 
-test("a write that is cut back waits for the sync that runs, and there is no other one when that fails", async () => {
+test("SegmentStorage: the rollback of a write waits for the in-flight sync, and does not sync again if that one fails", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk, {}, new ManualClock());
   await store(log, batchOf(0));
@@ -107,29 +107,29 @@ test("a write that is cut back waits for the sync that runs, and there is no oth
         void syncs.push((error) => error === undefined ? resolve() : reject(error))
       );
     }
-    // The second append finds no room, and is cut back with a sync of its own.
+    // The second append hits a full disk, and its rollback needs another sync.
     if (operation === "write" && syncs.length > 0) throw new PlatformError("no_space", operation, path);
   };
   log.appendAsLeader(batchOf(1), 0);
   const first = log.flush().catch(() => {});
   await until(() => syncs.length === 1);
   log.appendAsLeader(batchOf(2), 0);
-  for (let turn = 0; turn < 20; turn += 1) await new Promise<void>((resolve) => setImmediate(resolve));
-  // Linux tells a failed write-back to one of two: the other would prove what is not so.
+  for (let tick = 0; tick < 20; tick += 1) await new Promise<void>((resolve) => setImmediate(resolve));
+  // Linux reports a failed writeback to only one of two concurrent syncs. The other would falsely succeed.
   assert.equal(syncs.length, 1);
   const { durableOffset } = log;
   syncs[0]!(new PlatformError("io", "sync", "the segment"));
   await until(() => log.failure !== null);
   await first;
-  for (let turn = 0; turn < 20; turn += 1) await new Promise<void>((resolve) => setImmediate(resolve));
+  for (let tick = 0; tick < 20; tick += 1) await new Promise<void>((resolve) => setImmediate(resolve));
   assert.deepEqual([syncs.length, log.durableOffset], [1, durableOffset]);
 });
 
-async function until(isSo: () => boolean): Promise<void> {
-  while (!isSo()) await new Promise<void>((resolve) => setImmediate(resolve));
+async function until(condition: () => boolean): Promise<void> {
+  while (!condition()) await new Promise<void>((resolve) => setImmediate(resolve));
 }
 
-/** Counts what is read of segments from now on. */
+/** Counts the bytes read from segment files from now on. */
 function countReads(disk: FaultyDisk): { bytes: number } {
   const read = { bytes: 0 };
   const open = disk.open.bind(disk);
@@ -148,23 +148,23 @@ function countReads(disk: FaultyDisk): { bytes: number } {
   return read;
 }
 
-test("batches that are appended while a write waits join that write", async () => {
+test("PartitionLog: batches appended while a write is waiting join that write", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk, {}, new ManualClock());
-  const gate = Promise.withResolvers<void>();
-  // The first write of a new log waits until its clean mark is taken back.
+  const blocked = Promise.withResolvers<void>();
+  // The first write to a new log waits until the clean shutdown marker is cleared.
   disk.before = async ({ operation, path }) => {
-    if (operation === "write" && path.endsWith("recovery-point")) await gate.promise;
+    if (operation === "write" && path.endsWith("recovery-point")) await blocked.promise;
   };
   log.appendAsLeader(batchOf(0), 0);
-  for (let turn = 0; turn < 5; turn += 1) await new Promise<void>((resolve) => setImmediate(resolve));
+  for (let tick = 0; tick < 5; tick += 1) await new Promise<void>((resolve) => setImmediate(resolve));
   for (const seed of [1, 2]) log.appendAsLeader(batchOf(seed), 0);
-  gate.resolve();
+  blocked.resolve();
   await log.flush();
   assert.deepEqual([log.writtenOffset, log.pendingBytes, disk.count("write", ".log")], [3, 0, 1]);
 });
 
-test("a start syncs a clean recovery point before it finishes a trim, which version 0.1.0 may have left", async () => {
+test("recovery: syncs a clean recovery point before completing a trim, as version 0.1.0 may have left it unsynced", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk, { segmentBytes: 300 });
   for (let seed = 0; seed < 9; seed += 1) await store(log, batchOf(seed));
@@ -173,11 +173,11 @@ test("a start syncs a clean recovery point before it finishes a trim, which vers
   await file.write({ ...point!, logStartOffset: 6 });
   const effects: string[] = [];
   disk.before = ({ operation, path }) => void effects.push(`${operation} ${path}`);
-  await createLogger(disk);
+  await openLog(disk);
   assert.match(effects.filter((each) => /^sync .*point$|^remove .*log$/.test(each)).join(), /^sync .*,remove /);
 });
 
-test("a read ends when its batch is cut and a longer one takes its place meanwhile", async () => {
+test("read(): terminates if its batch is concurrently truncated and replaced by a longer one", async () => {
   const disk = new FaultyDisk();
   let beforeRead = async (): Promise<void> => {};
   const open = disk.open.bind(disk);
@@ -190,7 +190,7 @@ test("a read ends when its batch is cut and a longer one takes its place meanwhi
   const longer = batchOf(2, { valueBytes: 100 });
   let reads = 0;
   beforeRead = async () => {
-    if (++reads === 100) throw new PlatformError("io", "read", "a file that is read for ever");
+    if (++reads === 100) throw new PlatformError("io", "read", "a file that is read forever");
     if (reads > 1) return;
     log.truncateFrom(0);
     await store(log, longer, 1);

@@ -1,4 +1,4 @@
-/** Fears: a write or a sync that fails loses, doubles or invents a record. */
+/** Verifies that failed writes and syncs never lose, duplicate or invent a record. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { memoryDisk } from "../../../adapters/memory/disk.ts";
@@ -7,12 +7,12 @@ import { LIMITS } from "../../../src/base/limits.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { batchOf, createLogger, newLog, NOW_MS, readAll, segmentPath, store, textOf } from "../log_fixture.ts";
+import { batchOf, newLog, NOW_MS, openLog, readAll, segmentPath, store, textOf } from "../log_fixture.ts";
 import { deepTest } from "../../test_size.ts";
 
 const isStorageError = (thrown: unknown): boolean => thrown instanceof SentinelError && thrown.code === "storage_error";
 
-/** Holds the next effect of a kind on a `.log` file until `release` is called; `reached` resolves when it is there. */
+/** Blocks the next such operation on a `.log` file until `release` is called. `reached` resolves when it is blocked. */
 function holdNext(disk: FaultyDisk, operation: "sync" | "write"): { reached: Promise<void>; release: () => void } {
   const reached = Promise.withResolvers<void>();
   const held = Promise.withResolvers<void>();
@@ -26,7 +26,7 @@ function holdNext(disk: FaultyDisk, operation: "sync" | "write"): { reached: Pro
   return { reached: reached.promise, release: held.resolve };
 }
 
-test("group commit: all who append while a sync runs share the next one", async () => {
+test("group commit: all appends during a sync share the next sync", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk);
   const hold = holdNext(disk, "sync");
@@ -40,20 +40,20 @@ test("group commit: all who append while a sync runs share the next one", async 
     others.push(log.flush());
   }
   await log.flushToSystem();
-  assert.equal(log.durableOffset, 0, "nothing is durable while the first sync has not ended");
+  assert.equal(log.durableOffset, 0, "nothing is durable until the first sync completes");
   hold.release();
   await first;
   await Promise.all(others);
-  assert.equal(disk.count("sync", ".log") - before, 2, "the held one and one for all the others");
+  assert.equal(disk.count("sync", ".log") - before, 2, "the blocked sync and one for all other appends");
   assert.equal(log.durableOffset, 51);
 });
 
-test("a failed sync is final: no second sync, no clean mark, no writes; reads of what was durable go on; a restart heals", async () => {
+test("PartitionLog: after a failed sync, never writes or syncs again, but serves durable reads and can restart", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk, { segmentBytes: 300 });
   const first = await store(log, batchOf(1));
   const failures: SentinelError[] = [];
-  log.owner = { onProgress: () => {}, onWriteRefused: () => {}, onFailure: (error) => void failures.push(error) };
+  log.owner = { onProgress: () => {}, onWriteRejected: () => {}, onFailure: (error) => void failures.push(error) };
   disk.failNext("sync", "io", { suffix: ".log" });
   log.appendAsLeader(batchOf(2), 0);
   await assert.rejects(log.flush(), isStorageError);
@@ -68,13 +68,13 @@ test("a failed sync is final: no second sync, no clean mark, no writes; reads of
   assert.deepEqual(textOf(await log.read(0, { maxBytes: 1, upTo: log.durableOffset })), textOf([first]));
   await log.close();
   assert.equal(disk.count("sync", ".log"), syncs, "a sync after a failed one may succeed and prove nothing");
-  const { log: opened, report } = await createLogger(disk.crash("lost"));
+  const { log: opened, report } = await openLog(disk.crash("lost"));
   assert.ok(report.rewrittenBytes >= 0);
   assert.deepEqual(textOf(await readAll(opened)), textOf([first]));
   await store(opened, batchOf(4));
 });
 
-test("a sync that fails while a roll waits for it is not followed by another", async () => {
+test("PartitionLog: a sync failure during a roll is not followed by another sync", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk, { segmentBytes: 300 });
   await store(log, batchOf(0));
@@ -83,22 +83,22 @@ test("a sync that fails while a roll waits for it is not followed by another", a
   const waiting = log.flush();
   await hold.reached;
   const syncs = disk.count("sync", ".log");
-  // These need a new segment: the roll has to wait for the sync, which now fails.
+  // These batches need a new segment, so the roll waits for the blocked sync.
   for (let seed = 2; seed < 6; seed++) log.appendAsLeader(batchOf(seed), 0);
   const { before } = disk;
   disk.before = before;
   disk.failNext("sync", "io", { suffix: ".log" });
-  // The held sync goes through; the roll's own is the one that fails.
+  // The blocked sync succeeds, and the roll's own sync fails.
   hold.release();
   await Promise.allSettled([waiting, log.flush()]);
   assert.ok(log.failure !== null);
   assert.ok(disk.count("sync", ".log") <= syncs + 1);
   assert.ok(log.durableOffset <= 3);
-  const { log: opened } = await createLogger(disk.crash("lost"), { segmentBytes: 300 });
+  const { log: opened } = await openLog(disk.crash("lost"), { segmentBytes: 300 });
   assert.ok(opened.endOffset >= log.durableOffset);
 });
 
-test("a full disk refuses the append, leaves no hole, and the log goes on when there is room", async () => {
+test("PartitionLog: a full disk rejects the append without leaving a gap, and later appends succeed", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk);
   const stored = [await store(log, batchOf(1))];
@@ -109,11 +109,11 @@ test("a full disk refuses the append, leaves no hole, and the log goes on when t
   stored.push(await store(log, batchOf(3)), await store(log, batchOf(4)));
   assert.deepEqual(textOf(await readAll(log)), textOf(stored));
   await log.close();
-  const { log: opened } = await createLogger(disk.crash("lost"));
+  const { log: opened } = await openLog(disk.crash("lost"));
   assert.deepEqual(textOf(await readAll(opened)), textOf(stored));
 });
 
-test("a roll without free descriptors or room refuses what needs the new segment; smaller batches and a restart go on", async () => {
+test("PartitionLog: a failed roll rejects only the batch that needs the new segment, and the log stays usable", async () => {
   for (
     const [operation, code, suffix] of [
       ["create", "too_many_open_files", segmentPath(2)],
@@ -134,12 +134,12 @@ test("a roll without free descriptors or room refuses what needs the new segment
     assert.deepEqual(textOf(await readAll(log)), textOf(stored), `${operation} ${code}`);
     await log.close();
     assert.equal(disk.openFiles, 0);
-    const { log: opened } = await createLogger(disk.crash("lost"), { segmentBytes: 300 });
+    const { log: opened } = await openLog(disk.crash("lost"), { segmentBytes: 300 });
     assert.deepEqual(textOf(await readAll(opened)), textOf(stored));
   }
 });
 
-test("a read without free descriptors fails alone and does not take the log offline", async () => {
+test("read(): running out of file descriptors fails the read but not the log", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk, { segmentBytes: 300 });
   for (let seed = 0; seed < 6; seed++) await store(log, batchOf(seed));
@@ -149,7 +149,7 @@ test("a read without free descriptors fails alone and does not take the log offl
   assert.equal((await readAll(log)).length, 6);
 });
 
-test("damage that a read finds takes the log offline: nothing is served or written any more", async () => {
+test("read(): detected corruption takes the log offline for reads and writes", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk, { segmentBytes: 300 });
   for (let seed = 0; seed < 6; seed++) await store(log, batchOf(seed));
@@ -158,13 +158,13 @@ test("damage that a read finds takes the log offline: nothing is served or writt
   disk.put(segmentPath(0), bytes);
   await assert.rejects(
     async () => await log.read(0, { maxBytes: 1, upTo: 6 }),
-    /Damaged file .*00000000000000000000\.log at position 0/,
+    /Corrupt file .*00000000000000000000\.log at position 0/,
   );
-  await assert.rejects(async () => await log.read(5, { maxBytes: 1, upTo: 6 }), /Damaged file/);
-  assert.throws(() => log.appendAsLeader(batchOf(9), 0), /Damaged file/);
+  await assert.rejects(async () => await log.read(5, { maxBytes: 1, upTo: 6 }), /Corrupt file/);
+  assert.throws(() => log.appendAsLeader(batchOf(9), 0), /Corrupt file/);
 });
 
-test("the recovery point is written at most every second while there are syncs", async () => {
+test("recovery point: is written at most once per second during continuous syncs", async () => {
   const clock = new ManualClock();
   const disk = new FaultyDisk();
   const log = await newLog(disk, {}, clock);
@@ -181,7 +181,7 @@ test("the recovery point is written at most every second while there are syncs",
 });
 
 deepTest(
-  "the recovery point follows after 128 MiB whatever the clock says: recovery's work is bounded in bytes",
+  "recovery point: advances after 128 MiB regardless of the clock, which limits recovery work",
   async () => {
     const disk = memoryDisk();
     const log = await newLog(disk, { segmentBytes: 1 << 30 });
@@ -189,16 +189,16 @@ deepTest(
     const batch = () => buildRecordBatch([{ key: null, value, headers: [] }], { nowMs: NOW_MS });
     for (let count = 0; count < 5; count++) await store(log, batch());
     await log.flush();
-    // Not closed: as a kill leaves it.
-    const { report } = await createLogger(disk, { segmentBytes: 1 << 30 });
+    // Reopen without closing, as after a kill.
+    const { report } = await openLog(disk, { segmentBytes: 1 << 30 });
     assert.ok(
       report.rewrittenBytes <= LIMITS.recoveryPointBytesMax / 2,
-      `${report.rewrittenBytes} bytes were written again`,
+      `${report.rewrittenBytes} bytes were rewritten`,
     );
   },
 );
 
-test("the time index is synced before the offset index is written: no entry of one stands for lost entries of the other", async () => {
+test("SegmentIndexes: syncs the time index before writing the offset index", async () => {
   const clock = new ManualClock();
   const disk = new FaultyDisk();
   const log = await newLog(disk, { indexIntervalBytes: 0 }, clock);
@@ -213,13 +213,13 @@ test("the time index is synced before the offset index is written: no entry of o
   ) => (operation === "write" && path.endsWith(".index") ? [at] : []));
   assert.ok(written.length > 0);
   for (const at of written) assert.deepEqual(inPlace[at - 2], { operation: "sync", path: segmentPath(0, "timeindex") });
-  const { log: opened } = await createLogger(disk.crash("lost"), { indexIntervalBytes: 0 });
+  const { log: opened } = await openLog(disk.crash("lost"), { indexIntervalBytes: 0 });
   for (const offset of [1, 255, 256, 300, 511, 512, 600, 799]) {
     assert.equal((await opened.batchForTimestamp(1_700_000_000_000 + offset, 800))!.baseOffset, offset);
   }
 });
 
-test("no file stays open after close(), with readers in sealed segments before it", async () => {
+test("close(): leaves no file open, even with concurrent reads of sealed segments", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk, { segmentBytes: 200 });
   for (let seed = 0; seed < 40; seed++) await store(log, batchOf(seed));
@@ -235,18 +235,18 @@ test("no file stays open after close(), with readers in sealed segments before i
   assert.equal(disk.openFiles, 0);
 });
 
-test("retention takes whole segments, by age and by size, oldest first", async () => {
+test("retention: deletes entire segments by age and by size, oldest first", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk, { segmentBytes: 300, retentionMs: 1_000 });
   for (let seed = 0; seed < 12; seed++) await store(log, batchOf(seed, { timestamp: 10_000 + seed * 100 }));
   const sizeBytes = log.sizeBytes;
   assert.equal(await log.applyRetention(11_000), 0);
-  // Segments hold three batches: the first ends at 10,200, and goes when that is more than 1,000 ms ago.
+  // Each segment holds three batches. The first has max timestamp 10,200 and expires more than 1,000 ms later.
   assert.equal(await log.applyRetention(11_200), 0);
   assert.ok(await log.applyRetention(11_201) > 0);
   assert.equal(log.startOffset, 3);
   await log.applyRetention(99_999_999);
-  assert.equal(log.startOffset, 12, "the active segment goes, too");
+  assert.equal(log.startOffset, 12, "the active segment is deleted too");
   const bySize = await newLog(new FaultyDisk(), { segmentBytes: 300, retentionBytes: sizeBytes - 264 });
   for (let seed = 0; seed < 12; seed++) await store(bySize, batchOf(seed));
   await bySize.applyRetention(0);

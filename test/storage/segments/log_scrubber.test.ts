@@ -1,4 +1,6 @@
-/** What the scrub finds in the sealed segments of a log, what it does not take for damage, and what readers get then. */
+/**
+ * Tests what the scrubber reports for sealed segments, which races it must not report, and what readers see afterwards.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PlatformError, SentinelError } from "../../../src/base/errors.ts";
@@ -10,13 +12,13 @@ import { batchOf, newLog, readAll, segmentPath, SETTINGS, store, textOf } from "
 import { bySize } from "../../test_size.ts";
 import { boundsOf, COMPACTION, keyedBatch, TOOLS, YieldingClock } from "../compaction/compaction_fixture.ts";
 
-/** A scrub begins behind one effect of a compaction in so many. */
+/** The race test starts a scrub after every Nth disk operation of a compaction pass. */
 const EFFECTS_BETWEEN = bySize(10, 1);
 
 const SMALL: Partial<LogSettings> = { segmentBytes: 1_000, indexIntervalBytes: 200 };
-const AT_ONCE: ScrubThrottle = { take: () => Promise.resolve() };
+const UNTHROTTLED: ScrubThrottle = { acquire: () => Promise.resolve() };
 
-/** Runs `work` at the first read, or at a later one, of a scrub that goes on afterwards. */
+/** A throttle that runs `work` before read number `at` and then lets the scrub continue. */
 function interrupted(work: () => Promise<void>, at = 0): ScrubThrottle & { readonly isDone: boolean } {
   let takes = 0;
   let isDone = false;
@@ -24,7 +26,7 @@ function interrupted(work: () => Promise<void>, at = 0): ScrubThrottle & { reado
     get isDone() {
       return isDone;
     },
-    take: async () => {
+    acquire: async () => {
       if (takes++ !== at) return;
       await work();
       isDone = true;
@@ -38,9 +40,9 @@ async function filled(disk: Disk, settings = SMALL, batches = 40, commits = true
   return log;
 }
 
-async function scrubAll(log: PartitionLog, pace: ScrubThrottle = AT_ONCE): Promise<CorruptRange[]> {
+async function scrubAll(log: PartitionLog, throttle: ScrubThrottle = UNTHROTTLED): Promise<CorruptRange[]> {
   const found: CorruptRange[] = [];
-  for (const unit of log.scrubbing!.units()) found.push(...await unit.scrub(pace) ?? []);
+  for (const unit of log.scrubbing!.units()) found.push(...await unit.scrub(throttle) ?? []);
   return found;
 }
 
@@ -52,25 +54,25 @@ function flip(disk: FaultyDisk, path: string, at: number, bit = 1): void {
 
 const sealedPaths = (log: PartitionLog): string[] => log.scrubbing!.units().map(({ path }) => path);
 const isCorruption = (thrown: unknown): boolean =>
-  thrown instanceof SentinelError && thrown.code === "storage_error" && /Damaged file/.test(thrown.message);
+  thrown instanceof SentinelError && thrown.code === "storage_error" && /Corrupt file/.test(thrown.message);
 
-test("the active segment is left alone, and sound segments are read to their end", async () => {
+test("LogScrubber: reads intact sealed segments completely and skips the active segment", async () => {
   const disk = new FaultyDisk();
   const log = await filled(disk);
   const units = log.scrubbing!.units();
   assert.ok(units.length >= 3);
   let taken = 0;
-  const pace = { take: (bytes: number) => Promise.resolve(void (taken += bytes)) };
-  for (const unit of units) assert.deepEqual(await unit.scrub(pace), []);
+  const throttle = { acquire: (bytes: number) => Promise.resolve(void (taken += bytes)) };
+  for (const unit of units) assert.deepEqual(await unit.scrub(throttle), []);
   assert.ok(taken >= log.scrubbing!.coldBytes, `${taken} of ${log.scrubbing!.coldBytes} bytes were read`);
   assert.ok(log.scrubbing!.coldBytes < log.sizeBytes);
   assert.ok(!sealedPaths(log).includes(segmentPath(log.endOffset - 1)));
-  assert.deepEqual(log.scrubbing!.damage, []);
+  assert.deepEqual(log.scrubbing!.corruption, []);
   await log.close();
   assert.equal(disk.openFiles, 0);
 });
 
-test("each flipped bit of a sealed segment is found, though everything was verified before", async () => {
+test("LogScrubber: detects a flipped bit in every byte of a sealed segment that was already verified", async () => {
   const disk = new FaultyDisk();
   const log = await filled(disk);
   const expected = textOf(await readAll(log));
@@ -79,19 +81,19 @@ test("each flipped bit of a sealed segment is found, though everything was verif
   for (let at = 0; at < length; at++) {
     flip(disk, path, at, 1 << (at % 8));
     const found = await scrubAll(log);
-    assert.ok(found.length > 0, `byte ${at} of ${length} is flipped, and nothing is found`);
+    assert.ok(found.length > 0, `the flip in byte ${at} of ${length} was not detected`);
     assert.equal(found[0]!.path, path);
-    assert.ok(found[0]!.position <= at && !found[0]!.isMended);
-    assert.deepEqual(log.scrubbing!.damage, found);
+    assert.ok(found[0]!.position <= at && !found[0]!.isRepaired);
+    assert.deepEqual(log.scrubbing!.corruption, found);
     flip(disk, path, at, 1 << (at % 8));
   }
   assert.deepEqual(await scrubAll(log), []);
-  assert.deepEqual(log.scrubbing!.damage, []);
+  assert.deepEqual(log.scrubbing!.corruption, []);
   assert.deepEqual(textOf(await readAll(log)), expected);
   await log.close();
 });
 
-test("a read of damaged records fails; all other records are served", async () => {
+test("LogScrubber: after a finding, only reads of the corrupt records fail", async () => {
   const disk = new FaultyDisk();
   const log = await filled(disk);
   const expected = textOf(await readAll(log));
@@ -108,7 +110,7 @@ test("a read of damaged records fails; all other records are served", async () =
   await log.close();
 });
 
-test("two places in one segment are two findings", async () => {
+test("LogScrubber: reports two corrupt locations in one segment separately", async () => {
   const disk = new FaultyDisk();
   const log = await filled(disk, { segmentBytes: 4_000, indexIntervalBytes: 200 });
   const [path] = sealedPaths(log) as [string];
@@ -120,7 +122,7 @@ test("two places in one segment are two findings", async () => {
   await log.close();
 });
 
-/** The device cannot read one file. */
+/** A disk on which reads of one file fail with an I/O error. */
 class UnreadableDisk extends FaultyDisk {
   unreadable = "";
 
@@ -131,7 +133,7 @@ class UnreadableDisk extends FaultyDisk {
   }
 }
 
-test("a file that is cut, missing, or cannot be read is damaged", async () => {
+test("LogScrubber: reports a truncated, missing or unreadable file as corrupt", async () => {
   const disk = new UnreadableDisk();
   const log = await filled(disk);
   const [first, second, third] = sealedPaths(log) as [string, string, string];
@@ -141,61 +143,61 @@ test("a file that is cut, missing, or cannot be read is damaged", async () => {
   const found = await scrubAll(log);
   assert.deepEqual(found.map(({ path }) => path), [first, second, third]);
   assert.match(found[1]!.detail, /missing/);
-  assert.match(found[2]!.detail, /cannot be read/);
+  assert.match(found[2]!.detail, /read failed/);
   await log.close();
 });
 
-test("a batch of another place or epoch, whose checksum is right, is found", async () => {
+test("LogScrubber: detects a batch with a valid CRC but the wrong offset or epoch", async () => {
   const disk = new FaultyDisk();
   const log = await filled(disk);
   const [first, second] = sealedPaths(log) as [string, string];
-  const sound = disk.bytesOf(first).slice();
-  // As a misdirected write leaves it: the second segment's first batch in the place of the first one's.
+  const intact = disk.bytesOf(first).slice();
+  // Simulate a misdirected write: the first batch of the second segment overwrites that of the first.
   const { length } = batchOf(1, { valueBytes: 60 }).bytes;
-  const moved = sound.slice();
+  const moved = intact.slice();
   moved.set(disk.bytesOf(second).subarray(0, length), 0);
   disk.put(first, moved);
-  assert.match((await scrubAll(log))[0]!.detail, /offset \d+ where 0 is due/);
-  const older = sound.slice();
+  assert.match((await scrubAll(log))[0]!.detail, /offset \d+, expected 0/);
+  const older = intact.slice();
   new DataView(older.buffer).setInt32(12, 7);
   disk.put(first, older);
-  assert.match((await scrubAll(log))[0]!.detail, /epoch 7 where the checkpoint says 0/);
+  assert.match((await scrubAll(log))[0]!.detail, /epoch 7, but the leader epoch checkpoint expects 0/);
   await log.close();
 });
 
 for (const kind of ["index", "timeindex"] as const) {
-  test(`each flipped bit of a .${kind} is found and mended`, async () => {
+  test(`LogScrubber: detects and repairs a flipped bit in every byte of a .${kind} file`, async () => {
     const disk = new FaultyDisk();
     const log = await filled(disk);
     const path = segmentPath(0, kind);
-    const sound = disk.bytesOf(path).slice();
-    assert.ok(sound.length > 0);
-    for (let at = 0; at < sound.length; at++) {
+    const intact = disk.bytesOf(path).slice();
+    assert.ok(intact.length > 0);
+    for (let at = 0; at < intact.length; at++) {
       flip(disk, path, at, 1 << (at % 8));
       const found = await scrubAll(log);
-      assert.deepEqual(found.map((damage) => [damage.path, damage.isMended]), [[path, true]], `byte ${at}`);
-      assert.deepEqual(disk.bytesOf(path), sound);
+      assert.deepEqual(found.map((range) => [range.path, range.isRepaired]), [[path, true]], `byte ${at}`);
+      assert.deepEqual(disk.bytesOf(path), intact);
       assert.deepEqual(await scrubAll(log), []);
     }
-    assert.deepEqual(log.scrubbing!.damage, []);
+    assert.deepEqual(log.scrubbing!.corruption, []);
     await log.close();
   });
 }
 
-test("an index that a reader has mended meanwhile is not told", async () => {
+test("LogScrubber: does not report an index that a reader rebuilt during the scrub", async () => {
   const disk = new FaultyDisk();
   const log = await filled(disk);
   const path = segmentPath(0, "index");
-  const sound = disk.bytesOf(path).slice();
+  const intact = disk.bytesOf(path).slice();
   flip(disk, path, 3);
   // Both indexes are read first.
-  const pace = interrupted(() => Promise.resolve(disk.put(path, sound)), 2);
-  assert.deepEqual(await log.scrubbing!.units()[0]!.scrub(pace), []);
-  assert.ok(pace.isDone);
+  const throttle = interrupted(() => Promise.resolve(disk.put(path, intact)), 2);
+  assert.deepEqual(await log.scrubbing!.units()[0]!.scrub(throttle), []);
+  assert.ok(throttle.isDone);
   await log.close();
 });
 
-test("a last batch that is another one of the same length is found by where it ends", async () => {
+test("LogScrubber: detects a replaced last batch of the same size by its end offset", async () => {
   const disk = new FaultyDisk();
   const two = batchOf(1, { records: 2, valueBytes: 20 });
   const segmentBytes = batchOf(3).sizeBytes + two.sizeBytes;
@@ -212,11 +214,11 @@ test("a last batch that is another one of the same length is found by where it e
   one.stamp(1, 0);
   const at = batchOf(3).sizeBytes;
   disk.put(path, Uint8Array.from([...bytes.subarray(0, at), ...one.bytes, ...bytes.subarray(at + one.sizeBytes)]));
-  assert.match((await scrubAll(log))[0]!.detail, /it ends at offset 2 and the next segment begins at 3/);
+  assert.match((await scrubAll(log))[0]!.detail, /ends at offset 2, but the next segment starts at 3/);
   await log.close();
 });
 
-test("a missing index is not reported as damage", async () => {
+test("LogScrubber: does not report a missing index", async () => {
   const disk = new FaultyDisk();
   const log = await filled(disk);
   await disk.remove(segmentPath(0, "index"));
@@ -229,7 +231,7 @@ async function compacted(disk: FaultyDisk): Promise<PartitionLog> {
   const settings = { ...SMALL, compaction: COMPACTION };
   const log = await newLog(disk, settings, new YieldingClock());
   for (let seed = 0; seed < 60; seed++) {
-    // Some keys come once, so that what stays has gaps between it.
+    // Some keys occur only once, so that compaction leaves gaps between the retained records.
     const key = seed % 4 === 0 ? `once ${seed}` : `k${seed % 7}`;
     await store(log, await keyedBatch([{ key, value: `${seed}`.padEnd(40, "v") }]));
   }
@@ -238,7 +240,7 @@ async function compacted(disk: FaultyDisk): Promise<PartitionLog> {
 
 const compact = (log: PartitionLog) => log.compaction.compact(boundsOf(log.endOffset), TOOLS);
 
-test("compaction's gaps are no damage, and a flipped bit among them is", async () => {
+test("LogScrubber: accepts compaction gaps but detects a flipped bit in a compacted segment", async () => {
   const disk = new FaultyDisk();
   const log = await compacted(disk);
   assert.equal((await compact(log)).outcome, "compacted");
@@ -247,23 +249,23 @@ test("compaction's gaps are no damage, and a flipped bit among them is", async (
   const [path] = sealedPaths(log) as [string];
   for (const at of [0, 7, 8, 20, 40, 61, 62, disk.bytesOf(path).length - 1]) {
     flip(disk, path, at);
-    assert.ok((await scrubAll(log)).some((damage) => damage.path === path), `byte ${at}`);
+    assert.ok((await scrubAll(log)).some((range) => range.path === path), `byte ${at}`);
     flip(disk, path, at);
   }
-  // Uncovered by checksums, and within what a gap could be: a reader must hear of it, who had it checked before.
+  // Move a base offset into a gap, which no CRC detects. Reads must then fail although the segment was verified before.
   await readAll(log);
-  const sound = disk.bytesOf(path);
-  const bytes = sound.slice();
+  const intact = disk.bytesOf(path);
+  const bytes = intact.slice();
   const view = new DataView(bytes.buffer);
   let moved = 0;
-  for (let at = 0, due = 0; at < bytes.length && moved === 0; at += 12 + view.getInt32(at + 8)) {
+  for (let at = 0, expected = 0; at < bytes.length && moved === 0; at += 12 + view.getInt32(at + 8)) {
     const baseOffset = Number(view.getBigInt64(at));
-    if (at > 0 && baseOffset > due) view.setBigInt64(at, BigInt(moved = baseOffset - 1));
-    due = baseOffset + view.getInt32(at + 23) + 1;
+    if (at > 0 && baseOffset > expected) view.setBigInt64(at, BigInt(moved = baseOffset - 1));
+    expected = baseOffset + view.getInt32(at + 23) + 1;
   }
-  assert.ok(moved > 0, "there is a gap");
+  assert.ok(moved > 0, "the segment has a gap");
   disk.put(path, bytes);
-  assert.match((await scrubAll(log))[0]!.detail, /not those that compaction wrote/);
+  assert.match((await scrubAll(log))[0]!.detail, /do not match the compaction checkpoint/);
   await assert.rejects(async () => await readAll(log), isCorruption);
   await log.close();
 });
@@ -274,15 +276,15 @@ const RACES: Readonly<Record<string, (log: PartitionLog) => Promise<unknown>>> =
     log.configure({ ...SETTINGS, ...SMALL, retentionBytes: 0 });
     return log.applyRetention(0);
   },
-  "trimmed away": (log) => {
+  "trimmed": (log) => {
     log.commitTo(log.endOffset);
     return log.trimBefore(log.endOffset);
   },
-  "truncated away": (log) => {
+  "truncated": (log) => {
     log.truncateFrom(0);
     return log.flushToSystem();
   },
-  "truncated in the middle, and written anew": async (log) => {
+  "partly truncated and rewritten": async (log) => {
     log.truncateFrom(3);
     for (let seed = 0; seed < 40; seed++) await store(log, batchOf(1_000 + seed, { valueBytes: 90 }));
   },
@@ -290,35 +292,35 @@ const RACES: Readonly<Record<string, (log: PartitionLog) => Promise<unknown>>> =
 };
 
 for (const [what, race] of Object.entries(RACES)) {
-  test(`a log whose segments are ${what} while they are read has no damage`, async () => {
+  test(`LogScrubber: reports nothing if segments are ${what} during the scrub`, async () => {
     for (let at = 0; at < 9; at++) {
       const disk = new FaultyDisk();
       const log = await filled(disk, SMALL, 40, false);
-      const pace = interrupted(async () => void await race(log), at);
-      assert.deepEqual(await scrubAll(log, pace), [], `at read ${at}`);
-      assert.ok(pace.isDone);
+      const throttle = interrupted(async () => void await race(log), at);
+      assert.deepEqual(await scrubAll(log, throttle), [], `at read ${at}`);
+      assert.ok(throttle.isDone);
       assert.deepEqual(await scrubAll(log), []);
-      assert.deepEqual(log.scrubbing!.damage, []);
+      assert.deepEqual(log.scrubbing!.corruption, []);
       await log.close();
       assert.equal(disk.openFiles, 0);
     }
   });
 }
 
-test("a log that is compacted while its segments are read has no damage", async () => {
+test("LogScrubber: reports nothing if segments are compacted during the scrub", async () => {
   for (let at = 0; at < 12; at++) {
     const disk = new FaultyDisk();
     const log = await compacted(disk);
-    const pace = interrupted(async () => void await compact(log), at);
-    assert.deepEqual(await scrubAll(log, pace), [], `at read ${at}`);
-    assert.ok(pace.isDone);
+    const throttle = interrupted(async () => void await compact(log), at);
+    assert.deepEqual(await scrubAll(log, throttle), [], `at read ${at}`);
+    assert.ok(throttle.isDone);
     assert.deepEqual(await scrubAll(log), []);
     await log.close();
     assert.equal(disk.openFiles, 0);
   }
 });
 
-test("each effect of a compaction may meet a scrub", async () => {
+test("LogScrubber: reports nothing if it starts at any point of a compaction pass", async () => {
   const probe = new FaultyDisk();
   const probed = await compacted(probe);
   const before = probe.effects.length;
@@ -334,19 +336,19 @@ test("each effect of a compaction may meet a scrub", async () => {
     };
     await compact(log);
     assert.notEqual(scrub, null);
-    assert.deepEqual(await scrub, [], `behind effect ${skip} of ${effects}`);
+    assert.deepEqual(await scrub, [], `after effect ${skip} of ${effects}`);
     await log.close();
   }
 });
 
-test("damage that is gone with its segment is forgotten", async () => {
+test("LogScrubber: drops a finding when its segment is deleted", async () => {
   const disk = new FaultyDisk();
   const log = await filled(disk);
   const [first] = sealedPaths(log) as [string];
   flip(disk, first, 90);
   await scrubAll(log);
-  assert.equal(log.scrubbing!.damage.length, 1);
+  assert.equal(log.scrubbing!.corruption.length, 1);
   await log.trimBefore(log.endOffset);
-  assert.deepEqual(log.scrubbing!.damage, []);
+  assert.deepEqual(log.scrubbing!.corruption, []);
   await log.close();
 });

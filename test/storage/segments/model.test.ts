@@ -1,11 +1,14 @@
-/** A log against an array: random appends, flushes, truncations, trims, reads, restarts and crashes, from one seed each. */
+/**
+ * Compares a segment log with an array under seeded random appends, flushes, truncations, trims, reads, restarts and
+ * crashes.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { bySize } from "../../test_size.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { batchOf, createLogger, newLog, textOf } from "../log_fixture.ts";
+import { batchOf, newLog, openLog, textOf } from "../log_fixture.ts";
 
 const SEEDS = bySize(30, 200, 2_000);
 const STEPS = 40;
@@ -119,20 +122,20 @@ class Model {
     this.#batches = this.#end === offset ? this.#batches : this.#batches.filter((batch) => batch.end > offset);
   }
 
-  /** What is committed is a batch's end. */
+  /** Rounds the commit offset up to a batch boundary. */
   #commit(offset: number): void {
     this.#log.commitTo(this.#batches.find(({ end }) => end >= offset)?.end ?? this.#end);
   }
 
   async #restart(): Promise<void> {
     await this.#log.close();
-    this.#log = (await createLogger(this.#disk, this.#settings, undefined, this.#cacheBytes, false)).log;
+    this.#log = (await openLog(this.#disk, this.#settings, undefined, this.#cacheBytes, false)).log;
   }
 
   async #crash(): Promise<void> {
     const durable = this.#log.durableOffset;
     this.#disk = this.#disk.crash(this.#random.pick(["kill", "lost", "some"] as const), this.#random);
-    this.#log = (await createLogger(this.#disk, this.#settings, undefined, this.#cacheBytes, false)).log;
+    this.#log = (await openLog(this.#disk, this.#settings, undefined, this.#cacheBytes, false)).log;
     const { endOffset } = this.#log;
     assert.ok(endOffset >= durable && endOffset <= this.#end, `${endOffset} is not within ${durable}–${this.#end}`);
     this.#batches = this.#batches.filter((batch) => batch.end <= endOffset);
@@ -147,7 +150,7 @@ class Model {
   }
 }
 
-test(`a log does what an array does, from ${SEEDS} seeds`, async () => {
+test(`segment log: matches the model for ${SEEDS} seeds`, async () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     try {
       await new Model(seed).run();

@@ -1,7 +1,7 @@
 /**
- * The producers of a log against a list of its batches: random sends of some producers, flushes, truncations, trims,
- * restarts, crashes and damaged snapshots, from one seed each. What the log knows of a producer is always what its
- * batches say, whether it was built by appends, from a snapshot or by a replay.
+ * Compares a log's producer state with a list of its batches under seeded random sends, flushes, truncations, trims,
+ * restarts, crashes and corrupt snapshots. The state must always match the batches, whether it was built by appends,
+ * from a snapshot or by a replay.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -11,7 +11,7 @@ import type { PartitionLog } from "../../../src/storage/partition_log.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { bySize } from "../../test_size.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { createLogger, DIRECTORY, newLog, sequencedBatch } from "../log_fixture.ts";
+import { DIRECTORY, newLog, openLog, sequencedBatch } from "../log_fixture.ts";
 
 const SEEDS = bySize(20, 150, 1_500);
 const STEPS = 60;
@@ -63,20 +63,20 @@ class Model {
     const kind = this.#random.below(10);
     const records = 1 + this.#random.below(3);
     const epoch = (last?.epoch ?? 0) + (kind === 0 ? 1 : 0);
-    const due = last === undefined
+    const expected = last === undefined
       ? this.#random.pick([0, SEQUENCE_COUNT - 2])
       : kind === 0
       ? 0
       : (last.first + last.records) % SEQUENCE_COUNT;
-    const batch = sequencedBatch(this.#seed++, { id, epoch, sequence: due, records });
+    const batch = sequencedBatch(this.#seed++, { id, epoch, sequence: expected, records });
     const verdict = this.#log.producers.check(batch, 0);
     assert.equal(verdict.kind, "append");
-    this.#sent.push({ id, epoch, first: due, records, base: this.#log.endOffset });
+    this.#sent.push({ id, epoch, first: expected, records, base: this.#log.endOffset });
     this.#log.appendAsLeader(batch, 0);
     this.#checkRetries(id);
   }
 
-  /** Each of the last batches is a duplicate of itself. */
+  /** A retry of each of the producer's last batches must be detected as a duplicate. */
   #checkRetries(id: number): void {
     for (const sent of this.#lastOf(id)) {
       const retry = sequencedBatch(0, { id, epoch: sent.epoch, sequence: sent.first, records: sent.records });
@@ -101,18 +101,20 @@ class Model {
 
   async #restart(): Promise<void> {
     await this.#log.close();
-    await this.#maybeDamageNewest();
-    this.#log = (await createLogger(this.#disk, this.#settings, undefined, 0, false)).log;
+    await this.#maybeCorruptLatestSnapshot();
+    this.#log = (await openLog(this.#disk, this.#settings, undefined, 0, false)).log;
   }
 
   async #crash(): Promise<void> {
     this.#disk = this.#disk.crash(this.#random.pick(["kill", "lost", "some"] as const), this.#random);
-    this.#log = (await createLogger(this.#disk, this.#settings, undefined, 0, false)).log;
+    this.#log = (await openLog(this.#disk, this.#settings, undefined, 0, false)).log;
     this.#sent = this.#sent.filter(({ base }) => base < this.#log.endOffset);
   }
 
-  /** What a trim has taken from the log only the snapshots know: without one, a producer's state may be gone. */
-  async #maybeDamageNewest(): Promise<void> {
+  /**
+   * Skipped after a trim: only the snapshots then hold the state of trimmed batches, so corrupting one could lose it.
+   */
+  async #maybeCorruptLatestSnapshot(): Promise<void> {
     if (this.#start > 0 || this.#random.below(2) === 0) return;
     const newest = (await this.#disk.list(DIRECTORY)).filter((name) => name.endsWith(".snapshot")).sort().at(-1);
     if (newest === undefined) return;
@@ -158,7 +160,7 @@ function textOf(states: readonly ProducerState[]): string[] {
   }).sort();
 }
 
-test(`a log's producers are what its batches say, from ${SEEDS} seeds`, async () => {
+test(`segment log: producer state matches the model for ${SEEDS} seeds`, async () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     try {
       await new Model(seed).run();

@@ -2,24 +2,17 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import {
-  batchOf,
-  createLogger,
-  DIRECTORY,
-  newLog,
-  readAll,
-  segmentPath,
-  settled,
-  store,
-  textOf,
-} from "../log_fixture.ts";
+import { batchOf, DIRECTORY, newLog, openLog, readAll, segmentPath, settled, store, textOf } from "../log_fixture.ts";
 
 const SMALL = { segmentBytes: 600, indexIntervalBytes: 100 };
 const RECOVERY_POINT = `${DIRECTORY}/recovery-point`;
 const EPOCHS = `${DIRECTORY}/leader-epoch-checkpoint`;
 
-/** A disk with a log of 20 one-record batches in several segments, stopped cleanly or killed, and what it holds. */
-async function madeDisk(stop: "clean" | "kill", settings = SMALL, epochOf = (_: number) => 0) {
+/**
+ * Writes 20 one-record batches in several segments, then shuts down cleanly or kills. Returns the disk and its
+ * contents.
+ */
+async function diskWithLog(stop: "clean" | "kill", settings = SMALL, epochOf = (_: number) => 0) {
   const disk = new FaultyDisk();
   const log = await newLog(disk, settings);
   const stored = [];
@@ -32,12 +25,12 @@ async function madeDisk(stop: "clean" | "kill", settings = SMALL, epochOf = (_: 
 }
 
 async function reopened(disk: FaultyDisk, settings = SMALL): Promise<string[]> {
-  const { log } = await createLogger(disk, settings);
+  const { log } = await openLog(disk, settings);
   return textOf(await readAll(log));
 }
 
-/** The log does not open, or does not read to its end, names the file, and no byte of the segments is changed. */
-async function isOffline(disk: FaultyDisk, file: string, settings = SMALL): Promise<SentinelError> {
+/** Asserts that opening or reading the log fails with an error that names the file, and that no segment is modified. */
+async function assertCorrupt(disk: FaultyDisk, file: string, settings = SMALL): Promise<SentinelError> {
   const logs = (await disk.list(DIRECTORY)).filter((name) => name.endsWith(".log")).map((name) =>
     `${DIRECTORY}/${name}`
   );
@@ -48,7 +41,7 @@ async function isOffline(disk: FaultyDisk, file: string, settings = SMALL): Prom
   } catch (thrown) {
     error = thrown;
   }
-  assert.ok(error instanceof SentinelError && error.code === "storage_error", `expected damage, got ${error}`);
+  assert.ok(error instanceof SentinelError && error.code === "storage_error", `expected corruption, got ${error}`);
   assert.ok(error.message.includes(file), error.message);
   assert.ok(typeof error.facts["position"] === "number");
   assert.deepEqual(logs.map((path) => disk.bytesOf(path).join()), before);
@@ -61,22 +54,22 @@ function flip(disk: FaultyDisk, path: string, at: number): void {
   disk.put(path, bytes);
 }
 
-test("a bit flip above the recovery point cuts the log there, whatever follows", async () => {
-  const { disk, stored } = await madeDisk("kill", { ...SMALL, segmentBytes: 1_000_000 });
+test("recovery: a bit flip above the recovery point truncates the log there, even if valid batches follow", async () => {
+  const { disk, stored } = await diskWithLog("kill", { ...SMALL, segmentBytes: 1_000_000 });
   const batchBytes = disk.bytesOf(segmentPath(0)).length / 20;
   flip(disk, segmentPath(0), 12 * batchBytes + 70);
-  const { log, report } = await createLogger(disk);
+  const { log, report } = await openLog(disk);
   assert.deepEqual(textOf(await readAll(log)), stored.slice(0, 12));
-  assert.equal(report.cutBytes, 8 * batchBytes);
+  assert.equal(report.truncatedBytes, 8 * batchBytes);
   assert.equal(disk.bytesOf(segmentPath(0)).length, 12 * batchBytes);
 });
 
-test("a bit flip above the recovery point drops the segments behind it", async () => {
+test("recovery: a bit flip above the recovery point deletes the following segments", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk, SMALL);
   const batches = Array.from({ length: 20 }, (_, seed) => batchOf(seed));
   for (const batch of batches) log.appendAsLeader(batch, 0);
-  // Nobody asks for a sync, so nothing is known of it but what is there.
+  // No sync is requested, so the recovery point does not advance.
   await log.flushToSystem();
   const killed = disk.crash("kill");
   const names = (await killed.list(DIRECTORY)).filter((name) => name.endsWith(".log"));
@@ -86,46 +79,46 @@ test("a bit flip above the recovery point drops the segments behind it", async (
   assert.deepEqual(await reopened(killed), textOf(batches.slice(0, second)));
 });
 
-test("a bit flip below the recovery point takes the log offline and cuts nothing", async () => {
+test("recovery: a bit flip below the recovery point takes the log offline and truncates nothing", async () => {
   for (const stop of ["clean", "kill"] as const) {
-    const { disk, bases } = await madeDisk(stop);
+    const { disk, bases } = await diskWithLog(stop);
     const sealed = bases[1]!;
     for (let at = 0; at < disk.bytesOf(segmentPath(sealed)).length; at += 7) {
-      const damaged = disk.crash("kill");
-      flip(damaged, segmentPath(sealed), at);
-      await isOffline(damaged, `${String(sealed).padStart(20, "0")}.log`);
+      const image = disk.crash("kill");
+      flip(image, segmentPath(sealed), at);
+      await assertCorrupt(image, `${String(sealed).padStart(20, "0")}.log`);
     }
   }
 });
 
-test("after a clean stop every damage is corruption, also in the last batch", async () => {
-  const { disk, bases } = await madeDisk("clean");
+test("recovery: after a clean shutdown, any change is corruption, even in the last batch", async () => {
+  const { disk, bases } = await diskWithLog("clean");
   const active = segmentPath(bases.at(-1)!);
   const flipped = disk.crash("kill");
   flip(flipped, active, -3);
-  await isOffline(flipped, active);
+  await assertCorrupt(flipped, active);
   const longer = disk.crash("kill");
   longer.put(active, Uint8Array.from([...disk.bytesOf(active), 0]));
-  await isOffline(longer, active);
+  await assertCorrupt(longer, active);
   const shorter = disk.crash("kill");
   shorter.put(active, disk.bytesOf(active).slice(0, -1));
-  await isOffline(shorter, active);
+  await assertCorrupt(shorter, active);
 });
 
-test("indexes that are missing, short, garbage or plausible but wrong are rebuilt", async () => {
+test("recovery: rebuilds an offset index that is missing, short, garbage, or plausible but wrong", async () => {
   const plausible = (bytes: Uint8Array): Uint8Array => {
-    // Each position a little behind where its batch starts: strictly increasing, inside the file, and wrong.
+    // Shift each position by one byte: still strictly increasing and inside the file, but wrong.
     const view = new DataView(bytes.slice().buffer);
     for (let at = 4; at < view.byteLength; at += 8) view.setUint32(at, view.getUint32(at) + 1);
     return new Uint8Array(view.buffer);
   };
-  // Only a read that goes by the first entry sees it: the load looks at the last one.
+  // Loading checks only the last entry, so only a read that uses the first entry detects this.
   const plausibleAtFirst = (bytes: Uint8Array): Uint8Array => {
     const view = new DataView(bytes.slice().buffer);
     if (view.byteLength > 8) view.setUint32(4, view.getUint32(4) + 1);
     return new Uint8Array(view.buffer);
   };
-  const damages: Readonly<Record<string, (bytes: Uint8Array) => Uint8Array | null>> = {
+  const corruptions: Readonly<Record<string, (bytes: Uint8Array) => Uint8Array | null>> = {
     missing: () => null,
     empty: () => new Uint8Array(0),
     "a byte short": (bytes) => bytes.slice(0, -1),
@@ -136,18 +129,18 @@ test("indexes that are missing, short, garbage or plausible but wrong are rebuil
     plausibleAtFirst,
   };
   for (const stop of ["clean", "kill"] as const) {
-    const { disk, stored, bases } = await madeDisk(stop);
-    for (const [name, damage] of Object.entries(damages)) {
-      const damaged = disk.crash("kill");
+    const { disk, stored, bases } = await diskWithLog(stop);
+    for (const [name, corrupt] of Object.entries(corruptions)) {
+      const image = disk.crash("kill");
       for (const base of bases) {
-        if (await damaged.status(segmentPath(base, "index")) === null) continue;
-        const bytes = damage(damaged.bytesOf(segmentPath(base, "index")));
-        if (bytes === null) await damaged.remove(segmentPath(base, "index"));
-        else damaged.put(segmentPath(base, "index"), bytes);
+        if (await image.status(segmentPath(base, "index")) === null) continue;
+        const bytes = corrupt(image.bytesOf(segmentPath(base, "index")));
+        if (bytes === null) await image.remove(segmentPath(base, "index"));
+        else image.put(segmentPath(base, "index"), bytes);
       }
-      assert.deepEqual(await reopened(damaged), stored, `${stop}, index ${name}`);
-      const { log } = await createLogger(damaged, SMALL);
-      // Backwards: a reader in sequence needs no index.
+      assert.deepEqual(await reopened(image), stored, `${stop}, index ${name}`);
+      const { log } = await openLog(image, SMALL);
+      // Read backwards, because sequential reads bypass the index.
       for (let offset = 19; offset >= 0; offset--) {
         assert.deepEqual(textOf(await log.read(offset, { maxBytes: 1, upTo: 20 })), [stored[offset]]);
       }
@@ -155,9 +148,9 @@ test("indexes that are missing, short, garbage or plausible but wrong are rebuil
   }
 });
 
-test("a time index that is missing, cut off or wrong misleads neither searches nor retention", async () => {
-  const { disk, bases } = await madeDisk("clean");
-  const damages: Readonly<Record<string, (bytes: Uint8Array) => Uint8Array>> = {
+test("recovery: timestamp lookups stay correct if the time index is empty, truncated or wrong", async () => {
+  const { disk, bases } = await diskWithLog("clean");
+  const corruptions: Readonly<Record<string, (bytes: Uint8Array) => Uint8Array>> = {
     empty: () => new Uint8Array(0),
     "an entry short": (bytes) => bytes.slice(0, -12),
     "two entries short": (bytes) => bytes.slice(0, -24),
@@ -173,12 +166,12 @@ test("a time index that is missing, cut off or wrong misleads neither searches n
       return new Uint8Array(view.buffer);
     },
   };
-  for (const [name, damage] of Object.entries(damages)) {
-    const damaged = disk.crash("kill");
+  for (const [name, corrupt] of Object.entries(corruptions)) {
+    const image = disk.crash("kill");
     for (const base of bases) {
-      damaged.put(segmentPath(base, "timeindex"), damage(damaged.bytesOf(segmentPath(base, "timeindex"))));
+      image.put(segmentPath(base, "timeindex"), corrupt(image.bytesOf(segmentPath(base, "timeindex"))));
     }
-    const { log } = await createLogger(damaged, SMALL);
+    const { log } = await openLog(image, SMALL);
     for (let offset = 0; offset < 20; offset++) {
       assert.equal((await log.batchForTimestamp(1_700_000_000_000 + offset, 20))?.baseOffset, offset, name);
     }
@@ -186,10 +179,10 @@ test("a time index that is missing, cut off or wrong misleads neither searches n
   }
 });
 
-test("a missing or unreadable epoch checkpoint is built again from the batches", async () => {
+test("recovery: rebuilds a missing or invalid leader epoch checkpoint from the batches", async () => {
   for (const stop of ["clean", "kill"] as const) {
     for (const bytes of [null, "", "0\n9\n", "1\n0\n", "0\n2\n5 0\n4 1\n"]) {
-      const { disk, stored } = await madeDisk(stop, SMALL, (seed) => seed >> 2);
+      const { disk, stored } = await diskWithLog(stop, SMALL, (seed) => seed >> 2);
       const intact = disk.bytesOf(EPOCHS).slice();
       if (bytes === null) await disk.remove(EPOCHS);
       else disk.put(EPOCHS, new TextEncoder().encode(bytes));
@@ -199,22 +192,22 @@ test("a missing or unreadable epoch checkpoint is built again from the batches",
   }
 });
 
-test("one bad recovery slot is made good by the other; both bad leave the active segment to be walked", async () => {
+test("recovery: uses the other slot if one recovery point slot is corrupt, and replays the active segment if both are", async () => {
   for (const stop of ["clean", "kill"] as const) {
     for (const slots of [[0], [4096], [0, 4096]]) {
-      const { disk, stored } = await madeDisk(stop);
+      const { disk, stored } = await diskWithLog(stop);
       for (const at of slots) flip(disk, RECOVERY_POINT, at + 20);
       assert.deepEqual(await reopened(disk), stored, `${stop} ${slots}`);
       assert.deepEqual(await reopened(disk), stored);
     }
   }
-  const { disk, stored, bases } = await madeDisk("clean");
+  const { disk, stored, bases } = await diskWithLog("clean");
   for (const at of [0, 4096]) flip(disk, RECOVERY_POINT, at + 20);
   flip(disk, segmentPath(bases.at(-1)!), -1);
   assert.deepEqual(await reopened(disk), stored.slice(0, -1));
 });
 
-test("one bad recovery slot after a trim does not ask for segments that are gone", async () => {
+test("recovery: one corrupt recovery point slot after a trim does not require deleted segments", async () => {
   for (const at of [0, 4096]) {
     const disk = new FaultyDisk();
     const log = await newLog(disk, SMALL);
@@ -222,74 +215,74 @@ test("one bad recovery slot after a trim does not ask for segments that are gone
     await log.trimBefore(15);
     const crashed = disk.crash("lost");
     flip(crashed, RECOVERY_POINT, at + 20);
-    const { log: opened } = await createLogger(crashed, SMALL);
+    const { log: opened } = await openLog(crashed, SMALL);
     assert.deepEqual([opened.startOffset, opened.endOffset], [15, 20]);
   }
 });
 
-test("a trim inside the first segment survives a restart, with and without a clean stop", async () => {
+test("recovery: a trim inside the first segment survives a clean shutdown and a kill", async () => {
   for (const stop of ["clean", "kill"] as const) {
     const disk = new FaultyDisk();
     const log = await newLog(disk, { indexIntervalBytes: 4_096 });
     for (let seed = 0; seed < 3; seed++) await store(log, batchOf(seed, { records: 10 }));
     await log.trimBefore(15);
     if (stop === "clean") await log.close();
-    const { log: opened } = await createLogger(disk.crash("kill"));
+    const { log: opened } = await openLog(disk.crash("kill"));
     assert.deepEqual([opened.startOffset, opened.endOffset], [15, 30]);
     assert.equal((await readAll(opened)).length, 2);
   }
 });
 
-test("a log that ends below its recovery point is corrupt", async () => {
-  const { disk, bases } = await madeDisk("clean");
+test("recovery: a log that ends below its recovery point is corrupt", async () => {
+  const { disk, bases } = await diskWithLog("clean");
   disk.put(segmentPath(bases.at(-1)!), new Uint8Array(0));
-  await isOffline(disk, segmentPath(bases.at(-1)!));
+  await assertCorrupt(disk, segmentPath(bases.at(-1)!));
 });
 
-test("a sealed segment that is missing or cut is corruption", async () => {
+test("recovery: a missing or truncated sealed segment is corruption", async () => {
   for (const at of [0, 1, 2]) {
-    const missing = await madeDisk("kill");
+    const missing = await diskWithLog("kill");
     for (const kind of ["log", "index", "timeindex"] as const) {
       await missing.disk.remove(segmentPath(missing.bases[at]!, kind));
     }
-    await isOffline(missing.disk, DIRECTORY);
-    const cut = await madeDisk("kill");
-    const path = segmentPath(cut.bases[at]!);
-    cut.disk.put(path, cut.disk.bytesOf(path).slice(0, -89));
-    await isOffline(cut.disk, path);
+    await assertCorrupt(missing.disk, DIRECTORY);
+    const truncated = await diskWithLog("kill");
+    const path = segmentPath(truncated.bases[at]!);
+    truncated.disk.put(path, truncated.disk.bytesOf(path).slice(0, -89));
+    await assertCorrupt(truncated.disk, path);
   }
 });
 
-test("the tail above the recovery point is written again and synced before it is served", async () => {
-  const { disk } = await madeDisk("kill", { ...SMALL, segmentBytes: 1_000_000 });
+test("recovery: rewrites and syncs the tail above the recovery point before serving it", async () => {
+  const { disk } = await diskWithLog("kill", { ...SMALL, segmentBytes: 1_000_000 });
   const sizeBytes = disk.bytesOf(segmentPath(0)).length;
   disk.effects.length = 0;
-  const { log, report } = await createLogger(disk);
+  const { log, report } = await openLog(disk);
   await settled(log);
   assert.equal(report.rewrittenBytes, sizeBytes);
   const writes = disk.effects.findIndex(({ operation, path }) => operation === "write" && path === segmentPath(0));
   const sync = disk.effects.findIndex(({ operation, path }) => operation === "sync" && path === segmentPath(0));
   assert.ok(writes >= 0 && sync > writes);
-  // And only then it counts.
+  // The recovery point advances only after the sync.
   const point = disk.effects.findIndex(({ operation, path }) => operation === "write" && path === RECOVERY_POINT);
   assert.ok(point > sync);
 });
 
-test("a start that fails after a failed sync does not serve pages that were never stored", async () => {
+test("recovery: after a failed sync, serves only durable data", async () => {
   const disk = new FaultyDisk();
   const log = await newLog(disk);
   const first = await store(log, batchOf(1));
   disk.failNext("sync", "io", { suffix: ".log" });
   log.appendAsLeader(batchOf(2), 0);
   await assert.rejects(log.flush());
-  // The page cache still shows the second batch; the disk does not hold it. Either end is right, if it is durable.
-  const { log: opened } = await createLogger(disk.crash("kill"));
+  // The second batch is in the page cache but not on disk. Either end offset is correct if it is durable.
+  const { log: opened } = await openLog(disk.crash("kill"));
   assert.equal(opened.durableOffset, opened.endOffset);
   assert.deepEqual(textOf(await readAll(opened)).slice(0, 1), textOf([first]));
 });
 
-test("leftovers of a crash are removed: .tmp files and indexes without a log", async () => {
-  const { disk, stored } = await madeDisk("kill");
+test("recovery: deletes leftover .tmp files and indexes without a .log file", async () => {
+  const { disk, stored } = await diskWithLog("kill");
   disk.put(`${EPOCHS}.tmp`, new Uint8Array(3));
   disk.put(segmentPath(99, "index"), new Uint8Array(8));
   disk.put(`${DIRECTORY}/notes.txt`, new Uint8Array(1));
@@ -299,9 +292,9 @@ test("leftovers of a crash are removed: .tmp files and indexes without a log", a
   assert.ok(names.includes("notes.txt"));
 });
 
-test("a log that does not open leaves no file open", async () => {
-  const { disk, bases } = await madeDisk("clean");
+test("recovery: leaves no file open if it fails", async () => {
+  const { disk, bases } = await diskWithLog("clean");
   flip(disk, segmentPath(bases[1]!), -1);
-  await assert.rejects(createLogger(disk, SMALL));
+  await assert.rejects(openLog(disk, SMALL));
   assert.equal(disk.openFiles, 0);
 });

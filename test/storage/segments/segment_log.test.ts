@@ -1,7 +1,7 @@
 import { memoryDisk } from "../../../adapters/memory/disk.ts";
 import type { Disk } from "../../../src/platform/disk.ts";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
-import { createWal } from "../../../src/storage/segments/create_log.ts";
+import { createLog } from "../../../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../../../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../../../src/storage/tail_cache.ts";
 import { currentDisk, currentRuntime } from "../../adapters/current.ts";
@@ -10,14 +10,14 @@ import { describePartitionLog, type LogUnderTest } from "../../conformance/parti
 import { ManualClock } from "../../manual_clock.ts";
 import { IDENTITY, own, SETTINGS } from "../log_fixture.ts";
 
-async function makeLog(
+async function createTestLog(
   disk: Disk,
   root: string,
   cacheBytes: number,
   indexIntervalBytes: number,
 ): Promise<LogUnderTest> {
   const location = { disk, clock: new ManualClock(), directory: `${root}/orders-0`, identity: IDENTITY };
-  await createWal(location);
+  await createLog(location);
   const settings = { ...SETTINGS, segmentBytes: 1_000, indexIntervalBytes };
   const open = async (): Promise<PartitionLog> =>
     own((await openSegmentLog(location, settings, new TailCacheBudget(cacheBytes))).log, false);
@@ -32,15 +32,15 @@ async function makeLog(
   };
 }
 
-describePartitionLog("segments in memory", () => makeLog(memoryDisk(), "/data", 0, 200));
-describePartitionLog("segments in memory with a tail cache", () => makeLog(memoryDisk(), "/data", 600, 0));
+describePartitionLog("segments in memory", () => createTestLog(memoryDisk(), "/data", 0, 200));
+describePartitionLog("segments in memory with a tail cache", () => createTestLog(memoryDisk(), "/data", 600, 0));
 describePartitionLog(`segments on ${currentRuntime}'s disk`, async () => {
   const directory = await makeTemporaryDirectory();
-  const made = await makeLog(currentDisk(), directory.path, 0, 4_096);
+  const created = await createTestLog(currentDisk(), directory.path, 0, 4_096);
   return {
-    ...made,
+    ...created,
     [Symbol.asyncDispose]: async () => {
-      await made[Symbol.asyncDispose]();
+      await created[Symbol.asyncDispose]();
       await directory.remove();
     },
   };
