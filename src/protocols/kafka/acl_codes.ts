@@ -1,9 +1,9 @@
-/** Kafka's numbers for the words of access control lists: a word's number is its place in the list. */
+/** Maps ACL enum names to and from Kafka's wire codes, and builds the authorized-operations bit sets of KIP-430. */
 import { type Acl, CLUSTER, type Operation, OPERATIONS, type Resource } from "../../base/acl_rule.ts";
 import type { BrokerApi } from "../../broker/broker_api.ts";
 
-/** `unknown` is a word that Kafka does not know; `any` and `match` are for filters alone. */
-export const RESOURCE_WORDS = [
+/** In each of these lists, a name's index is its wire code. `any` and `match` are valid only in filters. */
+export const ACL_RESOURCE_TYPES = [
   "unknown",
   "any",
   "topic",
@@ -14,9 +14,9 @@ export const RESOURCE_WORDS = [
   "user",
 ] as const satisfies readonly (Acl["resource"] | "unknown" | "any")[];
 
-export const PATTERN_WORDS = ["unknown", "any", "match", "literal", "prefixed"] as const;
+export const ACL_PATTERN_TYPES = ["unknown", "any", "match", "literal", "prefixed"] as const;
 
-export const OPERATION_WORDS = [
+export const ACL_OPERATION_TYPES = [
   "unknown",
   "any",
   "all",
@@ -26,29 +26,27 @@ export const OPERATION_WORDS = [
   "two_phase_commit",
 ] as const satisfies readonly (Acl["operation"] | "unknown" | "any")[];
 
-export const PERMISSION_WORDS = ["unknown", "any", "deny", "allow"] as const;
+export const ACL_PERMISSION_TYPES = ["unknown", "any", "deny", "allow"] as const;
 
-/** The number of a word of one of these lists. */
-export function toCode<Word extends string>(words: readonly Word[], word: Word): number {
-  return words.indexOf(word);
+/** Returns the wire code of `name`. */
+export function toCode<Name extends string>(names: readonly Name[], name: Name): number {
+  return names.indexOf(name);
 }
 
-/** The word with this number; `unknown` where there is none. */
-export function fromCode<Word extends string>(words: readonly Word[], number: number): Word | "unknown" {
-  return words[number] ?? "unknown";
+/** Returns the name for a wire code, or `unknown` if the code is out of range. */
+export function fromCode<Name extends string>(names: readonly Name[], code: number): Name | "unknown" {
+  return names[code] ?? "unknown";
 }
 
-/** Operations as a set of bits, by their numbers. */
+/** Encodes operations as a bit set in which each operation's wire code is its bit position. */
 function operationBits(operations: readonly Operation[]): number {
-  return operations.reduce((bits, operation) => bits | 1 << toCode(OPERATION_WORDS, operation), 0);
+  return operations.reduce((bits, operation) => bits | 1 << toCode(ACL_OPERATION_TYPES, operation), 0);
 }
 
-/** What a caller may do, for clients that ask, as Kafka's bits. */
-
-/** The client did not ask. */
+/** The value of an authorized-operations field that the client did not request. */
 export const OPERATIONS_OMITTED = -2_147_483_648;
 
-/** All that there is for each kind of resource (Kafka's `AclEntry.supportedOperations`). */
+/** The operations that apply to each resource type (Kafka's `AclEntry.supportedOperations`). */
 const SUPPORTED: Readonly<Record<Resource, readonly Operation[]>> = {
   topic: ["read", "write", "create", "delete", "alter", "describe", "describe_configs", "alter_configs"],
   group: ["read", "delete", "describe", "describe_configs", "alter_configs"],
@@ -63,6 +61,7 @@ const SUPPORTED: Readonly<Record<Resource, readonly Operation[]>> = {
   ],
 };
 
+/** Returns the operations that the caller may perform on a topic or group, as a bit set. */
 export function operationsOn(resource: Exclude<Resource, "cluster">, name: string, { access }: BrokerApi): number {
   return operationBits(access.allowed(SUPPORTED[resource], resource, name));
 }

@@ -1,155 +1,17 @@
 /**
- * What AlterConfigs and IncrementalAlterConfigs have in common: which resources have settings that can be changed, and
- * how each is answered. Topics and brokers have such configs. Errors follow Kafka's order and wording
- * (ConfigAdminManager, ConfigurationControlManager).
+ * Config handling shared by the admin APIs: the logic common to AlterConfigs and IncrementalAlterConfigs, and Kafka's
+ * wire codes for resource types, config sources and config types.
+ *
+ * Only topic and broker configs can be altered. Validation order and error messages follow Kafka's ConfigAdminManager
+ * and ConfigurationControlManager.
  */
 import type { ConfigEntry, ConfigSource, ConfigType } from "../../metadata/config_entry.ts";
 import { topicNameFault } from "../../metadata/topic_name.ts";
 import type { TopicChange } from "../../partitions/types.ts";
-import { adminError, type Fault, NO_FAULT } from "./admin_error.ts";
+import { type AdminError, adminError, NO_ADMIN_ERROR } from "./admin_error.ts";
 import { repeated } from "./errors.ts";
 import type { RequestContext } from "./handler.ts";
 import { KAFKA_ERRORS } from "./wire/error_codes.ts";
-
-export interface AlteredResource {
-  readonly resourceType: number;
-  readonly resourceName: string;
-  readonly configs: readonly { readonly name: string; readonly value: string | null }[];
-}
-
-/** How one of the two messages says a change. */
-export interface ConfigChangeRules<Resource extends AlteredResource> {
-  readonly validateOnly: boolean;
-  /** Whether a broker's loggers can be named. */
-  readonly takesLoggers: boolean;
-  /** Settings whose value must not be null. */
-  needsValue(config: Resource["configs"][number]): boolean;
-  /** What is wrong with the changes themselves, before anyone asks whether there is such a topic. */
-  fault(resource: Resource): Fault | null;
-  /** The requested config changes, in the same form for topics and brokers. */
-  change(resource: Resource): TopicChange;
-}
-
-export interface ResourceResult extends Fault {
-  readonly resourceType: number;
-  readonly resourceName: string;
-}
-
-export async function alterResources<Resource extends AlteredResource>(
-  resources: readonly Resource[],
-  rules: ConfigChangeRules<Resource>,
-  context: RequestContext,
-): Promise<ResourceResult[]> {
-  const keyOf = ({ resourceType, resourceName }: AlteredResource): string => `${resourceType}/${resourceName}`;
-  const twice = repeated(resources.map(keyOf));
-  const answers: ResourceResult[] = [];
-  for (const resource of resources) {
-    const fault = twice.has(keyOf(resource))
-      ? invalid("Each resource must appear at most once.")
-      : await alterResource(resource, rules, context);
-    answers.push(resourceAnswer(resource, fault));
-  }
-  return answers;
-}
-
-export function resourceAnswer(
-  { resourceType, resourceName }: AlteredResource,
-  { errorCode, errorMessage }: Fault,
-): ResourceResult {
-  return { errorCode, errorMessage, resourceType, resourceName };
-}
-
-async function alterResource<Resource extends AlteredResource>(
-  resource: Resource,
-  rules: ConfigChangeRules<Resource>,
-  context: RequestContext,
-): Promise<Fault> {
-  const { configs, resourceType } = resource;
-  if (repeated(configs.map(({ name }) => name)).size > 0) return invalid("Error due to duplicate config keys");
-  const nulls = configs.filter((config) => config.value === null && rules.needsValue(config)).map(({ name }) => name);
-  if (nulls.length > 0) return invalid(`Null value not supported for : ${nulls.join(", ")}`);
-  if (resourceType === RESOURCE_TYPES.topic) {
-    return rules.fault(resource) ??
-      await alterTopic(resource.resourceName, rules.change(resource), rules, context);
-  }
-  if (resourceType === RESOURCE_TYPES.broker) return await alterBroker(resource, rules, context);
-  if (resourceType === RESOURCE_TYPES.brokerLogger && rules.takesLoggers) {
-    return loggerFault(resource, context.nodeId) ?? NO_FAULT;
-  }
-  return invalid(`Unknown resource type ${resourceType}`);
-}
-
-async function alterTopic(
-  name: string,
-  change: TopicChange,
-  { validateOnly }: { readonly validateOnly: boolean },
-  context: RequestContext,
-): Promise<Fault> {
-  const { broker } = context;
-  if (name === "") return invalid("Default topic resources are not allowed.");
-  try {
-    if (broker.partitionCount(name) === null) {
-      const nameFault = topicNameFault(name);
-      if (nameFault !== null) return { errorCode: KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION, errorMessage: nameFault };
-      const errorMessage = `The topic '${name}' does not exist.`;
-      return { errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage };
-    }
-    if (validateOnly) broker.checkTopicChange(name, change);
-    else await broker.alterTopic(name, change);
-    return NO_FAULT;
-  } catch (thrown) {
-    return adminError(thrown, context);
-  }
-}
-
-/** An empty resource name stands for the cluster-wide defaults. */
-async function alterBroker<Resource extends AlteredResource>(
-  resource: Resource,
-  rules: ConfigChangeRules<Resource>,
-  context: RequestContext,
-): Promise<Fault> {
-  const { resourceName } = resource;
-  const { broker, nodeId } = context;
-  if (resourceName !== "") {
-    const asked = nodeIdOf(resourceName);
-    if (asked === null) return invalid(`Node id must be an integer, but it is: ${resourceName}`);
-    if (asked !== nodeId) return invalid(`Unexpected broker id, expected ${nodeId}, but received ${resourceName}`);
-  }
-  const { config: changes = {}, replacesConfig = false } = rules.change(resource);
-  const entries: [string, string | null][] = [];
-  for (const [name, change] of Object.entries(changes)) {
-    if (change !== null && typeof change !== "string") {
-      // No dynamic broker config is a list.
-      const errorMessage = `Config value ${
-        "append" in change ? "append" : "subtract"
-      } is not allowed for config key: ${name}`;
-      return { errorCode: KAFKA_ERRORS.INVALID_CONFIG, errorMessage };
-    }
-    entries.push([name, change]);
-  }
-  const change = { node: resourceName === "" ? null : nodeId, config: Object.fromEntries(entries), replacesConfig };
-  try {
-    await broker.alterBrokerConfig(change, { validateOnly: rules.validateOnly });
-    return NO_FAULT;
-  } catch (thrown) {
-    return adminError(thrown, context);
-  }
-}
-
-function loggerFault({ resourceName, configs }: AlteredResource, nodeId: number): Fault | null {
-  const asked = nodeIdOf(resourceName);
-  if (asked === null) return invalid(`Node id must be an integer, but it is: ${resourceName}`);
-  if (asked !== nodeId) return invalid(`Unexpected node id. Expected ${nodeId}, but received ${resourceName}`);
-  const name = configs[0]?.name;
-  if (name === undefined) return null;
-  return { errorCode: KAFKA_ERRORS.INVALID_CONFIG, errorMessage: `Logger ${name} does not exist!` };
-}
-
-function invalid(errorMessage: string): Fault {
-  return { errorCode: KAFKA_ERRORS.INVALID_REQUEST, errorMessage };
-}
-
-/** Settings as Kafka's messages tell them: its numbers for where a value comes from and what type it has. */
 
 /** Kafka's ConfigResource.Type. */
 export const RESOURCE_TYPES = { topic: 2, broker: 4, brokerLogger: 8, clientMetrics: 16, group: 32 } as const;
@@ -174,7 +36,147 @@ export const CONFIG_TYPES: Readonly<Record<ConfigType, number>> = {
   list: 7,
 };
 
-/** What CreateTopics and DescribeConfigs both tell of a setting. */
+export interface AlteredResource {
+  readonly resourceType: number;
+  readonly resourceName: string;
+  readonly configs: readonly { readonly name: string; readonly value: string | null }[];
+}
+
+/** The behavior that differs between AlterConfigs and IncrementalAlterConfigs. */
+export interface ConfigChangeRules<Resource extends AlteredResource> {
+  readonly validateOnly: boolean;
+  /** Whether the API accepts BROKER_LOGGER resources. */
+  readonly acceptsLoggers: boolean;
+  /** Whether a null value is invalid for this config entry. */
+  needsValue(config: Resource["configs"][number]): boolean;
+  /** Validates the changes to a topic before its existence is checked. Returns null if they are valid. */
+  validate(resource: Resource): AdminError | null;
+  /** The requested config changes, in the same form for topics and brokers. */
+  change(resource: Resource): TopicChange;
+}
+
+export interface ResourceResult extends AdminError {
+  readonly resourceType: number;
+  readonly resourceName: string;
+}
+
+export async function alterResources<Resource extends AlteredResource>(
+  resources: readonly Resource[],
+  rules: ConfigChangeRules<Resource>,
+  context: RequestContext,
+): Promise<ResourceResult[]> {
+  const keyOf = ({ resourceType, resourceName }: AlteredResource): string => `${resourceType}/${resourceName}`;
+  const duplicates = repeated(resources.map(keyOf));
+  const results: ResourceResult[] = [];
+  for (const resource of resources) {
+    const error = duplicates.has(keyOf(resource))
+      ? invalid("Each resource must appear at most once.")
+      : await alterResource(resource, rules, context);
+    results.push(resourceResult(resource, error));
+  }
+  return results;
+}
+
+export function resourceResult(
+  { resourceType, resourceName }: AlteredResource,
+  { errorCode, errorMessage }: AdminError,
+): ResourceResult {
+  return { errorCode, errorMessage, resourceType, resourceName };
+}
+
+async function alterResource<Resource extends AlteredResource>(
+  resource: Resource,
+  rules: ConfigChangeRules<Resource>,
+  context: RequestContext,
+): Promise<AdminError> {
+  const { configs, resourceType } = resource;
+  if (repeated(configs.map(({ name }) => name)).size > 0) return invalid("Error due to duplicate config keys");
+  const nulls = configs.filter((config) => config.value === null && rules.needsValue(config)).map(({ name }) => name);
+  if (nulls.length > 0) return invalid(`Null value not supported for : ${nulls.join(", ")}`);
+  if (resourceType === RESOURCE_TYPES.topic) {
+    return rules.validate(resource) ??
+      await alterTopic(resource.resourceName, rules.change(resource), rules, context);
+  }
+  if (resourceType === RESOURCE_TYPES.broker) return await alterBroker(resource, rules, context);
+  if (resourceType === RESOURCE_TYPES.brokerLogger && rules.acceptsLoggers) {
+    return validateLogger(resource, context.nodeId) ?? NO_ADMIN_ERROR;
+  }
+  return invalid(`Unknown resource type ${resourceType}`);
+}
+
+async function alterTopic(
+  name: string,
+  change: TopicChange,
+  { validateOnly }: { readonly validateOnly: boolean },
+  context: RequestContext,
+): Promise<AdminError> {
+  const { broker } = context;
+  if (name === "") return invalid("Default topic resources are not allowed.");
+  try {
+    if (broker.partitionCount(name) === null) {
+      const nameError = topicNameFault(name);
+      if (nameError !== null) return { errorCode: KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION, errorMessage: nameError };
+      const errorMessage = `The topic '${name}' does not exist.`;
+      return { errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage };
+    }
+    if (validateOnly) broker.checkTopicChange(name, change);
+    else await broker.alterTopic(name, change);
+    return NO_ADMIN_ERROR;
+  } catch (thrown) {
+    return adminError(thrown, context);
+  }
+}
+
+/** An empty resource name selects the cluster-wide defaults. */
+async function alterBroker<Resource extends AlteredResource>(
+  resource: Resource,
+  rules: ConfigChangeRules<Resource>,
+  context: RequestContext,
+): Promise<AdminError> {
+  const { resourceName } = resource;
+  const { broker, nodeId } = context;
+  if (resourceName !== "") {
+    const requestedId = nodeIdOf(resourceName);
+    if (requestedId === null) return invalid(`Node id must be an integer, but it is: ${resourceName}`);
+    if (requestedId !== nodeId) {
+      return invalid(`Unexpected broker id, expected ${nodeId}, but received ${resourceName}`);
+    }
+  }
+  const { config: changes = {}, replacesConfig = false } = rules.change(resource);
+  const entries: [string, string | null][] = [];
+  for (const [name, change] of Object.entries(changes)) {
+    if (change !== null && typeof change !== "string") {
+      // No dynamic broker config is a list.
+      const errorMessage = `Config value ${
+        "append" in change ? "append" : "subtract"
+      } is not allowed for config key: ${name}`;
+      return { errorCode: KAFKA_ERRORS.INVALID_CONFIG, errorMessage };
+    }
+    entries.push([name, change]);
+  }
+  const change = { node: resourceName === "" ? null : nodeId, config: Object.fromEntries(entries), replacesConfig };
+  try {
+    await broker.alterBrokerConfig(change, { validateOnly: rules.validateOnly });
+    return NO_ADMIN_ERROR;
+  } catch (thrown) {
+    return adminError(thrown, context);
+  }
+}
+
+function validateLogger({ resourceName, configs }: AlteredResource, nodeId: number): AdminError | null {
+  const requestedId = nodeIdOf(resourceName);
+  if (requestedId === null) return invalid(`Node id must be an integer, but it is: ${resourceName}`);
+  if (requestedId !== nodeId) return invalid(`Unexpected node id. Expected ${nodeId}, but received ${resourceName}`);
+  const name = configs[0]?.name;
+  if (name === undefined) return null;
+  return { errorCode: KAFKA_ERRORS.INVALID_CONFIG, errorMessage: `Logger ${name} does not exist!` };
+}
+
+function invalid(errorMessage: string): AdminError {
+  return { errorCode: KAFKA_ERRORS.INVALID_REQUEST, errorMessage };
+}
+
+/** Returns the config entry fields that CreateTopics and DescribeConfigs responses share. */
 export function configValue(entry: ConfigEntry) {
   return {
     name: entry.name,
@@ -185,7 +187,7 @@ export function configValue(entry: ConfigEntry) {
   };
 }
 
-/** A node id as Java reads it from a resource's name, or null. */
+/** Parses a resource name as a node id, like Java's `Integer.parseInt`. Returns null if it is not an int32. */
 export function nodeIdOf(name: string): number | null {
   if (!/^[+-]?\d{1,20}$/.test(name)) return null;
   const id = Number(name);

@@ -3,7 +3,15 @@ import { LIMITS } from "../../base/limits.ts";
 import type { NodeDescription } from "../../partitions/types.ts";
 import type { KafkaServices, RequestContext } from "./handler.ts";
 
-/** The nodes that are up, as the clients of a listener reach them. Those without such a listener are left out, as in Kafka. */
+interface CurrentLeader {
+  readonly leaderId: number;
+  readonly leaderEpoch: number;
+}
+
+/**
+ * Returns the live nodes with the addresses that they advertise for the client's listener. As in Kafka, nodes that do
+ * not have that listener are omitted.
+ */
 export function reachableNodes(
   { broker, listener = null }: Pick<KafkaServices, "broker" | "listener">,
 ): readonly NodeDescription[] {
@@ -16,16 +24,12 @@ export function reachableNodes(
 }
 
 /**
- * Tells a client that has asked the wrong node who leads now (KIP-951). Without it the client asks for metadata, which some
- * do only every few seconds.
+ * Looks up the current leaders of `partitions`, to redirect a client that sent a request to the wrong node (KIP-951).
+ * Without this hint the client has to refresh its metadata, which some clients do only every few seconds.
+ *
+ * Waits until `untilMs` (monotonic clock) for leadership transfers in progress. The result omits partitions that have
+ * no known leader on another node.
  */
-
-interface CurrentLeader {
-  readonly leaderId: number;
-  readonly leaderEpoch: number;
-}
-
-/** Those that are known. It waits for a hand-over that is under way, until `untilMs` of the monotonic clock. */
 export async function currentLeaders(
   context: RequestContext,
   topic: string,
@@ -46,7 +50,7 @@ export async function currentLeaders(
   }
 }
 
-/** A peer's `host:port` as Kafka stores and shows it: Java's form of an address, `/host`. */
+/** Converts a peer's `host:port` to `/host`, the Java address format in which Kafka stores and reports client hosts. */
 export function clientHostOf(peer: string): string {
   const port = peer.lastIndexOf(":");
   const host = port < 0 ? peer : peer.slice(0, port);

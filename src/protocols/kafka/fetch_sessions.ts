@@ -7,48 +7,46 @@ import type { FetchRequest } from "./wire/messages/fetch.ts";
 
 export type RequestedPartition = FetchRequest["topics"][number]["partitions"][number];
 
-/** A partition that a fetch is about, with the topic as the client named it. */
-export interface AskedPartition {
+/** A partition to fetch, with its topic identified as in the request (by name or by id). */
+export interface FetchTarget {
   readonly topic: string;
   readonly topicId: string;
   readonly requested: RequestedPartition;
 }
 
-/** What a client was told last of a partition in its session; −1 after an error, so that it is told again. */
-interface Told {
+/** The offsets last sent to the client for a partition. They are −1 after an error, so that they are sent again. */
+interface SentOffsets {
   highWatermark: Offset;
   lastStable: Offset;
   logStart: Offset;
 }
 
-interface SessionPartition extends AskedPartition {
-  readonly told: Told;
+interface SessionPartition extends FetchTarget {
+  readonly lastSent: SentOffsets;
 }
 
-/** The partitions that a client has asked for, so that it need not name them each time (KIP-227). */
+/** An incremental fetch session (KIP-227). It caches a client's partitions so that requests need not repeat them. */
 export interface FetchSession {
   readonly id: number;
-  /** Whether topics have ids in it, as in its first request. */
+  /** Whether topics are identified by id. The first request of the session decides this. */
   readonly usesIds: boolean;
-  /**
-   * In the order in which they are read; a partition that returned records goes to the end, so that none is starved.
-   */
+  /** In read order. A partition that returned records moves to the end, so that no partition is starved. */
   readonly partitions: Map<string, SessionPartition>;
-  /** What the next request of the session must say. */
+  /** The session epoch expected in the next request. */
   epoch: number;
   lastUsedMs: number;
 }
 
-/** How a request is to be answered. */
+/** The partitions to read for a Fetch request, and the kind of response to send. */
 export interface FetchPlan {
-  /** Null: the request has no session. */
+  /** Null for a sessionless fetch. */
   readonly session: FetchSession | null;
-  /** Whether only what has changed is told. */
+  /** Whether the response includes only the partitions that changed. */
   readonly isIncremental: boolean;
-  readonly asked: readonly AskedPartition[];
+  readonly targets: readonly FetchTarget[];
 }
 
-export interface FetchPlanFault {
+export interface FetchPlanError {
   readonly errorCode: number;
 }
 
@@ -61,19 +59,19 @@ export interface FetchSessionsOptions {
   readonly partitionsMax?: number;
 }
 
-/** The request epochs that mean something else than "the next of my session". */
+/** Special session epochs: INITIAL requests a new session, and FINAL closes the session or fetches without one. */
 const EPOCH_INITIAL = 0;
 const EPOCH_FINAL = -1;
 const EPOCH_MAX = 0x7fff_ffff;
 const ID_MAX = 0x7fff_ffff;
 
 /**
- * The fetch sessions of a broker. They belong to no connection: a client that reconnects goes on with its own. There are
- * only so many; a new one takes the place of one that was not used for a while, or there is none, and the client asks in
- * full each time, which is always right.
+ * The broker's fetch session cache. Sessions are not tied to a connection, so a client can continue its session after
+ * reconnecting. When the cache is full, a new session evicts idle ones. If none has been idle long enough, no session
+ * is created and the client falls back to full fetch requests.
  */
 export class FetchSessions {
-  /** The one that was not used for the longest time first. */
+  /** Ordered from least to most recently used. */
   readonly #sessions = new Map<number, FetchSession>();
   readonly #options: FetchSessionsOptions;
   #partitionCount = 0;
@@ -90,15 +88,15 @@ export class FetchSessions {
     return this.#partitionCount;
   }
 
-  /** What the request asks for, and the session that it begins or goes on with. */
-  plan(request: FetchRequest, usesIds: boolean): FetchPlan | FetchPlanFault {
+  /** Resolves the partitions to read, and creates, updates or closes the request's session. */
+  plan(request: FetchRequest, usesIds: boolean): FetchPlan | FetchPlanError {
     const { sessionId, sessionEpoch } = request;
     if (sessionEpoch === EPOCH_FINAL || sessionEpoch === EPOCH_INITIAL) {
       const previous = this.#sessions.get(sessionId);
       if (previous !== undefined) this.#remove(previous);
-      const asked = askedIn(request);
-      const session = sessionEpoch === EPOCH_INITIAL ? this.#open(asked, usesIds) : null;
-      return { session, isIncremental: false, asked };
+      const targets = targetsOf(request);
+      const session = sessionEpoch === EPOCH_INITIAL ? this.#open(targets, usesIds) : null;
+      return { session, isIncremental: false, targets };
     }
     const session = this.#sessions.get(sessionId);
     if (session === undefined) return { errorCode: KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND };
@@ -116,25 +114,28 @@ export class FetchSessions {
     for (const { topic, topicId, partitions } of request.forgottenTopicsData) {
       for (const partition of partitions) session.partitions.delete(keyOf(topic, topicId, partition));
     }
-    for (const asked of askedIn(request)) {
-      const key = keyOf(asked.topic, asked.topicId, asked.requested.partition);
-      session.partitions.set(key, { ...asked, told: session.partitions.get(key)?.told ?? nothingTold() });
+    for (const target of targetsOf(request)) {
+      const key = keyOf(target.topic, target.topicId, target.requested.partition);
+      session.partitions.set(key, { ...target, lastSent: session.partitions.get(key)?.lastSent ?? unsentOffsets() });
     }
     this.#partitionCount += session.partitions.size - before;
     if (session.partitions.size === 0 || this.#partitionCount > this.#partitionsMax) {
-      // Answered once more in full, and then forgotten.
-      const asked = [...session.partitions.values()];
+      // The session is empty or the cache is over its limit. Send a final full response and close the session.
+      const targets = [...session.partitions.values()];
       this.#remove(session);
-      return { session: null, isIncremental: false, asked };
+      return { session: null, isIncremental: false, targets };
     }
-    return { session, isIncremental: true, asked: [...session.partitions.values()] };
+    return { session, isIncremental: true, targets: [...session.partitions.values()] };
   }
 
-  #open(asked: readonly AskedPartition[], usesIds: boolean): FetchSession | null {
-    if (asked.length === 0 || !this.#makeRoom(asked.length)) return null;
+  #open(targets: readonly FetchTarget[], usesIds: boolean): FetchSession | null {
+    if (targets.length === 0 || !this.#evictToFit(targets.length)) return null;
     const partitions = new Map<string, SessionPartition>();
-    for (const one of asked) {
-      partitions.set(keyOf(one.topic, one.topicId, one.requested.partition), { ...one, told: nothingTold() });
+    for (const target of targets) {
+      partitions.set(keyOf(target.topic, target.topicId, target.requested.partition), {
+        ...target,
+        lastSent: unsentOffsets(),
+      });
     }
     const lastUsedMs = this.#options.clock.monotonicMs();
     const session = { id: this.#newId(), usesIds, partitions, epoch: 1, lastUsedMs };
@@ -143,8 +144,10 @@ export class FetchSessions {
     return session;
   }
 
-  /** Whether one more session with so many partitions may be; the oldest go for it if they are old enough. */
-  #makeRoom(partitions: number): boolean {
+  /**
+   * Evicts idle sessions, least recently used first, until a new session of this size fits. Returns whether it does.
+   */
+  #evictToFit(partitions: number): boolean {
     const { sessionsMax = LIMITS.kafkaFetchSessionsMax, clock } = this.#options;
     const isFull = (): boolean =>
       this.#sessions.size >= sessionsMax || this.#partitionCount + partitions > this.#partitionsMax;
@@ -164,7 +167,7 @@ export class FetchSessions {
     if (this.#sessions.delete(session.id)) this.#partitionCount -= session.partitions.size;
   }
 
-  /** A client from before a restart must not find another client's session under its id. */
+  /** Ids are random, so that an id issued before a broker restart is unlikely to match another client's session. */
   #newId(): number {
     while (true) {
       const id = this.#options.random.uint32() & ID_MAX;
@@ -173,45 +176,45 @@ export class FetchSessions {
   }
 }
 
-export function isFetchPlanFault(plan: FetchPlan | FetchPlanFault): plan is FetchPlanFault {
+export function isFetchPlanError(plan: FetchPlan | FetchPlanError): plan is FetchPlanError {
   return "errorCode" in plan;
 }
 
 /**
- * Notes in a session what a partition's answer tells, and says whether it tells anything new. `hasRecords`: it is read
- * last from now on.
+ * Records a partition's response in the session. Returns true if the partition belongs in an incremental response
+ * because it has records, an error or changed offsets. A partition with records moves to the end of the read order.
  */
-export function noteTold(
+export function updateSessionPartition(
   session: FetchSession,
-  { topic, topicId, requested }: AskedPartition,
-  answer: { readonly errorCode: number; readonly hasRecords: boolean } & Readonly<Told>,
+  { topic, topicId, requested }: FetchTarget,
+  response: { readonly errorCode: number; readonly hasRecords: boolean } & Readonly<SentOffsets>,
 ): boolean {
   const key = keyOf(topic, topicId, requested.partition);
   const partition = session.partitions.get(key);
   if (partition === undefined) return true;
-  const { told } = partition;
-  const { highWatermark, lastStable, logStart, hasRecords, errorCode } = answer;
-  const isNew = hasRecords || errorCode !== KAFKA_ERRORS.NONE || told.highWatermark !== highWatermark ||
-    told.lastStable !== lastStable || told.logStart !== logStart;
-  Object.assign(told, { highWatermark, lastStable, logStart });
+  const { lastSent } = partition;
+  const { highWatermark, lastStable, logStart, hasRecords, errorCode } = response;
+  const isNonceValid = hasRecords || errorCode !== KAFKA_ERRORS.NONE || lastSent.highWatermark !== highWatermark ||
+    lastSent.lastStable !== lastStable || lastSent.logStart !== logStart;
+  Object.assign(lastSent, { highWatermark, lastStable, logStart });
   if (hasRecords) {
     session.partitions.delete(key);
     session.partitions.set(key, partition);
   }
-  return isNew;
+  return isNonceValid;
 }
 
-function askedIn({ topics }: FetchRequest): AskedPartition[] {
+function targetsOf({ topics }: FetchRequest): FetchTarget[] {
   return topics.flatMap(({ topic, topicId, partitions }) =>
     partitions.map((requested) => ({ topic, topicId, requested }))
   );
 }
 
-function nothingTold(): Told {
+function unsentOffsets(): SentOffsets {
   return { highWatermark: -1, lastStable: -1, logStart: -1 };
 }
 
-/** Names have no slash in them, and where topics have ids the name is empty. */
+/** Keys are unambiguous because topic names cannot contain a slash. The name is empty if the request uses topic ids. */
 function keyOf(topic: string, topicId: string, partition: number): string {
   return `${topic}/${topicId}/${partition}`;
 }

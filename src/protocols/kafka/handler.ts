@@ -1,4 +1,4 @@
-/** What a handler of one API is, and what it works with. */
+/** The interface that each Kafka API handler implements, its request context, and the handler registry. */
 import { assert } from "../../base/assert.ts";
 import type { Cancelable } from "../../base/async.ts";
 import type { SentinelError } from "../../base/errors.ts";
@@ -16,63 +16,68 @@ import type { ApiError } from "./errors.ts";
 import type { FetchSessions } from "./fetch_sessions.ts";
 import type { KafkaApi } from "./wire/api.ts";
 
-/** The parts of the process that handlers reach. */
+/** The services available to handlers. */
 export interface KafkaServices {
-  /** As this connection may use it. */
+  /** The broker, restricted to this connection's permissions. */
   readonly broker: BrokerApi;
-  /** How this connection signs in; it then gets its broker from there. Absent when no credentials are needed. */
-  readonly signIn?: SaslSession | null;
+  /** The connection's SASL state, which supplies the broker after authentication. Absent if none is required. */
+  readonly saslSession?: SaslSession | null;
   readonly clock: Clock;
   /** This node's id. */
   readonly nodeId: NodeId;
-  /** The name of the listener at which the client has arrived, if it has one. */
+  /** The name of the listener that the client connected to, if the listener is named. */
   readonly listener?: string | null;
-  /** Absent: none are given out, and clients ask in full each time. */
+  /** If absent, no fetch sessions are created and clients send full fetch requests. */
   readonly fetchSessions?: FetchSessions;
-  /** What the fetches of all connections may bring into memory together. */
+  /** The memory budget shared by the fetches of all connections. */
   readonly readMemory?: ReadMemory;
-  /** Told of every failure that is our bug, so that it reaches the log. */
+  /** Called for every internal error (a bug in the broker), so that it is logged. */
   readonly onInternalError: (error: SentinelError) => void;
   readonly requestTimes?: RequestLatencies;
-  /** Told which topic was deleted, and by whom, for the log. */
+  /** Called with the topic name and a description of the client after a topic is deleted, so that it is logged. */
   readonly onTopicDeleted?: (topic: string, by: string) => void;
 }
 
-/** One request's surroundings. */
+/** The context of a single request. */
 export interface RequestContext extends KafkaServices {
   readonly apiVersion: number;
-  /** Null: the client gave none. */
+  /** Null if the client sent no client id. */
   readonly clientId: string | null;
-  /** Of the memory that the request's byte strings are views of, held while this request is in work; null: not used again. */
-  readonly lease: RefCount | null;
-  /** Releases memory that the answer has views of when the answer has been sent; if it never is, never. */
-  releaseWhenSent(lease: RefCount): void;
+  /**
+   * The reference count of the buffer that the request's byte fields point into. It is held while the request is in
+   * flight. Null if the buffer is never reused.
+   */
+  readonly refCount: RefCount | null;
+  /**
+   * Releases a buffer that the response points into, after the response is sent. An unsent response never releases it.
+   */
+  releaseWhenSent(refCount: RefCount): void;
   /** `host:port` of the client. */
   readonly peer: string;
-  /** What this connection advertises, for ApiVersions. */
+  /** The APIs and versions that ApiVersions advertises on this connection. */
   readonly apis: readonly AdvertisedApi[];
   /** State that lasts as long as the connection. */
   readonly connection: ConnectionState;
-  /** Keeps a wait, so that the end of the connection or a stop of the broker ends it; `untrack` when it is over. */
+  /** Registers a wait to be canceled when the connection closes or the broker shuts down. Call `untrack` afterwards. */
   track(wait: Cancelable): void;
   untrack(wait: Cancelable): void;
 }
 
-/** What handlers keep of a connection between its requests. */
+/** Per-connection state that handlers keep between requests. */
 export interface ConnectionState {
-  /** As ApiVersions v3 told it; empty before. */
+  /** Set by ApiVersions v3 and later (KIP-511). Empty until then. */
   clientSoftwareName: string;
   clientSoftwareVersion: string;
 }
 
-/** A row of the ApiVersions answer. */
+/** An entry of the ApiVersions response. */
 export interface AdvertisedApi {
   readonly apiKey: number;
   readonly minVersion: number;
   readonly maxVersion: number;
 }
 
-/** Closes the connection without a reply, as Kafka does, once earlier requests are answered. */
+/** A handler result that closes the connection without a response, as Kafka does, after earlier responses are sent. */
 export class CloseConnection {
   readonly reason: string;
 
@@ -81,33 +86,33 @@ export class CloseConnection {
   }
 }
 
-/** Null: this request has no response (Produce with acks 0). */
+/** Null means that the request has no response (Produce with acks=0). */
 export type HandlerResult<A> = A | CloseConnection | null;
 
 export interface HandlerOptions<Q, A> {
-  /** Called when it is this request's turn on its connection. */
+  /** Handles a request. Requests on one connection are started in the order in which they arrived. */
   handle(request: Q, context: RequestContext): HandlerResult<A> | Promise<HandlerResult<A>>;
-  /** The response when `handle` failed as a whole: the error wherever this API has room for it. */
+  /** Builds the response for a request that failed entirely, placing the error in the fields that this API provides. */
   fail(request: Q, error: ApiError, context: RequestContext): HandlerResult<A>;
-  /** Versions that are served; default: all that are declared. */
+  /** The supported versions. Defaults to all versions of the request schema. */
   readonly versions?: VersionRange;
-  /** Versions that ApiVersions says, where they are others. */
+  /** The versions that ApiVersions advertises, if they differ from `versions`. */
   readonly advertised?: VersionRange;
   /**
-   * Whether the next request of the connection may begin while this one waits, if it is of the same kind. What it does
-   * before its first wait still happens in the order of the requests.
+   * Whether the connection's next request may start while this one is in flight, provided that it is also pipelined.
+   * The code before a handler's first `await` still runs in request order.
    */
   readonly pipelined?: boolean;
-  /** The quota that its records count for: a client that has used it up is told to pause. */
+  /** The quota that this API's records count against. A client that exceeds it receives a throttle time. */
   readonly quota?: QuotaKey;
   /**
-   * Whether all views of the request's bytes are gone when it is answered, except those that hold its lease. Default:
-   * no, and its memory is not used again.
+   * Whether the request buffer can be released once the response is ready. Set it only if everything that still points
+   * into the buffer at that time holds its own reference. Defaults to false, in which case the buffer is never reused.
    */
   readonly releasesBuffer?: boolean;
 }
 
-/** A handler, whatever its messages are. */
+/** A handler with its request and response types erased. */
 export interface KafkaHandler {
   readonly api: KafkaApi;
   readonly versions: VersionRange;
@@ -119,7 +124,7 @@ export interface KafkaHandler {
   fail(request: object, error: ApiError, context: RequestContext): HandlerResult<object>;
 }
 
-/** Ties a handler to its API; its messages have the API's types. */
+/** Defines the handler for `api`. The request and response types are inferred from the API's schemas. */
 export function defineHandler<Q extends AnySchema, A extends AnySchema>(
   api: KafkaApi<Q, A>,
   options: HandlerOptions<MessageValue<Q>, MessageInput<A>>,
@@ -132,22 +137,24 @@ export function defineHandler<Q extends AnySchema, A extends AnySchema>(
     pipelined: options.pipelined ?? false,
     releasesBuffer: options.releasesBuffer ?? false,
     quota: options.quota ?? null,
-    // The session gives what this API's own schema has read.
+    // The casts are safe because the session decodes each request with this API's schema.
     handle: (request, context) => options.handle(request as MessageValue<Q>, context) as HandlerResult<object>,
     fail: (request, error, context) =>
       options.fail(request as MessageValue<Q>, error, context) as HandlerResult<object>,
   };
 }
 
-/** The handlers of a listener by API key, and what ApiVersions says of them: nothing is advertised without a handler. */
+/**
+ * A listener's handlers by API key. The ApiVersions list is derived from them, so every advertised API has a handler.
+ */
 export class HandlerRegistry {
-  /** Ascending by key. */
+  /** Sorted by API key. */
   readonly advertised: readonly AdvertisedApi[];
   readonly #byKey = new Map<number, KafkaHandler>();
 
   constructor(handlers: readonly KafkaHandler[]) {
     for (const handler of handlers) {
-      assert(!this.#byKey.has(handler.api.key), `${handler.api.name} has two handlers`);
+      assert(!this.#byKey.has(handler.api.key), `Duplicate handler for ${handler.api.name}`);
       this.#byKey.set(handler.api.key, handler);
     }
     this.advertised = [...handlers]

@@ -1,4 +1,4 @@
-/** Every API that is served. A new one is a file in `handlers/` and a line here. */
+/** The handlers of all supported APIs. To add an API, create a file in `handlers/` and list its handler here. */
 import type { KafkaHandler } from "./handler.ts";
 import { createAclsHandler, deleteAclsHandler, describeAclsHandler } from "./handlers/acls.ts";
 import { alterConfigsHandler } from "./handlers/alter_configs.ts";

@@ -5,7 +5,7 @@ import type { QuotaKey } from "../../base/quota.ts";
 import { ClientView } from "../../broker/client_view.ts";
 import type { ClientQuota } from "../../security/quotas.ts";
 import type { RefCount } from "../../bytes/ref_count.ts";
-import { isSchemaFault } from "../../schema/message_schema.ts";
+import { isSchemaError } from "../../schema/message_schema.ts";
 import { toApiError } from "./errors.ts";
 import {
   CloseConnection,
@@ -24,20 +24,20 @@ import { KAFKA_ERRORS } from "./wire/error_codes.ts";
 
 type Reply = readonly Uint8Array[] | null;
 
-/** What a client may send before it has signed in. */
-const BEFORE_SIGN_IN: ReadonlySet<number> = new Set([
+/** The APIs that a client may call before it authenticates. */
+const PRE_AUTH_APIS: ReadonlySet<number> = new Set([
   apiVersionsApi.key,
   saslHandshakeApi.key,
   saslAuthenticateApi.key,
 ]);
 
-/** A request that may be served; its body is read when its turn comes. */
+/** A request whose API and version were accepted. Its body is decoded when it starts. */
 interface AdmittedRequest {
   readonly key: RequestKey;
   readonly handler: KafkaHandler;
   readonly body: Uint8Array;
-  /** Of the body's memory. */
-  readonly lease: RefCount | null;
+  /** The reference count of the buffer that holds `body`. */
+  readonly refCount: RefCount | null;
 }
 
 interface QueuedRequest {
@@ -46,12 +46,12 @@ interface QueuedRequest {
 }
 
 /**
- * Kafka's protocol over one connection: a request's body in, the response's slices out (protocol §1).
+ * The Kafka protocol on one connection. Takes request bodies and returns response frames as slices.
  *
- * As in Kafka, one request of a connection is in work at a time, and clients rely on it: what a request sees includes
- * all that came before. Requests whose handlers overlap (Produce) are the exception. They begin in order, so that their
- * batches are appended in order, and wait for their sync together: without that a pipelining producer would need one
- * sync for each of its requests. The queue is bounded by the connection, which does not read on when it holds too much.
+ * As in Kafka, a connection has one request in flight at a time, and clients rely on each request seeing the effects of
+ * all earlier ones. Pipelined handlers (Produce) are the exception. Their requests start in order, so that batches are
+ * appended in order, but they wait for the disk sync together. Otherwise a pipelining producer would need one sync per
+ * request. The connection bounds the queue by pausing reads when too much is buffered.
  */
 export class KafkaSession {
   readonly repliesInOrder = true;
@@ -61,15 +61,15 @@ export class KafkaSession {
   readonly #state: ConnectionState = { clientSoftwareName: "", clientSoftwareVersion: "" };
   readonly #waits = new Set<Cancelable>();
   readonly #queue: QueuedRequest[] = [];
-  /** Bytes of answers that are not sent yet. */
+  /** The buffers that each unsent response points into. */
   readonly #sending = new WeakMap<readonly Uint8Array[], readonly RefCount[]>();
-  #inWork = 0;
-  /** Whether the requests in work let the next one of their kind begin. */
-  #overlaps = false;
-  /** Why no request that comes from now on is answered, or null. */
-  #refusal: SentinelError | null = null;
-  /** Why no request is begun any more, whenever it came, or null. */
-  #fault: SentinelError | null = null;
+  #inFlight = 0;
+  /** Whether the in-flight requests are pipelined, so that another pipelined request may start. */
+  #isPipelining = false;
+  /** Once set, requests that arrive later are rejected with this error. Queued requests still run. */
+  #rejection: SentinelError | null = null;
+  /** Once set, no further request starts, even if it is already queued. */
+  #fatalError: SentinelError | null = null;
   #isEnded = false;
   #pausedUntilMs = -Infinity;
   readonly #view = new ClientView();
@@ -81,104 +81,112 @@ export class KafkaSession {
   }
 
   get isSignedIn(): boolean {
-    return this.#services.signIn?.isDone !== false;
+    return this.#services.saslSession?.isDone !== false;
   }
 
-  /** Until then, by the monotonic clock, the client is to send nothing: it has used up a quota. */
+  /** The time (monotonic clock) until which the client is throttled for exceeding a quota. */
   get pausedUntilMs(): number {
     return this.#pausedUntilMs;
   }
 
-  /** The response to one request; null for none. Fails where Kafka closes the connection. */
-  handle(body: Uint8Array, lease: RefCount | null = null): Promise<Reply> {
-    const request = this.#admit(body, lease);
+  /**
+   * Resolves to the response, or to null if the request has none. Rejects in the cases where Kafka closes the
+   * connection.
+   */
+  handle(body: Uint8Array, refCount: RefCount | null = null): Promise<Reply> {
+    const request = this.#admit(body, refCount);
     if (request instanceof SentinelError) return Promise.reject(request);
-    if (this.#queue.length === 0 && this.#mayBegin(request)) return this.#begin(request);
+    if (this.#queue.length === 0 && this.#canStart(request)) return this.#start(request);
     return new Promise((resolve) => this.#queue.push({ request, resolve }));
   }
 
-  /** This answer has been sent, to the last byte. */
-  noteSent(reply: readonly Uint8Array[]): void {
-    for (const lease of this.#sending.get(reply) ?? []) lease.release();
+  /** Releases the buffers of a response that has been sent completely. */
+  onSent(reply: readonly Uint8Array[]): void {
+    for (const refCount of this.#sending.get(reply) ?? []) refCount.release();
     this.#sending.delete(reply);
   }
 
-  /** Ends every wait: requests answer with what is there, now and from now on. */
+  /** Cancels current and future waits, so that requests respond immediately with whatever is available. */
   endWaits(): void {
     this.#isEnded = true;
     for (const wait of [...this.#waits]) wait.cancel();
   }
 
-  /** Looks at what a request is before its turn comes: an unsupported one ends the connection. */
-  #admit(body: Uint8Array, lease: RefCount | null): AdmittedRequest | SentinelError {
-    if (this.#refusal !== null) return this.#refusal;
+  /** Checks a request's API and version before it is queued. An unsupported request closes the connection. */
+  #admit(body: Uint8Array, refCount: RefCount | null): AdmittedRequest | SentinelError {
+    if (this.#rejection !== null) return this.#rejection;
     const key = readRequestKey(body);
-    if (isSchemaFault(key)) return this.#refuse(key.fault);
+    if (isSchemaError(key)) return this.#reject(key.error);
     const handler = this.#registry.get(key.apiKey);
-    if (handler === undefined) return this.#refuse(`API key ${key.apiKey} is not served`);
-    const stranger = this.#services.signIn?.broker.rights.end() ?? null;
-    if (stranger !== null && !BEFORE_SIGN_IN.has(key.apiKey)) {
-      return this.#refuse(`${handler.api.name} is refused: ${stranger.message}`);
+    if (handler === undefined) return this.#reject(`Unsupported API key ${key.apiKey}`);
+    const authError = this.#services.saslSession?.broker.rights.end() ?? null;
+    if (authError !== null && !PRE_AUTH_APIS.has(key.apiKey)) {
+      return this.#reject(`${handler.api.name} request rejected: ${authError.message}`);
     }
-    const isServed = key.apiVersion >= handler.versions.min && key.apiVersion <= handler.versions.max;
-    if (isServed || key.apiKey === apiVersionsApi.key) return { key, handler, body, lease };
-    return this.#refuse(`Version ${key.apiVersion} of ${handler.api.name} is not served`);
+    const isSupported = key.apiVersion >= handler.versions.min && key.apiVersion <= handler.versions.max;
+    if (isSupported || key.apiKey === apiVersionsApi.key) return { key, handler, body, refCount };
+    return this.#reject(`Unsupported version ${key.apiVersion} of ${handler.api.name}`);
   }
 
-  #mayBegin({ handler }: AdmittedRequest): boolean {
-    return this.#inWork === 0 || (this.#overlaps && handler.pipelined);
+  #canStart({ handler }: AdmittedRequest): boolean {
+    return this.#inFlight === 0 || (this.#isPipelining && handler.pipelined);
   }
 
-  /** Everything that a handler does before its first wait happens inside this call. */
-  async #begin(request: AdmittedRequest): Promise<Reply> {
-    this.#inWork += 1;
-    this.#overlaps = request.handler.pipelined;
+  /** Starts a request. The handler runs synchronously within this call, up to its first `await`. */
+  async #start(request: AdmittedRequest): Promise<Reply> {
+    this.#inFlight += 1;
+    this.#isPipelining = request.handler.pipelined;
     try {
-      return await this.#answer(request);
+      return await this.#respond(request);
     } finally {
-      this.#inWork -= 1;
-      this.#beginNext();
+      this.#inFlight -= 1;
+      this.#startNext();
     }
   }
 
-  #beginNext(): void {
+  #startNext(): void {
     while (this.#queue.length > 0) {
       const { request, resolve } = this.#queue[0]!;
-      if (this.#fault === null && !this.#mayBegin(request)) return;
+      if (this.#fatalError === null && !this.#canStart(request)) return;
       this.#queue.shift();
-      resolve(this.#fault === null ? this.#begin(request) : Promise.reject(this.#fault));
+      resolve(this.#fatalError === null ? this.#start(request) : Promise.reject(this.#fatalError));
     }
   }
 
-  async #answer({ key, handler, body, lease }: AdmittedRequest): Promise<Reply> {
+  async #respond({ key, handler, body, refCount }: AdmittedRequest): Promise<Reply> {
     const { apiVersion } = key;
-    if (apiVersion < handler.versions.min || apiVersion > handler.versions.max) return this.#answerVersions(key);
+    if (apiVersion < handler.versions.min || apiVersion > handler.versions.max) {
+      return this.#unsupportedVersionResponse(key);
+    }
     const request = readRequest(body, handler.api, apiVersion);
-    if (isSchemaFault(request)) throw this.#stop(request.fault);
+    if (isSchemaError(request)) throw this.#stop(request.error);
     const sending: RefCount[] = [];
-    const context = this.#contextOf(apiVersion, request.clientId, lease, sending);
+    const context = this.#contextOf(apiVersion, request.clientId, refCount, sending);
     let reply: Reply | CloseConnection;
     const { clock, requestTimes } = this.#services;
     const startedMs = clock.monotonicMs();
     try {
       const { allowance } = context.broker.access;
-      const answer = allowance.work(() => handler.handle(request.value, context));
-      // What it sends counts already: a client that sends many requests ahead pauses between them.
-      this.#pause(allowance, handler.quota);
-      reply = this.#encode(handler, key, answer instanceof Promise ? await answer : answer, context);
+      const result = allowance.work(() => handler.handle(request.value, context));
+      // Throttle before the response is ready, so that a client that pipelines many requests is paused between them.
+      this.#throttle(allowance, handler.quota);
+      reply = this.#encode(handler, key, result instanceof Promise ? await result : result, context);
     } catch (thrown) {
       const error = toApiError(thrown, this.#services.onInternalError);
       reply = this.#encode(handler, key, handler.fail(request.value, error, context), context);
     }
     requestTimes?.record("kafka", handler.api.name, clock.monotonicMs() - startedMs);
-    if (handler.releasesBuffer) lease?.release();
+    if (handler.releasesBuffer) refCount?.release();
     if (reply instanceof CloseConnection) throw this.#stop(reply.reason);
     if (reply !== null && sending.length > 0) this.#sending.set(reply, sending);
     return reply;
   }
 
-  /** ApiVersions in a version of the future: the client learns ours, in the form that every client can read (§3.3). */
-  #answerVersions({ apiKey, correlationId }: RequestKey): Reply {
+  /**
+   * Responds to an unsupported ApiVersions version with the supported range, as v0 so that any client can parse it
+   * (KIP-511).
+   */
+  #unsupportedVersionResponse({ apiKey, correlationId }: RequestKey): Reply {
     const apiKeys = this.#registry.advertised.filter((api) => api.apiKey === apiKey);
     return encodeResponse(apiVersionsApi, 0, correlationId, { errorCode: KAFKA_ERRORS.UNSUPPORTED_VERSION, apiKeys });
   }
@@ -186,22 +194,22 @@ export class KafkaSession {
   #contextOf(
     apiVersion: number,
     clientId: string | null,
-    lease: RefCount | null,
+    refCount: RefCount | null,
     sending: RefCount[],
   ): RequestContext {
     return {
       ...this.#services,
-      broker: this.#view.get(this.#services.signIn?.broker ?? this.#services.broker, clientId ?? ""),
+      broker: this.#view.get(this.#services.saslSession?.broker ?? this.#services.broker, clientId ?? ""),
       apiVersion,
       clientId,
-      lease,
+      refCount,
       releaseWhenSent: (held) => void sending.push(held),
       peer: this.#peer,
       apis: this.#registry.advertised,
       connection: this.#state,
       track: (wait) => {
         this.#waits.add(wait);
-        // A request whose turn comes after the end must not wait either.
+        // A request that starts after the waits were canceled must not wait either.
         if (this.#isEnded) wait.cancel();
       },
       untrack: (wait) => void this.#waits.delete(wait),
@@ -211,34 +219,37 @@ export class KafkaSession {
   #encode(
     { api, quota }: KafkaHandler,
     { apiVersion, correlationId }: RequestKey,
-    answer: HandlerResult<object>,
+    result: HandlerResult<object>,
     { broker: { access: { allowance } } }: RequestContext,
   ): Reply | CloseConnection {
-    const throttleTimeMs = this.#pause(allowance, quota);
-    if (answer === null || answer instanceof CloseConnection) return answer;
-    const said = throttleTimeMs === 0 ? answer : { ...answer, throttleTimeMs };
-    return allowance.work(() => encodeResponse(api, apiVersion, correlationId, said));
+    const throttleTimeMs = this.#throttle(allowance, quota);
+    if (result === null || result instanceof CloseConnection) return result;
+    const response = throttleTimeMs === 0 ? result : { ...result, throttleTimeMs };
+    return allowance.work(() => encodeResponse(api, apiVersion, correlationId, response));
   }
 
-  /** As in Kafka, the answer goes out at once and says how long to pause, and nothing more is read meanwhile (KIP-219). */
-  #pause(allowance: ClientQuota, quota: QuotaKey | null): number {
-    const byBytes = quota === null ? 0 : allowance.throttleTimeMs(quota);
-    const pauseMs = Math.min(
-      Math.max(byBytes, allowance.throttleTimeMs("request_percentage")),
+  /**
+   * Returns the throttle time in milliseconds. As in Kafka, the response is sent immediately and carries the throttle
+   * time, and the connection is not read until that time has passed (KIP-219).
+   */
+  #throttle(clientQuota: ClientQuota, quota: QuotaKey | null): number {
+    const byBytes = quota === null ? 0 : clientQuota.throttleTimeMs(quota);
+    const throttleTimeMs = Math.min(
+      Math.max(byBytes, clientQuota.throttleTimeMs("request_percentage")),
       LIMITS.throttleTimeMsMax,
     );
-    if (pauseMs > 0) this.#pausedUntilMs = this.#services.clock.monotonicMs() + pauseMs;
-    return pauseMs;
+    if (throttleTimeMs > 0) this.#pausedUntilMs = this.#services.clock.monotonicMs() + throttleTimeMs;
+    return throttleTimeMs;
   }
 
-  /** This request cannot be answered. Close the connection after the earlier answers. */
-  #refuse(reason: string): SentinelError {
-    return this.#refusal ??= new SentinelError("invalid_request", reason);
+  /** Rejects this request and all later ones. The connection closes after the earlier responses are sent. */
+  #reject(reason: string): SentinelError {
+    return this.#rejection ??= new SentinelError("invalid_request", reason);
   }
 
-  /** The connection ends at a request whose turn it is: later requests are not begun. */
+  /** Closes the connection because of a request that has already started. Queued requests are not started. */
   #stop(reason: string): SentinelError {
-    this.#refuse(reason);
-    return this.#fault ??= new SentinelError("invalid_request", reason);
+    this.#reject(reason);
+    return this.#fatalError ??= new SentinelError("invalid_request", reason);
   }
 }

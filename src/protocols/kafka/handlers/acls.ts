@@ -1,12 +1,19 @@
 /**
- * DescribeAcls, CreateAcls, DeleteAcls (API 29 to 31). Faults in Kafka's order and words (AclApis, AclControlManager). A
- * broker without a secret answers as a Kafka without an authorizer.
+ * DescribeAcls, CreateAcls and DeleteAcls (APIs 29 to 31). Validation order and error messages follow Kafka's AclApis
+ * and AclControlManager. A broker without a secret responds like a Kafka broker without an authorizer.
  */
 import { type Acl, type AclFilter, aclSchema, CLUSTER } from "../../../base/acl_rule.ts";
 import { SentinelError } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
-import { fromCode, OPERATION_WORDS, PATTERN_WORDS, PERMISSION_WORDS, RESOURCE_WORDS, toCode } from "../acl_codes.ts";
-import type { Fault } from "../admin_error.ts";
+import {
+  ACL_OPERATION_TYPES,
+  ACL_PATTERN_TYPES,
+  ACL_PERMISSION_TYPES,
+  ACL_RESOURCE_TYPES,
+  fromCode,
+  toCode,
+} from "../acl_codes.ts";
+import type { AdminError } from "../admin_error.ts";
 import { CloseConnection, defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { createAclsApi, type CreateAclsRequest } from "../wire/messages/create_acls.ts";
@@ -20,16 +27,16 @@ import {
 type Creation = CreateAclsRequest["creations"][number];
 type Filter = DeleteAclsRequest["filters"][number] | DescribeAclsRequest;
 
-const NONE: Fault = { errorCode: KAFKA_ERRORS.NONE, errorMessage: null };
-/** Kafka does not read a request that says that it has a word of the future. */
-const UNREADABLE = new CloseConnection("A request about ACLs has an unknown type");
+const NONE: AdminError = { errorCode: KAFKA_ERRORS.NONE, errorMessage: null };
+/** Kafka fails to parse a request that contains an UNKNOWN (0) enum value, and closes the connection. */
+const CLOSE_ON_UNKNOWN = new CloseConnection("ACL request contains an UNKNOWN enum value");
 const DISABLED = "No Authorizer is configured";
 
 export const describeAclsHandler = defineHandler(describeAclsApi, {
   handle(request, { broker }) {
-    if (isUnreadable(request)) return UNREADABLE;
+    if (filterHasUnknown(request)) return CLOSE_ON_UNKNOWN;
     const filter = filterOf(request);
-    // Also asked where nothing can be found: whether there are ACLs comes before what is wrong with the filter.
+    // Query even if the filter cannot match, because SECURITY_DISABLED and authorization errors take precedence.
     const { acls } = broker.access.acls(filter ?? {});
     return { throttleTimeMs: 0, ...NONE, resources: byResource(filter === null ? [] : acls) };
   },
@@ -42,10 +49,10 @@ export const describeAclsHandler = defineHandler(describeAclsApi, {
 
 export const createAclsHandler = defineHandler(createAclsApi, {
   async handle({ creations }, { broker }) {
-    if (creations.some(isUnreadableCreation)) return UNREADABLE;
-    assertFewEnough(creations);
+    if (creations.some(creationHasUnknown)) return CLOSE_ON_UNKNOWN;
+    checkChangeLimit(creations);
     const checked = creations.map(aclOf);
-    // Also where none is left: whether the caller may do this at all comes before what is wrong with it.
+    // Call even if no valid ACL remains, because an authorization error takes precedence over validation errors.
     await broker.access.createAcls(checked.filter((each) => "principal" in each));
     return { throttleTimeMs: 0, results: checked.map((each) => ("principal" in each ? NONE : each)) };
   },
@@ -54,8 +61,8 @@ export const createAclsHandler = defineHandler(createAclsApi, {
 
 export const deleteAclsHandler = defineHandler(deleteAclsApi, {
   async handle({ filters }, { broker }) {
-    if (filters.some(isUnreadable)) return UNREADABLE;
-    assertFewEnough(filters);
+    if (filters.some(filterHasUnknown)) return CLOSE_ON_UNKNOWN;
+    checkChangeLimit(filters);
     const known = filters.map(filterOf);
     const removed = (await broker.access.deleteAcls(known.filter((filter) => filter !== null))).values();
     const filterResults = known.map((filter) => {
@@ -73,26 +80,26 @@ export const deleteAclsHandler = defineHandler(deleteAclsApi, {
   }),
 });
 
-function isUnreadable({ resourceTypeFilter, patternTypeFilter, operation, permissionType }: Filter): boolean {
+function filterHasUnknown({ resourceTypeFilter, patternTypeFilter, operation, permissionType }: Filter): boolean {
   return [resourceTypeFilter, patternTypeFilter, operation, permissionType].includes(0);
 }
 
-function isUnreadableCreation({ resourceType, resourcePatternType, operation, permissionType }: Creation): boolean {
+function creationHasUnknown({ resourceType, resourcePatternType, operation, permissionType }: Creation): boolean {
   return [resourceType, resourcePatternType, operation, permissionType].includes(0);
 }
 
-function assertFewEnough(changes: readonly unknown[]): void {
+function checkChangeLimit(changes: readonly unknown[]): void {
   if (changes.length <= LIMITS.aclChangesMax) return;
-  const detail = `One request may change ${LIMITS.aclChangesMax} ACLs, and this one has ${changes.length}`;
+  const detail = `Too many ACL changes in one request: ${changes.length} (limit ${LIMITS.aclChangesMax})`;
   throw new SentinelError("invalid_request", detail);
 }
 
-/** Null: it has an unknown code, and so finds nothing. */
+/** Returns null if the filter contains an unrecognized code and therefore matches nothing. */
 function filterOf(filter: Filter): AclFilter | null {
-  const resource = fromCode(RESOURCE_WORDS, filter.resourceTypeFilter);
-  const pattern = fromCode(PATTERN_WORDS, filter.patternTypeFilter);
-  const operation = fromCode(OPERATION_WORDS, filter.operation);
-  const permission = fromCode(PERMISSION_WORDS, filter.permissionType);
+  const resource = fromCode(ACL_RESOURCE_TYPES, filter.resourceTypeFilter);
+  const pattern = fromCode(ACL_PATTERN_TYPES, filter.patternTypeFilter);
+  const operation = fromCode(ACL_OPERATION_TYPES, filter.operation);
+  const permission = fromCode(ACL_PERMISSION_TYPES, filter.permissionType);
   if (resource === "unknown" || pattern === "unknown" || operation === "unknown" || permission === "unknown") {
     return null;
   }
@@ -108,12 +115,12 @@ function filterOf(filter: Filter): AclFilter | null {
   };
 }
 
-function aclOf(creation: Creation): Acl | Fault {
+function aclOf(creation: Creation): Acl | AdminError {
   const { principal, host, resourceName: name } = creation;
-  const resource = fromCode(RESOURCE_WORDS, creation.resourceType);
-  const pattern = fromCode(PATTERN_WORDS, creation.resourcePatternType);
-  const operation = fromCode(OPERATION_WORDS, creation.operation);
-  const permission = fromCode(PERMISSION_WORDS, creation.permissionType);
+  const resource = fromCode(ACL_RESOURCE_TYPES, creation.resourceType);
+  const pattern = fromCode(ACL_PATTERN_TYPES, creation.resourcePatternType);
+  const operation = fromCode(ACL_OPERATION_TYPES, creation.operation);
+  const permission = fromCode(ACL_PERMISSION_TYPES, creation.permissionType);
   if (resource === "cluster" && name !== CLUSTER) {
     return invalid(`The only valid name for the CLUSTER resource is ${CLUSTER}`);
   }
@@ -133,22 +140,22 @@ function aclOf(creation: Creation): Acl | Fault {
   const parsed = aclSchema.safeParse({ principal, host, permission, operation, resource, pattern, name });
   if (parsed.success) return parsed.data;
   const { path, message } = parsed.error.issues[0]!;
-  return invalid(`The ACL's ${path.join(".")} ${message}`);
+  return invalid(`Invalid ACL: ${path.join(".")} ${message}`);
 }
 
-function invalid(errorMessage: string): Fault {
+function invalid(errorMessage: string): AdminError {
   return { errorCode: KAFKA_ERRORS.INVALID_REQUEST, errorMessage };
 }
 
-function disabledOr(error: Fault): Fault {
+function disabledOr(error: AdminError): AdminError {
   return error.errorCode === KAFKA_ERRORS.SECURITY_DISABLED ? { ...error, errorMessage: `${DISABLED}.` } : error;
 }
 
 function patternOf({ resource, name, pattern }: Acl) {
   return {
-    resourceType: toCode(RESOURCE_WORDS, resource),
+    resourceType: toCode(ACL_RESOURCE_TYPES, resource),
     resourceName: name,
-    patternType: toCode(PATTERN_WORDS, pattern),
+    patternType: toCode(ACL_PATTERN_TYPES, pattern),
   };
 }
 
@@ -156,12 +163,12 @@ function entryOf({ principal, host, operation, permission }: Acl) {
   return {
     principal,
     host,
-    operation: toCode(OPERATION_WORDS, operation),
-    permissionType: toCode(PERMISSION_WORDS, permission),
+    operation: toCode(ACL_OPERATION_TYPES, operation),
+    permissionType: toCode(ACL_PERMISSION_TYPES, permission),
   };
 }
 
-/** Those about the same resource stand together. */
+/** Groups ACLs by resource pattern. */
 function byResource(acls: readonly Acl[]): DescribeAclsResponse["resources"] {
   const resources = new Map<string, { pattern: ReturnType<typeof patternOf>; acls: ReturnType<typeof entryOf>[] }>();
   for (const acl of acls) {

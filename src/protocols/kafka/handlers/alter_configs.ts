@@ -1,5 +1,5 @@
-/** AlterConfigs (API 33): it replaces all settings. */
-import { alterResources, resourceAnswer } from "../configs.ts";
+/** AlterConfigs (API 33). Replaces the entire config of each resource. */
+import { alterResources, resourceResult } from "../configs.ts";
 import { defineHandler } from "../handler.ts";
 import { alterConfigsApi } from "../wire/messages/alter_configs.ts";
 
@@ -7,9 +7,9 @@ export const alterConfigsHandler = defineHandler(alterConfigsApi, {
   async handle({ resources, validateOnly }, context) {
     const responses = await alterResources(resources, {
       validateOnly,
-      takesLoggers: false,
+      acceptsLoggers: false,
       needsValue: () => true,
-      fault: () => null,
+      validate: () => null,
       change: ({ configs }) => ({
         config: Object.fromEntries(configs.map(({ name, value }) => [name, value])),
         replacesConfig: true,
@@ -19,6 +19,6 @@ export const alterConfigsHandler = defineHandler(alterConfigsApi, {
   },
   fail: ({ resources }, error) => ({
     throttleTimeMs: 0,
-    responses: resources.map((resource) => resourceAnswer(resource, error)),
+    responses: resources.map((resource) => resourceResult(resource, error)),
   }),
 });

@@ -1,29 +1,31 @@
 /**
- * AlterPartitionReassignments (API 45): says where partitions belong from now on. The answer comes when that is written
- * down; ListPartitionReassignments tells which are still on their way. Faults are in Kafka's words where it has some
- * (ReplicationControlManager).
+ * AlterPartitionReassignments (API 45, KIP-455). Sets the target replicas of partitions. The response is sent once the
+ * new assignment is committed to the metadata log, and ListPartitionReassignments reports the reassignments still in
+ * progress. Error messages follow Kafka's ReplicationControlManager where it has an equivalent.
  */
 import type { BrokerApi } from "../../../broker/broker_api.ts";
-import { adminError, type Fault, NO_FAULT } from "../admin_error.ts";
+import { type AdminError, adminError, NO_ADMIN_ERROR } from "../admin_error.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
-import { nodesOf, replicasFault } from "../replica_assignment.ts";
+import { nodesOf, validateReplicaList } from "../replica_assignment.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import {
   alterPartitionReassignmentsApi,
   type AlterPartitionReassignmentsRequest,
 } from "../wire/messages/alter_partition_reassignments.ts";
 
-type AskedPartition = AlterPartitionReassignmentsRequest["topics"][number]["partitions"][number];
+type RequestedPartition = AlterPartitionReassignmentsRequest["topics"][number]["partitions"][number];
 
 export const alterPartitionReassignmentsHandler = defineHandler(alterPartitionReassignmentsApi, {
   async handle({ allowReplicationFactorChange, topics }, context) {
     const responses = await Promise.all(topics.map(async ({ name, partitions }) => {
-      const faults = partitions.map((asked) => faultOf(context.broker, name, asked, allowReplicationFactorChange));
-      const good = partitions.filter((_, at) => faults[at] === null);
-      const outcome = good.length === 0 ? NO_FAULT : await reassign(context, name, good);
+      const errors = partitions.map((requested) =>
+        validateReassignment(context.broker, name, requested, allowReplicationFactorChange)
+      );
+      const valid = partitions.filter((_, at) => errors[at] === null);
+      const outcome = valid.length === 0 ? NO_ADMIN_ERROR : await reassign(context, name, valid);
       return {
         name,
-        partitions: partitions.map(({ partitionIndex }, at) => ({ partitionIndex, ...(faults[at] ?? outcome) })),
+        partitions: partitions.map(({ partitionIndex }, at) => ({ partitionIndex, ...(errors[at] ?? outcome) })),
       };
     }));
     return {
@@ -42,36 +44,43 @@ export const alterPartitionReassignmentsHandler = defineHandler(alterPartitionRe
   }),
 });
 
-async function reassign(context: RequestContext, topic: string, partitions: readonly AskedPartition[]): Promise<Fault> {
+async function reassign(
+  context: RequestContext,
+  topic: string,
+  partitions: readonly RequestedPartition[],
+): Promise<AdminError> {
   try {
     const wanted = partitions.map(({ partitionIndex, replicas }) => [partitionIndex, replicas] as const);
     await context.broker.placement.reassign(topic, wanted);
-    return NO_FAULT;
+    return NO_ADMIN_ERROR;
   } catch (thrown) {
     return adminError(thrown, context);
   }
 }
 
-/** Checks that need no other node; null when they pass. `replicas` null: end the move that is under way. */
-function faultOf(
+/**
+ * Runs the checks that need only local metadata, and returns null if they pass. Null `replicas` cancels the ongoing
+ * reassignment.
+ */
+function validateReassignment(
   broker: BrokerApi,
   topic: string,
-  { partitionIndex: partition, replicas }: AskedPartition,
+  { partitionIndex: partition, replicas }: RequestedPartition,
   mayChangeCount: boolean,
-): Fault | null {
+): AdminError | null {
   const partitions = broker.partitionCount(topic);
   const errorCode = KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION;
   if (partitions === null) return { errorCode, errorMessage: `Unable to find a topic named ${topic}.` };
   if (partition < 0 || partition >= partitions) {
     return { errorCode, errorMessage: `Unable to find partition ${topic}:${partition}.` };
   }
-  const move = broker.placement.moves().find((each) => each.topic === topic && each.partition === partition);
+  const ongoing = broker.placement.moves().find((each) => each.topic === topic && each.partition === partition);
   if (replicas === null) {
-    return move === undefined ? { errorCode: KAFKA_ERRORS.NO_REASSIGNMENT_IN_PROGRESS, errorMessage: null } : null;
+    return ongoing === undefined ? { errorCode: KAFKA_ERRORS.NO_REASSIGNMENT_IN_PROGRESS, errorMessage: null } : null;
   }
-  const errorMessage = replicasFault(replicas, nodesOf(broker));
+  const errorMessage = validateReplicaList(replicas, nodesOf(broker));
   if (errorMessage !== null) return { errorCode: KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, errorMessage };
-  const count = move?.nodes.length ?? broker.describeTopic(topic)!.partitions[partition]!.replicas.length;
+  const count = ongoing?.nodes.length ?? broker.describeTopic(topic)!.partitions[partition]!.replicas.length;
   if (mayChangeCount || replicas.length === count) return null;
   return {
     errorCode: KAFKA_ERRORS.INVALID_REPLICATION_FACTOR,

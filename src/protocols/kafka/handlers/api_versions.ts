@@ -2,12 +2,14 @@ import { defineHandler } from "../handler.ts";
 import { apiVersionsApi } from "../wire/messages/api_versions.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 
-/** KIP-511: what a client may call itself. */
+/** Valid client software names and versions (KIP-511). */
 const SOFTWARE_NAME = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/;
-/** The first version whose body names the client. */
+/** The first version in which the request includes the client software name and version. */
 const SOFTWARE_NAME_VERSION = 3;
 
-/** What this listener serves. A client may ask on each connection, and again later. */
+/**
+ * ApiVersions (API 18). Lists the APIs that this listener supports. A client may send it repeatedly on a connection.
+ */
 export const apiVersionsHandler = defineHandler(apiVersionsApi, {
   handle(request, { apiVersion, apis, connection }) {
     const { clientSoftwareName, clientSoftwareVersion } = request;

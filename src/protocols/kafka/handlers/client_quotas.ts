@@ -1,4 +1,7 @@
-/** DescribeClientQuotas and AlterClientQuotas (API 48, 49). Faults in Kafka's words (ClientQuotaCache, ClientQuotaControlManager). */
+/**
+ * DescribeClientQuotas and AlterClientQuotas (APIs 48 and 49, KIP-546). Error messages follow Kafka's ClientQuotaCache
+ * and ClientQuotaControlManager.
+ */
 import { SentinelError } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import {
@@ -9,7 +12,7 @@ import {
   type QuotaEntity,
   type QuotaKey,
 } from "../../../base/quota.ts";
-import type { Fault } from "../admin_error.ts";
+import type { AdminError } from "../admin_error.ts";
 import { defineHandler } from "../handler.ts";
 import { repeated } from "../errors.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
@@ -29,17 +32,17 @@ const USER = "user";
 const CLIENT_ID = "client-id";
 const IP = "ip";
 const ENTITY_TYPES: readonly string[] = [USER, CLIENT_ID, IP];
-/** What Kafka limits besides. To accept it would be a false promise. */
-const OTHER_KEYS: readonly string[] = ["controller_mutation_rate", "connection_creation_rate"];
-const NONE: Fault = { errorCode: KAFKA_ERRORS.NONE, errorMessage: null };
+/** Kafka quotas that this broker does not enforce. They are rejected, so that operators do not rely on them. */
+const UNSUPPORTED_KEYS: readonly string[] = ["controller_mutation_rate", "connection_creation_rate"];
+const NONE: AdminError = { errorCode: KAFKA_ERRORS.NONE, errorMessage: null };
 
 export const describeClientQuotasHandler = defineHandler(describeClientQuotasApi, {
   handle({ components, strict }, { broker }) {
     const quotas = broker.access.quotas();
-    const fault = components.map(componentFault).find((each) => each !== null) ??
-      filterFault(components.map(({ entityType }) => entityType));
-    if (fault !== null) return { throttleTimeMs: 0, ...fault, entries: null };
-    const entries = quotas.filter((quota) => isFound(quota, components, strict)).map((quota) => ({
+    const error = components.map(validateComponent).find((each) => each !== null) ??
+      validateFilter(components.map(({ entityType }) => entityType));
+    if (error !== null) return { throttleTimeMs: 0, ...error, entries: null };
+    const entries = quotas.filter((quota) => matchesFilter(quota, components, strict)).map((quota) => ({
       entity: entityOf(quota),
       values: Object.entries(quota.limits).map(([key, value]) => ({ key, value })).sort((a, b) =>
         a.key < b.key ? -1 : 1
@@ -53,11 +56,11 @@ export const describeClientQuotasHandler = defineHandler(describeClientQuotasApi
 export const alterClientQuotasHandler = defineHandler(alterClientQuotasApi, {
   async handle({ entries, validateOnly }, { broker }) {
     if (entries.length > LIMITS.quotaChangesMax) {
-      const detail = `One request may change ${LIMITS.quotaChangesMax} quotas, and this one has ${entries.length}`;
+      const detail = `Too many quota changes in one request: ${entries.length} (limit ${LIMITS.quotaChangesMax})`;
       throw new SentinelError("invalid_request", detail);
     }
     const checked = entries.map(changeOf);
-    // Also where nothing is left to do: whether the caller may do this at all comes before what is wrong with it.
+    // Call even if there is nothing to change, because an authorization error takes precedence over validation errors.
     await broker.access.alterQuotas(validateOnly ? [] : checked.filter((each) => "limits" in each));
     const results = checked.map((each, at) =>
       "limits" in each ? { ...NONE, entity: entityOf(each) } : { ...each, entity: entries[at]!.entity }
@@ -67,9 +70,9 @@ export const alterClientQuotasHandler = defineHandler(alterClientQuotasApi, {
   fail: ({ entries }, error) => ({ throttleTimeMs: 0, entries: entries.map(({ entity }) => ({ ...error, entity })) }),
 });
 
-// -- Finding ----------------------------------------------------------------------------------------------------------
+// -- DescribeClientQuotas ---------------------------------------------------------------------------------------------
 
-function isFound(quota: Quota, components: readonly Component[], strict: boolean): boolean {
+function matchesFilter(quota: Quota, components: readonly Component[], strict: boolean): boolean {
   const entity = new Map(entityOf(quota).map(({ entityType, entityName }) => [entityType, entityName]));
   if (strict && entity.size !== components.length) return false;
   return components.every(({ entityType, matchType, match }) => {
@@ -88,7 +91,7 @@ function entityOf(
   ];
 }
 
-function componentFault({ entityType, matchType, match }: Component): Fault | null {
+function validateComponent({ entityType, matchType, match }: Component): AdminError | null {
   if (matchType === EXACT && match === null) {
     return invalid("Request specified MATCH_TYPE_EXACT, but set match string to null.");
   }
@@ -104,33 +107,35 @@ function componentFault({ entityType, matchType, match }: Component): Fault | nu
   return { errorCode: KAFKA_ERRORS.UNSUPPORTED_VERSION, errorMessage: `Unsupported entity type ${entityType}` };
 }
 
-function filterFault(types: readonly string[]): Fault | null {
-  const [twice] = repeated(types);
-  if (twice !== undefined) return invalid(`Entity type ${twice} cannot appear more than once in the filter.`);
+function validateFilter(types: readonly string[]): AdminError | null {
+  const [duplicate] = repeated(types);
+  if (duplicate !== undefined) return invalid(`Entity type ${duplicate} cannot appear more than once in the filter.`);
   if (!types.includes(IP) || types.length === 1) return null;
   return invalid(
     "Invalid entity filter component combination. IP filter component should not be used with user or clientId filter component.",
   );
 }
 
-// -- Changing ---------------------------------------------------------------------------------------------------------
+// -- AlterClientQuotas ------------------------------------------------------------------------------------------------
 
-function changeOf({ entity, ops }: Alteration): QuotaChange | Fault {
-  // As in Kafka, of two names of one type the last one counts.
+function changeOf({ entity, ops }: Alteration): QuotaChange | AdminError {
+  // As in Kafka, the last name wins if an entity type is repeated.
   const names = new Map(entity.map(({ entityType, entityName }) => [entityType, entityName]));
-  const fault = entityFault(names) ?? ops.map(opFault).find((each) => each !== null) ?? null;
-  if (fault !== null) return fault;
+  const error = validateEntity(names) ?? ops.map(validateOperation).find((each) => each !== null) ?? null;
+  if (error !== null) return error;
   const parsed = quotaChangeSchema.safeParse({
     ...(names.has(USER) ? { user: names.get(USER) } : {}),
     ...(names.has(CLIENT_ID) ? { clientId: names.get(CLIENT_ID) } : {}),
-    limits: Object.fromEntries(ops.filter(isOurs).map(({ key, value, remove }) => [key, remove ? null : value])),
+    limits: Object.fromEntries(
+      ops.filter(isSupportedKey).map(({ key, value, remove }) => [key, remove ? null : value]),
+    ),
   });
   if (parsed.success) return parsed.data;
   const { path, message } = parsed.error.issues[0]!;
-  return invalid(`The quota's ${path.join(".")}: ${message}`);
+  return invalid(`Invalid quota: ${path.join(".")}: ${message}`);
 }
 
-function entityFault(names: ReadonlyMap<string, string | null>): Fault | null {
+function validateEntity(names: ReadonlyMap<string, string | null>): AdminError | null {
   if (names.size === 0) return invalid("Invalid empty client quota entity");
   for (const [type, name] of names) {
     if (!ENTITY_TYPES.includes(type)) return invalid(`Unhandled client quota entity type: ${type}`);
@@ -139,24 +144,24 @@ function entityFault(names: ReadonlyMap<string, string | null>): Fault | null {
   if (!names.has(IP)) return null;
   return names.size > 1
     ? invalid("Invalid empty client quota entity")
-    : invalid("This broker has no quotas of addresses");
+    : invalid("This broker does not support IP quotas");
 }
 
-function isOurs({ key }: Operation): boolean {
+function isSupportedKey({ key }: Operation): boolean {
   return QUOTA_KEYS.includes(key as QuotaKey);
 }
 
-/** To take back what is not there changes nothing. */
-function opFault(operation: Operation): Fault | null {
+/** Any key may be removed, because removing a quota that is not set has no effect. */
+function validateOperation(operation: Operation): AdminError | null {
   const { key, value, remove } = operation;
   if (remove) return null;
-  if (OTHER_KEYS.includes(key)) return invalid(`This broker does not limit ${key}`);
-  if (!isOurs(operation)) return invalid(`Invalid configuration key ${key}`);
+  if (UNSUPPORTED_KEYS.includes(key)) return invalid(`This broker does not support the ${key} quota`);
+  if (!isSupportedKey(operation)) return invalid(`Invalid configuration key ${key}`);
   if (value <= 0) return invalid(`Quota ${key} must be greater than 0`);
   if (key === "request_percentage" || Number.isSafeInteger(value)) return null;
   return invalid(`${key} cannot be a fractional value.`);
 }
 
-function invalid(errorMessage: string): Fault {
+function invalid(errorMessage: string): AdminError {
   return { errorCode: KAFKA_ERRORS.INVALID_REQUEST, errorMessage };
 }

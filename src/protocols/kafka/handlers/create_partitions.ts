@@ -1,27 +1,27 @@
-/** CreatePartitions (API 37): a topic's partitions can only become more. Faults in Kafka's words. */
+/** CreatePartitions (API 37). Increases the partition count of topics. Error messages follow Kafka's. */
 import type { BrokerApi } from "../../../broker/broker_api.ts";
-import { adminError, type Fault, NO_FAULT } from "../admin_error.ts";
+import { type AdminError, adminError, NO_ADMIN_ERROR } from "../admin_error.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { repeated } from "../errors.ts";
-import { nodesOf, replicasFault } from "../replica_assignment.ts";
+import { nodesOf, validateReplicaList } from "../replica_assignment.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { createPartitionsApi, type CreatePartitionsRequest } from "../wire/messages/create_partitions.ts";
 import { withTimeout } from "../../../base/async.ts";
 
-const FORBIDDEN: Fault = { errorCode: KAFKA_ERRORS.TOPIC_AUTHORIZATION_FAILED, errorMessage: null };
+const FORBIDDEN: AdminError = { errorCode: KAFKA_ERRORS.TOPIC_AUTHORIZATION_FAILED, errorMessage: null };
 
-type AskedTopic = CreatePartitionsRequest["topics"][number];
+type RequestedTopic = CreatePartitionsRequest["topics"][number];
 
 export const createPartitionsHandler = defineHandler(createPartitionsApi, {
   async handle(request, context) {
-    const twice = repeated(request.topics.map(({ name }) => name));
-    const once = request.topics.filter(({ name }) => !twice.has(name));
-    const results = [...twice].map((name) => ({
+    const duplicates = repeated(request.topics.map(({ name }) => name));
+    const unique = request.topics.filter(({ name }) => !duplicates.has(name));
+    const results = [...duplicates].map((name) => ({
       name,
       errorCode: KAFKA_ERRORS.INVALID_REQUEST as number,
       errorMessage: "Duplicate topic name." as string | null,
     }));
-    for (const result of await Promise.all(once.map((topic) => createPartitions(topic, request, context)))) {
+    for (const result of await Promise.all(unique.map((topic) => createPartitions(topic, request, context)))) {
       results.push(result);
     }
     return { throttleTimeMs: 0, results };
@@ -33,17 +33,17 @@ export const createPartitionsHandler = defineHandler(createPartitionsApi, {
 });
 
 async function createPartitions(
-  topic: AskedTopic,
+  topic: RequestedTopic,
   { timeoutMs, validateOnly }: CreatePartitionsRequest,
   context: RequestContext,
-): Promise<Fault & { readonly name: string }> {
+): Promise<AdminError & { readonly name: string }> {
   const { broker, clock } = context;
   const { name, count, assignments } = topic;
   try {
     const current = broker.partitionCount(name);
     if (broker.access.allowed(["alter"], "topic", name).length === 0) return { name, ...FORBIDDEN };
-    const fault = countFault(topic, current) ?? assignedFault(topic, current!, broker);
-    if (fault !== null) return { name, ...fault };
+    const error = validateCount(topic, current) ?? validateNewAssignments(topic, current!, broker);
+    if (error !== null) return { name, ...error };
     const added = assignments?.map(({ brokerIds }) => brokerIds);
     const change = { partitions: count, ...(added === undefined ? {} : { added }) };
     await withTimeout<unknown>(
@@ -51,13 +51,13 @@ async function createPartitions(
       timeoutMs,
       () => validateOnly ? broker.checkTopicChange(name, change) : broker.alterTopic(name, change),
     );
-    return { name, ...NO_FAULT };
+    return { name, ...NO_ADMIN_ERROR };
   } catch (thrown) {
     return { name, ...adminError(thrown, context) };
   }
 }
 
-function countFault({ name, count }: AskedTopic, current: number | null): Fault | null {
+function validateCount({ name, count }: RequestedTopic, current: number | null): AdminError | null {
   if (current === null) return { errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage: null };
   const errorCode = KAFKA_ERRORS.INVALID_PARTITIONS;
   if (count === current) return { errorCode, errorMessage: `Topic already has ${current} partition(s).` };
@@ -66,7 +66,11 @@ function countFault({ name, count }: AskedTopic, current: number | null): Fault 
   return { errorCode, errorMessage };
 }
 
-function assignedFault({ name, count, assignments }: AskedTopic, current: number, broker: BrokerApi): Fault | null {
+function validateNewAssignments(
+  { name, count, assignments }: RequestedTopic,
+  current: number,
+  broker: BrokerApi,
+): AdminError | null {
   if (assignments === null) return null;
   const errorCode = KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT;
   if (assignments.length !== count - current) {
@@ -78,7 +82,7 @@ function assignedFault({ name, count, assignments }: AskedTopic, current: number
   const nodes = nodesOf(broker);
   const replicas = broker.describeTopic(name)!.partitions[0]!.replicas.length;
   for (const { brokerIds } of assignments) {
-    const errorMessage = replicasFault(brokerIds, nodes, replicas);
+    const errorMessage = validateReplicaList(brokerIds, nodes, replicas);
     if (errorMessage !== null) return { errorCode, errorMessage };
   }
   return null;

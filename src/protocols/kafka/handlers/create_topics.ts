@@ -1,12 +1,15 @@
-/** CreateTopics (API 19): each topic for itself; faults in Kafka's order and words (ReplicationControlManager). */
+/**
+ * CreateTopics (API 19). Each topic succeeds or fails independently. Validation order and error messages follow Kafka's
+ * ReplicationControlManager.
+ */
 import type { NodeId } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import type { CreateTopicOptions, TopicDescription, TopicPlan } from "../../../partitions/types.ts";
 import { configValue } from "../configs.ts";
-import { adminError, type Fault } from "../admin_error.ts";
+import { type AdminError, adminError } from "../admin_error.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { repeated } from "../errors.ts";
-import { assignmentsFault, nodesOf } from "../replica_assignment.ts";
+import { nodesOf, validateAssignments } from "../replica_assignment.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import {
   createTopicsApi,
@@ -15,18 +18,19 @@ import {
 } from "../wire/messages/create_topics.ts";
 import { withTimeout } from "../../../base/async.ts";
 
-type AskedTopic = CreateTopicsRequest["topics"][number];
-type TopicAnswer = CreateTopicsResponse["topics"][number];
+type RequestedTopic = CreateTopicsRequest["topics"][number];
+type TopicResult = CreateTopicsResponse["topics"][number];
+
 export const createTopicsHandler = defineHandler(createTopicsApi, {
   async handle(request, context) {
-    if (partitionsAsked(request, context.broker.partitionsDefault) > LIMITS.createdPartitionsMax) {
+    if (totalPartitions(request, context.broker.partitionsDefault) > LIMITS.createdPartitionsMax) {
       const errorMessage = "Excessively large number of partitions per request.";
       return failAll(request, { errorCode: KAFKA_ERRORS.POLICY_VIOLATION, errorMessage });
     }
-    const twice = repeated(request.topics.map(({ name }) => name));
-    const once = request.topics.filter(({ name }) => !twice.has(name));
-    const topics = await Promise.all(once.map((topic) => createTopic(topic, request, context)));
-    for (const name of twice) {
+    const duplicates = repeated(request.topics.map(({ name }) => name));
+    const unique = request.topics.filter(({ name }) => !duplicates.has(name));
+    const topics = await Promise.all(unique.map((topic) => createTopic(topic, request, context)));
+    for (const name of duplicates) {
       topics.push(failed(name, { errorCode: KAFKA_ERRORS.INVALID_REQUEST, errorMessage: "Duplicate topic name." }));
     }
     return { throttleTimeMs: 0, topics };
@@ -34,15 +38,15 @@ export const createTopicsHandler = defineHandler(createTopicsApi, {
   fail: (request, error) => failAll(request, error),
 });
 
-function failAll(request: CreateTopicsRequest, fault: Fault): CreateTopicsResponse {
+function failAll(request: CreateTopicsRequest, error: AdminError): CreateTopicsResponse {
   return {
     throttleTimeMs: 0,
-    topics: [...new Set(request.topics.map(({ name }) => name))].map((name) => failed(name, fault)),
+    topics: [...new Set(request.topics.map(({ name }) => name))].map((name) => failed(name, error)),
   };
 }
 
-/** Kafka's bound is on one request's partitions together: they are made as one change. */
-function partitionsAsked(request: CreateTopicsRequest, partitionsDefault: number): number {
+/** Counts the partitions of all topics in the request. Kafka limits the total because it creates them atomically. */
+function totalPartitions(request: CreateTopicsRequest, partitionsDefault: number): number {
   let partitions = 0;
   for (const { assignments, numPartitions } of request.topics) {
     if (assignments.length > 0) partitions += assignments.length;
@@ -52,25 +56,26 @@ function partitionsAsked(request: CreateTopicsRequest, partitionsDefault: number
 }
 
 async function createTopic(
-  topic: AskedTopic,
+  topic: RequestedTopic,
   { timeoutMs, validateOnly }: CreateTopicsRequest,
   context: RequestContext,
-): Promise<TopicAnswer> {
+): Promise<TopicResult> {
   const { broker, clock } = context;
   try {
-    const fault = forbiddenFault(topic.name) ?? nullFault(topic, context) ?? numbersFault(topic, context);
-    if (fault !== null) return failed(topic.name, fault);
+    const error = validateNotReserved(topic.name) ?? validateNoNullConfigs(topic, context) ??
+      validateLayout(topic, context);
+    if (error !== null) return failed(topic.name, error);
     const options = optionsOf(topic);
     const plan = validateOnly
       ? await withTimeout(clock, timeoutMs, () => broker.checkNewTopic(topic.name, options))
       : planOf(await withTimeout(clock, timeoutMs, () => broker.createTopic(topic.name, options)));
-    return made(topic.name, plan, context);
+    return created(topic.name, plan, context);
   } catch (thrown) {
     return failed(topic.name, adminError(thrown, context));
   }
 }
 
-function optionsOf({ numPartitions, replicationFactor, assignments, configs }: AskedTopic): CreateTopicOptions {
+function optionsOf({ numPartitions, replicationFactor, assignments, configs }: RequestedTopic): CreateTopicOptions {
   const inOrder = assignments.toSorted((one, other) => one.partitionIndex - other.partitionIndex);
   return {
     ...(numPartitions === -1 ? {} : { partitions: numPartitions }),
@@ -80,46 +85,51 @@ function optionsOf({ numPartitions, replicationFactor, assignments, configs }: A
   };
 }
 
-function forbiddenFault(name: string): Fault | null {
+function validateNotReserved(name: string): AdminError | null {
   if (name !== "__cluster_metadata") return null;
   const errorMessage = `Creation of internal topic ${name} is prohibited.`;
   return { errorCode: KAFKA_ERRORS.INVALID_REQUEST, errorMessage };
 }
 
-/** Kafka looks at names first, then at nulls among the settings, then at the settings, then at the numbers. */
-const ALWAYS_RIGHT = { partitions: 1, replicas: 1 };
+/**
+ * Kafka validates the name, then null config values, then the configs, and finally the counts. Passing these always
+ * valid counts to `checkNewTopic` lets it throw for an earlier step before a later step's error is returned.
+ */
+const VALID_COUNTS = { partitions: 1, replicas: 1 };
 
-function nullFault({ name, configs }: AskedTopic, { broker }: RequestContext): Fault | null {
+function validateNoNullConfigs({ name, configs }: RequestedTopic, { broker }: RequestContext): AdminError | null {
   const names = configs.filter(({ value }) => value === null).map((config) => config.name);
   if (names.length === 0) return null;
-  broker.checkNewTopic(name, ALWAYS_RIGHT);
+  broker.checkNewTopic(name, VALID_COUNTS);
   const errorMessage = `Null value not supported for topic configs: ${names.join(",")}`;
   return { errorCode: KAFKA_ERRORS.INVALID_CONFIG, errorMessage };
 }
 
-function numbersFault(topic: AskedTopic, { broker }: RequestContext): Fault | null {
+function validateLayout(topic: RequestedTopic, { broker }: RequestContext): AdminError | null {
   const nodes = nodesOf(broker);
-  const fault = topic.assignments.length > 0 ? assignedFault(topic, nodes) : countsFault(topic, nodes.size);
-  if (fault !== null) {
+  const error = topic.assignments.length > 0
+    ? validateManualAssignment(topic, nodes)
+    : validateCounts(topic, nodes.size);
+  if (error !== null) {
     const { config } = optionsOf(topic);
-    broker.checkNewTopic(topic.name, { ...ALWAYS_RIGHT, ...(config === undefined ? {} : { config }) });
+    broker.checkNewTopic(topic.name, { ...VALID_COUNTS, ...(config === undefined ? {} : { config }) });
   }
-  return fault;
+  return error;
 }
 
-function assignedFault(
-  { numPartitions, replicationFactor, assignments }: AskedTopic,
+function validateManualAssignment(
+  { numPartitions, replicationFactor, assignments }: RequestedTopic,
   nodes: ReadonlySet<NodeId>,
-): Fault | null {
-  const both = "A manual partition assignment was specified, but";
+): AdminError | null {
+  const prefix = "A manual partition assignment was specified, but";
   const errorCode = KAFKA_ERRORS.INVALID_REQUEST;
-  if (replicationFactor !== -1) return { errorCode, errorMessage: `${both} replication factor was not set to -1.` };
-  if (numPartitions !== -1) return { errorCode, errorMessage: `${both} numPartitions was not set to -1.` };
-  const errorMessage = assignmentsFault(assignments, nodes);
+  if (replicationFactor !== -1) return { errorCode, errorMessage: `${prefix} replication factor was not set to -1.` };
+  if (numPartitions !== -1) return { errorCode, errorMessage: `${prefix} numPartitions was not set to -1.` };
+  const errorMessage = validateAssignments(assignments, nodes);
   return errorMessage === null ? null : { errorCode: KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, errorMessage };
 }
 
-function countsFault({ numPartitions, replicationFactor }: AskedTopic, nodes: number): Fault | null {
+function validateCounts({ numPartitions, replicationFactor }: RequestedTopic, nodes: number): AdminError | null {
   if (replicationFactor < -1 || replicationFactor === 0) {
     const errorMessage = "Replication factor must be larger than 0, or -1 to use the default value.";
     return { errorCode: KAFKA_ERRORS.INVALID_REPLICATION_FACTOR, errorMessage };
@@ -140,11 +150,11 @@ function planOf({ topicId, partitions, config }: TopicDescription): TopicPlan {
   return { topicId, partitions: partitions.length, replicas: partitions[0]!.replicas.length, config };
 }
 
-function made(
+function created(
   name: string,
   { topicId, partitions, replicas, config }: TopicPlan,
   context: RequestContext,
-): TopicAnswer {
+): TopicResult {
   return {
     name,
     topicId,
@@ -152,11 +162,11 @@ function made(
     errorMessage: null,
     numPartitions: partitions,
     replicationFactor: replicas,
-    // Older versions have no room for them.
+    // The response includes configs from v5 on (KIP-525).
     configs: context.apiVersion < 5 ? [] : context.broker.describeConfig(config).map(configValue),
   };
 }
 
-function failed(name: string, { errorCode, errorMessage }: Fault): TopicAnswer {
+function failed(name: string, { errorCode, errorMessage }: AdminError): TopicResult {
   return { name, errorCode, errorMessage, numPartitions: -1, replicationFactor: -1, configs: [] };
 }

@@ -2,7 +2,7 @@ import { errorCodeOf } from "../errors.ts";
 import { defineHandler } from "../handler.ts";
 import { deleteGroupsApi } from "../wire/messages/delete_groups.ts";
 
-/** Groups without members, with all their positions. */
+/** DeleteGroups (API 42). Deletes empty groups and their committed offsets. */
 export const deleteGroupsHandler = defineHandler(deleteGroupsApi, {
   async handle({ groupsNames }, { broker }) {
     const results = await Promise.all([...new Set(groupsNames)].map(async (groupId) => ({

@@ -1,4 +1,4 @@
-/** DeleteRecords (API 21): everything before an offset goes; −1 is the high watermark. */
+/** DeleteRecords (API 21). Deletes all records before an offset. Offset −1 means the high watermark. */
 import { isInternalTopic } from "../../../metadata/internal_topics.ts";
 import { toApiError } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
@@ -9,13 +9,13 @@ import {
   type DeleteRecordsResponse,
 } from "../wire/messages/delete_records.ts";
 
-type PartitionAnswer = DeleteRecordsResponse["topics"][number]["partitions"][number];
+type PartitionResult = DeleteRecordsResponse["topics"][number]["partitions"][number];
 
 export const deleteRecordsHandler = defineHandler(deleteRecordsApi, {
   async handle(request, context) {
     const topics: DeleteRecordsResponse["topics"][number][] = [];
     for (const [name, offsets] of offsetsByTopic(request)) {
-      const partitions: PartitionAnswer[] = [];
+      const partitions: PartitionResult[] = [];
       for (const [partition, offset] of offsets) partitions.push(await deleteBefore(name, partition, offset, context));
       topics.push({ name, partitions });
     }
@@ -25,12 +25,14 @@ export const deleteRecordsHandler = defineHandler(deleteRecordsApi, {
     throttleTimeMs: 0,
     topics: [...offsetsByTopic(request)].map(([name, offsets]) => ({
       name,
-      partitions: [...offsets.keys()].map((partition) => refused(partition, errorCode)),
+      partitions: [...offsets.keys()].map((partition) => failed(partition, errorCode)),
     })),
   }),
 });
 
-/** Each partition once, with what was said of it last; a topic without partitions is not asked for. */
+/**
+ * Groups the requested offsets by topic. The last entry for a partition wins. Topics without partitions are skipped.
+ */
 function offsetsByTopic(request: DeleteRecordsRequest): Map<string, Map<number, number>> {
   const topics = new Map<string, Map<number, number>>();
   for (const { name, partitions } of request.topics) {
@@ -47,28 +49,28 @@ async function deleteBefore(
   partition: number,
   offset: number,
   context: RequestContext,
-): Promise<PartitionAnswer> {
+): Promise<PartitionResult> {
   const { broker } = context;
   try {
     if (broker.describeTopic(topic)?.partitions[partition] === undefined) {
-      return refused(partition, KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION);
+      return failed(partition, KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION);
     }
-    if (isInternalTopic(topic)) return refused(partition, KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION);
-    if (!isDeleted(broker.describeTopicConfig(topic))) return refused(partition, KAFKA_ERRORS.POLICY_VIOLATION);
+    if (isInternalTopic(topic)) return failed(partition, KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION);
+    if (!hasDeletePolicy(broker.describeTopicConfig(topic))) return failed(partition, KAFKA_ERRORS.POLICY_VIOLATION);
     const before = offset === -1 ? (await broker.offsetFor(topic, partition, "latest")).offset : offset;
     const lowWatermark = await broker.deleteRecordsBefore(topic, partition, before);
     return { partitionIndex: partition, lowWatermark, errorCode: KAFKA_ERRORS.NONE };
   } catch (thrown) {
-    return refused(partition, toApiError(thrown, context.onInternalError).errorCode);
+    return failed(partition, toApiError(thrown, context.onInternalError).errorCode);
   }
 }
 
-/** A topic that is only compacted keeps the last record of each key, whatever its offset. */
-function isDeleted(entries: readonly { readonly name: string; readonly value: string | null }[] | null): boolean {
+/** Whether `cleanup.policy` includes `delete`. A compact-only topic must keep the latest record of every key. */
+function hasDeletePolicy(entries: readonly { readonly name: string; readonly value: string | null }[] | null): boolean {
   const policy = entries?.find(({ name }) => name === "cleanup.policy")?.value ?? "delete";
   return policy.split(",").some((item) => item.trim() === "delete");
 }
 
-function refused(partitionIndex: number, errorCode: number): PartitionAnswer {
+function failed(partitionIndex: number, errorCode: number): PartitionResult {
   return { partitionIndex, lowWatermark: -1, errorCode };
 }

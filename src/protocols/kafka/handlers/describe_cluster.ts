@@ -9,7 +9,7 @@ import { describeClusterApi, type DescribeClusterResponse } from "../wire/messag
 const BROKERS = 1;
 const CONTROLLERS = 2;
 
-/** Nodes, controller and cluster id, for admin clients. */
+/** DescribeCluster (API 60). Returns the brokers, the controller and the cluster id. */
 export const describeClusterHandler = defineHandler(describeClusterApi, {
   handle({ endpointType, includeClusterAuthorizedOperations }, context) {
     const { broker, nodeId } = context;

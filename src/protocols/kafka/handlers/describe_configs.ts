@@ -1,12 +1,12 @@
 /**
- * DescribeConfigs (API 32): settings of topics and of this broker. There are no loggers, client metrics or groups with
- * settings of their own: asked for by a right name, they have none. Faults in Kafka's words (ConfigHelper).
+ * DescribeConfigs (API 32). Returns the configs of topics and of this broker. Loggers, client metrics and groups have
+ * no configs here, so a valid name of those types yields an empty list. Error messages follow Kafka's ConfigHelper.
  */
 import { LIMITS } from "../../../base/limits.ts";
 import type { ConfigEntry } from "../../../metadata/config_entry.ts";
 import { clusterWideConfigs } from "../../../metadata/describe_config.ts";
 import { topicNameFault } from "../../../metadata/topic_name.ts";
-import { adminError, type Fault, NO_FAULT } from "../admin_error.ts";
+import { type AdminError, adminError, NO_ADMIN_ERROR } from "../admin_error.ts";
 import { CONFIG_SOURCES, CONFIG_TYPES, configValue, nodeIdOf, RESOURCE_TYPES } from "../configs.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
@@ -19,48 +19,48 @@ import {
 type Resource = DescribeConfigsRequest["resources"][number];
 type ResourceResult = DescribeConfigsResponse["results"][number];
 
-/** Kafka's text for a request that it cannot make sense of. */
+/** Kafka's default message for INVALID_REQUEST. */
 const MALFORMED =
   "This most likely occurs because of a request being malformed by the client library or the message was " +
   "sent to an incompatible broker. See the broker logs for more details.";
-const TOO_MANY: Fault = {
+const TOO_MANY: AdminError = {
   errorCode: KAFKA_ERRORS.POLICY_VIOLATION,
-  errorMessage: `One request is told ${LIMITS.describedSettingsMax} settings; ask for fewer resources`,
+  errorMessage: `Response limit of ${LIMITS.describedSettingsMax} configs reached. Request fewer resources`,
 };
 const KNOWN_TYPES: readonly number[] = Object.values(RESOURCE_TYPES);
 
 export const describeConfigsHandler = defineHandler(describeConfigsApi, {
   handle(request, context) {
-    const fault = { errorCode: KAFKA_ERRORS.INVALID_REQUEST, errorMessage: MALFORMED };
+    const malformed = { errorCode: KAFKA_ERRORS.INVALID_REQUEST, errorMessage: MALFORMED };
     const isKnown = request.resources.every(({ resourceType }) => KNOWN_TYPES.includes(resourceType));
-    let left: number = LIMITS.describedSettingsMax;
+    let remaining: number = LIMITS.describedSettingsMax;
     const results = request.resources.map((resource) => {
-      if (!isKnown) return answer(resource, fault, []);
-      if (left <= 0) return answer(resource, TOO_MANY, []);
+      if (!isKnown) return resultOf(resource, malformed, []);
+      if (remaining <= 0) return resultOf(resource, TOO_MANY, []);
       const described = describe(resource, request, context);
-      left -= described.configs.length;
+      remaining -= described.configs.length;
       return described;
     });
     return { throttleTimeMs: 0, results };
   },
   fail: (request, error) => ({
     throttleTimeMs: 0,
-    results: request.resources.map((resource) => answer(resource, error, [])),
+    results: request.resources.map((resource) => resultOf(resource, error, [])),
   }),
 });
 
 function describe(resource: Resource, request: DescribeConfigsRequest, context: RequestContext): ResourceResult {
-  const found = entriesOrFault(resource, context);
-  if (!Array.isArray(found)) return answer(resource, found as Fault, []);
+  const found = entriesOrError(resource, context);
+  if (!Array.isArray(found)) return resultOf(resource, found as AdminError, []);
   const { configurationKeys } = resource;
-  // No names at all ask for everything, as null does.
+  // An empty list requests all configs, as null does.
   const names = configurationKeys === null || configurationKeys.length === 0 ? null : new Set(configurationKeys);
   const entries = found.filter(({ name }) => names?.has(name) ?? true);
-  return answer(resource, NO_FAULT, entries.map((entry) => configOf(entry, request)));
+  return resultOf(resource, NO_ADMIN_ERROR, entries.map((entry) => configOf(entry, request)));
 }
 
-/** A missing right fails only this resource. */
-function entriesOrFault(resource: Resource, context: RequestContext): ConfigEntry[] | Fault {
+/** Catches errors, so that an authorization failure affects only this resource. */
+function entriesOrError(resource: Resource, context: RequestContext): ConfigEntry[] | AdminError {
   try {
     return entriesOf(resource, context);
   } catch (thrown) {
@@ -71,24 +71,24 @@ function entriesOrFault(resource: Resource, context: RequestContext): ConfigEntr
 function entriesOf(
   { resourceType, resourceName }: Resource,
   { broker, nodeId }: RequestContext,
-): ConfigEntry[] | Fault {
+): ConfigEntry[] | AdminError {
   switch (resourceType) {
     case RESOURCE_TYPES.topic: {
       const entries = broker.describeTopicConfig(resourceName);
       if (entries !== null) return [...entries];
-      const nameFault = topicNameFault(resourceName);
-      return nameFault === null
+      const nameError = topicNameFault(resourceName);
+      return nameError === null
         ? { errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage: null }
-        : { errorCode: KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION, errorMessage: nameFault };
+        : { errorCode: KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION, errorMessage: nameError };
     }
     case RESOURCE_TYPES.broker:
-      // Without a name: what is set for all brokers at once.
+      // An empty name selects the cluster-wide defaults.
       if (resourceName === "") return clusterWideConfigs(broker.describeBrokerConfig());
-      return nodeFault(resourceName, `Unexpected broker id, expected ${nodeId} or empty string,`, nodeId) ??
+      return validateNodeId(resourceName, `Unexpected broker id, expected ${nodeId} or empty string,`, nodeId) ??
         [...broker.describeBrokerConfig()];
     case RESOURCE_TYPES.brokerLogger:
       if (resourceName === "") return invalid("Broker id must not be empty");
-      return nodeFault(resourceName, `Unexpected broker id, expected ${nodeId}`, nodeId) ?? [];
+      return validateNodeId(resourceName, `Unexpected broker id, expected ${nodeId}`, nodeId) ?? [];
     case RESOURCE_TYPES.clientMetrics:
       return resourceName === "" ? invalid("Client metrics subscription name must not be empty") : [];
     default:
@@ -96,13 +96,13 @@ function entriesOf(
   }
 }
 
-function nodeFault(name: string, unexpected: string, nodeId: number): Fault | null {
-  const asked = nodeIdOf(name);
-  if (asked === null) return invalid(`Broker id must be an integer, but it is: ${name}`);
-  return asked === nodeId ? null : invalid(`${unexpected} but received ${name}`);
+function validateNodeId(name: string, unexpected: string, nodeId: number): AdminError | null {
+  const requestedId = nodeIdOf(name);
+  if (requestedId === null) return invalid(`Broker id must be an integer, but it is: ${name}`);
+  return requestedId === nodeId ? null : invalid(`${unexpected} but received ${name}`);
 }
 
-function invalid(errorMessage: string): Fault {
+function invalid(errorMessage: string): AdminError {
   return { errorCode: KAFKA_ERRORS.INVALID_REQUEST, errorMessage };
 }
 
@@ -117,10 +117,10 @@ function configOf(entry: ConfigEntry, { includeSynonyms, includeDocumentation }:
   };
 }
 
-/** Here, and only here, Kafka's message is empty and not null where there is nothing to say. */
-function answer(
+/** Unlike in other APIs, Kafka sends an empty string rather than null when there is no error message. */
+function resultOf(
   { resourceType, resourceName }: Resource,
-  { errorCode, errorMessage }: Fault,
+  { errorCode, errorMessage }: AdminError,
   configs: ResourceResult["configs"],
 ): ResourceResult {
   return { errorCode, errorMessage: errorMessage ?? "", resourceType, resourceName, configs };

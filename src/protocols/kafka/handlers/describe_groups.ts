@@ -2,27 +2,28 @@ import type { BrokerApi } from "../../../broker/broker_api.ts";
 import { operationsOn } from "../acl_codes.ts";
 import { errorCodeOf } from "../errors.ts";
 import { defineHandler } from "../handler.ts";
+import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { describeGroupsApi, type DescribeGroupsResponse } from "../wire/messages/describe_groups.ts";
 
-/** From here on a group that does not exist is an error; before, it is a dead one. */
+/** The first version that returns GROUP_ID_NOT_FOUND for an unknown group. Older versions report it as Dead. */
 const UNKNOWN_GROUP_VERSION = 6;
 
 type DescribedGroup = DescribeGroupsResponse["groups"][number];
 
-/** State and members of groups. */
+/** DescribeGroups (API 15). Returns the state and members of each group. */
 export const describeGroupsHandler = defineHandler(describeGroupsApi, {
   handle: async ({ groups, includeAuthorizedOperations }, { apiVersion, broker }) => ({
     throttleTimeMs: 0,
     groups: await Promise.all([...new Set(groups)].map(async (groupId) => {
       const group = await describe(groupId, apiVersion, broker);
-      const isTold = includeAuthorizedOperations && group.errorCode === 0;
-      return isTold ? { ...group, authorizedOperations: operationsOn("group", groupId, broker) } : group;
+      const includesOperations = includeAuthorizedOperations && group.errorCode === KAFKA_ERRORS.NONE;
+      return includesOperations ? { ...group, authorizedOperations: operationsOn("group", groupId, broker) } : group;
     })),
   }),
   fail: ({ groups }, { errorCode, errorMessage }, { apiVersion }) => ({
     throttleTimeMs: 0,
     groups: groups.map((groupId) => ({
-      ...nothing(groupId, ""),
+      ...emptyGroup(groupId, ""),
       errorCode,
       errorMessage: apiVersion < UNKNOWN_GROUP_VERSION ? null : errorMessage,
     })),
@@ -32,13 +33,13 @@ export const describeGroupsHandler = defineHandler(describeGroupsApi, {
 async function describe(groupId: string, apiVersion: number, broker: BrokerApi): Promise<DescribedGroup> {
   const group = await broker.groups.describe(groupId);
   if (group === null) {
-    const dead = nothing(groupId, "Dead");
+    const dead = emptyGroup(groupId, "Dead");
     if (apiVersion < UNKNOWN_GROUP_VERSION) return dead;
     return { ...dead, errorCode: errorCodeOf("unknown_group"), errorMessage: `Group ${groupId} not found.` };
   }
-  if (typeof group === "string") return { ...nothing(groupId, ""), errorCode: errorCodeOf(group) };
+  if (typeof group === "string") return { ...emptyGroup(groupId, ""), errorCode: errorCodeOf(group) };
   return {
-    ...nothing(groupId, group.state),
+    ...emptyGroup(groupId, group.state),
     protocolType: group.protocolType,
     protocolData: group.protocol,
     members: group.members.map((member) => ({
@@ -52,6 +53,6 @@ async function describe(groupId: string, apiVersion: number, broker: BrokerApi):
   };
 }
 
-function nothing(groupId: string, groupState: string): DescribedGroup {
+function emptyGroup(groupId: string, groupState: string): DescribedGroup {
   return { errorCode: 0, errorMessage: null, groupId, groupState, protocolType: "", protocolData: "", members: [] };
 }

@@ -1,4 +1,4 @@
-/** DescribeLogDirs (API 35): the data directory, what each partition takes of it, and the room that there is. */
+/** DescribeLogDirs (API 35). Returns the data directory, the size of each partition in it, and its disk capacity. */
 import type { NodeId } from "../../../base/ids.ts";
 import type { BrokerApi } from "../../../broker/broker_api.ts";
 import { defineHandler } from "../handler.ts";
@@ -9,7 +9,7 @@ import {
   type DescribeLogDirsResponse,
 } from "../wire/messages/describe_log_dirs.ts";
 
-type TopicAnswer = DescribeLogDirsResponse["results"][number]["topics"][number];
+type TopicResult = DescribeLogDirsResponse["results"][number]["topics"][number];
 
 export const describeLogDirsHandler = defineHandler(describeLogDirsApi, {
   async handle({ topics }, { broker, nodeId }) {
@@ -26,20 +26,20 @@ export const describeLogDirsHandler = defineHandler(describeLogDirsApi, {
   fail: (_request, { errorCode }) => ({ throttleTimeMs: 0, errorCode, results: [] }),
 });
 
-/** Null: every partition. Unknown partitions are left out, as in Kafka. */
-function topicsOf(asked: DescribeLogDirsRequest["topics"], broker: BrokerApi, nodeId: NodeId): TopicAnswer[] {
+/** Null `requested` selects all partitions. As in Kafka, unknown partitions are omitted. */
+function topicsOf(requested: DescribeLogDirsRequest["topics"], broker: BrokerApi, nodeId: NodeId): TopicResult[] {
   const wanted = new Map<string, Set<number> | null>();
-  if (asked === null) { for (const name of broker.topicNames()) wanted.set(name, null); }
-  for (const { topic, partitions } of asked ?? []) {
+  if (requested === null) { for (const name of broker.topicNames()) wanted.set(name, null); }
+  for (const { topic, partitions } of requested ?? []) {
     wanted.set(topic, new Set([...wanted.get(topic) ?? [], ...partitions]));
   }
-  const answers: TopicAnswer[] = [];
+  const results: TopicResult[] = [];
   for (const [name, indexes] of wanted) {
-    const mayKnow = broker.access.allowed(["describe"], "topic", name).length > 0;
-    const placed = mayKnow ? broker.describeTopic(name)?.partitions : undefined;
-    const partitions = (mayKnow ? broker.ownPartitions(name) : [])
+    const mayDescribe = broker.access.allowed(["describe"], "topic", name).length > 0;
+    const placed = mayDescribe ? broker.describeTopic(name)?.partitions : undefined;
+    const partitions = (mayDescribe ? broker.ownPartitions(name) : [])
       .filter(({ partition }) => placed?.[partition]?.replicas.includes(nodeId))
-      // One that could not be opened has no size that anyone knows.
+      // The size of an offline replica is unknown.
       .filter(({ partition, offline }) => (indexes?.has(partition) ?? true) && offline === undefined)
       .map(({ partition, bytes }) => ({
         partitionIndex: partition,
@@ -47,7 +47,7 @@ function topicsOf(asked: DescribeLogDirsRequest["topics"], broker: BrokerApi, no
         offsetLag: 0,
         isFutureKey: false,
       }));
-    if (partitions.length > 0) answers.push({ name, partitions });
+    if (partitions.length > 0) results.push({ name, partitions });
   }
-  return answers;
+  return results;
 }

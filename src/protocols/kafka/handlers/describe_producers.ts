@@ -8,17 +8,20 @@ import { describeProducersApi, type DescribeProducersResponse } from "../wire/me
 
 type Partition = DescribeProducersResponse["topics"][number]["partitions"][number];
 
-/** What partitions know of their idempotent producers. There are no transactions, and so no coordinator's epoch. */
+/**
+ * DescribeProducers (API 61, KIP-664). Returns the idempotent producer state of each partition. Transactions are not
+ * supported, so the coordinator epoch and the transaction start offset are always −1.
+ */
 export const describeProducersHandler = defineHandler(describeProducersApi, {
   async handle(request, { broker, onInternalError }) {
-    const room = { producers: LIMITS.describeProducersMax };
+    const budget = { producers: LIMITS.describeProducersMax };
     const topics: DescribeProducersResponse["topics"][number][] = [];
     for (const { name, partitionIndexes } of request.topics) {
       const partitions: Partition[] = [];
-      // One after another: the remaining room is known before the next is read.
+      // Read sequentially, so that the remaining budget is known before the next partition is read.
       for (const partitionIndex of partitionIndexes) {
         try {
-          const activeProducers = await producersOf(broker, name, partitionIndex, room);
+          const activeProducers = await producersOf(broker, name, partitionIndex, budget);
           partitions.push({ partitionIndex, errorCode: KAFKA_ERRORS.NONE, errorMessage: null, activeProducers });
         } catch (thrown) {
           partitions.push({ partitionIndex, ...toApiError(thrown, onInternalError), activeProducers: [] });
@@ -41,14 +44,14 @@ async function producersOf(
   broker: BrokerApi,
   topic: string,
   partition: number,
-  room: { producers: number },
+  budget: { producers: number },
 ): Promise<Partition["activeProducers"]> {
   const producers = await broker.describeProducers(topic, partition);
-  room.producers -= producers.length;
-  if (room.producers < 0) {
+  budget.producers -= producers.length;
+  if (budget.producers < 0) {
     throw new SentinelError(
       "overloaded",
-      `One answer describes ${LIMITS.describeProducersMax} producers; ask for fewer partitions`,
+      `Response limit of ${LIMITS.describeProducersMax} producers exceeded. Request fewer partitions`,
     );
   }
   return producers.map(({ producerId, epoch, lastSequence, lastTimestamp }) => ({

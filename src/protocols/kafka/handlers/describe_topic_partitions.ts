@@ -20,19 +20,24 @@ type Cursor = NonNullable<DescribeTopicPartitionsResponse["nextCursor"]>;
 /** Kafka's max.request.partition.size.limit. */
 const PARTITIONS_MAX = 2_000;
 
-/** Topics page by page, sorted by name; with a cursor, from that partition on (KIP-966). */
+/**
+ * DescribeTopicPartitions (API 75, KIP-966). Returns one page of partitions, sorted by topic name and starting at the
+ * request's cursor.
+ */
 export const describeTopicPartitionsHandler = defineHandler(describeTopicPartitionsApi, {
   handle(request, context) {
     const limit = Math.min(request.responsePartitionLimit, PARTITIONS_MAX);
-    if (limit <= 0) throw new SentinelError("invalid_request", `A limit of ${limit} partitions gives none`);
+    if (limit <= 0) {
+      throw new SentinelError("invalid_request", `The response partition limit must be positive, but is ${limit}`);
+    }
     const topics: TopicResponse[] = [];
-    let left = limit;
+    let remaining = limit;
     for (const name of namesOf(request, context)) {
       const from = request.cursor?.topicName === name ? request.cursor.partitionIndex : 0;
-      if (left <= 0) return { topics, nextCursor: { topicName: name, partitionIndex: from } };
-      const { topic, next } = describe(name, from, left, request.cursor !== null, context);
+      if (remaining <= 0) return { topics, nextCursor: { topicName: name, partitionIndex: from } };
+      const { topic, next } = describe(name, from, remaining, request.cursor !== null, context);
       if (topic !== null) topics.push(topic);
-      left -= topic?.partitions.length ?? 0;
+      remaining -= topic?.partitions.length ?? 0;
       if (next !== null) return { topics, nextCursor: next };
     }
     return { topics };
@@ -42,7 +47,7 @@ export const describeTopicPartitionsHandler = defineHandler(describeTopicPartiti
   }),
 });
 
-/** None named: all of them. What comes before the cursor was told before. */
+/** An empty topic list selects all topics. Topics before the cursor are skipped because earlier pages covered them. */
 function namesOf({ topics, cursor }: DescribeTopicPartitionsRequest, { broker }: RequestContext): string[] {
   const names = topics.length === 0
     ? broker.topicNames({ withInternal: true })
@@ -58,11 +63,11 @@ function describe(
   context: RequestContext,
 ): { topic: TopicResponse | null; next: Cursor | null } {
   const { broker } = context;
-  const mayKnow = broker.access.allowed(["describe"], "topic", name).length > 0;
-  if (!mayKnow) return { topic: without(name, KAFKA_ERRORS.TOPIC_AUTHORIZATION_FAILED, broker), next: null };
+  const mayDescribe = broker.access.allowed(["describe"], "topic", name).length > 0;
+  if (!mayDescribe) return { topic: failed(name, KAFKA_ERRORS.TOPIC_AUTHORIZATION_FAILED, broker), next: null };
   const found = broker.describeTopic(name);
   if (found === null) {
-    // A topic that was deleted between two pages is left out.
+    // Omit a topic that was deleted after an earlier page returned some of its partitions.
     if (isLaterPage && from > 0) return { topic: null, next: null };
     return { topic: missing(name, context), next: null };
   }
@@ -89,11 +94,11 @@ function missing(name: string, { broker, onInternalError }: RequestContext): Top
     throw new SentinelError("unknown_topic", `The topic ${name} does not exist`);
   } catch (thrown) {
     const { errorCode } = toApiError(thrown, onInternalError);
-    return without(name, errorCode, broker);
+    return failed(name, errorCode, broker);
   }
 }
 
-function without(name: string, errorCode: number, broker: BrokerApi): TopicResponse {
+function failed(name: string, errorCode: number, broker: BrokerApi): TopicResponse {
   const topicAuthorizedOperations = operationsOn("topic", name, broker);
   return { errorCode, name, topicId: UUID_NONE, partitions: [], topicAuthorizedOperations };
 }

@@ -1,6 +1,6 @@
 /**
- * ElectLeaders (API 43). Without a majority of its replicas a partition has no leader that could be elected: an unclean
- * election never helps.
+ * ElectLeaders (API 43). An unclean election never elects a leader, because Raft cannot elect one without a majority of
+ * the partition's replicas.
  */
 import type { BrokerApi } from "../../../broker/broker_api.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
@@ -11,8 +11,8 @@ import {
   type ElectLeadersResponse,
 } from "../wire/messages/elect_leaders.ts";
 
-type TopicAnswer = ElectLeadersResponse["replicaElectionResults"][number];
-type PartitionAnswer = TopicAnswer["partitionResult"][number];
+type TopicResult = ElectLeadersResponse["replicaElectionResults"][number];
+type PartitionResult = TopicResult["partitionResult"][number];
 
 /** Kafka's ElectionType. */
 const PREFERRED = 0;
@@ -26,16 +26,16 @@ export const electLeadersHandler = defineHandler(electLeadersApi, {
     if (electionType !== PREFERRED && electionType !== UNCLEAN) {
       return failAll(request, KAFKA_ERRORS.INVALID_REQUEST, `Unknown election type ${electionType}`, apiVersion);
     }
-    const asked = topicPartitions ??
+    const requested = topicPartitions ??
       broker.topicNames().map((topic) => ({ topic, partitions: partitionsOf(broker, topic) }));
-    const replicaElectionResults = await Promise.all(asked.map(async ({ topic, partitions }) => {
+    const replicaElectionResults = await Promise.all(requested.map(async ({ topic, partitions }) => {
       const results = await Promise.all(
         partitions.map((partition) => electLeader(context, topic, partition, electionType)),
       );
-      // Where all are meant, Kafka names the topics, and leaves out the partitions that have the right leader.
-      const isTold = ({ errorCode }: PartitionAnswer): boolean =>
+      // For a request for all partitions, Kafka lists every topic but omits the partitions that need no election.
+      const isReported = ({ errorCode }: PartitionResult): boolean =>
         topicPartitions !== null || errorCode !== KAFKA_ERRORS.ELECTION_NOT_NEEDED;
-      return { topic, partitionResult: results.filter(isTold) };
+      return { topic, partitionResult: results.filter(isReported) };
     }));
     return { throttleTimeMs: 0, errorCode: KAFKA_ERRORS.NONE, replicaElectionResults };
   },
@@ -50,9 +50,9 @@ function failAll(
 ): ElectLeadersResponse {
   return {
     throttleTimeMs: 0,
-    // The first version has no room for the error of the whole.
+    // v0 has no top-level error code.
     errorCode: apiVersion === 0 ? KAFKA_ERRORS.NONE : errorCode,
-    replicaElectionResults: (topicPartitions ?? []).map(({ topic, partitions }): TopicAnswer => ({
+    replicaElectionResults: (topicPartitions ?? []).map(({ topic, partitions }): TopicResult => ({
       topic,
       partitionResult: partitions.map((partitionId) => ({ partitionId, errorCode, errorMessage })),
     })),
@@ -67,32 +67,32 @@ async function electLeader(
   topic: string,
   partition: number,
   electionType: number,
-): Promise<PartitionAnswer> {
-  const answer = (errorCode: number, errorMessage: string | null): PartitionAnswer => ({
+): Promise<PartitionResult> {
+  const result = (errorCode: number, errorMessage: string | null): PartitionResult => ({
     partitionId: partition,
     errorCode,
     errorMessage,
   });
   const { broker } = context;
   const description = broker.describeTopic(topic);
-  if (description === null) return answer(KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, `No such topic as ${topic}`);
+  if (description === null) return result(KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, `No such topic as ${topic}`);
   const found = description.partitions[partition];
   if (found === undefined) {
-    return answer(KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, `No such partition as ${topic}-${partition}`);
+    return result(KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, `No such partition as ${topic}-${partition}`);
   }
-  const notNeeded = answer(KAFKA_ERRORS.ELECTION_NOT_NEEDED, "Leader election not needed for topic partition.");
-  const why = found.offline ?? "it is down, or has not caught up";
+  const notNeeded = result(KAFKA_ERRORS.ELECTION_NOT_NEEDED, "Leader election not needed for topic partition.");
+  const reason = found.offline ?? "the replica is down or has not caught up";
   if (electionType === UNCLEAN) {
     if (found.leader !== null && found.offline === undefined) return notNeeded;
-    const detail = `Eligible topic partition leaders are not available: ${why}`;
-    return answer(KAFKA_ERRORS.ELIGIBLE_LEADERS_NOT_AVAILABLE, detail);
+    const detail = `Eligible topic partition leaders are not available: ${reason}`;
+    return result(KAFKA_ERRORS.ELIGIBLE_LEADERS_NOT_AVAILABLE, detail);
   }
   switch (await broker.placement.electPreferred(topic, partition)) {
     case "elected":
-      return answer(KAFKA_ERRORS.NONE, null);
+      return result(KAFKA_ERRORS.NONE, null);
     case "leads_already":
       return notNeeded;
     case "not_available":
-      return answer(KAFKA_ERRORS.PREFERRED_LEADER_NOT_AVAILABLE, `The preferred leader was not available: ${why}`);
+      return result(KAFKA_ERRORS.PREFERRED_LEADER_NOT_AVAILABLE, `The preferred leader was not available: ${reason}`);
   }
 }

@@ -3,12 +3,12 @@ import type { FetchedPartition, FetchPartition } from "../../../partitions/types
 import type { RecordBatch } from "../../../records/record_batch.ts";
 import { type ApiError, toApiError } from "../errors.ts";
 import {
-  type AskedPartition,
   type FetchPlan,
-  type FetchPlanFault,
+  type FetchPlanError,
   type FetchSession,
-  isFetchPlanFault,
-  noteTold,
+  type FetchTarget,
+  isFetchPlanError,
+  updateSessionPartition,
 } from "../fetch_sessions.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
@@ -19,27 +19,27 @@ type PartitionResponse = TopicResponse["partitions"][number];
 
 const TOPIC_ID_VERSION = 13;
 const TOP_LEVEL_ERROR_VERSION = 7;
-/** The values sent by a client that has no session and wants none, or a new one (KIP-227). */
+/** The session epochs that do not refer to an existing session: −1 for no session and 0 for a new one (KIP-227). */
 const EPOCHS_WITHOUT_SESSION: ReadonlySet<number> = new Set([-1, 0]);
 const READ_COMMITTED = 1;
 const NO_RECORDS = new Uint8Array(0);
 
-/** Reads whole batches from many partitions, as slices of what the log holds in memory or has read. */
+/** Fetch (API 1). Returns complete record batches as views of the log's cache or read buffers, without copying them. */
 export const fetchHandler = defineHandler(fetchApi, {
   quota: "consumer_byte_rate",
   handle(request, context) {
     if (isFollower(request)) {
       return failAll(request, {
         errorCode: KAFKA_ERRORS.CLUSTER_AUTHORIZATION_FAILED,
-        errorMessage: "Replicas are not fetched by Kafka's protocol",
+        errorMessage: "Follower fetches are not supported over the Kafka protocol",
       }, context);
     }
     const plan = planOf(request, context);
-    if (isFetchPlanFault(plan)) return { errorCode: plan.errorCode, responses: [] };
+    if (isFetchPlanError(plan)) return { errorCode: plan.errorCode, responses: [] };
     if (context.broker.access.allowance.throttleTimeMs("consumer_byte_rate") === 0) {
       return fetchPlanned(request, plan, context);
     }
-    // As Kafka says it: nothing now, and no session that did not begin before.
+    // Like Kafka, send a throttled client an empty response, with a session id only if the session already existed.
     return { errorCode: KAFKA_ERRORS.NONE, sessionId: plan.isIncremental ? plan.session!.id : 0, responses: [] };
   },
   fail: failAll,
@@ -49,31 +49,31 @@ function isFollower({ replicaId, replicaState }: FetchRequest): boolean {
   return replicaId >= 0 || replicaState.replicaId >= 0;
 }
 
-function planOf(request: FetchRequest, { fetchSessions, apiVersion }: RequestContext): FetchPlan | FetchPlanFault {
+function planOf(request: FetchRequest, { fetchSessions, apiVersion }: RequestContext): FetchPlan | FetchPlanError {
   if (fetchSessions !== undefined) return fetchSessions.plan(request, apiVersion >= TOPIC_ID_VERSION);
   if (!EPOCHS_WITHOUT_SESSION.has(request.sessionEpoch)) return { errorCode: KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND };
-  const asked = request.topics.flatMap(({ topic, topicId, partitions }) =>
+  const targets = request.topics.flatMap(({ topic, topicId, partitions }) =>
     partitions.map((requested) => ({ topic, topicId, requested }))
   );
-  return { session: null, isIncremental: false, asked };
+  return { session: null, isIncremental: false, targets };
 }
 
 async function fetchPlanned(
   request: FetchRequest,
-  { session, isIncremental, asked }: FetchPlan,
+  { session, isIncremental, targets }: FetchPlan,
   context: RequestContext,
 ): Promise<FetchResponse> {
   const { broker, apiVersion } = context;
   const partitions: FetchPartition[] = [];
-  /** Where each is in the broker's request; −1: no topic has its id. */
-  const places = asked.map((partition) => {
+  /** The index of each target in `partitions`, or −1 if its topic id is unknown. */
+  const indexes = targets.map((partition) => {
     const name = apiVersion >= TOPIC_ID_VERSION ? broker.topicNameById(partition.topicId) : partition.topic;
     return name === null ? -1 : partitions.push(toBroker(name, partition)) - 1;
   });
   const maxBytes = Math.max(0, Math.min(request.maxBytes, LIMITS.fetchBytesMax));
   const pending = broker.fetch({
     partitions,
-    // More than may come would be waited for in vain.
+    // Do not wait for more bytes than the response can hold.
     minBytes: Math.min(request.minBytes, maxBytes),
     waitMs: Math.min(request.maxWaitMs, LIMITS.kafkaFetchWaitMsMax),
     maxBytes,
@@ -84,13 +84,13 @@ async function fetchPlanned(
     const fetched = await pending.result;
     const committedOnly = request.isolationLevel === READ_COMMITTED;
     const responses = new ResponseTopics();
-    for (const [index, partition] of asked.entries()) {
-      const place = places[index]!;
-      const answer = place < 0
+    for (const [index, partition] of targets.entries()) {
+      const fetchIndex = indexes[index]!;
+      const response = fetchIndex < 0
         ? failed(partition.requested.partition, KAFKA_ERRORS.UNKNOWN_TOPIC_ID)
-        : toResponse(fetched[place]!, committedOnly, context);
-      const isNew = session === null || note(session, partition, answer, fetched[place]);
-      if (isNew || !isIncremental) responses.add(partition, answer);
+        : toResponse(fetched[fetchIndex]!, committedOnly, context);
+      const isNonceValid = session === null || updateSession(session, partition, response, fetched[fetchIndex]);
+      if (isNonceValid || !isIncremental) responses.add(partition, response);
     }
     return { errorCode: KAFKA_ERRORS.NONE, sessionId: session?.id ?? 0, responses: responses.topics };
   } finally {
@@ -98,34 +98,34 @@ async function fetchPlanned(
   }
 }
 
-/** The answers, those of one topic that follow each other together. */
+/** Groups consecutive partition responses by topic. */
 class ResponseTopics {
   readonly topics: (TopicResponse & { readonly partitions: PartitionResponse[] })[] = [];
 
-  add({ topic, topicId }: AskedPartition, answer: PartitionResponse): void {
+  add({ topic, topicId }: FetchTarget, response: PartitionResponse): void {
     const last = this.topics.at(-1);
-    if (last !== undefined && last.topic === topic && last.topicId === topicId) last.partitions.push(answer);
-    else this.topics.push({ topic, topicId, partitions: [answer] });
+    if (last !== undefined && last.topic === topic && last.topicId === topicId) last.partitions.push(response);
+    else this.topics.push({ topic, topicId, partitions: [response] });
   }
 }
 
-function note(
+function updateSession(
   session: FetchSession,
-  partition: AskedPartition,
+  partition: FetchTarget,
   { errorCode, highWatermark, lastStableOffset = -1, logStartOffset = -1 }: PartitionResponse,
   fetched: FetchedPartition | undefined,
 ): boolean {
-  const isNew = noteTold(session, partition, {
+  const isNonceValid = updateSessionPartition(session, partition, {
     errorCode,
     hasRecords: fetched !== undefined && fetched.batches.length > 0,
     highWatermark,
     lastStable: lastStableOffset,
     logStart: logStartOffset,
   });
-  return isNew || fetched?.diverging !== undefined;
+  return isNonceValid || fetched?.diverging !== undefined;
 }
 
-function toBroker(topic: string, { requested }: AskedPartition): FetchPartition {
+function toBroker(topic: string, { requested }: FetchTarget): FetchPartition {
   return {
     topic,
     partition: requested.partition,
@@ -140,7 +140,7 @@ function toResponse(fetched: FetchedPartition, committedOnly: boolean, context: 
   if (fetched.error !== undefined) {
     return failed(fetched.partition, toApiError(fetched.error, context.onInternalError).errorCode);
   }
-  for (const { lease } of fetched.batches) if (lease !== null) context.releaseWhenSent(lease);
+  for (const { refCount: lease } of fetched.batches) if (lease !== null) context.releaseWhenSent(lease);
   return {
     partitionIndex: fetched.partition,
     errorCode: KAFKA_ERRORS.NONE,
@@ -148,17 +148,17 @@ function toResponse(fetched: FetchedPartition, committedOnly: boolean, context: 
     lastStableOffset: fetched.lastStable,
     logStartOffset: fetched.logStart,
     divergingEpoch: fetched.diverging,
-    // Null says that the client did not ask: librdkafka complains of a list that a reader of everything gets.
+    // Null for READ_UNCOMMITTED, because librdkafka logs a warning if such a consumer receives a list.
     abortedTransactions: committedOnly ? [] : null,
     preferredReadReplica: -1,
-    // Never null, which librdkafka cannot read.
+    // Never null, because librdkafka cannot parse null records.
     records: fetched.batches.length === 0 ? NO_RECORDS : fetched.batches.filter(isSent).map((batch) => batch.bytes),
   };
 }
 
 /**
- * Empty batches are left out, because kafka-go fails on two in a row. The last batch of a response is always sent: it gives
- * the consumer its next fetch offset.
+ * Empty batches are omitted, because kafka-go fails on two in a row. The last batch is always sent, because the
+ * consumer derives its next fetch offset from it.
  */
 function isSent({ recordCount }: RecordBatch, at: number, batches: readonly RecordBatch[]): boolean {
   return recordCount > 0 || at === batches.length - 1;

@@ -7,7 +7,7 @@ import { findCoordinatorApi } from "../wire/messages/find_coordinator.ts";
 
 const GROUP_KEY = 0;
 const TRANSACTION_KEY = 1;
-/** The first version that asks for several at once. */
+/** The first version that looks up several keys in one request (KIP-699). */
 const BATCH_VERSION = 4;
 
 interface Coordinator {
@@ -18,7 +18,14 @@ interface Coordinator {
   readonly errorMessage: string | null;
 }
 
-/** Where the coordinator of a group is. There are no transactions yet: a transactional id is answered with this node. */
+const NO_COORDINATOR: Coordinator = { nodeId: -1, host: "", port: -1, errorCode: 0, errorMessage: null };
+/** Placeholders for the single-coordinator fields, which batched responses do not use. */
+const UNUSED_SINGLE_FIELDS = { throttleTimeMs: 0, errorCode: 0, errorMessage: null, nodeId: 0, host: "", port: 0 };
+
+/**
+ * FindCoordinator (API 10). Returns a group's coordinator. Transactions are not supported, so a transactional id
+ * resolves to the first reachable node, which then rejects InitProducerId.
+ */
 export const findCoordinatorHandler = defineHandler(findCoordinatorApi, {
   async handle({ key, keyType, coordinatorKeys }, context) {
     if (context.apiVersion < BATCH_VERSION) {
@@ -29,39 +36,35 @@ export const findCoordinatorHandler = defineHandler(findCoordinatorApi, {
     const coordinators = await Promise.all(
       wanted.map(async (each) => ({ key: each, ...await find(each, keyType, context) })),
     );
-    return { ...NO_SINGLE, coordinators };
+    return { ...UNUSED_SINGLE_FIELDS, coordinators };
   },
   fail: ({ coordinatorKeys }, { errorCode, errorMessage }, { apiVersion }) => {
-    const failed = { ...NOWHERE, errorCode, errorMessage };
+    const failed = { ...NO_COORDINATOR, errorCode, errorMessage };
     if (apiVersion < BATCH_VERSION) return { throttleTimeMs: 0, ...failed, coordinators: [] };
-    return { ...NO_SINGLE, coordinators: coordinatorKeys.map((key) => ({ key, ...failed })) };
+    return { ...UNUSED_SINGLE_FIELDS, coordinators: coordinatorKeys.map((key) => ({ key, ...failed })) };
   },
 });
 
-const NOWHERE: Coordinator = { nodeId: -1, host: "", port: -1, errorCode: 0, errorMessage: null };
-/** What an answer with a list has in place of the one coordinator that older ones have. */
-const NO_SINGLE = { throttleTimeMs: 0, errorCode: 0, errorMessage: null, nodeId: 0, host: "", port: 0 };
-
 async function find(key: string, keyType: number, context: RequestContext): Promise<Coordinator> {
   const { broker } = context;
-  const fault = keyType === GROUP_KEY
-    ? await groupFault(key, broker)
+  const error = keyType === GROUP_KEY
+    ? await prepareGroup(key, broker)
     : keyType === TRANSACTION_KEY
     ? null
     : "invalid_request";
-  if (fault !== null) return { ...NOWHERE, errorCode: errorCodeOf(fault), errorMessage: null };
+  if (error !== null) return { ...NO_COORDINATOR, errorCode: errorCodeOf(error), errorMessage: null };
   const nodes = reachableNodes(context);
   const coordinator = keyType === GROUP_KEY ? broker.groups.coordinatorOf(key) : nodes[0]?.id;
   const node = nodes.find(({ id }) => id === coordinator);
-  if (node === undefined) return { ...NOWHERE, errorCode: errorCodeOf("coordinator_unavailable") };
+  if (node === undefined) return { ...NO_COORDINATOR, errorCode: errorCodeOf("coordinator_unavailable") };
   return { nodeId: node.id, host: node.host, port: node.port, errorCode: 0, errorMessage: null };
 }
 
 /**
- * A group whose records are still read has its coordinator all the same: the group calls say when it is there. Another
- * node may have it.
+ * Returns the error that prevents the lookup, or null. The lookup still succeeds if the coordinator is on another node
+ * or is still loading. In the latter case, group requests report COORDINATOR_LOAD_IN_PROGRESS until it is ready.
  */
-async function groupFault(groupId: string, broker: RequestContext["broker"]): Promise<ErrorCode | null> {
-  const fault = await broker.groups.prepare(groupId);
-  return fault === "coordinator_loading" || fault === "not_coordinator" ? null : fault;
+async function prepareGroup(groupId: string, broker: RequestContext["broker"]): Promise<ErrorCode | null> {
+  const error = await broker.groups.prepare(groupId);
+  return error === "coordinator_loading" || error === "not_coordinator" ? null : error;
 }

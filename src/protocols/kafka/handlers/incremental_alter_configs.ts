@@ -1,7 +1,7 @@
-/** IncrementalAlterConfigs (API 44): other settings stay unchanged. */
+/** IncrementalAlterConfigs (API 44, KIP-339). Changes the listed configs and leaves all others unchanged. */
 import { type ConfigChange, isListSetting } from "../../../metadata/topic_config.ts";
-import type { Fault } from "../admin_error.ts";
-import { alterResources, resourceAnswer } from "../configs.ts";
+import type { AdminError } from "../admin_error.ts";
+import { alterResources, resourceResult } from "../configs.ts";
 import { defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import {
@@ -22,9 +22,9 @@ export const incrementalAlterConfigsHandler = defineHandler(incrementalAlterConf
   async handle({ resources, validateOnly }, context) {
     const responses = await alterResources(resources, {
       validateOnly,
-      takesLoggers: true,
+      acceptsLoggers: true,
       needsValue: ({ configOperation }) => configOperation !== DELETE,
-      fault: operationFault,
+      validate: validateOperations,
       change: ({ configs }) => ({
         config: Object.fromEntries(configs.map((config) => [config.name, changeOf(config)])),
       }),
@@ -33,11 +33,11 @@ export const incrementalAlterConfigsHandler = defineHandler(incrementalAlterConf
   },
   fail: ({ resources }, error) => ({
     throttleTimeMs: 0,
-    responses: resources.map((resource) => resourceAnswer(resource, error)),
+    responses: resources.map((resource) => resourceResult(resource, error)),
   }),
 });
 
-function operationFault({ configs }: Resource): Fault | null {
+function validateOperations({ configs }: Resource): AdminError | null {
   for (const { name, configOperation } of configs) {
     if (configOperation < SET || configOperation > SUBTRACT) {
       const errorMessage = `Unknown operation ${configOperation} on ${name}`;

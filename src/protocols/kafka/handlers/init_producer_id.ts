@@ -5,18 +5,20 @@ import { initProducerIdApi } from "../wire/messages/init_producer_id.ts";
 const NO_PRODUCER = { producerId: -1, producerEpoch: -1 };
 
 /**
- * An id for an idempotent producer: always a new one, with epoch 0, whatever id and epoch the request names, as in Kafka.
+ * InitProducerId (API 22). As in Kafka, an idempotent producer always receives a new id with epoch 0, regardless of the
+ * id and epoch in the request.
  *
- * There are no transactions yet. A transactional id is answered with 53, which every client takes for final at once;
- * Kafka has no answer that says "not here", and what it says of a coordinator that is missing is tried again for ever.
+ * Transactions are not supported. A transactional id is rejected with TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which
+ * every client treats as fatal. Kafka has no error for "transactions are not supported", and clients retry
+ * COORDINATOR_NOT_AVAILABLE forever.
  *
- * Version 6 is not served, as in Kafka 4.3: it is for two-phase commit, and not stable.
+ * As in Kafka 4.3, v6 (two-phase commit) is not supported because it is not yet stable.
  */
 export const initProducerIdHandler = defineHandler(initProducerIdApi, {
   versions: { min: 0, max: 5 },
-  async handle({ transactionalId, producerId: namedId, producerEpoch }, { broker }) {
-    const namesHalf = (namedId === NO_PRODUCER.producerId) !== (producerEpoch === NO_PRODUCER.producerEpoch);
-    if (transactionalId === "" || namesHalf) return { ...NO_PRODUCER, errorCode: KAFKA_ERRORS.INVALID_REQUEST };
+  async handle({ transactionalId, producerId: requestedId, producerEpoch }, { broker }) {
+    const hasOnlyIdOrEpoch = (requestedId === NO_PRODUCER.producerId) !== (producerEpoch === NO_PRODUCER.producerEpoch);
+    if (transactionalId === "" || hasOnlyIdOrEpoch) return { ...NO_PRODUCER, errorCode: KAFKA_ERRORS.INVALID_REQUEST };
     if (transactionalId !== null) {
       return { ...NO_PRODUCER, errorCode: KAFKA_ERRORS.TRANSACTIONAL_ID_AUTHORIZATION_FAILED };
     }

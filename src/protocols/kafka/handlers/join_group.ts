@@ -5,14 +5,16 @@ import { defineHandler } from "../handler.ts";
 import { withCancel } from "../../../base/async.ts";
 import { joinGroupApi, type JoinGroupResponse } from "../wire/messages/join_group.ts";
 
-/** KIP-394: from here on a newcomer is told its id first. */
+/** The first version in which a new member must rejoin with an assigned id after MEMBER_ID_REQUIRED (KIP-394). */
 const KNOWN_MEMBER_ID_VERSION = 4;
-/** From here on the answer may have no protocol. */
+/** The first version in which the response's protocol name is nullable. */
 const NULLABLE_PROTOCOL_VERSION = 7;
-/** KIP-814. */
+/** The first version in which the response can instruct the leader to skip the assignment (KIP-814). */
 const SKIP_ASSIGNMENT_VERSION = 9;
 
-/** A member comes, or comes again; answered when the rebalance that it is part of has ended. */
+/**
+ * JoinGroup (API 11). Adds a member to a group or rejoins it. Responds when the join phase of the rebalance completes.
+ */
 export const joinGroupHandler = defineHandler(joinGroupApi, {
   async handle(request, context) {
     const { apiVersion, broker, clientId, peer } = context;
@@ -24,7 +26,7 @@ export const joinGroupHandler = defineHandler(joinGroupApi, {
       clientId: clientId ?? "",
       clientHost: clientHostOf(peer),
       sessionTimeoutMs,
-      // Version 0 has none: the session time-out stands for both.
+      // v0 has no rebalance timeout, so the session timeout is used for both.
       rebalanceTimeoutMs: rebalanceTimeoutMs === -1 ? sessionTimeoutMs : rebalanceTimeoutMs,
       protocolType,
       protocols,
@@ -39,8 +41,8 @@ export const joinGroupHandler = defineHandler(joinGroupApi, {
   }),
 });
 
-function responseOf(answer: JoinResult, apiVersion: number): JoinGroupResponse {
-  const { error, generation, protocolType, protocolName, leader, skipAssignment, memberId, members } = answer;
+function responseOf(result: JoinResult, apiVersion: number): JoinGroupResponse {
+  const { error, generation, protocolType, protocolName, leader, skipAssignment, memberId, members } = result;
   return {
     throttleTimeMs: 0,
     errorCode: errorCodeOf(error),

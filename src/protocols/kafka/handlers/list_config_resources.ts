@@ -1,4 +1,7 @@
-/** ListConfigResources (API 74): what has settings. Version 0 asks for client metrics alone, of which there are none. */
+/**
+ * ListConfigResources (API 74). Lists the resources that have configs. v0 lists only client metrics subscriptions,
+ * which this broker does not have.
+ */
 import type { BrokerApi } from "../../../broker/broker_api.ts";
 import type { NodeId } from "../../../base/ids.ts";
 import { RESOURCE_TYPES } from "../configs.ts";
@@ -10,15 +13,15 @@ const ALL_TYPES: readonly number[] = Object.values(RESOURCE_TYPES);
 
 export const listConfigResourcesHandler = defineHandler(listConfigResourcesApi, {
   handle({ resourceTypes }, { apiVersion, broker, nodeId }) {
-    const asked = apiVersion === 0
+    const requestedTypes = apiVersion === 0
       ? [RESOURCE_TYPES.clientMetrics]
       : resourceTypes.length === 0
       ? ALL_TYPES
       : [...new Set(resourceTypes)];
-    if (asked.some((type) => !ALL_TYPES.includes(type))) {
+    if (requestedTypes.some((type) => !ALL_TYPES.includes(type))) {
       return { throttleTimeMs: 0, errorCode: KAFKA_ERRORS.UNSUPPORTED_VERSION, configResources: [] };
     }
-    const configResources = asked.flatMap((resourceType) =>
+    const configResources = requestedTypes.flatMap((resourceType) =>
       namesOf(resourceType, broker, nodeId).map((resourceName) => ({ resourceName, resourceType }))
     );
     return { throttleTimeMs: 0, errorCode: KAFKA_ERRORS.NONE, configResources };

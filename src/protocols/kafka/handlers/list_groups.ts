@@ -4,7 +4,7 @@ import { listGroupsApi } from "../wire/messages/list_groups.ts";
 
 const CLASSIC = "classic";
 
-/** The groups of this coordinator, of the states and types that were asked for. */
+/** ListGroups (API 16). Lists the groups that this node coordinates, filtered by state and type. */
 export const listGroupsHandler = defineHandler(listGroupsApi, {
   async handle({ statesFilter, typesFilter }, { broker }) {
     const { error, groups } = await broker.groups.list();

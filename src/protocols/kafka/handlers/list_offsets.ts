@@ -7,8 +7,8 @@ import { listOffsetsApi, type ListOffsetsRequest, type ListOffsetsResponse } fro
 type RequestedPartition = ListOffsetsRequest["topics"][number]["partitions"][number];
 type PartitionResponse = ListOffsetsResponse["topics"][number]["partitions"][number];
 
-/** Timestamps that mean a place, with the first version that has them (protocol §11). */
-const SPECIAL: ReadonlyMap<number, { readonly spec: OffsetSpec; readonly sinceVersion: number }> = new Map([
+/** The negative timestamps that select a specific offset, with the first version that supports each. */
+const SPECIAL_TIMESTAMPS: ReadonlyMap<number, { readonly spec: OffsetSpec; readonly sinceVersion: number }> = new Map([
   [-1, { spec: "latest", sinceVersion: 1 }],
   [-2, { spec: "earliest", sinceVersion: 1 }],
   [-3, { spec: "newest", sinceVersion: 7 }],
@@ -19,17 +19,17 @@ const SPECIAL: ReadonlyMap<number, { readonly spec: OffsetSpec; readonly sinceVe
 
 const LEADER_EPOCH_VERSION = 4;
 
-/** Offsets by time, and the ends of partitions. */
+/** ListOffsets (API 2). Looks up offsets by timestamp, or special offsets such as the earliest and the latest. */
 export const listOffsetsHandler = defineHandler(listOffsetsApi, {
   async handle(request, context) {
     const topics = [];
     for (const { name, partitions } of request.topics) {
-      const twice = indexesThatComeTwice(partitions);
+      const duplicates = duplicateIndexes(partitions);
       const responses: PartitionResponse[] = [];
-      // One after another: each may read a file, and one request must not queue for all of them at once.
+      // Run lookups sequentially. Each may read a file, and one request must not flood the disk queue.
       for (const partition of partitions) {
         responses.push(
-          twice.has(partition.partitionIndex)
+          duplicates.has(partition.partitionIndex)
             ? failed(partition, KAFKA_ERRORS.INVALID_REQUEST)
             : await listOne(name, partition, context),
         );
@@ -56,11 +56,11 @@ async function listOne(
   if (spec === null) return failed(partition, KAFKA_ERRORS.UNSUPPORTED_VERSION);
   try {
     const found = await broker.listOffset(topic, partitionIndex, spec, currentLeaderEpoch);
-    const answer = { partitionIndex, errorCode: KAFKA_ERRORS.NONE };
-    if (found === null) return answer;
+    const response = { partitionIndex, errorCode: KAFKA_ERRORS.NONE };
+    if (found === null) return response;
     const { timestamp: foundTimestamp, offset, epoch } = found;
     const leaderEpoch = apiVersion < LEADER_EPOCH_VERSION ? undefined : epoch;
-    return { ...answer, timestamp: foundTimestamp, offset, leaderEpoch };
+    return { ...response, timestamp: foundTimestamp, offset, leaderEpoch };
   } catch (thrown) {
     return failed(partition, toApiError(thrown, onInternalError).errorCode);
   }
@@ -68,15 +68,15 @@ async function listOne(
 
 function specOf(timestamp: number, apiVersion: number): OffsetSpec | null {
   if (timestamp >= 0) return timestamp;
-  const special = SPECIAL.get(timestamp);
+  const special = SPECIAL_TIMESTAMPS.get(timestamp);
   return special === undefined || apiVersion < special.sinceVersion ? null : special.spec;
 }
 
-function indexesThatComeTwice(partitions: readonly RequestedPartition[]): ReadonlySet<number> {
+function duplicateIndexes(partitions: readonly RequestedPartition[]): ReadonlySet<number> {
   const seen = new Set<number>();
-  const twice = new Set<number>();
-  for (const { partitionIndex } of partitions) (seen.has(partitionIndex) ? twice : seen).add(partitionIndex);
-  return twice;
+  const duplicates = new Set<number>();
+  for (const { partitionIndex } of partitions) (seen.has(partitionIndex) ? duplicates : seen).add(partitionIndex);
+  return duplicates;
 }
 
 function failed({ partitionIndex }: RequestedPartition, errorCode: number): PartitionResponse {

@@ -1,4 +1,4 @@
-/** ListPartitionReassignments (API 46): the partitions that are on their way to other nodes. */
+/** ListPartitionReassignments (API 46, KIP-455). Lists the reassignments in progress. */
 import type { OngoingReassignment } from "../../../metadata/cluster_status.ts";
 import { defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
@@ -6,14 +6,14 @@ import { listPartitionReassignmentsApi } from "../wire/messages/list_partition_r
 
 export const listPartitionReassignmentsHandler = defineHandler(listPartitionReassignmentsApi, {
   handle({ topics }, { broker }) {
-    const isAsked = ({ topic, partition }: OngoingReassignment): boolean =>
+    const isRequested = ({ topic, partition }: OngoingReassignment): boolean =>
       topics?.some(({ name, partitionIndexes }) => name === topic && partitionIndexes.includes(partition)) ?? true;
-    const moves = Map.groupBy(broker.placement.moves().filter(isAsked), ({ topic }) => topic);
+    const reassignments = Map.groupBy(broker.placement.moves().filter(isRequested), ({ topic }) => topic);
     return {
       throttleTimeMs: 0,
       errorCode: KAFKA_ERRORS.NONE,
       errorMessage: null,
-      topics: [...moves].map(([name, partitions]) => ({ name, partitions: partitions.map(described) })),
+      topics: [...reassignments].map(([name, partitions]) => ({ name, partitions: partitions.map(described) })),
     };
   },
   fail: (_request, error) => ({ throttleTimeMs: 0, ...error, topics: [] }),

@@ -16,25 +16,28 @@ type RequestedTopic = NonNullable<MetadataRequest["topics"]>[number];
 type TopicResponse = MetadataResponse["topics"][number];
 type PartitionResponse = TopicResponse["partitions"][number];
 
-/** Before, every request made the topics that it named. */
+/** The first version with `allowAutoTopicCreation`. Older versions always allow auto-creation. */
 const AUTO_CREATION_FLAG_VERSION = 4;
-/** Before, an empty list asked for all topics. */
+/** The first version in which null requests all topics. In v0, an empty list does. */
 const NULL_IS_ALL_VERSION = 1;
 
-/** The first version that looks topics up by their ids; ids are sent from version 10 on. */
+/** The first version that supports lookup by topic id. The field itself exists from v10 on. */
 const BY_ID_VERSION = 12;
 
-/** Nodes, and the topics that were asked for or all; a missing one is made where both client and broker want it. */
+/**
+ * Metadata (API 3). Returns the brokers and the requested topics, or all topics. A missing topic is created if both the
+ * request and the broker config allow auto-creation.
+ */
 export const metadataHandler = defineHandler(metadataApi, {
   async handle(request, context) {
     if (context.apiVersion < BY_ID_VERSION && request.topics?.some(isById) === true) {
       throw new SentinelError(
         "invalid_request",
-        `Metadata v${context.apiVersion} does not look topics up by their ids`,
+        `Metadata v${context.apiVersion} does not support lookup by topic id`,
       );
     }
     const topics: TopicResponse[] = [];
-    for (const topic of withoutRepeats(topicsOf(request, context))) {
+    for (const topic of deduplicate(topicsOf(request, context))) {
       topics.push(await describe(topic, request, context));
     }
     return { ...clusterPart(request, context), topics };
@@ -42,7 +45,7 @@ export const metadataHandler = defineHandler(metadataApi, {
   fail: (request, { errorCode }, context) => ({
     ...clusterPart(request, context),
     errorCode,
-    // Versions that cannot ask by id cannot say that there is no name either.
+    // The name is not nullable in versions without lookup by id, so use an empty string.
     topics: (request.topics ?? []).map(({ name, topicId }) => unknown(name ?? "", topicId, errorCode)),
   }),
 });
@@ -56,8 +59,8 @@ function topicsOf({ topics }: MetadataRequest, { broker, apiVersion }: RequestCo
   return isAll ? broker.topicNames({ withInternal: true }).map((name) => ({ name, topicId: UUID_NONE })) : topics;
 }
 
-/** Kafka takes the topics for a set. */
-function withoutRepeats(topics: readonly RequestedTopic[]): RequestedTopic[] {
+/** Kafka treats the requested topics as a set. */
+function deduplicate(topics: readonly RequestedTopic[]): RequestedTopic[] {
   return [...new Map(topics.map((topic) => [`${topic.name ?? ""}/${topic.topicId}`, topic])).values()];
 }
 
@@ -77,7 +80,10 @@ function clusterPart(
   };
 }
 
-/** Any node takes a change and waits for a controller to make it. So while none is known, it is this one. */
+/**
+ * Returns the controller id to advertise, or this node's id while no controller is known. That is safe because any node
+ * accepts a metadata change and waits for a controller to apply it.
+ */
 export function controllerFor({ broker, nodeId }: Pick<RequestContext, "broker" | "nodeId">): NodeId {
   const { controller } = broker.describeCluster();
   return controller < 0 ? nodeId : controller;
@@ -124,12 +130,15 @@ function known(topic: TopicDescription, request: MetadataRequest, broker: Broker
   };
 }
 
-/** A missing topic has no name for those who asked by id, as Kafka answers. */
+/** As in Kafka, the name is null for an unknown topic that was requested by id. */
 function unknown(name: string | null, topicId: string, errorCode: number): TopicResponse {
   return { errorCode, name, topicId, isInternal: false, partitions: [] };
 }
 
-/** A partition as Metadata and DescribeTopicPartitions tell it. One whose only replica's storage failed has no leader. */
+/**
+ * Builds a partition entry for Metadata and DescribeTopicPartitions. A partition whose only replica is offline is
+ * reported as having no leader.
+ */
 export function partitionMetadata({
   partition,
   leader,

@@ -5,12 +5,12 @@ import { defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { offsetCommitApi, type OffsetCommitRequest } from "../wire/messages/offset_commit.ts";
 
-/** From here on a missing group is named as such; before, it is taken for a generation of the past. */
+/** The first version that returns GROUP_ID_NOT_FOUND for an unknown group. Older versions return ILLEGAL_GENERATION. */
 const UNKNOWN_GROUP_VERSION = 9;
-/** From here on topics are named by their ids. */
+/** The first version that identifies topics by id. */
 const TOPIC_ID_VERSION = 10;
 
-/** Positions, kept when it is answered. */
+/** OffsetCommit (API 8). Responds after the offsets are stored. */
 export const offsetCommitHandler = defineHandler(offsetCommitApi, {
   async handle(request, { apiVersion, broker }) {
     const { groupId, memberId, groupInstanceId, generationIdOrMemberEpoch, retentionTimeMs } = request;
@@ -21,8 +21,8 @@ export const offsetCommitHandler = defineHandler(offsetCommitApi, {
       const name = names[at];
       return name == null ? [] : topic.partitions.map((partition) => commitOf(name, partition));
     });
-    const claim = { memberId, instanceId: groupInstanceId, generation: generationIdOrMemberEpoch };
-    const outcomes = await broker.groups.commitOffsets(groupId, claim, commits, { retentionMs: retentionTimeMs });
+    const identity = { memberId, instanceId: groupInstanceId, generation: generationIdOrMemberEpoch };
+    const outcomes = await broker.groups.commitOffsets(groupId, identity, commits, { retentionMs: retentionTimeMs });
     let next = 0;
     const topics = request.topics.map(({ name, topicId, partitions }, at) => ({
       name,

@@ -2,7 +2,7 @@ import { errorCodeOf } from "../errors.ts";
 import { defineHandler } from "../handler.ts";
 import { offsetDeleteApi } from "../wire/messages/offset_delete.ts";
 
-/** Forgets positions of topics that the group does not read. */
+/** OffsetDelete (API 47, KIP-496). Deletes committed offsets of topics that the group is not subscribed to. */
 export const offsetDeleteHandler = defineHandler(offsetDeleteApi, {
   async handle({ groupId, topics }, { broker }) {
     const wanted = topics.flatMap(({ name, partitions }) =>

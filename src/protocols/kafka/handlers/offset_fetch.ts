@@ -7,11 +7,11 @@ import { defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { offsetFetchApi, type OffsetFetchRequest, type OffsetFetchResponse } from "../wire/messages/offset_fetch.ts";
 
-/** From here on an error of the group has a place of its own; before, it stands in each partition. */
+/** The first version with a top-level error code. Older versions repeat a group error in every partition. */
 const GROUP_ERROR_VERSION = 2;
-/** From here on several groups are asked at once. */
+/** The first version that fetches offsets for several groups in one request (KIP-709). */
 const BATCH_VERSION = 8;
-/** From here on topics are named by their ids. */
+/** The first version that identifies topics by id. */
 const TOPIC_ID_VERSION = 10;
 const NO_TOPIC_ID = formatUuid(new Uint8Array(16));
 /** Kafka returns a negative offset as it was committed. */
@@ -21,7 +21,9 @@ type GroupRequest = OffsetFetchRequest["groups"][number];
 type GroupResponse = NonNullable<OffsetFetchResponse["groups"]>[number];
 type PartitionResponse = GroupResponse["topics"][number]["partitions"][number];
 
-/** Positions that were committed; −1 for those that were not, in groups that do not exist too. */
+/**
+ * OffsetFetch (API 9). Returns committed offsets. The offset is −1 if none was committed or the group does not exist.
+ */
 export const offsetFetchHandler = defineHandler(offsetFetchApi, {
   async handle(request, { apiVersion, broker }) {
     if (apiVersion >= BATCH_VERSION) {
@@ -60,9 +62,9 @@ async function groupResponse(
   const isById = apiVersion >= TOPIC_ID_VERSION;
   if (topics === null) {
     const fetched = await broker.groups.fetchOffsets(groupId, null, AS_COMMITTED);
-    const answered = fetched.error === null ? byTopic(fetched.offsets) : [];
-    // A topic that is gone has no id: a request by id cannot mean it.
-    const named = answered.map((topic) => ({ ...topic, topicId: topicIdOf(topic.name, fetched, broker) }));
+    const committed = fetched.error === null ? byTopic(fetched.offsets) : [];
+    // A topic whose id is unknown because it was deleted cannot appear in a response that identifies topics by id.
+    const named = committed.map((topic) => ({ ...topic, topicId: topicIdOf(topic.name, fetched, broker) }));
     return {
       groupId,
       topics: isById ? named.filter(({ topicId }) => topicId !== NO_TOPIC_ID) : named,
@@ -77,18 +79,18 @@ async function groupResponse(
   const fetched = await broker.groups.fetchOffsets(groupId, wanted, AS_COMMITTED);
   if (fetched.error !== null) return { groupId, topics: [], errorCode: errorCodeOf(fetched.error) };
   let next = 0;
-  const answered = topics.map(({ name, topicId, partitionIndexes }, at) => {
+  const results = topics.map(({ name, topicId, partitionIndexes }, at) => {
     if (names[at] == null) return { ...failedTopic(name, partitionIndexes, KAFKA_ERRORS.UNKNOWN_TOPIC_ID), topicId };
     return { name, topicId, partitions: partitionIndexes.map(() => partitionResponse(fetched.offsets[next++]!)) };
   });
-  return { groupId, topics: answered, errorCode: 0 };
+  return { groupId, topics: results, errorCode: 0 };
 }
 
 function partitionsOf(topic: string, partitions: readonly number[]): TopicPartition[] {
   return partitions.map((partition) => ({ topic, partition }));
 }
 
-/** In the order of the first partition of each topic. */
+/** Groups offsets by topic, in order of first appearance. */
 function byTopic(offsets: readonly FetchedOffset[]): { name: string; partitions: PartitionResponse[] }[] {
   const topics = new Map<string, PartitionResponse[]>();
   for (const offset of offsets) {

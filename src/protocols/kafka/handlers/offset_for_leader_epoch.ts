@@ -10,7 +10,10 @@ import {
 type RequestedPartition = OffsetForLeaderEpochRequest["topics"][number]["partitions"][number];
 type PartitionResponse = OffsetForLeaderEpochResponse["topics"][number]["partitions"][number];
 
-/** Where leader epochs end: a consumer finds out whether what it has read was taken back (KIP-320). */
+/**
+ * OffsetForLeaderEpoch (API 23). Returns the end offset of a leader epoch, which consumers use to detect log truncation
+ * (KIP-320).
+ */
 export const offsetForLeaderEpochHandler = defineHandler(offsetForLeaderEpochApi, {
   handle: async (request, context) => ({
     topics: await Promise.all(request.topics.map(async ({ topic, partitions }) => ({
@@ -33,8 +36,8 @@ async function findOne(
 ): Promise<PartitionResponse> {
   try {
     const end = await broker.offsetForLeaderEpoch(topic, partition, leaderEpoch, currentLeaderEpoch);
-    const answer = { partition, errorCode: KAFKA_ERRORS.NONE };
-    return end === null ? answer : { ...answer, leaderEpoch: end.epoch, endOffset: end.endOffset };
+    const response = { partition, errorCode: KAFKA_ERRORS.NONE };
+    return end === null ? response : { ...response, leaderEpoch: end.epoch, endOffset: end.endOffset };
   } catch (thrown) {
     return { partition, errorCode: toApiError(thrown, onInternalError).errorCode };
   }

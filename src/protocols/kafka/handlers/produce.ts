@@ -4,45 +4,45 @@ import type { Acks, ProduceAck } from "../../../partitions/types.ts";
 import type { Clock } from "../../../platform/clock.ts";
 import {
   BATCH_LENGTH_END,
-  type BatchFault,
-  isBatchFault,
+  type BatchParseError,
+  isBatchParseError,
   parseRecordBatch,
   type RecordBatch,
 } from "../../../records/record_batch.ts";
 import { type ApiError, toApiError } from "../errors.ts";
 import { CloseConnection, defineHandler, type HandlerResult, type RequestContext } from "../handler.ts";
 import { currentLeaders, reachableNodes } from "../endpoints.ts";
-import { KAFKA_ERRORS } from "../wire/error_codes.ts";
+import { KAFKA_ERRORS, kafkaErrorName } from "../wire/error_codes.ts";
 import { produceApi, type ProduceRequest, type ProduceResponse } from "../wire/messages/produce.ts";
 
 type TopicData = ProduceRequest["topicData"][number];
 type PartitionData = TopicData["partitionData"][number];
 type PartitionResponse = ProduceResponse["responses"][number]["partitionResponses"][number];
 
-/** What an acknowledgement is waited for, and how long. */
+/** The `acks` level and timeout of a Produce request. */
 interface AckOptions {
   readonly acks: Acks;
   readonly timeoutMs: number;
-  /** Refused records that the answer may still name. */
+  /** The number of per-record errors that the response may still include. */
   recordErrorsLeft: number;
 }
 
 const ACKS: ReadonlyMap<number, Acks> = new Map([[0, "none"], [1, "leader"], [-1, "all"]]);
-/** Message sets, which no client of a version that is served sends. */
+/** The magic values of the legacy message formats, which no supported Produce version allows. */
 const OLD_MAGICS: ReadonlySet<number> = new Set([0, 1]);
 const MAGIC_AT = 16;
 const BATCH_LENGTH_AT = 8;
 const LEADER_HINT_VERSION = 10;
 const TOPIC_ID_VERSION = 13;
-/** The first version whose clients all know zstd (KIP-110). */
+/** The first version that allows zstd compression (KIP-110). */
 const ZSTD_VERSION = 7;
 
 /**
- * Appends one batch for each partition, as bytes. Every batch is handed to its partition before this first waits, so that
- * the requests of a connection are appended in their order although they wait for their syncs together.
+ * Produce (API 0). Appends one record batch per partition. Every batch is handed to its partition before the first
+ * `await`, so pipelined requests on a connection are appended in order even though they share a disk sync.
  *
- * Versions 0–2 are advertised and not served, as in Kafka (KAFKA-18659): librdkafka up to 2.10 asks for Produce 0 before
- * it compresses.
+ * As in Kafka, v0 to v2 are advertised but not supported (KAFKA-18659), because librdkafka up to 2.10 enables
+ * compression only if the broker advertises Produce v0.
  */
 export const produceHandler = defineHandler(produceApi, {
   pipelined: true,
@@ -54,21 +54,21 @@ export const produceHandler = defineHandler(produceApi, {
     if (acks === undefined) {
       return failAll(request, {
         errorCode: KAFKA_ERRORS.INVALID_REQUIRED_ACKS,
-        errorMessage: `acks ${request.acks} is none of -1, 0 and 1`,
+        errorMessage: `Invalid acks value ${request.acks}: expected -1, 0 or 1`,
       });
     }
-    const patience: AckOptions = {
+    const ackOptions: AckOptions = {
       acks,
       timeoutMs: clampTimeout(request.timeoutMs),
-      recordErrorsLeft: LIMITS.recordErrorsOfRequestMax,
+      recordErrorsLeft: LIMITS.recordErrorsPerRequestMax,
     };
-    const topics = request.topicData.map((topic) => ({ topic, appends: appendAll(topic, patience, context) }));
+    const topics = request.topicData.map((topic) => ({ topic, appends: appendAll(topic, ackOptions, context) }));
     const responses = [];
     for (const { topic, appends } of topics) {
       const partitionResponses = await Promise.all(appends);
       responses.push({ name: topic.name, topicId: topic.topicId, partitionResponses });
     }
-    if (acks === "none") return answerNothing(responses);
+    if (acks === "none") return noResponse(responses);
     const hasStaleLeader = responses.some(({ partitionResponses }) => partitionResponses.some(isWrongNode));
     return hasStaleLeader && context.apiVersion >= LEADER_HINT_VERSION
       ? await withLeaders(responses, context)
@@ -81,14 +81,15 @@ function isWrongNode({ errorCode }: PartitionResponse): boolean {
   return errorCode === KAFKA_ERRORS.NOT_LEADER_OR_FOLLOWER;
 }
 
-async function withLeaders(answered: ProduceResponse["responses"], context: RequestContext): Promise<ProduceResponse> {
+/** Adds the current leader and its endpoint to NOT_LEADER_OR_FOLLOWER results (KIP-951). */
+async function withLeaders(results: ProduceResponse["responses"], context: RequestContext): Promise<ProduceResponse> {
   const untilMs = context.clock.monotonicMs() + LIMITS.raftHeartbeatMs;
   const responses = [];
-  for (const topic of answered) {
-    const refused = topic.partitionResponses.filter(isWrongNode).map(({ index }) => index);
-    const name = refused.length === 0 ? null : topic.name || context.broker.topicNameById(topic.topicId!);
-    // The other answers stand, also when the caller has lost its right to this topic meanwhile.
-    const leaders = name === null ? null : await currentLeaders(context, name, refused, untilMs).catch(() => null);
+  for (const topic of results) {
+    const rejected = topic.partitionResponses.filter(isWrongNode).map(({ index }) => index);
+    const name = rejected.length === 0 ? null : topic.name || context.broker.topicNameById(topic.topicId!);
+    // A failed lookup (for example, because access to the topic was just revoked) must not fail the other results.
+    const leaders = name === null ? null : await currentLeaders(context, name, rejected, untilMs).catch(() => null);
     const partitionResponses = topic.partitionResponses.map((each) => ({
       ...each,
       currentLeader: leaders?.get(each.index),
@@ -107,85 +108,89 @@ function failAll(request: ProduceRequest, error: ApiError): HandlerResult<Produc
     topicId,
     partitionResponses: partitionData.map(({ index }) => failed(index, error)),
   }));
-  return request.acks === 0 ? answerNothing(responses) : { responses };
+  return request.acks === 0 ? noResponse(responses) : { responses };
 }
 
-/** The client reads no answer: a failure can only be told by the end of the connection. */
-function answerNothing(responses: ProduceResponse["responses"]): HandlerResult<ProduceResponse> {
+/** With acks=0 the client reads no response, so closing the connection is the only way to report an error. */
+function noResponse(responses: ProduceResponse["responses"]): HandlerResult<ProduceResponse> {
   for (const { partitionResponses } of responses) {
     for (const { errorCode } of partitionResponses) {
       if (errorCode !== KAFKA_ERRORS.NONE) {
-        return new CloseConnection(`Produce with acks 0 failed with error ${errorCode}`);
+        return new CloseConnection(`Produce with acks=0 failed with ${kafkaErrorName(errorCode)}`);
       }
     }
   }
   return null;
 }
 
-function appendAll(topic: TopicData, patience: AckOptions, context: RequestContext): Promise<PartitionResponse>[] {
+function appendAll(topic: TopicData, ackOptions: AckOptions, context: RequestContext): Promise<PartitionResponse>[] {
   const { broker, apiVersion } = context;
   const byId = apiVersion >= TOPIC_ID_VERSION;
   const name = byId ? broker.topicNameById(topic.topicId) : topic.name;
   let error: ApiError = byId
-    ? { errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_ID, errorMessage: "No topic has this id" }
+    ? { errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_ID, errorMessage: "Unknown topic id" }
     : { errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage: "The topic does not exist" };
   let partitionCount: number | null = null;
   try {
     partitionCount = name === null ? null : broker.partitionCount(name);
   } catch (thrown) {
-    // The topic is not for this caller; the request's other topics may be.
+    // An authorization error fails only this topic, not the rest of the request.
     error = toApiError(thrown, context.onInternalError);
   }
   if (name === null || partitionCount === null) {
     return topic.partitionData.map(({ index }) => Promise.resolve(failed(index, error)));
   }
   const count = partitionCount;
-  return topic.partitionData.map((partition) => append(name, count, partition, patience, context));
+  return topic.partitionData.map((partition) => append(name, count, partition, ackOptions, context));
 }
 
 async function append(
   topic: string,
   partitionCount: number,
   { index, records }: PartitionData,
-  patience: AckOptions,
+  ackOptions: AckOptions,
   context: RequestContext,
 ): Promise<PartitionResponse> {
-  const { acks, timeoutMs } = patience;
+  const { acks, timeoutMs } = ackOptions;
   try {
     if (index < 0 || index >= partitionCount) {
       throw new SentinelError("unknown_partition", `Partition ${index} of ${topic} does not exist`);
     }
-    const batch = wholeBatch(records);
+    const batch = parseSingleBatch(records);
     if (batch.codec === "zstd" && context.apiVersion < ZSTD_VERSION) {
       return failed(index, {
         errorCode: KAFKA_ERRORS.UNSUPPORTED_COMPRESSION_TYPE,
-        errorMessage: `Produce v${context.apiVersion} has no zstd`,
+        errorMessage: `Produce v${context.apiVersion} does not support zstd compression. Use v${ZSTD_VERSION} or later`,
       });
     }
-    batch.setRefCount(context.lease);
+    batch.setRefCount(context.refCount);
     const ack = context.broker.produceBatch(topic, index, batch, { acks });
-    // The answer may be that it took too long: the broker goes on with the batch all the same.
-    context.lease?.holdWhile(ack);
+    // The append continues after a timeout, so keep the request buffer until the append settles.
+    context.refCount?.holdWhile(ack);
     return stored(index, await withinTime(ack, timeoutMs, context.clock));
   } catch (thrown) {
-    const answer = failed(index, toApiError(thrown, context.onInternalError));
-    if (!(thrown instanceof SentinelError)) return answer;
-    const errors = recordErrors(thrown).slice(0, patience.recordErrorsLeft);
-    patience.recordErrorsLeft -= errors.length;
-    return { ...answer, recordErrors: errors };
+    const response = failed(index, toApiError(thrown, context.onInternalError));
+    if (!(thrown instanceof SentinelError)) return response;
+    const errors = recordErrors(thrown).slice(0, ackOptions.recordErrorsLeft);
+    ackOptions.recordErrorsLeft -= errors.length;
+    return { ...response, recordErrors: errors };
   }
 }
 
-/** A client's time-out is meant for replicas; a disk that is busy gets some time even from one that gives none. */
+/**
+ * Clients choose their timeout for replication, so enforce a minimum that gives a busy disk time to finish the write.
+ */
 function clampTimeout(timeoutMs: number): number {
   return Math.min(Math.max(timeoutMs, LIMITS.kafkaProduceTimeoutMsMin), LIMITS.produceTimeoutMsMax);
 }
 
-/** Fails with `timed_out` when `work` takes longer; the work still goes on. */
+/** Rejects with `timed_out` if `work` takes longer than `timeoutMs`. The work itself is not canceled. */
 function withinTime<Result>(work: Promise<Result>, timeoutMs: number, clock: Clock): Promise<Result> {
   return new Promise((resolve, reject) => {
     const cancel = clock.after(timeoutMs, () => {
-      reject(new SentinelError("timed_out", `The records were not stored within ${timeoutMs} ms; they may be later`));
+      reject(
+        new SentinelError("timed_out", `Produce timed out after ${timeoutMs} ms. The records may still be stored`),
+      );
     });
     work.then((result) => {
       cancel();
@@ -211,7 +216,9 @@ function failed(index: number, { errorCode, errorMessage }: ApiError): Partition
   return { index, errorCode, baseOffset: -1, errorMessage };
 }
 
-/** All records at fault, where the others are good ones: clients tell them apart by this list. */
+/**
+ * Lists the invalid records of a rejected batch, so that clients can distinguish them from the valid ones (KIP-467).
+ */
 function recordErrors({ errors }: SentinelError): NonNullable<PartitionResponse["recordErrors"]> {
   return errors.flatMap(({ pointer, detail }) => {
     const index = /^\/records\/(\d+)/.exec(pointer)?.[1];
@@ -220,26 +227,33 @@ function recordErrors({ errors }: SentinelError): NonNullable<PartitionResponse[
 }
 
 /**
- * Kafka's reader (ByteBufferLogInputStream) finds no batch in bytes that end before the batch does: such a request is
- * invalid. So is one with a batch of the formats before this one. A batch that can be none is corrupt.
+ * Maps a batch parsing error to the error that Kafka returns. Kafka's ByteBufferLogInputStream finds no batch in a
+ * truncated buffer, so that is INVALID_RECORD, as is a legacy message format. An impossible header is CORRUPT_MESSAGE.
  */
-function refusalOf(records: Uint8Array, { fault }: BatchFault): "invalid_record" | "corrupt_batch" | "too_large" {
+function parseErrorCode(
+  records: Uint8Array,
+  { reason }: BatchParseError,
+): "invalid_record" | "corrupt_batch" | "too_large" {
   const view = new DataView(records.buffer, records.byteOffset, records.byteLength);
-  if (fault === "short" || fault === "offset") return "invalid_record";
-  if (fault === "magic") return OLD_MAGICS.has(view.getInt8(MAGIC_AT)) ? "invalid_record" : "corrupt_batch";
-  if (fault === "length" && view.getInt32(BATCH_LENGTH_AT) > LIMITS.batchBytesMax - BATCH_LENGTH_END) {
+  if (reason === "short" || reason === "offset") return "invalid_record";
+  if (reason === "magic") return OLD_MAGICS.has(view.getInt8(MAGIC_AT)) ? "invalid_record" : "corrupt_batch";
+  if (reason === "length" && view.getInt32(BATCH_LENGTH_AT) > LIMITS.batchBytesMax - BATCH_LENGTH_END) {
     return records.length > LIMITS.batchBytesMax ? "too_large" : "invalid_record";
   }
   return "corrupt_batch";
 }
 
-/** Exactly one batch (Kafka's ProduceRequest.validateRecords); its checksum and its records are the broker's to validate. */
-function wholeBatch(records: Uint8Array | null): RecordBatch {
-  if (records === null || records.length === 0) throw new SentinelError("invalid_record", "There is no batch");
+/**
+ * Requires exactly one batch, like Kafka's ProduceRequest.validateRecords. The broker validates its CRC and records.
+ */
+function parseSingleBatch(records: Uint8Array | null): RecordBatch {
+  if (records === null || records.length === 0) {
+    throw new SentinelError("invalid_record", "The partition data contains no record batch");
+  }
   const batch = parseRecordBatch(records, 0, { verifyCrc: false, batchBytesMax: LIMITS.batchBytesMax });
-  if (isBatchFault(batch)) throw new SentinelError(refusalOf(records, batch), batch.detail);
+  if (isBatchParseError(batch)) throw new SentinelError(parseErrorCode(records, batch), batch.detail);
   if (batch.sizeBytes !== records.length) {
-    throw new SentinelError("invalid_record", "More than one batch came for a partition");
+    throw new SentinelError("invalid_record", "The partition data must contain exactly one record batch");
   }
   return batch;
 }

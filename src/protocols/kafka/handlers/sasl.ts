@@ -1,6 +1,6 @@
 /**
- * SaslHandshake and SaslAuthenticate (APIs 17 and 36): how a client signs in. Where no credentials are needed, Kafka
- * answers ILLEGAL_SASL_STATE, as it does to a client that has signed in already.
+ * SaslHandshake and SaslAuthenticate (APIs 17 and 36). As in Kafka, both return ILLEGAL_SASL_STATE if authentication is
+ * not required or has already completed.
  */
 import { SentinelError } from "../../../base/errors.ts";
 import { CloseConnection, defineHandler } from "../handler.ts";
@@ -8,36 +8,39 @@ import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import { saslAuthenticateApi } from "../wire/messages/sasl_authenticate.ts";
 import { saslHandshakeApi } from "../wire/messages/sasl_handshake.ts";
 
-const NOTHING = new Uint8Array(0);
-/** The first version whose tokens come in SaslAuthenticate. Before, they had no header at all; no client of today does so. */
+const EMPTY_TOKEN = new Uint8Array(0);
+/**
+ * The first handshake version whose tokens are sent in SaslAuthenticate requests (KIP-152). After a v0 handshake,
+ * tokens are sent without a request header, which no current client does.
+ */
 const TOKENS_IN_REQUESTS_VERSION = 1;
 
 export const saslHandshakeHandler = defineHandler(saslHandshakeApi, {
-  handle({ mechanism }, { apiVersion, signIn }) {
-    if (signIn?.mayBegin !== true) return { errorCode: KAFKA_ERRORS.ILLEGAL_SASL_STATE, mechanisms: [] };
-    const { mechanisms } = signIn;
+  handle({ mechanism }, { apiVersion, saslSession: openSaslSession }) {
+    if (openSaslSession?.canStart !== true) return { errorCode: KAFKA_ERRORS.ILLEGAL_SASL_STATE, mechanisms: [] };
+    const { mechanisms } = openSaslSession;
     if (apiVersion < TOKENS_IN_REQUESTS_VERSION) return { errorCode: KAFKA_ERRORS.UNSUPPORTED_VERSION, mechanisms };
-    const errorCode = signIn.begin(mechanism) ? KAFKA_ERRORS.NONE : KAFKA_ERRORS.UNSUPPORTED_SASL_MECHANISM;
+    const errorCode = openSaslSession.begin(mechanism) ? KAFKA_ERRORS.NONE : KAFKA_ERRORS.UNSUPPORTED_SASL_MECHANISM;
     return { errorCode, mechanisms };
   },
   fail: (_request, error) => ({ errorCode: error.errorCode, mechanisms: [] }),
 });
 
 export const saslAuthenticateHandler = defineHandler(saslAuthenticateApi, {
-  async handle({ authBytes }, { signIn }) {
-    if (signIn?.mayBegin !== true) {
+  async handle({ authBytes }, { saslSession: openSaslSession }) {
+    if (openSaslSession?.canStart !== true) {
       const errorMessage = "SaslAuthenticate request received after successful authentication";
-      return { errorCode: KAFKA_ERRORS.ILLEGAL_SASL_STATE, errorMessage, authBytes: NOTHING };
+      return { errorCode: KAFKA_ERRORS.ILLEGAL_SASL_STATE, errorMessage, authBytes: EMPTY_TOKEN };
     }
     try {
-      return { errorCode: KAFKA_ERRORS.NONE, errorMessage: null, authBytes: await signIn.take(authBytes) };
+      return { errorCode: KAFKA_ERRORS.NONE, errorMessage: null, authBytes: await openSaslSession.take(authBytes) };
     } catch (thrown) {
-      // Kafka's clients take every error code here for final. After a closed connection they try again.
-      if (thrown instanceof SentinelError && thrown.row.retryable) return new CloseConnection(thrown.message);
+      // Kafka clients treat every error code here as fatal, but they retry after a disconnect.
+      if (thrown instanceof SentinelError && thrown.definition.retryable) return new CloseConnection(thrown.message);
       if (!(thrown instanceof SentinelError) || thrown.code !== "unauthenticated") throw thrown;
       const errorMessage = `Authentication failed: ${thrown.message}`;
-      return { errorCode: KAFKA_ERRORS.SASL_AUTHENTICATION_FAILED, errorMessage, authBytes: NOTHING };
+      return { errorCode: KAFKA_ERRORS.SASL_AUTHENTICATION_FAILED, errorMessage, authBytes: EMPTY_TOKEN };
     }
   },
-  fail: (_request, error) => ({ ...error, authBytes: NOTHING }),
+  fail: (_request, error) => ({ ...error, authBytes: EMPTY_TOKEN }),
 });

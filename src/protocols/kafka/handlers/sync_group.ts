@@ -4,7 +4,7 @@ import { defineHandler } from "../handler.ts";
 import { withCancel } from "../../../base/async.ts";
 import { syncGroupApi } from "../wire/messages/sync_group.ts";
 
-/** The leader brings the assignment, the others wait for it; each gets its own part when it is stored. */
+/** SyncGroup (API 14). The group leader submits the assignment. Each member receives its part once that is stored. */
 export const syncGroupHandler = defineHandler(syncGroupApi, {
   async handle(request, context) {
     const { groupId, generationId, memberId, groupInstanceId, protocolType, protocolName, assignments } = request;
@@ -16,13 +16,13 @@ export const syncGroupHandler = defineHandler(syncGroupApi, {
       protocolName,
       assignments: new Map(assignments.map((each) => [each.memberId, each.assignment])),
     });
-    const answer = await withCancel(syncing, syncFailure("not_coordinator"), context);
+    const result = await withCancel(syncing, syncFailure("not_coordinator"), context);
     return {
       throttleTimeMs: 0,
-      errorCode: errorCodeOf(answer.error),
-      protocolType: answer.protocolType,
-      protocolName: answer.protocolName,
-      assignment: answer.assignment,
+      errorCode: errorCodeOf(result.error),
+      protocolType: result.protocolType,
+      protocolName: result.protocolName,
+      assignment: result.assignment,
     };
   },
   fail: (_request, { errorCode }) => ({ throttleTimeMs: 0, errorCode, assignment: new Uint8Array(0) }),

@@ -1,6 +1,9 @@
-/** DescribeUserScramCredentials and AlterUserScramCredentials (APIs 50 and 51). Faults in Kafka's words (ScramControlManager). */
+/**
+ * DescribeUserScramCredentials and AlterUserScramCredentials (APIs 50 and 51, KIP-554). Error messages follow Kafka's
+ * ScramControlManager.
+ */
 import { SCRAM_MECHANISMS, type ScramMechanism } from "../../../sasl/scram.ts";
-import { adminError, type Fault, NO_FAULT } from "../admin_error.ts";
+import { type AdminError, adminError, NO_ADMIN_ERROR } from "../admin_error.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { repeated } from "../errors.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
@@ -13,37 +16,47 @@ import { describeUserScramCredentialsApi } from "../wire/messages/describe_user_
 type Deletion = AlterUserScramCredentialsRequest["deletions"][number];
 type Upsertion = AlterUserScramCredentialsRequest["upsertions"][number];
 
-/** Kafka's number of a mechanism is its place in this list, from 1 on. */
-function mechanismOf(number: number): ScramMechanism | undefined {
-  return SCRAM_MECHANISMS[number - 1];
+const ALTERED_TWICE: AdminError = {
+  errorCode: KAFKA_ERRORS.DUPLICATE_RESOURCE,
+  errorMessage: "A user credential cannot be altered twice in the same request",
+};
+const NOTHING_TO_DELETE = "Attempt to delete a user credential that does not exist";
+const UNKNOWN_MECHANISM: AdminError = {
+  errorCode: KAFKA_ERRORS.UNSUPPORTED_SASL_MECHANISM,
+  errorMessage: "Unknown SCRAM mechanism",
+};
+
+/** A mechanism's wire code is its 1-based index in `SCRAM_MECHANISMS`. */
+function mechanismOf(code: number): ScramMechanism | undefined {
+  return SCRAM_MECHANISMS[code - 1];
 }
 
 export const describeUserScramCredentialsHandler = defineHandler(describeUserScramCredentialsApi, {
   handle({ users }, { broker }) {
     const known = new Map(broker.access.users().map((user) => [user.name, user.credentials]));
     const names = users === null || users.length === 0 ? [...known.keys()] : users.map(({ name }) => name);
-    const twice = repeated(names);
+    const duplicates = repeated(names);
     const results = [...new Set(names)].map((user) => {
       const credentials = known.get(user);
-      if (twice.has(user)) return { user, ...describedTwice(user), credentialInfos: [] };
-      if (credentials === undefined) return { user, ...notThere(user), credentialInfos: [] };
+      if (duplicates.has(user)) return { user, ...describedTwice(user), credentialInfos: [] };
+      if (credentials === undefined) return { user, ...userNotFound(user), credentialInfos: [] };
       const credentialInfos = credentials.map(({ mechanism, iterations }) => ({
         mechanism: SCRAM_MECHANISMS.indexOf(mechanism) + 1,
         iterations,
       }));
-      return { user, ...NO_FAULT, credentialInfos };
+      return { user, ...NO_ADMIN_ERROR, credentialInfos };
     });
     return { throttleTimeMs: 0, errorCode: KAFKA_ERRORS.NONE, errorMessage: "", results };
   },
   fail: (_request, error) => ({ throttleTimeMs: 0, ...error, results: [] }),
 });
 
-function describedTwice(user: string): Fault {
+function describedTwice(user: string): AdminError {
   const errorMessage = `Cannot describe SCRAM credentials for the same user twice in a single request: ${user}`;
   return { errorCode: KAFKA_ERRORS.DUPLICATE_RESOURCE, errorMessage };
 }
 
-function notThere(user: string): Fault {
+function userNotFound(user: string): AdminError {
   const errorMessage = `Attempt to describe a user credential that does not exist: ${user}`;
   return { errorCode: KAFKA_ERRORS.RESOURCE_NOT_FOUND, errorMessage };
 }
@@ -51,16 +64,16 @@ function notThere(user: string): Fault {
 export const alterUserScramCredentialsHandler = defineHandler(alterUserScramCredentialsApi, {
   async handle({ deletions, upsertions }, context) {
     const changes = [...deletions, ...upsertions];
-    const twice = repeated(changes.map(({ name, mechanism }) => `${mechanism} ${name}`));
-    const faults = new Map<string, Fault>();
+    const duplicates = repeated(changes.map(({ name, mechanism }) => `${mechanism} ${name}`));
+    const errors = new Map<string, AdminError>();
     for (const change of changes) {
       const { name, mechanism } = change;
-      // All changes of a user, or none after the first that fails.
-      if ((faults.get(name) ?? NO_FAULT) !== NO_FAULT) continue;
-      const isTwice = twice.has(`${mechanism} ${name}`);
-      faults.set(name, isTwice ? ALTERED_TWICE : await alter(change, context));
+      // After one of a user's changes fails, skip that user's remaining changes.
+      if ((errors.get(name) ?? NO_ADMIN_ERROR) !== NO_ADMIN_ERROR) continue;
+      const isDuplicate = duplicates.has(`${mechanism} ${name}`);
+      errors.set(name, isDuplicate ? ALTERED_TWICE : await alter(change, context));
     }
-    return { throttleTimeMs: 0, results: [...faults].map(([user, fault]) => ({ user, ...fault })) };
+    return { throttleTimeMs: 0, results: [...errors].map(([user, error]) => ({ user, ...error })) };
   },
   fail: ({ deletions, upsertions }, error) => ({
     throttleTimeMs: 0,
@@ -68,26 +81,16 @@ export const alterUserScramCredentialsHandler = defineHandler(alterUserScramCred
   }),
 });
 
-const ALTERED_TWICE: Fault = {
-  errorCode: KAFKA_ERRORS.DUPLICATE_RESOURCE,
-  errorMessage: "A user credential cannot be altered twice in the same request",
-};
-const NOTHING_TO_DELETE = "Attempt to delete a user credential that does not exist";
-const UNKNOWN_MECHANISM: Fault = {
-  errorCode: KAFKA_ERRORS.UNSUPPORTED_SASL_MECHANISM,
-  errorMessage: "Unknown SCRAM mechanism",
-};
-
-async function alter(change: Deletion | Upsertion, context: RequestContext): Promise<Fault> {
+async function alter(change: Deletion | Upsertion, context: RequestContext): Promise<AdminError> {
   const mechanism = mechanismOf(change.mechanism);
   if (mechanism === undefined) return UNKNOWN_MECHANISM;
   const { access } = context.broker;
   try {
     if (!("salt" in change)) await access.removePasswords(change.name, mechanism);
     else await access.setPasswords(change.name, [{ ...change, mechanism }]);
-    return NO_FAULT;
+    return NO_ADMIN_ERROR;
   } catch (thrown) {
-    const fault = adminError(thrown, context);
-    return fault.errorCode === KAFKA_ERRORS.RESOURCE_NOT_FOUND ? { ...fault, errorMessage: NOTHING_TO_DELETE } : fault;
+    const error = adminError(thrown, context);
+    return error.errorCode === KAFKA_ERRORS.RESOURCE_NOT_FOUND ? { ...error, errorMessage: NOTHING_TO_DELETE } : error;
   }
 }

@@ -1,6 +1,6 @@
 import type { AnySchema } from "../../../schema/message_schema.ts";
 
-/** One of Kafka's APIs: its key, and its two messages, which have the same versions. */
+/** A Kafka API: its key and its request and response schemas, which cover the same versions. */
 export interface KafkaApi<Q extends AnySchema = AnySchema, A extends AnySchema = AnySchema> {
   readonly key: number;
   readonly name: string;

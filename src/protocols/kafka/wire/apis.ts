@@ -1,4 +1,4 @@
-/** Every API that is declared, by its key. */
+/** All APIs that have a message schema. */
 import type { KafkaApi } from "./api.ts";
 import { produceApi } from "./messages/produce.ts";
 import { fetchApi } from "./messages/fetch.ts";

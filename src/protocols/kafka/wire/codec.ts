@@ -1,48 +1,48 @@
-import type { SchemaFault } from "../../../schema/message_schema.ts";
+import type { SchemaError } from "../../../schema/message_schema.ts";
 import { SchemaReader } from "../../../schema/schema_reader.ts";
 import { SchemaWriter } from "../../../schema/schema_writer.ts";
 import type { KafkaApi } from "./api.ts";
 import { apiVersionsApi } from "./messages/api_versions.ts";
 import { requestHeader, responseHeader } from "./messages/headers.ts";
 
-/** The part of a request's header that comes before anything depends on the API. */
+/** The leading request header fields, whose layout is the same in every API and version. */
 export interface RequestKey {
   readonly apiKey: number;
   readonly apiVersion: number;
   readonly correlationId: number;
 }
 
-/** A whole request: its header, and its body as its API's schema reads it. */
-export interface ReadRequest {
+/** A decoded request: the client id from its header, and its body. */
+export interface DecodedRequest {
   readonly clientId: string | null;
   readonly value: object;
 }
 
-/** `body` has at least eight bytes, or this is a fault. */
-export function readRequestKey(body: Uint8Array): RequestKey | SchemaFault {
+/** Returns an error if `body` is shorter than eight bytes. */
+export function readRequestKey(body: Uint8Array): RequestKey | SchemaError {
   const reader = new SchemaReader(body);
   const key = { apiKey: reader.int16(), apiVersion: reader.int16(), correlationId: reader.int32() };
-  return reader.fault === null ? key : { fault: `Request header: ${reader.fault}` };
+  return reader.error === null ? key : { error: `Request header: ${reader.error}` };
 }
 
-/** Reads a request in a version that its API has. Bytes after the body are ignored, as in Kafka. */
-export function readRequest(body: Uint8Array, api: KafkaApi, apiVersion: number): ReadRequest | SchemaFault {
+/** Decodes a request. The API's schema must cover `apiVersion`. As in Kafka, trailing bytes are ignored. */
+export function readRequest(body: Uint8Array, api: KafkaApi, apiVersion: number): DecodedRequest | SchemaError {
   const reader = new SchemaReader(body);
   const { clientId } = requestHeader.read(reader, api.request.isFlexible(apiVersion) ? 2 : 1);
   const value = api.request.read(reader, apiVersion);
-  return reader.fault === null ? { clientId, value } : { fault: `${api.name} v${apiVersion}: ${reader.fault}` };
+  return reader.error === null ? { clientId, value } : { error: `${api.name} v${apiVersion}: ${reader.error}` };
 }
 
 /**
- * A whole response frame as slices, length first. The header of ApiVersions has no tagged fields in any version: the
- * client may not know yet which versions we have (protocol §1).
+ * Encodes a length-prefixed response frame as slices. The ApiVersions response header never has tagged fields, because
+ * the client must parse it before it knows which versions the broker supports (KIP-511).
  */
 export function encodeResponse(api: KafkaApi, apiVersion: number, correlationId: number, value: object): Uint8Array[] {
   const writer = new SchemaWriter();
   writer.int32(0);
   const hasTags = api.response.isFlexible(apiVersion) && api.key !== apiVersionsApi.key;
   responseHeader.write(writer, { correlationId }, hasTags ? 1 : 0);
-  // The handler's answer has its API's type.
+  // The cast is safe because `defineHandler` ties each handler's response type to its API.
   api.response.write(writer, value as never, apiVersion);
   writer.patchInt32(0, writer.sizeBytes - 4);
   return writer.finish();

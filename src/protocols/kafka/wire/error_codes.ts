@@ -1,4 +1,4 @@
-/** Kafka's error codes (`org.apache.kafka.common.protocol.Errors`, 4.3), by their names there. */
+/** Kafka's error codes, named as in `org.apache.kafka.common.protocol.Errors` of Kafka 4.3. */
 export const KAFKA_ERRORS = {
   UNKNOWN_SERVER_ERROR: -1,
   NONE: 0,
@@ -138,3 +138,8 @@ export const KAFKA_ERRORS = {
 } as const;
 
 export type KafkaErrorCode = (typeof KAFKA_ERRORS)[keyof typeof KAFKA_ERRORS];
+
+/** Returns the name of an error code, for use in messages. */
+export function kafkaErrorName(errorCode: number): string {
+  return Object.entries(KAFKA_ERRORS).find(([, code]) => code === errorCode)?.[0] ?? `error code ${errorCode}`;
+}

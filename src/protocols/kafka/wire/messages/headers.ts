@@ -1,4 +1,4 @@
-/** The headers before every request and response (protocol §1). */
+/** The headers that precede every request and response body. */
 import { int16, int32, string } from "../../../../schema/field.ts";
 import { MessageSchema, type MessageValue } from "../../../../schema/message_schema.ts";
 
