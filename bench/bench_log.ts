@@ -1,6 +1,6 @@
 /** Segment logs for the workloads that measure storage alone. */
 import { type RecoveryReport } from "../src/storage/segments/recover_segments.ts";
-import { createWal, type LogLocation } from "../src/storage/segments/create_log.ts";
+import { createLog, type LogLocation } from "../src/storage/segments/create_log.ts";
 import { openSegmentLog } from "../src/storage/segments/segment_storage.ts";
 import { TailCacheBudget } from "../src/storage/tail_cache.ts";
 import type { LogSettings, PartitionLog } from "../src/storage/partition_log.ts";
@@ -31,8 +31,8 @@ export async function createLogger(
   return { log: own(log), report };
 }
 
-export async function makeLog(platform: Platform, directory: string): Promise<PartitionLog> {
-  await createWal(logLocation(platform, directory));
+export async function createBenchLog(platform: Platform, directory: string): Promise<PartitionLog> {
+  await createLog(logLocation(platform, directory));
   return (await createLogger(platform, directory)).log;
 }
 

@@ -5,7 +5,7 @@ import type { LsmOptions } from "../src/storage/lsm/options.ts";
 import { PairFormat } from "./pairs.ts";
 import type { BenchContext } from "./workload.ts";
 
-export function openTree(
+export function openLsmStore(
   { platform }: BenchContext,
   path: string,
   settings: Partial<LsmOptions> = {},

@@ -1,6 +1,6 @@
 import { nodeZlib } from "./lazy_modules.ts";
 import { LIMITS } from "../../src/base/limits.ts";
-import type { Codec, Compression, OpenedCodec } from "../../src/platform/compression.ts";
+import type { Codec, Compression, DecompressionCodec } from "../../src/platform/compression.ts";
 import { Semaphore } from "../../src/base/async.ts";
 import { blockTooLarge, corruptBlock, unlessTooLarge } from "./corrupt_block.ts";
 import { compressLz4, decompressLz4, openLz4 } from "./lz4.ts";
@@ -134,7 +134,7 @@ export const nodeCompression: Compression = {
     }
   },
 
-  async decompress(codec: OpenedCodec, bytes: Uint8Array, outputBytesMax: number): Promise<Uint8Array> {
+  async decompress(codec: DecompressionCodec, bytes: Uint8Array, outputBytesMax: number): Promise<Uint8Array> {
     switch (codec) {
       case "gzip":
       case "deflate":

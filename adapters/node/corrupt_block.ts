@@ -1,8 +1,8 @@
 import { SentinelError } from "../../src/base/errors.ts";
-import type { OpenedCodec } from "../../src/platform/compression.ts";
+import type { DecompressionCodec } from "../../src/platform/compression.ts";
 
 /** The error for bytes that are not in the decoder's format. */
-export function corruptBlock(codec: OpenedCodec, detail: string, cause?: unknown): SentinelError {
+export function corruptBlock(codec: DecompressionCodec, detail: string, cause?: unknown): SentinelError {
   return new SentinelError(
     "corrupt_batch",
     `The ${codec} data is damaged: ${detail}`,
@@ -21,7 +21,7 @@ export function unlessTooLarge(decompress: () => Uint8Array): Uint8Array | null 
 }
 
 /** What a decoder answers when the output would pass its bound. */
-export function blockTooLarge(codec: OpenedCodec, outputBytesMax: number): SentinelError {
+export function blockTooLarge(codec: DecompressionCodec, outputBytesMax: number): SentinelError {
   return new SentinelError("too_large", `The ${codec} data expands to more than ${outputBytesMax} bytes`, {
     facts: { limit: outputBytesMax },
   });

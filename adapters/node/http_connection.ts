@@ -49,11 +49,11 @@ export class HttpConnection {
   readonly #tls: TlsPeer | null;
   /** Requests that came before the one in work was answered. */
   readonly #waiting: Exchange[] = [];
-  #inWork: Exchange | null = null;
+  #inFlight: Exchange | null = null;
   #isKeptOpen = false;
   #abort: AbortController | null = null;
   #stream: ReadableStreamDefaultReader<Uint8Array> | null = null;
-  #onGone: () => void = () => {};
+  #onAbort: () => void = () => {};
   #endHeadTime: () => void = () => {};
 
   constructor(socket: Socket, tls: TlsPeer | null, host: ConnectionHost) {
@@ -78,26 +78,26 @@ export class HttpConnection {
   /** Serves a request when those before it are answered. */
   take(incoming: IncomingMessage, outgoing: ServerResponse): void {
     this.#endHeadTime();
-    if (this.#inWork === null) return void this.#serve({ incoming, outgoing });
+    if (this.#inFlight === null) return void this.#serve({ incoming, outgoing });
     // Node would call the handler for all that a peer sends ahead, and read on: that is without bound.
     this.#waiting.push({ incoming, outgoing });
     this.#socket.pause();
   }
 
   endIfIdle(): void {
-    if (this.#inWork === null) this.#socket.destroy();
+    if (this.#inFlight === null) this.#socket.destroy();
   }
 
   /** Whether bytes that cannot be read may be answered: not in front of or within the answer of another request. */
   mayRefuse(): boolean {
     if (!this.#socket.writable) return false;
-    return this.#inWork === null || (!this.#inWork.incoming.complete && !this.#inWork.outgoing.headersSent);
+    return this.#inFlight === null || (!this.#inFlight.incoming.complete && !this.#inFlight.outgoing.headersSent);
   }
 
   async #serve(first: Exchange): Promise<void> {
     let next: Exchange | undefined = first;
     while (next !== undefined && !this.#socket.destroyed) {
-      this.#inWork = next;
+      this.#inFlight = next;
       this.#host.onRequest();
       try {
         await this.#serveOne(next);
@@ -105,7 +105,7 @@ export class HttpConnection {
         // The peer has left, was too slow, or the answer failed after its head was sent: no error can be sent.
         this.#socket.destroy();
       } finally {
-        this.#inWork = null;
+        this.#inFlight = null;
         this.#abort = null;
         this.#stream = null;
         this.#host.onRequestEnd();
@@ -156,7 +156,7 @@ export class HttpConnection {
     const endStall = this.#beginStall();
     await new Promise<void>((resolve, reject) => {
       if (this.#socket.destroyed) return reject(gone());
-      this.#onGone = () => reject(gone());
+      this.#onAbort = () => reject(gone());
       if (last === null) outgoing.end(resolve);
       // Deno encrypts a text's UTF-8 and not its bytes.
       else if (last.length > JOINED_BYTES_MAX || this.#tls !== null) outgoing.end(last, resolve);
@@ -210,11 +210,11 @@ export class HttpConnection {
     const endStall = this.#beginStall();
     await new Promise<void>((resolve, reject) => {
       if (this.#socket.destroyed) return reject(gone());
-      this.#onGone = () => reject(gone());
+      this.#onAbort = () => reject(gone());
       outgoing.once("drain", resolve);
     });
     endStall();
-    this.#onGone = () => {};
+    this.#onAbort = () => {};
     if (this.#isKeptOpen) this.#socket.setTimeout(0);
   }
 
@@ -224,7 +224,7 @@ export class HttpConnection {
     this.#endHeadTime();
     this.#abort?.abort(reason);
     this.#stream?.cancel(reason).catch(() => {});
-    this.#onGone();
+    this.#onAbort();
   }
 
   /** Reads what the peer still sends, for a while: the connection ends after it. */

@@ -18,7 +18,7 @@ export const webOutbound: OutboundHttp = {
       throw new PlatformError(signal.aborted ? "timed_out" : "connection_refused", "reach", url, { cause, detail });
     }
   },
-  async openBucket(url) {
+  async openTieredStorage(url) {
     const { S3ObjectStore } = await import("./s3_object_store.ts");
     return new S3ObjectStore(url, process.env);
   },

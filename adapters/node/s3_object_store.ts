@@ -24,7 +24,7 @@ interface S3Answer {
 
 const CONDITION_FAILED = ["PreconditionFailed", "ConditionalRequestConflict", "NoSuchKey"];
 const ENTITIES: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
-const SHOWN_CHARS_MAX = 200;
+const DISPLAY_CHARS_MAX = 200;
 
 export class S3ObjectStore implements ObjectStore {
   readonly name: string;
@@ -212,5 +212,5 @@ function textsOf(xml: string, name: string): string[] {
 }
 
 function reasonOf(xml: string): string {
-  return [...textsOf(xml, "Code"), ...textsOf(xml, "Message")].join(": ").slice(0, SHOWN_CHARS_MAX);
+  return [...textsOf(xml, "Code"), ...textsOf(xml, "Message")].join(": ").slice(0, DISPLAY_CHARS_MAX);
 }

@@ -11,14 +11,14 @@ const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n
 const PRIVATE_KEY = /-----BEGIN (?:RSA |EC )?PRIVATE KEY-----[^-]+-----END (?:RSA |EC )?PRIVATE KEY-----\n?/;
 
 export class NodeServerIdentity implements ServerIdentity {
-  readonly endsMs: number;
+  readonly expiresMs: number;
   /** For `tls.createServer` and its `setSecureContext`. */
   readonly context: tls.SecureContextOptions & { readonly requestCert: boolean; readonly rejectUnauthorized: boolean };
 
   constructor({ certificate, key, clientAuthorities }: ServerTlsFiles) {
     const own = readPair(certificate, key);
     const asks = clientAuthorities !== null;
-    this.endsMs = Date.parse(own.leaf.validTo);
+    this.expiresMs = Date.parse(own.leaf.validTo);
     this.context = {
       cert: own.cert,
       key: own.key,
@@ -77,8 +77,8 @@ const refusal = (detail: string): SentinelError => new SentinelError("invalid_co
  * What the socket's certificate says. Null when a client that had to bring a certificate has none that can be read: it
  * would pass for somebody without one.
  */
-export function peerOf(socket: tls.TLSSocket, isAsked: boolean): TlsPeer | null {
-  if (!isAsked) return { certificateName: null };
+export function peerOf(socket: tls.TLSSocket, isRequested: boolean): TlsPeer | null {
+  if (!isRequested) return { certificateName: null };
   const raw = socket.getPeerCertificate()?.raw as Uint8Array | undefined;
   const certificateName = raw === undefined ? null : distinguishedName(raw);
   return certificateName === null ? null : { certificateName };

@@ -4,7 +4,7 @@
  */
 import { assert } from "../../src/base/assert.ts";
 import { PlatformError } from "../../src/base/errors.ts";
-import { SPOILED } from "../../src/bytes/buffer_pool.ts";
+import { POISON_BYTE } from "../../src/bytes/buffer_pool.ts";
 import { crc32c } from "../../src/bytes/crc32c.ts";
 import type { Address, Connection } from "../../src/platform/network.ts";
 import type { SimulatedNetworks } from "./network.ts";
@@ -86,7 +86,7 @@ export class SimulatedConnection implements Connection {
   }
 
   recycle(chunk: Uint8Array): void {
-    chunk.fill(SPOILED);
+    chunk.fill(POISON_BYTE);
   }
 
   write(slices: readonly Uint8Array[]): Promise<void> {

@@ -137,7 +137,7 @@ export class SimulatedNetworks {
 
 /** The network as one process has it. */
 export class SimulatedHost implements Network {
-  readonly spoilsMemory = true;
+  readonly poisonsMemory = true;
   readonly name: string;
   readonly gate: ProcessEventQueue;
   readonly #networks: SimulatedNetworks;

@@ -192,7 +192,7 @@ export class Volume {
           const content = which === "entries" ? node.visible : node.durable;
           const bytes = content.view();
           // Two checksums of different kinds: with one alone, many images would make a false equality likely.
-          parts.push(`${path}/${name} ${bytes.length} ${crc32c(bytes)} ${sumOf(bytes)}`);
+          parts.push(`${path}/${name} ${bytes.length} ${crc32c(bytes)} ${summarizeGroup(bytes)}`);
         }
       }
     };
@@ -200,7 +200,7 @@ export class Volume {
     parts.push("durable");
     walk(this.root, "durableEntries", "");
     const text = new TextEncoder().encode(parts.join("\n"));
-    return `${crc32c(text).toString(16)}-${(sumOf(text) >>> 0).toString(16)}`;
+    return `${crc32c(text).toString(16)}-${(summarizeGroup(text) >>> 0).toString(16)}`;
   }
 
   /** Counts the room that the visible files take; for a volume that was put together from parts. */
@@ -259,7 +259,7 @@ export function applyEntry(entries: Map<string, TreeNode>, { name, node }: Entry
 
 export const partsOf = (path: string): string[] => path.split("/").filter((part) => part !== "" && part !== ".");
 
-function sumOf(bytes: Uint8Array): number {
+function summarizeGroup(bytes: Uint8Array): number {
   let sum = 1;
   for (let at = 0; at < bytes.length; at++) sum = Math.imul(sum, 0x01000193) + bytes[at]! | 0;
   return sum;

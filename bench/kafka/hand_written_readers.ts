@@ -21,7 +21,7 @@ function compactCount(reader: ByteReader, itemBytesMin: number): number {
 }
 
 function skipTags(reader: ByteReader): void {
-  for (let left = reader.unsignedVarint(); left > 0 && reader.fault === null; left -= 1) {
+  for (let left = reader.unsignedVarint(); left > 0 && reader.error === null; left -= 1) {
     reader.unsignedVarint();
     reader.skip(reader.unsignedVarint());
   }
@@ -29,7 +29,7 @@ function skipTags(reader: ByteReader): void {
 
 function items<Item>(reader: ByteReader, itemBytesMin: number, read: (reader: ByteReader) => Item): Item[] {
   const list: Item[] = [];
-  for (let left = compactCount(reader, itemBytesMin); left > 0 && reader.fault === null; left -= 1) {
+  for (let left = compactCount(reader, itemBytesMin); left > 0 && reader.error === null; left -= 1) {
     list.push(read(reader));
   }
   return list;
@@ -52,7 +52,7 @@ export function readProduceRequestV9(bytes: Uint8Array) {
     return { name, partitionData };
   });
   skipTags(reader);
-  return { fault: reader.fault, transactionalId, acks, timeoutMs, topicData };
+  return { fault: reader.error, transactionalId, acks, timeoutMs, topicData };
 }
 
 export function readFetchRequestV13(bytes: Uint8Array) {
@@ -89,7 +89,7 @@ export function readFetchRequestV13(bytes: Uint8Array) {
   });
   const rackId = compactString(reader);
   skipTags(reader);
-  const { fault } = reader;
+  const { error: fault } = reader;
   const head = { replicaId, maxWaitMs, minBytes, maxBytes, isolationLevel, sessionId, sessionEpoch };
   return { fault, ...head, topics, forgotten, rackId };
 }
@@ -130,6 +130,6 @@ export function readMetadataResponseV9(bytes: Uint8Array) {
   });
   const clusterAuthorizedOperations = reader.int32();
   skipTags(reader);
-  const { fault } = reader;
+  const { error: fault } = reader;
   return { fault, throttleTimeMs, brokers, clusterId, controllerId, topics, clusterAuthorizedOperations };
 }

@@ -9,7 +9,7 @@ import { LIMITS } from "../../src/base/limits.ts";
 import { decodeCbor } from "../../src/cbor/decode_cbor.ts";
 import type { RequestContext } from "../../src/platform/http_server.ts";
 import { produceBodySchema } from "../../src/http/schemas.ts";
-import { HTTP_BOUNDS } from "../../src/server/listeners.ts";
+import { HTTP_LIMITS } from "../../src/server/listeners.ts";
 import { currentPlatform } from "../runtime.ts";
 import { entryOptions, serveUntilInputEnds } from "./serve.ts";
 
@@ -37,7 +37,7 @@ app.post("/json", async (c) => {
 
 app.post("/cbor", async (c) => {
   const decoded = decodeCbor(await c.env.readBody(), { depthMax: LIMITS.bodyDepthMax });
-  if ("fault" in decoded) throw new Error(decoded.fault);
+  if ("fault" in decoded) throw new Error(decoded.error);
   cborBodySchema.parse(decoded.value);
   return new Response(answer, { headers: { "content-type": "application/cbor" } });
 });
@@ -48,6 +48,6 @@ const { httpServer } = await currentPlatform();
 const listener = await httpServer.listen(
   { host: "127.0.0.1", port: 0 },
   (request, context) => app.fetch(request, context),
-  HTTP_BOUNDS,
+  HTTP_LIMITS,
 );
 await serveUntilInputEnds({ httpPort: listener.address.port }, () => listener.stop(1_000));

@@ -4,7 +4,7 @@
  */
 import { concatBytes } from "../../src/bytes/concat.ts";
 import type { Connection } from "../../src/platform/network.ts";
-import { HTTP_BOUNDS } from "../../src/server/listeners.ts";
+import { HTTP_LIMITS } from "../../src/server/listeners.ts";
 import { currentPlatform } from "../runtime.ts";
 import { entryOptions, serveUntilInputEnds } from "./serve.ts";
 
@@ -43,7 +43,7 @@ const binary = await network.listen(
 const http = await httpServer.listen(ANY, async (_, context) => {
   await store(await context.readBody());
   return new Response("{}");
-}, HTTP_BOUNDS);
+}, HTTP_LIMITS);
 await serveUntilInputEnds({ binaryPort: binary.address.port, httpPort: http.address.port }, async () => {
   await Promise.all([binary.close(), http.stop(1_000)]);
 });

@@ -3,7 +3,7 @@ import { rm } from "node:fs/promises";
 import { makeBatchOfSize } from "../payloads.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
 import { compareInRounds } from "../rounds.ts";
-import { makeLog } from "../bench_log.ts";
+import { createBenchLog } from "../bench_log.ts";
 import { type BenchContext, besideFigure, type Workload } from "../workload.ts";
 
 const BATCH_BYTES = 1_000_000;
@@ -52,7 +52,7 @@ async function appendToLog(
   batchCount: number,
 ): Promise<number> {
   const path = `${directory}/log`;
-  const log = await makeLog(platform, path);
+  const log = await createBenchLog(platform, path);
   // The first append of a log takes back its clean mark and notes its epoch, once.
   log.appendAsLeader(new RecordBatch(buffers[BUFFERS - 1]!), 0);
   await log.flushToSystem();

@@ -3,7 +3,7 @@ import { rm } from "node:fs/promises";
 import { makeBatchOfSize } from "../payloads.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
 import { compareInRounds } from "../rounds.ts";
-import { makeLog } from "../bench_log.ts";
+import { createBenchLog } from "../bench_log.ts";
 import type { Figure } from "../measurement.ts";
 import { type BenchContext, besideFigure, type Workload } from "../workload.ts";
 
@@ -65,7 +65,7 @@ async function flushLog(
   flushes: number,
 ): Promise<number> {
   const path = `${directory}/log`;
-  const log = await makeLog(platform, path);
+  const log = await createBenchLog(platform, path);
   // The first append of a log takes back its clean mark and notes its epoch, once.
   log.appendAsLeader(new RecordBatch(buffers[0]!.slice()), 0);
   await log.flush();

@@ -9,7 +9,7 @@ import { LIMITS } from "../../src/base/limits.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import type { RecordBatch } from "../../src/records/record_batch.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
-import { createWal } from "../../src/storage/segments/create_log.ts";
+import { createLog } from "../../src/storage/segments/create_log.ts";
 import { createLogger, LOG_SETTINGS, logLocation } from "../bench_log.ts";
 import type { Figure } from "../measurement.ts";
 import { KafkaConnection, produceWhenLed } from "../kafka_connection.ts";
@@ -104,7 +104,7 @@ async function compactOnce(
   waits: number[],
 ): Promise<number> {
   const location = logLocation(platform, `${directory}/${name}`);
-  await createWal(location);
+  await createLog(location);
   const settings = { ...LOG_SETTINGS, segmentBytes: Math.ceil(sizeBytes / 4), compaction: COMPACTION };
   const { log } = await createLogger(platform, `${directory}/${name}`, settings);
   await fill(log, sizeBytes);

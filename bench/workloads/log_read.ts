@@ -1,7 +1,7 @@
 /** `log-read`: reading a log from its files, everything checked once, beside reading and checksumming the same bytes. */
 import { crc32c } from "../../src/bytes/crc32c.ts";
 import { LIMITS } from "../../src/base/limits.ts";
-import { createLogger, firstSegmentPath, makeLog } from "../bench_log.ts";
+import { createBenchLog, createLogger, firstSegmentPath } from "../bench_log.ts";
 import { makeBatch } from "../payloads.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
 import { compareInRounds } from "../rounds.ts";
@@ -26,7 +26,7 @@ export const logRead: Workload = {
 };
 
 async function fillLog({ platform }: BenchContext, path: string, bytesMin: number): Promise<number> {
-  const log = await makeLog(platform, path);
+  const log = await createBenchLog(platform, path);
   const template = makeBatch(640, 100);
   while (log.sizeBytes < bytesMin) {
     for (let count = 0; count < 64; count++) log.appendAsLeader(new RecordBatch(template.bytes.slice()), 0);
@@ -62,7 +62,7 @@ async function readLog({ platform }: BenchContext, path: string): Promise<number
       bytes += batch.sizeBytes;
       offset = batch.endOffset;
       // As a fetch does when its answer has left.
-      batch.lease?.release();
+      batch.refCount?.release();
     }
   }
   const elapsedMs = platform.clock.monotonicMs() - startMs;

@@ -1,6 +1,6 @@
 /** `lsm-fill`: pairs in an order that jumps, through memtables of 4 MiB (LevelDB's size): flush and compaction run along. */
 import { rm } from "node:fs/promises";
-import { fillTree, openTree } from "../bench_lsm.ts";
+import { fillTree, openLsmStore } from "../bench_lsm.ts";
 import { fillLevel, openLevel } from "../level_database.ts";
 import { KEY_BYTES, shuffledNumbers, VALUE_BYTES } from "../pairs.ts";
 import { compareInRounds } from "../rounds.ts";
@@ -31,7 +31,10 @@ export const lsmFill: Workload = {
 
 async function tree(context: BenchContext, numbers: Int32Array): Promise<void> {
   const path = `${context.directory}/tree`;
-  const store = await openTree(context, path, { memtableBytes: MEMTABLE_BYTES, levelBytesBase: 4 * MEMTABLE_BYTES });
+  const store = await openLsmStore(context, path, {
+    memtableBytes: MEMTABLE_BYTES,
+    levelBytesBase: 4 * MEMTABLE_BYTES,
+  });
   await fillTree(store, numbers.length, (at) => numbers[at]!);
   await store.close();
   await rm(path, { recursive: true });

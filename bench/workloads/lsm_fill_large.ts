@@ -4,7 +4,7 @@
  */
 import process from "node:process";
 import { randomBytes } from "node:crypto";
-import { openTree, removeTree } from "../bench_lsm.ts";
+import { openLsmStore, removeTree } from "../bench_lsm.ts";
 import { countingDisk } from "../counting_disk.ts";
 import { KEY_BYTES, PairFormat, shuffledNumbers } from "../pairs.ts";
 import { type BenchContext, loneFigure, type Workload } from "../workload.ts";
@@ -28,7 +28,7 @@ export const lsmFillLarge: Workload = {
     const memoryBytes = context.isSmoke ? MEBIBYTE : 64 * MEBIBYTE;
     const path = `${context.directory}/tree`;
     const { disk, counts } = countingDisk(context.platform.disk);
-    const store = await openTree({ ...context, platform: { ...context.platform, disk } }, path, {
+    const store = await openLsmStore({ ...context, platform: { ...context.platform, disk } }, path, {
       memtableBytes: memoryBytes,
       blockCacheBytes: memoryBytes,
       levelBytesBase: 4 * memoryBytes,
@@ -64,9 +64,9 @@ export const lsmFillLarge: Workload = {
 
 /** Values lie at places of one random block that follow from their numbers: known, and of no use to a compressor. */
 const RANDOM = randomBytes(MEBIBYTE);
-const placeOf = (number: number): number => Math.imul(number, 2_654_435_761) >>> 12;
+const locationOf = (number: number): number => Math.imul(number, 2_654_435_761) >>> 12;
 const valueOf = (number: number): Uint8Array => {
-  const at = placeOf(number) % (RANDOM.length - VALUE_BYTES);
+  const at = locationOf(number) % (RANDOM.length - VALUE_BYTES);
   return RANDOM.subarray(at, at + VALUE_BYTES);
 };
 

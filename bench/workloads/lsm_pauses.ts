@@ -1,5 +1,5 @@
 /** `lsm-pauses`: how long compaction keeps the event loop from everybody else, beside the same loop with nothing to do. */
-import { fillTree, openTree, removeTree } from "../bench_lsm.ts";
+import { fillTree, openLsmStore, removeTree } from "../bench_lsm.ts";
 import { LoopPauses } from "../loop_pauses.ts";
 import { shuffledNumbers } from "../pairs.ts";
 import { compareInRounds, type Comparison } from "../rounds.ts";
@@ -54,7 +54,10 @@ export const lsmPauses: Workload = {
 /** Overlapping tables of all pairs, merged while the pauses are taken. */
 async function compacting(context: BenchContext): Promise<Pauses> {
   const path = `${context.directory}/tree`;
-  const store = await openTree(context, path, { memtableBytes: MEMTABLE_BYTES, levelBytesBase: 4 * MEMTABLE_BYTES });
+  const store = await openLsmStore(context, path, {
+    memtableBytes: MEMTABLE_BYTES,
+    levelBytesBase: 4 * MEMTABLE_BYTES,
+  });
   const numbers = shuffledNumbers(context.isSmoke ? SMOKE_PAIRS : PAIRS);
   await fillTree(store, numbers.length, (at) => numbers[at]!);
   await store.flush();

@@ -1,6 +1,6 @@
 /** `lsm-put`: the seed's LSM_Put: ascending pairs into a fresh tree with its defaults, with and without close. */
 import { rm } from "node:fs/promises";
-import { fillTree, openTree } from "../bench_lsm.ts";
+import { fillTree, openLsmStore } from "../bench_lsm.ts";
 import { fillLevel, openLevel } from "../level_database.ts";
 import { comparisonOf } from "../rounds.ts";
 import { type BenchContext, besideFigure, type Workload } from "../workload.ts";
@@ -35,7 +35,7 @@ export const lsmPut: Workload = {
 async function putIntoTree(context: BenchContext, count: number): Promise<PutTimes> {
   const { clock } = context.platform;
   const path = `${context.directory}/tree`;
-  const tree = await openTree(context, path);
+  const tree = await openLsmStore(context, path);
   const startMs = clock.monotonicMs();
   await fillTree(tree, count, (at) => at);
   const putMs = clock.monotonicMs() - startMs;

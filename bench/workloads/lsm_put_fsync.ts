@@ -1,5 +1,5 @@
 /** `lsm-put-fsync`: puts that wait for the disk, one writer and many: one sync serves all who wait. */
-import { openTree, removeTree } from "../bench_lsm.ts";
+import { openLsmStore, removeTree } from "../bench_lsm.ts";
 import type { Figure } from "../measurement.ts";
 import { openLevel, removeLevel } from "../level_database.ts";
 import { PairFormat } from "../pairs.ts";
@@ -31,7 +31,7 @@ export const lsmPutFsync: Workload = {
 
 async function tree(context: BenchContext, count: number, writers: number): Promise<number> {
   const path = `${context.directory}/tree`;
-  const store = await openTree(context, path, { syncMode: "always" });
+  const store = await openLsmStore(context, path, { syncMode: "always" });
   const perSecond = await putAll(context, count, writers, async (key, value) => await store.put(key, value));
   await removeTree(store, path);
   return perSecond;

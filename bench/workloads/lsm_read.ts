@@ -1,5 +1,5 @@
 /** `lsm-get`, `lsm-scan`: reads of pairs that are in tables. */
-import { fillTree, openTree, removeTree } from "../bench_lsm.ts";
+import { fillTree, openLsmStore, removeTree } from "../bench_lsm.ts";
 import { fillLevel, LEVEL_BATCH, type LevelDatabase, openLevel, removeLevel } from "../level_database.ts";
 import { PairFormat, shuffledNumbers } from "../pairs.ts";
 import { compareInRounds } from "../rounds.ts";
@@ -20,7 +20,7 @@ async function compareReads(
   const count = context.isSmoke ? SMOKE_PAIRS : PAIRS;
   const treePath = `${context.directory}/tree`;
   const levelPath = `${context.directory}/level`;
-  const store = await openTree(context, treePath, { blockCacheBytes: CACHE_BYTES });
+  const store = await openLsmStore(context, treePath, { blockCacheBytes: CACHE_BYTES });
   await fillTree(store, count, (at) => at);
   await store.flush();
   await store.compact();

@@ -2,7 +2,7 @@
  * `lsm-read-amplification`: what a lookup costs in a tree of many levels, after 10,000,000 puts in an order that jumps:
  * tables that are asked, blocks that are read, filters that send a reader to nothing.
  */
-import { fillTree, openTree, removeTree } from "../bench_lsm.ts";
+import { fillTree, openLsmStore, removeTree } from "../bench_lsm.ts";
 import { PairFormat, shuffledNumbers } from "../pairs.ts";
 import { type Figure } from "../measurement.ts";
 import { type BenchContext, loneFigure, type Workload } from "../workload.ts";
@@ -24,7 +24,7 @@ export const lsmReadAmplification: Workload = {
     const path = `${context.directory}/tree`;
     const memtableBytes = (isSmoke ? 1 / 16 : 8) * MEBIBYTE;
     // So small a cache that most lookups of a block are reads; filters and indexes have their place in it too.
-    const store = await openTree(context, path, {
+    const store = await openLsmStore(context, path, {
       memtableBytes,
       levelBytesBase: 4 * memtableBytes,
       blockCacheBytes: isSmoke ? MEBIBYTE : 64 * MEBIBYTE,
@@ -44,7 +44,7 @@ export const lsmReadAmplification: Workload = {
     return [
       of("levels", "", levels),
       ...[["present", present] as const, ["absent", absent] as const].flatMap(([name, cost]) => [
-        of(`${name}_tables_asked`, "", cost.tablesAsked),
+        of(`${name}_tables_asked`, "", cost.tablesProbed),
         of(`${name}_blocks_read`, "", cost.blocksRead),
         of(`${name}_get_us`, "us", cost.us),
       ]),
@@ -71,7 +71,7 @@ async function quiet(store: LsmStore): Promise<void> {
 
 interface Cost {
   /** For each lookup, on average. */
-  readonly tablesAsked: number;
+  readonly tablesProbed: number;
   readonly blocksRead: number;
   readonly us: number;
   /** Of the filters that were asked for a key that the table does not have. */
@@ -98,7 +98,7 @@ async function look(
   const rejections = after.filterRejections - before.filterRejections;
   const falsePositives = after.filterFalsePositives - before.filterFalsePositives;
   return {
-    tablesAsked: (after.tablesAsked - before.tablesAsked) / gets,
+    tablesProbed: (after.tablesProbed - before.tablesProbed) / gets,
     blocksRead: (after.blocksRead - before.blocksRead) / gets,
     us,
     falsePositives: falsePositives / Math.max(1, rejections + falsePositives),

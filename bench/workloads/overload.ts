@@ -14,7 +14,7 @@ import { produceApi } from "../../src/protocols/kafka/wire/messages/produce.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import { KafkaConnection } from "../../test/faults/kafka_connection.ts";
 import { HANG_MS_MAX } from "../../test/test_timeout.ts";
-import { FACES, openReader } from "../../test/processes/raw_readers.ts";
+import { openReader, PROTOCOLS } from "../../test/processes/raw_readers.ts";
 import { callGrpc, METHODS } from "../../test/protocols/grpc/grpc_client.ts";
 import type { Figure } from "../measurement.ts";
 import { comparisonOf } from "../rounds.ts";
@@ -218,7 +218,7 @@ function onFaces(name: string, summary: string, faces: object, runOne: typeof bu
 export const overloadReaders: Workload = onFaces(
   "overload-readers",
   "500 connections that never read and one at 10 kB/s, on each face",
-  FACES,
+  PROTOCOLS,
   stalledReaders,
 );
 export const overloadBurst: Workload = onFaces(

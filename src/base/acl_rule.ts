@@ -1,6 +1,6 @@
 /**
- * Access control lists in Kafka's terms, as they are stored and as HTTP and native frames carry them: a *rule* says what is
- * allowed or denied, an *ACL* is a rule for a user. Tokens have rules of their own.
+ * Kafka-style access control lists, in the format used in storage, HTTP and native frames. A *rule* allows or denies an
+ * operation on a resource. An *ACL* binds a rule to a user. Tokens carry their own rules.
  */
 import { z } from "zod";
 import { ipAddress } from "./ip_address.ts";
@@ -23,9 +23,9 @@ export type Operation = (typeof OPERATIONS)[number];
 export const RESOURCES = ["topic", "group", "cluster"] as const;
 export type Resource = (typeof RESOURCES)[number];
 
-/** The one resource of type `cluster`. */
+/** The name of the only resource of type `cluster`. */
 export const CLUSTER = "kafka-cluster";
-/** The literal name that stands for every name; the host that stands for every address. */
+/** Wildcard that matches every resource name (in a literal pattern) or every host. */
 export const ANY_NAME = "*";
 
 export const aclRuleSchema = z.lazy(() =>
@@ -34,7 +34,7 @@ export const aclRuleSchema = z.lazy(() =>
     operation: z.enum([...OPERATIONS, "all"]),
     resource: z.enum(RESOURCES),
     pattern: z.enum(["literal", "prefixed"]).default("literal").describe(
-      "literal: this name only, and * for any; prefixed: every name that begins so",
+      "literal: the exact name, or * for any name; prefixed: every name that starts with this prefix",
     ),
     name: z.string().min(1).max(LIMITS.groupNameBytesMax),
   })
@@ -45,8 +45,8 @@ export type AclRule = Readonly<z.output<typeof aclRuleSchema>>;
 export const aclRulesSchema = z.array(aclRuleSchema).max(LIMITS.tokenRulesMax);
 
 /**
- * What Kafka has besides, and nothing here asks for: there are no transactions and no delegation tokens. Such ACLs are kept,
- * so that those of a Kafka can be taken over as they are.
+ * Kafka operations and resource types that Sentinel never checks, because it has no transactions or delegation tokens.
+ * ACLs that use them are still stored, so that a Kafka cluster's ACLs can be imported unchanged.
  */
 const OTHER_OPERATIONS = ["create_tokens", "describe_tokens", "two_phase_commit"] as const;
 const OTHER_RESOURCES = ["transactional_id", "delegation_token", "user"] as const;
@@ -54,23 +54,23 @@ const OTHER_RESOURCES = ["transactional_id", "delegation_token", "user"] as cons
 const USER = "User:";
 export const EVERY_USER = `${USER}${ANY_NAME}`;
 
-/** How an ACL names a user. */
+/** Returns the user's ACL principal, `User:NAME`. */
 export function principalOf(user: string): string {
   return `${USER}${user}`;
 }
 
 const aclShape = {
-  principal: z.string().regex(/^User:./su, "is not User:NAME, or User:* for all users")
+  principal: z.string().regex(/^User:./su, "must be User:NAME, or User:* for all users")
     .max(USER.length + LIMITS.userNameCharsMax),
   host: z.string().refine(
     (host) => host === ANY_NAME || ipAddress(host) !== null,
-    "is not an IP address, or * for any; names are not looked up",
+    "must be an IP address, or * for any host; host names are not resolved",
   ),
   operation: z.enum([...OPERATIONS, ...OTHER_OPERATIONS, "all"]),
   resource: z.enum([...RESOURCES, ...OTHER_RESOURCES]),
 };
 
-/** Rules that could never hold are refused: a deny without an effect would be a trap. */
+/** Rejects ACLs that can never match, because a deny rule with no effect would give a false sense of security. */
 export const aclSchema = z.lazy(() =>
   aclRuleSchema.unwrap().extend({ ...aclShape, host: aclShape.host.default(ANY_NAME) }).refine(
     ({ resource, name }) => resource !== "cluster" || name === CLUSTER,
@@ -82,7 +82,7 @@ export type Acl = Readonly<z.output<typeof aclSchema>>;
 
 export const aclsSchema = z.array(aclSchema).min(1).max(LIMITS.aclChangesMax);
 
-/** Members that are left out match every ACL. */
+/** An omitted field matches every ACL. */
 export const aclFilterSchema = z.lazy(() =>
   z.strictObject({
     principal: z.string(),
@@ -90,7 +90,7 @@ export const aclFilterSchema = z.lazy(() =>
     permission: aclRuleSchema.unwrap().shape.permission.unwrap(),
     operation: aclShape.operation,
     resource: aclShape.resource,
-    pattern: z.enum(["literal", "prefixed", "match"]).describe("match: all patterns that hold for the name"),
+    pattern: z.enum(["literal", "prefixed", "match"]).describe("match: every pattern that applies to the name"),
     name: z.string(),
   }).partial()
 );

@@ -1,19 +1,19 @@
 const BINARY_PORT = 9092;
-/** Nodes of a cluster meet beside the port that clients use: so one address says both. */
-export const PEER_PORT_DISTANCE = 2;
+/** The peer port is the client port plus this offset, so one address identifies both. */
+export const PEER_PORT_OFFSET = 2;
 
 export interface Address {
   readonly host: string;
-  /** 0 for a listener: any free port; the listener's own `address` has the real one. */
+  /** When listening, 0 selects any free port. The listener's `address` reports the bound port. */
   readonly port: number;
 }
 
-/** That of a listener. */
+/** The address of a named listener. */
 export interface NamedAddress extends Address {
   readonly name: string;
 }
 
-/** `host:port`, `[::1]:port` or a host alone, which means port 9092; null when it is neither. */
+/** Parses `host:port`, `[::1]:port` or a bare host (port 9092). Returns null if the string is invalid. */
 export function parseAddress(text: string): Address | null {
   const match = /^(?:\[([0-9a-fA-F:.%]+)\]|([^:[\]\s]+))(?::(\d{1,5}))?$/.exec(text);
   if (match === null) return null;
@@ -26,12 +26,12 @@ export function formatAddress({ host, port }: Address): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** Where other nodes reach the one that clients reach at `address`. */
+/** Converts a node's client address to its peer address. */
 export function peerAddressOf({ host, port }: Address): Address {
-  return { host, port: port + PEER_PORT_DISTANCE };
+  return { host, port: port + PEER_PORT_OFFSET };
 }
 
-/** The other way round. */
+/** Converts a node's peer address to its client address. */
 export function clientAddressOf({ host, port }: Address): Address {
-  return { host, port: port - PEER_PORT_DISTANCE };
+  return { host, port: port - PEER_PORT_OFFSET };
 }

@@ -1,20 +1,20 @@
 /**
- * Assertions state what is true if the program is right. They stay on in production: a broker that goes on after one of
- * its own rules is broken may acknowledge what it has lost. A failed one is our bug, never a caller's fault; callers'
- * faults are `SentinelError`s.
+ * Assertions check invariants. They stay enabled in production, because a broker that continues after an invariant is
+ * violated could acknowledge data that it has lost. A failed assertion is always a bug in Sentinel. Invalid input is
+ * reported with `SentinelError` instead.
  */
 
-/** Thrown when one of the program's own rules does not hold. It ends the process, or takes the affected replica offline. */
+/** Thrown when an invariant is violated. It terminates the process or takes the affected replica offline. */
 export class AssertionError extends Error {
   override readonly name = "AssertionError";
 }
 
-/** States that `condition` holds; `message` says what was expected, with the values that disagree. */
+/** Throws `AssertionError` unless `condition` is true. `message` should give the expected and the actual values. */
 export function assert(condition: boolean, message: string | (() => string)): asserts condition {
   if (!condition) throw new AssertionError(typeof message === "string" ? message : message());
 }
 
-/** For the last branch of a closed union: the compiler proves that it is never reached. */
+/** Exhaustiveness check for the last branch over a union: the compiler proves that it is never reached. */
 export function unreachable(value: never): never {
   throw new AssertionError(`Unreachable value ${String(value)}`);
 }

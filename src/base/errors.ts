@@ -1,116 +1,120 @@
 /**
- * The one error table. Every protocol answers from it: HTTP takes the status, Kafka the number, native frames the code.
+ * The error table shared by all protocols. HTTP uses the status, Kafka the error number, and native frames the code.
  *
- * Three failures have three forms. Our own bug is an `AssertionError`. The world's fault or a caller's is a
- * `SentinelError` with a code from this table. An answer that is expected (a batch that does not parse, a flag that is
- * out of range) is a returned value.
+ * Failures are reported in three ways:
+ * - A bug in Sentinel throws `AssertionError`.
+ * - A client error or a failure of the environment throws `SentinelError` with a code from this table.
+ * - An expected outcome, such as a malformed batch or an out-of-range flag, is a return value.
  */
 
-/** One row: what each protocol makes of the code. */
-export interface ErrorRow {
+/** How one error code is represented in each protocol. */
+export interface ErrorDefinition {
   readonly httpStatus: number;
-  /** Kafka's error number (protocol.md §20), or null where Kafka has no such error. */
+  /** The error code in the Kafka protocol, or null if Kafka has no equivalent. */
   readonly kafkaError: number | null;
-  /** Kafka's own mark: whether the same request may succeed when it is sent again. */
+  /** Whether the same request may succeed if it is retried (Kafka's "retriable" flag). */
   readonly retryable: boolean;
   readonly title: string;
 }
 
-const row = (httpStatus: number, kafkaError: number | null, retryable: boolean, title: string): ErrorRow => ({
+const define = (httpStatus: number, kafkaError: number | null, retryable: boolean, title: string): ErrorDefinition => ({
   httpStatus,
   kafkaError,
   retryable,
   title,
 });
 
-/** Codes are append-only: clients switch on them. */
+/** Codes are append-only, because clients depend on them. */
 export const ERRORS = {
-  invalid_request: row(400, 42, false, "The request cannot be read"),
-  unauthenticated: row(401, 58, false, "Credentials are missing or wrong"),
-  forbidden_topic: row(403, 29, false, "Not allowed on this topic"),
-  forbidden_group: row(403, 30, false, "Not allowed on this group"),
-  forbidden_cluster: row(403, 31, false, "Not allowed on this cluster"),
-  forbidden_origin: row(403, null, false, "Requests from this web origin are not allowed"),
-  unknown_topic: row(404, 3, true, "The topic does not exist"),
-  unknown_partition: row(404, 3, true, "The partition does not exist"),
-  unknown_route: row(404, null, false, "There is no such resource"),
-  method_not_allowed: row(405, null, false, "The resource does not have this method"),
-  topic_exists: row(409, 36, false, "The topic exists"),
-  topic_id_mismatch: row(409, 103, true, "The topic was deleted and made again"),
-  request_in_flight: row(409, 51, true, "The same request is still being worked on"),
-  lease_fenced: row(409, 22, false, "The lease is no longer valid"),
-  offset_mismatch: row(412, null, false, "The partition's next offset is another"),
-  too_large: row(413, 10, false, "The request or a record is too large"),
-  unsupported_media_type: row(415, null, false, "The content type or encoding is not supported"),
-  offset_out_of_range: row(416, 1, false, "The offset is outside the partition"),
-  misdirected: row(421, null, false, "This broker does not answer for this host name"),
-  invalid_record: row(422, 87, false, "A record is not valid"),
-  invalid_parameter: row(422, 42, false, "A parameter is not valid"),
-  invalid_topic: row(422, 17, false, "The topic name is not valid"),
-  invalid_config: row(422, 40, false, "A setting is not valid"),
-  invalid_partitions: row(422, 37, false, "The number of partitions is not valid"),
-  invalid_replication_factor: row(422, 38, false, "The number of replicas is not valid"),
-  invalid_timestamp: row(422, 32, false, "A timestamp is out of range"),
-  corrupt_batch: row(422, 2, true, "A record batch is damaged"),
-  idempotency_mismatch: row(422, null, false, "The idempotency key was used with another body"),
-  overloaded: row(429, 89, true, "The broker has no room for more work"),
-  internal: row(500, -1, false, "The broker failed; this is its bug"),
-  not_leader: row(503, 6, true, "Another node leads this partition"),
-  not_enough_replicas: row(503, 19, true, "Too few replicas are in sync"),
-  storage_error: row(503, 56, true, "The storage of this partition is not available"),
-  shutting_down: row(503, 8, true, "The broker is stopping"),
-  timed_out: row(504, 7, true, "The request took too long"),
-  unsupported_version: row(400, 35, false, "The version or message type is not supported"),
-  out_of_order_sequence: row(409, 45, false, "A producer's sequence is not the next one"),
-  invalid_producer_epoch: row(409, 47, false, "A newer instance of the producer has taken over"),
-  forbidden_transactional_id: row(403, 53, false, "Not allowed to use this transactional id"),
-  coordinator_loading: row(503, 14, true, "The group's coordinator is still reading its log"),
-  coordinator_unavailable: row(503, 15, true, "The group's coordinator is not available"),
-  not_coordinator: row(503, 16, true, "This node does not coordinate the group"),
-  offset_metadata_too_large: row(413, 12, false, "The metadata of a committed offset is too large"),
-  illegal_generation: row(409, 22, false, "The group is in another generation"),
-  inconsistent_group_protocol: row(409, 23, false, "The member shares no protocol with the group"),
-  invalid_group_id: row(422, 24, false, "The group id is not valid"),
-  unknown_member: row(409, 25, false, "The group has no such member"),
-  invalid_session_timeout: row(422, 26, false, "The session time-out is out of range"),
-  rebalance_in_progress: row(409, 27, false, "The group is rebalancing"),
-  group_not_empty: row(409, 68, false, "The group has members"),
-  unknown_group: row(404, 69, false, "The group does not exist"),
-  member_id_required: row(409, 79, false, "The member must join with the id that it was given"),
-  group_full: row(409, 81, false, "The group has as many members as it may have"),
-  member_fenced: row(409, 82, false, "Another member has this instance id"),
-  group_subscribed: row(409, 86, false, "The group is subscribed to the topic"),
-  fenced_leader_epoch: row(409, 74, true, "The caller knows an older leader of this partition"),
-  unknown_leader_epoch: row(503, 75, true, "The caller knows a newer leader of this partition"),
-  key_not_found: row(404, null, false, "The topic has no record with this key"),
-  topic_not_compacted: row(409, null, false, "Only the records of a compacted topic can be found by key"),
-  key_index_behind: row(503, null, true, "The index of keys has not reached the partition's end"),
-  unknown_token: row(404, 91, false, "There is no such token"),
-  unknown_user: row(404, 91, false, "There is no such user"),
-  invalid_credential: row(422, 93, false, "The name, password or credential is not valid"),
-  security_disabled: row(409, 54, false, "The broker asks nobody for credentials"),
-} as const satisfies Record<string, ErrorRow>;
+  invalid_request: define(400, 42, false, "Malformed request"),
+  unauthenticated: define(401, 58, false, "Missing or invalid credentials"),
+  forbidden_topic: define(403, 29, false, "Topic authorization failed"),
+  forbidden_group: define(403, 30, false, "Group authorization failed"),
+  forbidden_cluster: define(403, 31, false, "Cluster authorization failed"),
+  forbidden_origin: define(403, null, false, "Requests from this web origin are not allowed"),
+  unknown_topic: define(404, 3, true, "The topic does not exist"),
+  unknown_partition: define(404, 3, true, "The partition does not exist"),
+  unknown_route: define(404, null, false, "Route not found"),
+  method_not_allowed: define(405, null, false, "Method not allowed"),
+  topic_exists: define(409, 36, false, "The topic already exists"),
+  topic_id_mismatch: define(409, 103, true, "The topic was deleted and recreated"),
+  request_in_flight: define(409, 51, true, "An identical request is still in flight"),
+  lease_fenced: define(409, 22, false, "The lease is no longer valid"),
+  offset_mismatch: define(412, null, false, "The partition's next offset does not match the expected offset"),
+  too_large: define(413, 10, false, "The request or a record is too large"),
+  unsupported_media_type: define(415, null, false, "The content type or encoding is not supported"),
+  offset_out_of_range: define(416, 1, false, "Offset out of range"),
+  misdirected: define(421, null, false, "This broker does not serve the requested host name"),
+  invalid_record: define(422, 87, false, "Invalid record"),
+  invalid_parameter: define(422, 42, false, "Invalid parameter"),
+  invalid_topic: define(422, 17, false, "Invalid topic name"),
+  invalid_config: define(422, 40, false, "Invalid configuration"),
+  invalid_partitions: define(422, 37, false, "Invalid number of partitions"),
+  invalid_replication_factor: define(422, 38, false, "Invalid replication factor"),
+  invalid_timestamp: define(422, 32, false, "Timestamp out of range"),
+  corrupt_batch: define(422, 2, true, "Corrupt record batch"),
+  idempotency_mismatch: define(422, null, false, "The idempotency key was already used with a different body"),
+  overloaded: define(429, 89, true, "The broker is overloaded"),
+  internal: define(500, -1, false, "Internal broker error"),
+  not_leader: define(503, 6, true, "This node is not the leader of the partition"),
+  not_enough_replicas: define(503, 19, true, "Not enough in-sync replicas"),
+  storage_error: define(503, 56, true, "The partition's storage is unavailable"),
+  shutting_down: define(503, 8, true, "The broker is not ready or is shutting down"),
+  timed_out: define(504, 7, true, "The request timed out"),
+  unsupported_version: define(400, 35, false, "The version or message type is not supported"),
+  out_of_order_sequence: define(409, 45, false, "Out-of-order producer sequence number"),
+  invalid_producer_epoch: define(409, 47, false, "The producer was fenced by a newer epoch"),
+  forbidden_transactional_id: define(403, 53, false, "Transactional id authorization failed"),
+  coordinator_loading: define(503, 14, true, "The group coordinator is still loading"),
+  coordinator_unavailable: define(503, 15, true, "The group coordinator is not available"),
+  not_coordinator: define(503, 16, true, "This node is not the group's coordinator"),
+  offset_metadata_too_large: define(413, 12, false, "The metadata of a committed offset is too large"),
+  illegal_generation: define(409, 22, false, "The generation id is not the group's current generation"),
+  inconsistent_group_protocol: define(409, 23, false, "The member's protocols are incompatible with the group"),
+  invalid_group_id: define(422, 24, false, "Invalid group id"),
+  unknown_member: define(409, 25, false, "Unknown group member"),
+  invalid_session_timeout: define(422, 26, false, "Session timeout out of range"),
+  rebalance_in_progress: define(409, 27, false, "The group is rebalancing"),
+  group_not_empty: define(409, 68, false, "The group is not empty"),
+  unknown_group: define(404, 69, false, "The group does not exist"),
+  member_id_required: define(409, 79, false, "The member must rejoin with its assigned member id"),
+  group_full: define(409, 81, false, "The group has reached its maximum size"),
+  member_fenced: define(409, 82, false, "Fenced by another member with the same instance id"),
+  group_subscribed: define(409, 86, false, "The group is subscribed to the topic"),
+  fenced_leader_epoch: define(409, 74, true, "The request's leader epoch is older than the broker's"),
+  unknown_leader_epoch: define(503, 75, true, "The request's leader epoch is newer than the broker's"),
+  key_not_found: define(404, null, false, "The topic has no record with this key"),
+  topic_not_compacted: define(409, null, false, "Key lookup requires a compacted topic"),
+  key_index_behind: define(503, null, true, "The key index has not caught up with the partition"),
+  unknown_token: define(404, 91, false, "The token does not exist"),
+  unknown_user: define(404, 91, false, "The user does not exist"),
+  invalid_credential: define(422, 93, false, "Invalid name, password or credential"),
+  security_disabled: define(409, 54, false, "Authentication is not enabled on this broker"),
+} as const satisfies Record<string, ErrorDefinition>;
 
 export type ErrorCode = keyof typeof ERRORS;
 
-/** One fault inside a request: where (a JSON pointer, RFC 6901) and what. */
+/** An error in one field of a request. `pointer` is a JSON pointer (RFC 6901). */
 export interface FieldError {
   readonly pointer: string;
   readonly detail: string;
 }
 
-/** What an error carries besides its code and its text. */
+/** Optional data that accompanies an error's code and message. */
 export interface ErrorExtras {
-  /** Faults inside the request, one for each bad place. */
+  /** One entry for each invalid field of the request. */
   readonly errors?: readonly FieldError[];
-  /** Facts that help the caller to go on, sent as members of the problem (`tail`, `earliest`, `limit`). */
+  /**
+   * Machine-readable details that help the client recover (`tail`, `earliest`, `limit`). HTTP sends them as extension
+   * members of the problem document. The keys are also sent between nodes, so they must not be renamed.
+   */
   readonly facts?: Readonly<Record<string, number | string>>;
   readonly cause?: unknown;
 }
 
 /**
- * A fault that is not our bug: a caller's, or the world's. `detail` names the value and the limit, and is safe to show
- * to the caller: no path outside the data directory, no stack.
+ * A client error or a failure of the environment, as opposed to a bug. `detail` should give the offending value and the
+ * limit. It is sent to the client, so it must not contain a stack trace or a path outside the data directory.
  */
 export class SentinelError extends Error {
   override readonly name = "SentinelError";
@@ -125,31 +129,31 @@ export class SentinelError extends Error {
     this.facts = extras.facts ?? {};
   }
 
-  get row(): ErrorRow {
+  get definition(): ErrorDefinition {
     return ERRORS[this.code];
   }
 }
 
 /**
- * Any thrown value as a `SentinelError`. A platform failure becomes a `storage_error`, since the callers use it for
- * disk operations. Anything else is our bug, and its text stays inside.
+ * Converts any thrown value to a `SentinelError`. A `PlatformError` becomes `storage_error`, because callers use this
+ * function for disk operations. Anything else is a bug and becomes `internal`, without exposing its message.
  */
 export function asSentinelError(thrown: unknown): SentinelError {
   if (thrown instanceof SentinelError) return thrown;
   if (thrown instanceof PlatformError) return new SentinelError("storage_error", thrown.message, { cause: thrown });
-  return new SentinelError("internal", "The broker failed while it worked on the request", { cause: thrown });
+  return new SentinelError("internal", "Internal error while processing the request", { cause: thrown });
 }
 
 /**
- * What the machine can answer instead of doing the work. Adapters map their runtime's errors to these codes (Bun and
- * Deno name the same failure differently, and Deno leaves some without a code); nothing else in `src/` looks at a
- * runtime's error.
+ * Runtime-independent codes for operating system errors. Adapters map their runtime's errors to these codes, because
+ * Bun and Deno name the same failure differently and some Deno errors have no code. Nothing in `src/` inspects a
+ * runtime's own errors.
  */
 export type PlatformErrorCode =
   | "not_found"
   | "already_exists"
-  | "no_space" // ENOSPC, EDQUOT, EFBIG: works again when there is room
-  | "io" // EIO and everything that has no better name
+  | "no_space" // ENOSPC, EDQUOT, EFBIG: a retry can succeed once space is freed
+  | "io" // EIO and any error without a more specific code
   | "too_many_open_files"
   | "permission_denied"
   | "not_a_directory"
@@ -162,9 +166,9 @@ export type PlatformErrorCode =
   | "connection_reset"
   | "name_not_found"
   | "timed_out"
-  | "tls_failed"; // no encrypted connection came to be; the detail says why
+  | "tls_failed"; // the TLS handshake failed; the detail gives the reason
 
-/** A failure of disk, network or time. `operation` and `subject` (a path, an address) say what was tried. */
+/** A disk, network or timeout error. `operation` and `subject` (a path or an address) describe what was attempted. */
 export class PlatformError extends Error {
   override readonly name = "PlatformError";
   readonly code: PlatformErrorCode;
@@ -185,7 +189,7 @@ export class PlatformError extends Error {
   }
 }
 
-/** Whether `thrown` is the platform's answer with this code. */
+/** Whether `thrown` is a `PlatformError` with this code. */
 export function isPlatformError(thrown: unknown, code: PlatformErrorCode): thrown is PlatformError {
   return thrown instanceof PlatformError && thrown.code === code;
 }

@@ -1,6 +1,6 @@
-/** The numbers and names that every layer passes on. */
+/** Identifier types shared by all layers. */
 
-/** Position of a record in its partition: 0, 1, 2, …, at most 2^53 − 1 (JSON and JavaScript hold no larger integer). */
+/** Position of a record in its partition, from 0 to 2^53 − 1 (the largest safe integer in JavaScript and JSON). */
 export type Offset = number;
 /** Kafka's partition leader epoch, the Raft term of the partition's group. */
 export type Epoch = number;
@@ -13,7 +13,10 @@ export type ProducerId = bigint;
 /** Milliseconds since 1970-01-01T00:00Z. */
 export type TimestampMs = number;
 
-/** One replica of a partition. A replica that is made again on its node gets another incarnation: no id is used twice. */
+/**
+ * Identifies one replica of a partition. A replica that is recreated on the same node gets a new incarnation, so ids
+ * are never reused.
+ */
 export interface ReplicaId {
   readonly node: NodeId;
   readonly incarnation: number;
@@ -23,17 +26,16 @@ export function isSameReplica(one: ReplicaId, other: ReplicaId): boolean {
   return one.node === other.node && one.incarnation === other.incarnation;
 }
 
-/** The largest offset there can be. */
 export const OFFSET_MAX: Offset = Number.MAX_SAFE_INTEGER;
 
-/** A topic and one of its partitions: how logs, errors and metrics name it. */
+/** Formats a topic partition for logs, errors and metrics. */
 export function partitionName(topic: string, partition: PartitionId): string {
   return `${topic}-${partition}`;
 }
 
 const BASE64URL = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-/** A Kafka `Uuid` in its text form: 16 bytes as 22 characters of unpadded base64url. */
+/** Formats a 16-byte Kafka `Uuid` as 22 characters of unpadded base64url. */
 export function formatUuid(bytes: Uint8Array): string {
   let text = "";
   for (let at = 0; at < 16; at += 3) {
@@ -44,7 +46,7 @@ export function formatUuid(bytes: Uint8Array): string {
   return text;
 }
 
-/** The 16 bytes of a `Uuid`'s text form, or null when `text` is not one. */
+/** Parses a `Uuid` string into its 16 bytes. Returns null if the string is invalid. */
 export function parseUuid(text: string): Uint8Array | null {
   if (text.length !== 22) return null;
   const bytes = new Uint8Array(16);
@@ -65,10 +67,10 @@ export function parseUuid(text: string): Uint8Array | null {
 }
 
 /**
- * A new random `Uuid` (version 4), as Kafka makes them: one that starts with `-` is not used, since tools would take it
- * for a flag.
+ * Generates a random version 4 `Uuid`. Like Kafka, it skips values that start with `-`, because command-line tools
+ * would parse them as flags.
  */
-export function makeUuid(fill: (into: Uint8Array) => void): string {
+export function randomUuid(fill: (into: Uint8Array) => void): string {
   const bytes = new Uint8Array(16);
   while (true) {
     fill(bytes);

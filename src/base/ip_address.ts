@@ -1,12 +1,12 @@
-/** IP addresses as text. One address can be written in several ways; here each has one form. */
+/** Parses IP addresses and normalizes their different notations to one canonical string. */
 
 const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/;
 const IPV6_GROUPS = 8;
 
-/** The address in its one form, or null where the text is none. `::ffff:10.0.0.1` is the IPv4 address 10.0.0.1. */
+/** Returns the canonical string, or null if `text` is not an IP address. `::ffff:10.0.0.1` becomes `10.0.0.1`. */
 export function ipAddress(text: string): string | null {
   if (IPV4.test(text)) return text;
-  // The zone of a link-local address names a network card of this machine.
+  // Drop the zone id of a link-local address, which only identifies a local network interface.
   const groups = ipv6Groups(text.replace(/%.*$/s, ""));
   if (groups === null) return null;
   const [high = 0, low = 0] = groups.slice(-2);
@@ -15,7 +15,7 @@ export function ipAddress(text: string): string | null {
   return groups.map((group) => group.toString(16)).join(":");
 }
 
-/** The address in a peer's `host:port` or `[host]:port`; a host that is no address stays as it is. */
+/** Extracts the canonical IP address from `host:port` or `[host]:port`. A host name is returned unchanged. */
 export function addressOfPeer(peer: string): string {
   const port = peer.lastIndexOf(":");
   const host = (port < 0 ? peer : peer.slice(0, port)).replace(/^\[|\]$/g, "");
@@ -32,7 +32,7 @@ function ipv6Groups(text: string): number[] | null {
   return missing < 1 ? null : [...left, ...new Array<number>(missing).fill(0), ...right];
 }
 
-/** Groups with colons between; the last two of an address may be written as an IPv4 address. */
+/** Parses colon-separated groups. The last two groups of an address may be written in IPv4 notation. */
 function groupsOf(text: string, isEnd: boolean): number[] | null {
   if (text === "") return [];
   const groups: number[] = [];

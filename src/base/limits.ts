@@ -1,6 +1,7 @@
 /**
- * Every bound there is, with its reason. A queue, buffer, list or wait without a row here is a defect: what has no bound
- * grows until the process dies. Relations between rows are asserted at the end of this file. See also `bucket_limits.ts`.
+ * All resource limits, each with its rationale. Every queue, buffer, list and wait needs an entry here, because
+ * anything unbounded can grow until the process crashes. Relations between limits are asserted at the end of this file.
+ * See also `tiered_storage_limits.ts`.
  */
 import { assert } from "./assert.ts";
 
@@ -12,481 +13,553 @@ export const LIMITS = {
   topicNameCharsMax: 249,
   /** Partitions of one topic. Each costs a directory, two descriptors and about 20 KiB. */
   topicPartitionsMax: 10_000,
-  /** One topic config value, as in Kafka: it fits an int16 string, and keeps the topic's metadata record small. */
+  /**
+   * Size of one topic config value, as in Kafka. It fits an int16 string and keeps the topic's metadata record small.
+   */
   configValueBytesMax: 32_767,
-  /** Partitions that one request may ask for, together: Kafka's bound (ReplicationControlManager). */
+  /** Total partitions that one request may create, as in Kafka (ReplicationControlManager). */
   createdPartitionsMax: 10_000,
-  /** Settings that one request is told: a resource of a few bytes asks for dozens. All of some 10,000 topics fit. */
+  /** Config entries in one response, since a few request bytes can select dozens. Enough for about 10,000 topics. */
   describedSettingsMax: 300_000,
-  /** Topics of one broker: their settings are held in memory and walked by metadata answers. */
+  /** Topics per broker. Their configs are kept in memory, and metadata responses iterate over them. */
   topicsMax: 100_000,
-  /** Partitions of one broker: two descriptors each, and most hosts allow a process 1,048,576 at the very most. */
+  /** Partitions per broker. Each uses two descriptors, and most hosts allow at most 1,048,576 per process. */
   brokerPartitionsMax: 200_000,
 
   /** A native or Kafka frame: Kafka's socket.request.max.bytes. */
   frameBytesMax: 100 * MIB,
-  /** Before credentials are checked: Kafka's sasl.server.max.receive.size. */
-  frameBytesBeforeHelloMax: 512 * KIB,
-  /** Requests of one connection that are in work at once; more are not read from the socket. */
+  /** In-flight requests per connection. At the limit, the broker stops reading from the socket. */
   connectionRequestsInFlightMax: 64,
-  /** Bytes of requests and unsent replies that one connection may hold; above it, its socket is not read. One frame is always taken. */
+  /**
+   * Bytes of requests and unsent responses per connection. Above the limit, the broker stops reading from the socket.
+   * One frame is always accepted.
+   */
   connectionBytesMax: 16 * MIB,
-  /** One read of a socket. Frames that fit into it are not copied. This memory is not counted in any budget. */
+  /** Size of one socket read. Frames that fit in it are not copied. This memory is not charged to any budget. */
   connectionReadBytesMax: 512 * KIB,
-  /** Buffers for frames that nobody uses now and that are kept for the next ones: of all clients, and of all nodes. */
+  /** Free frame buffers kept for reuse, in the pool for clients and in the pool for peers. */
   receiveBuffersFreeBytesMax: 16 * MIB,
-  /** What all connections of the binary port hold, with reads of the log for their answers. Above it no socket is read. */
+  /**
+   * Memory for all connections on the binary port, including log reads for their responses. Above the limit, the broker
+   * stops reading from all sockets.
+   */
   binaryBytesMax: 512 * MIB,
   /**
-   * The part of it that answers may take, over HTTP too, until their clients have taken them: requests have the rest. Until
-   * the runtime has collected them, answers take two to three times their size.
+   * The part of `binaryBytesMax` available to unsent responses, including HTTP responses. The rest is for requests.
+   * Until it is garbage collected, a response occupies two to three times its size.
    */
   responseBytesMax: 144 * MIB,
-  /** A read or a write up to this size has a reserve of memory, and does not wait behind large ones. */
+  /** Reads and writes up to this size use reserved memory, so they do not queue behind large ones. */
   smallRequestBytesMax: 64 * KIB,
-  /** Reads that have waited for memory go one after another. A slow one holds up the next for so long. */
+  /** Reads that had to wait for memory run one at a time. A slow read delays the next one by at most this long. */
   waitingReadMsMax: 4,
-  /** Connections on the binary port. The operating system's queue holds the next ones. */
+  /** Connections on the binary port. Further connections wait in the operating system's accept queue. */
   connectionsMax: 10_000,
-  /** Of them from one address. The rest is for others, whom one client alone cannot lock out. */
-  connectionsOfAddressMax: 9_000,
-  /** A peer that takes nothing of its reply for this long is cut: its bytes are memory that others need. */
+  /** Connections from one IP address, so that a single client cannot lock out all others. */
+  connectionsPerIpMax: 9_000,
+  /** Closes a connection whose client reads none of its response for this long, to free the memory. */
   connectionWriteStallMsMax: 30_000,
-  /** The same while others wait for the memory of answers. */
+  /** The shorter stall timeout that applies while other requests are waiting for response memory. */
   responseStallMsMax: 10_000,
-  /** A connection that sends nothing and waits for nothing: Kafka's connections.max.idle.ms. */
+  /** Closes a connection with no traffic and no pending request: Kafka's connections.max.idle.ms. */
   connectionIdleMsMax: 600_000,
-  /** From accept until both sides have agreed on keys: a peer that says nothing is a descriptor that others need. */
+  /** Time from accept to a completed TLS handshake, so that a silent client cannot hold on to a descriptor. */
   tlsHandshakeMsMax: 10_000,
-  /** Connections that have not got so far, each about 50 KiB. Beyond it the oldest is cut: a client in earnest is done sooner. */
+  /**
+   * Pending TLS handshakes, about 50 KiB each. Above the limit the oldest is closed, since real clients finish quickly.
+   */
   tlsHandshakesMax: 1_000,
-  /** How often the files of the certificate are looked at. */
+  /** Interval between checks of the certificate files for changes. */
   tlsFilesCheckMs: 10_000,
-  /** One of these files. All authorities of an operating system take a quarter of it. */
+  /** Size of one certificate or key file. An operating system's full CA bundle is about a quarter of this. */
   tlsFileBytesMax: 1 * MIB,
-  /** From the first byte of a frame to its last: a peer that drips holds its buffer no longer than this. */
+  /** Time from the first to the last byte of a frame. Limits how long a slow sender can hold a buffer. */
   frameReadMsMax: 30_000,
-  /** What a connection may send (gRPC: hold) before it has signed in: Kafka's sasl.server.max.receive.size. */
+  /** Bytes that an unauthenticated connection may send (gRPC: buffer): Kafka's sasl.server.max.receive.size. */
   authBytesMax: 512 * 1024,
-  /** The same while a quarter of `binaryBytesMax` is in use: else a thousand strangers would take all of it. */
+  /**
+   * Replaces `authBytesMax` while a quarter of `binaryBytesMax` is in use. Otherwise a thousand unauthenticated
+   * connections could use all of it.
+   */
   authBytesUnderLoadMax: 8 * 1024,
-  /** Time to sign in, from the connection's first moment. */
+  /** Time to authenticate, measured from the start of the connection. */
   authMsMax: 10_000,
-  /** How long a refused sign-in waits for its answer, to slow down guessing: Kafka's connection.failed.authentication.delay.ms. */
+  /**
+   * Delays the response to a failed authentication to slow down password guessing: Kafka's
+   * connection.failed.authentication.delay.ms.
+   */
   authFailureDelayMs: 100,
-  /** Binary ports beside the first. Each has connections of its own, and its address is in all news of a node. */
+  /**
+   * Additional binary listeners. Each has its own connections, and its address is included in every update about the
+   * node.
+   */
   namedListenersMax: 8,
-  /** Rounds with which a SCRAM password is hashed (RFC 7677 asks for 4,096 at least); Kafka's bounds. */
+  /** PBKDF2 iterations for a SCRAM password: the same range as Kafka. RFC 7677 requires at least 4,096. */
   scramIterationsMin: 4_096,
   scramIterationsMax: 16_384,
-  /** Longer ones are no names and no passwords, and would cost memory in each table that has them. */
+  /** Generous for real names and passwords. Longer ones would waste memory in every table that stores them. */
   userNameCharsMax: 255,
   passwordCharsMax: 1_024,
-  /** All users, and all tokens, are in memory and in each snapshot of the metadata. */
+  /** All users and tokens are kept in memory and in every metadata snapshot. */
   usersMax: 10_000,
   tokensMax: 10_000,
-  /** Rules of one token: each request may look at all of them. */
+  /** Rules per token. Authorizing a request may scan all of them. */
   tokenRulesMax: 100,
-  /** ACLs of all users, which are in memory and in each snapshot, too; and those of one, for the same reason as a token's. */
+  /** ACLs in total (kept in memory and in every snapshot) and per user (a request may scan all of them). */
   aclsMax: 10_000,
-  aclsOfUserMax: 1_000,
-  /** ACLs, or filters of ACLs, in one request: they become one batch of the metadata log. */
+  aclsPerUserMax: 1_000,
+  /** ACLs or ACL filters per request. They are written as one batch of the metadata log. */
   aclChangesMax: 1_000,
-  /** Entities with a quota, in memory and in each snapshot, too; and changes of them in one request. */
+  /** Entities with a quota (kept in memory and in every snapshot), and quota changes per request. */
   quotasMax: 10_000,
   quotaChangesMax: 1_000,
-  /** Quota use is counted for so many clients; those beyond are counted together. */
+  /** Clients whose quota usage is tracked individually. Any further clients share one meter. */
   quotaMetersMax: 10_000,
-  /** A client may save up its rate for this long and use it at once: Kafka's quota.window.num × .size.seconds. */
+  /**
+   * A client may accumulate unused quota for this long and spend it in a burst: Kafka's quota.window.num ×
+   * quota.window.size.seconds.
+   */
   quotaWindowMs: 10_000,
-  /** A throttled client's requests are accepted until it is this far ahead. Later ones are refused. */
+  /** A throttled client's requests are accepted until it is this far over its quota, and rejected after that. */
   quotaExcessMs: 10_000,
-  /** The longest pause that a client is told: below the 30 s after which Kafka's clients give an answer up. */
+  /** The longest throttle time sent to a client. Below the 30 s request timeout of Kafka clients. */
   throttleTimeMsMax: 20_000,
 
-  /** gRPC: calls of one connection that are open or still worked on; its client holds the next ones back. */
+  /** gRPC: calls per connection that are open or still being processed. The client queues further calls. */
   grpcCallsMax: 256,
-  /** gRPC: one message, compressed or not. Health and reflection are open to anybody, and need only a name or two. */
+  /**
+   * gRPC: size of one message, compressed or not. The second limit is for the health and reflection services, which
+   * need no authentication and receive only a name or two.
+   */
   grpcMessageBytesMax: 16 * MIB,
   grpcOpenMessageBytesMax: 2 * KIB,
-  /** gRPC: messages of one call that are not answered yet. Only reflection takes several, and its clients wait for each. */
+  /** gRPC: pending messages per call. Only reflection accepts several, and its clients wait for each response. */
   grpcWaitingMessagesMax: 64,
-  /** HTTP/2: what a peer may send of a request before it is told to go on: the protocol's default. */
+  /** HTTP/2: initial flow-control window of a stream (the protocol default). */
   http2WindowBytes: 65_535,
-  /** HTTP/2: larger messages are let in by so much at once, as long as there is room. */
+  /** HTTP/2: window increment for larger messages, granted while memory is available. */
   http2WindowStepBytes: 256 * KIB,
-  /** HTTP/2: a frame of a peer; the protocol allows no smaller bound. */
+  /** HTTP/2: size of a received frame. The protocol allows no smaller limit. */
   http2FrameBytesMax: 16_384,
-  /** HTTP/2: the header fields of a request as the protocol counts them. gRPC's libraries send and take 8 KiB. */
+  /** HTTP/2: decoded size of a request's header list, as the protocol counts it. gRPC libraries use 8 KiB. */
   http2HeaderListBytesMax: 16 * KIB,
-  /** HTTP/2: the same as they are sent, in a first frame and its continuations: beyond it the connection ends. */
+  /** HTTP/2: encoded size of a header block, including CONTINUATION frames. Exceeding it closes the connection. */
   http2HeaderBlockBytesMax: 64 * KIB,
   http2ContinuationsMax: 16,
-  /** HTTP/2: settings in one frame; there are seven. */
+  /** HTTP/2: entries per SETTINGS frame. Only seven settings are defined. */
   http2SettingsMax: 32,
-  /** HTTP/2: streams that were reset in so long. A request that is given up at once costs the broker more than its sender. */
+  /** HTTP/2: stream resets per interval. A request that is reset immediately costs the broker more than the sender. */
   http2ResetsMax: 2_000,
   http2ResetsMs: 10_000,
-  /** HTTP/2: answers to pings, settings and calls that the peer has not taken; above it its socket is not read. */
+  /**
+   * HTTP/2: unsent responses to pings, settings and calls. Above the limit, the broker stops reading from the socket.
+   */
   http2UnsentBytesMax: 256 * KIB,
 
-  /** A batch as a producer may send it: Kafka's message.max.bytes default, per topic `max.message.bytes`. */
+  /** Default for a topic's `max.message.bytes`: the default of Kafka's message.max.bytes. */
   batchBytesDefaultMax: 1_048_588,
-  /** `max.message.bytes` itself may not pass this: a batch is one allocation, and one fetch always returns one whole. */
+  /**
+   * Largest allowed `max.message.bytes`. A batch is a single allocation, and a fetch always returns at least one
+   * complete batch.
+   */
   batchBytesMax: 64 * MIB,
-  /** Records in one batch that we build; Kafka's field is an i32. */
+  /** Records per batch built by Sentinel. Kafka's field is an i32. */
   batchRecordsMax: 1_000_000,
-  /** Headers of one record on the HTTP and native faces: they are turned into objects there. */
+  /** Headers per record in the HTTP and native APIs, which decode them into objects. */
   recordHeadersMax: 1_000,
-  /** What a compressed batch may expand to, at the produce as for our own readers: beyond this it is taken for a bomb. */
+  /** Decompressed size of a batch, on produce and on internal reads. Protects against decompression bombs. */
   decompressedBytesMax: 64 * MIB,
   /**
-   * A batch that expands to no more is opened at once, on the event loop: 0.2 ms at the most. To hand a block to a thread
-   * and back costs as much (measured on Bun and on Deno).
+   * Batches up to this decompressed size are decompressed synchronously on the event loop, in at most 0.2 ms. A round
+   * trip to a worker thread costs about the same (measured on Bun and Deno).
    */
   syncDecompressBytesMax: 64 * KIB,
-  /** Records of an opened batch that are checked in one go, before others get the event loop: some milliseconds. */
+  /** Records of a decompressed batch to validate before yielding to the event loop: a few milliseconds of work. */
   validationSliceRecordsMax: 100_000,
-  /** Refused records of one batch that its producer is told of, about 120 bytes each: a compressed batch may hold millions. */
+  /** Record errors reported per batch, about 120 bytes each. A compressed batch may contain millions of records. */
   recordErrorsMax: 10_000,
-  /** The same of all batches of one Kafka request. */
-  recordErrorsOfRequestMax: 100_000,
+  /** Record errors reported across all batches of one Kafka request. */
+  recordErrorsPerRequestMax: 100_000,
 
-  /** Array items of one Kafka message: an item may be one byte long, and is an object of dozens once it is read. */
+  /** Array items per Kafka message. A one-byte item can decode to an object of dozens of bytes. */
   schemaItemsMax: 1_000_000,
 
-  /** HTTP: records in one produce request, named in GET /v1/limits. Log shippers send some thousand short ones at once. */
+  /** HTTP: records per produce request, advertised in GET /v1/limits. Log shippers send thousands of short records. */
   httpRecordsMax: 10_000,
-  /** HTTP: bytes of one JSON or CBOR body, after decoding its content encoding. A raw one may be as large as its topic allows. */
+  /** HTTP: size of a JSON or CBOR body after content decoding. A raw body is limited only by its topic. */
   httpBodyBytesMax: 4 * MIB,
-  /** HTTP: nesting of a JSON or CBOR body; deeper ones are refused before they are decoded. */
+  /** HTTP: nesting depth of a JSON or CBOR body. Deeper bodies are rejected before decoding. */
   bodyDepthMax: 64,
-  /** Items of one CBOR body: an item may be one byte long, and is an object of dozens once it is decoded. */
+  /** Items per CBOR body. A one-byte item can decode to an object of dozens of bytes. */
   bodyItemsMax: 1_000_000,
-  /** HTTP: time for a body to arrive whole. */
+  /** HTTP: time to receive the complete body. */
   httpBodyMsMax: 30_000,
   /** HTTP: time for the header block to arrive. */
   httpHeaderMsMax: 10_000,
   /**
-   * HTTP: time between two requests of one connection. Longer than the 60 s for which nginx and AWS's balancers keep a
-   * connection: a request that they send while we close it is lost.
+   * HTTP: idle time between two requests on a connection. Longer than the 60 s for which nginx and AWS load balancers
+   * keep a connection, because a request that they send while the broker closes the connection is lost.
    */
   httpIdleMsMax: 75_000,
-  /** HTTP: the most that it can be set to. Bun's server counts up to 255 s, and looks every 4 s. */
+  /** HTTP: the largest configurable idle timeout. Bun's server supports up to 255 s and checks every 4 s. */
   httpIdleMsSettableMax: 250_000,
   /** HTTP: bytes of a request's header block. */
   httpHeaderBytesMax: 16 * KIB,
-  /** HTTP: connections. Each is a descriptor and some 20 KiB; every waiting long poll and stream (`httpWaitsMax`) has one. */
+  /**
+   * HTTP: connections. Each uses a descriptor and about 20 KiB. Every long poll and stream (`httpWaitsMax`) needs one.
+   */
   httpConnectionsMax: 10_000,
-  /** HTTP: requests in work at once; beyond it 429. Long polls and streams have a bound of their own. */
+  /** HTTP: in-flight requests. Further requests get 429. Long polls and streams have a separate limit. */
   httpRequestsInFlightMax: 4_096,
-  /** HTTP: bytes of bodies in work at once. */
+  /** HTTP: total size of in-flight request bodies. */
   httpBodiesBytesMax: 256 * MIB,
-  /** HTTP: bytes of large answers that callers have not taken yet. They count in `responseBytesMax`, too. */
+  /** HTTP: bytes of large responses that clients have not read yet. They also count toward `responseBytesMax`. */
   httpResponsesBytesMax: 144 * MIB,
-  /** HTTP: while there is no room for a record, answers are cut of which nothing was taken for so long. */
+  /** HTTP: while response memory is exhausted, responses that the client has not read for this long are aborted. */
   httpResponseStallMsMax: 10_000,
-  /** HTTP: long polls and streams that wait at once. */
+  /** HTTP: concurrent long polls and streams. */
   httpWaitsMax: 10_000,
-  /** HTTP: the longest long-poll; below the 30 s at which most gateways cut. */
+  /** HTTP: the longest long poll. Below the 30 s timeout of most gateways. */
   httpWaitSecondsMax: 25,
   httpReadRecordsMax: 1_000,
   httpReadRecordsDefault: 100,
   httpPageTopicsMax: 1_000,
-  /** HTTP: the document of the dashboard. */
+  /** HTTP: size of the dashboard page. */
   dashboardBytesMax: 1 * MIB,
-  /** HTTP: topics in the summary at `/`, which adds up their partitions each time. */
+  /** HTTP: topics in the summary at `/`, which aggregates their partitions on every request. */
   httpHomeTopicsMax: 100,
-  /** HTTP: partitions that one read goes over: their offsets are the cursor, which must fit into a URL (12 characters each). */
+  /** HTTP: partitions per read. Their offsets form the cursor, which must fit in a URL (12 characters each). */
   httpReadPartitionsMax: 1_000,
-  /** HTTP: what one search reads of the log before it answers with what it has found: about a second of work. */
+  /**
+   * HTTP: log bytes that a search scans (about a second of work), and its time limit. It then returns partial results.
+   */
   httpSearchBytesMax: 64 * MIB,
   httpSearchMsMax: 2_000,
-  /** HTTP: searches in work at once; each reads a megabyte at a time, and all share one processor. */
+  /** HTTP: concurrent searches. Each reads a megabyte at a time, and all share one CPU core. */
   httpSearchesMax: 16,
-  /** HTTP: how much of each value a search shows. */
+  /** HTTP: length of the value preview in a search result. */
   httpSearchPreviewBytesDefault: 1 * KIB,
   httpSearchPreviewBytesMax: 64 * KIB,
-  /** HTTP: a text that is searched for; it must fit into a URL. */
+  /** HTTP: length of a search string, which must fit in a URL. */
   httpSearchTextCharsMax: 1_000,
-  /** HTTP: groups on one page: the positions of each are added up. */
+  /** HTTP: groups per page. The committed offsets of each group are aggregated. */
   httpPageGroupsMax: 1_000,
-  /** HTTP: an idle event stream says this often that it lives; below the 30 s at which most gateways cut. */
+  /** HTTP: keep-alive interval of an idle event stream. Below the 30 s timeout of most gateways. */
   httpStreamPingMs: 15_000,
 
-  /** Reads on every face: the default and the most that one may ask for. */
+  /** Default and maximum read size in all protocols. */
   fetchBytesDefault: 1 * MIB,
   fetchBytesMax: 50 * MIB,
   /** Native fetch. */
   fetchWaitMsMax: 30_000,
   fetchRecordsDefault: 1_000,
   fetchRecordsMax: 10_000,
-  /** Native and gRPC produce: records in one frame or message (as `records`; a `batch` is bounded by `max.message.bytes`). */
+  /** Native and gRPC produce: `records` per frame or message. A `batch` is limited by `max.message.bytes` instead. */
   produceRecordsMax: 10_000,
-  /** Kafka's fetch: a client that asks for longer is answered with nothing then, and asks again. Its connection is not idle meanwhile. */
+  /**
+   * Caps the wait of a Kafka Fetch. The client then gets an empty response and fetches again. The connection does not
+   * count as idle during the wait.
+   */
   kafkaFetchWaitMsMax: 300_000,
   /** Fetch sessions of a broker: Kafka's max.incremental.fetch.session.cache.slots. */
   kafkaFetchSessionsMax: 1_000,
-  /** Partitions in all of them; each takes about 300 bytes. */
+  /** Partitions across all fetch sessions, about 300 bytes each. */
   kafkaFetchSessionPartitionsMax: 200_000,
-  /** A session that was used within this time gives way to no other: Kafka's min.incremental.fetch.session.eviction.ms. */
+  /** A session used within this time is never evicted: Kafka's min.incremental.fetch.session.eviction.ms. */
   kafkaFetchSessionEvictionMsMin: 120_000,
-  /** Fetches that wait for data, on all connections together: each is a timer and a row in each partition that it reads. */
+  /** Waiting fetches across all connections. Each has a timer and an entry in every partition that it reads. */
   fetchWaitsMax: 20_000,
-  /** Kafka's produce waits at least this long, whatever the client's time-out: an fsync of a busy disk may take seconds. */
+  /** Minimum timeout of a Kafka Produce, whatever the client requests. An fsync on a busy disk can take seconds. */
   kafkaProduceTimeoutMsMin: 5_000,
-  /** How deep a produce waits for its acknowledgement before it is answered `timed_out`. */
+  /** The longest that a produce request waits for its acknowledgment before it fails with `timed_out`. */
   produceTimeoutMsMax: 120_000,
 
-  /** Bytes appended to one partition and not yet on disk; beyond it produce waits its turn. */
+  /** Bytes appended to one partition but not yet on disk. Above the limit, produce requests are queued. */
   logPendingBytesMax: 16 * MIB,
-  /** Bytes of one gathered write. Larger ones gain nothing and hold the disk queue longer. */
+  /** Size of one vectored write. Larger writes are no faster and block the disk queue for longer. */
   logWriteBytesMax: 4 * MIB,
-  /** Produce requests that wait for room in one partition's queue; beyond it `overloaded`. */
+  /** Produce requests queued for one partition. Further requests fail with `overloaded`. */
   produceWaitsMax: 10_000,
-  /** Large batches that are opened or compressed at once before they are appended: each may take `decompressedBytesMax` twice. */
+  /**
+   * Large batches being decompressed or compressed concurrently before an append. Each may use twice
+   * `decompressedBytesMax`.
+   */
   produceConversionsMax: 4,
-  /** What waits to be stored in the whole broker: bytes, and decoded records and headers. A quarter is for small requests. */
+  /**
+   * Pending produce data per broker, in bytes and in decoded records and headers. A quarter is reserved for small
+   * requests.
+   */
   brokerPendingBytesMax: 256 * MIB,
   brokerPendingObjectsMax: 1_000_000,
-  /** The newest part of each partition that is kept in memory, so that readers at the tail touch no file. */
+  /** Size of each partition's in-memory tail cache, which lets caught-up consumers read without disk I/O. */
   tailCacheBytesMax: 2 * MIB,
-  /** The same for the whole broker. */
+  /** Total size of all tail caches. */
   brokerTailCacheBytesMax: 64 * MIB,
-  /** Of that, what a leader keeps besides for followers: a connection's requests, and as much as one lags behind the other. */
+  /**
+   * The part of that total that a leader additionally retains for followers: one connection's requests, plus the lag
+   * between followers.
+   */
   tailCacheUnsentBytesMax: 24 * MIB,
-  /** One read of a segment: also the unit of recovery's scan. */
+  /** Size of one segment read, also used by the recovery scan. */
   segmentReadBytes: 1 * MIB,
   /** Index files of sealed segments that one partition keeps in memory. */
   sealedSegmentsOpenMax: 4,
-  /** `segment.bytes`: Kafka's smallest, and its largest (positions are an i32). */
+  /** Range of `segment.bytes`, as in Kafka (file positions are an i32). */
   segmentBytesMin: 1 * MIB,
   segmentBytesMax: 2_147_483_647,
   /** The recovery point is written at least this often while there are appends. */
   recoveryPointMsMax: 1_000,
-  /** … and after so many synced bytes: the log above it is read, written and synced again after a crash. */
+  /**
+   * It is also written after this many synced bytes. After a crash, the log past it is reread, rewritten and synced.
+   */
   recoveryPointBytesMax: 128 * MIB,
-  /** Batches that a log may have written and not synced: what it knows of their producers could still be taken back. */
+  /** Batches written to a log but not synced, whose producer state may still have to be rolled back. */
   unsyncedBatchesMax: 100_000,
-  /** How often retention looks for segments to remove: Kafka's log.retention.check.interval.ms. */
+  /** Interval between retention checks: Kafka's log.retention.check.interval.ms. */
   retentionCheckMs: 300_000,
 
-  /** Batches of a producer that a retry is known by: Kafka's NUM_BATCHES_TO_RETAIN, what a client may have in flight. */
+  /** Batches remembered per producer to detect retries: Kafka's NUM_BATCHES_TO_RETAIN, a client's in-flight limit. */
   producerBatchesMax: 5,
-  /** A producer that was silent for so long is forgotten: Kafka's producer.id.expiration.ms. */
+  /** The state of a producer expires after this much inactivity: Kafka's producer.id.expiration.ms. */
   producerIdExpirationMs: 86_400_000,
-  /** Producers that one partition knows; each takes about 1 KiB. Full: those silent for `producerSilentMsMin` go, else `overloaded`. */
+  /**
+   * Producers tracked per partition, about 1 KiB each. At the limit, producers idle for `producerIdleMsMin` are
+   * evicted. If there are none, a new producer gets `overloaded`.
+   */
   partitionProducersMax: 65_536,
-  /** The same for the whole broker. */
+  /** Producers tracked per broker. */
   brokerProducersMax: 500_000,
   /**
-   * Far longer than a client retries (delivery.timeout.ms is two minutes): a producer that was silent this long may be
-   * evicted for a new one.
+   * A producer that has been idle this long may be evicted for a new one. Much longer than a client retries
+   * (delivery.timeout.ms is two minutes).
    */
-  producerSilentMsMin: 3_600_000,
-  /** Producers that one answer describes: 40 bytes each on the wire, and a request may name a partition many times. */
+  producerIdleMsMin: 3_600_000,
+  /** Producers per DescribeProducers response, 40 bytes each. A request may list the same partition many times. */
   describeProducersMax: 100_000,
-  /** A producer snapshot is written after so many bytes of log: the log above it is read again at a start after a crash. */
+  /** Log bytes between producer snapshots. After a crash, startup replays the log from the last snapshot. */
   producerSnapshotBytesMax: 128 * MIB,
-  /** A snapshot file beyond this is not one of ours: it is not read into memory. */
+  /** A larger snapshot file cannot be valid and is not loaded. */
   producerSnapshotFileBytesMax: 32 * MIB,
-  /** Producer ids that one metadata record reserves, as in Kafka: a crash loses the rest of a block, and none is given twice. */
+  /**
+   * Producer ids reserved per metadata record, as in Kafka. A crash loses the rest of the block, so no id is reused.
+   */
   producerIdBlock: 1_000,
-  /** Groups of one broker: each is a few KiB with its members and positions. */
+  /** Groups per broker. Each uses a few KiB, including its members and committed offsets. */
   groupsMax: 100_000,
-  /** Positions that all groups together have committed: about 200 bytes each. */
+  /** Committed offsets across all groups, about 200 bytes each. */
   committedOffsetsMax: 2_000_000,
-  /** Members of one group unless the broker's options say less: each rebalance sends all of them to the leader. */
+  /** Members per group, unless configured lower. Every rebalance sends all members to the group leader. */
   groupMembersMax: 10_000,
-  /** Member ids of one group that were given out and not used yet: a client that only asks for ids must not fill the memory. */
+  /**
+   * Member ids per group that were issued but not used yet, so that a client cannot exhaust memory by requesting ids.
+   */
   groupPendingMembersMax: 10_000,
-  /** A group's, member's, client's or protocol's name in bytes: they are strings of a record, and keys in memory. */
+  /** Length of a group id, member id, client id or protocol name. They are stored in records and used as map keys. */
   groupNameBytesMax: 1_024,
   /** Protocols that one member may list. */
   groupProtocolsMax: 32,
-  /** What one member may say to the leader in all its protocols, and the leader to one member. */
+  /** Size of one member's metadata across all its protocols, and of one member's assignment. */
   groupMemberBytesMax: 1 * MIB,
-  /** What the leader may say to all members together: it must fit into one batch with what they said to it. */
+  /** Total size of a group's assignments. They must fit in one batch together with the members' metadata. */
   groupAssignmentsBytesMax: 16 * MIB,
-  /** A newcomer waits no longer for a rebalance to end: Kafka's group.new.member.join.timeout.ms. */
+  /** The longest that a new member waits for a rebalance: Kafka's group.new.member.join.timeout.ms. */
   groupNewMemberJoinMsMax: 300_000,
-  /** Bounds of a member's session time-out: Kafka's group.min/max.session.timeout.ms. */
+  /** Range of a member's session timeout: Kafka's group.min/max.session.timeout.ms. */
   groupSessionTimeoutMsMin: 6_000,
   groupSessionTimeoutMsMax: 1_800_000,
-  /** What a committer may store beside a position: Kafka's offset.metadata.max.bytes. */
+  /** Metadata stored with a committed offset: Kafka's offset.metadata.max.bytes. */
   offsetMetadataBytesMax: 4_096,
-  /** Appends of a coordinator that wait for room in its partition; beyond it requests are told to come again. */
+  /** Coordinator appends queued for an internal partition. Further requests get a retriable error. */
   internalAppendsQueuedMax: 10_000,
-  /** How often expired positions are looked for: Kafka's offsets.retention.check.interval.ms. */
+  /** Interval between checks for expired committed offsets: Kafka's offsets.retention.check.interval.ms. */
   offsetsExpiryCheckMs: 600_000,
-  /** Records of one lease, and of one call: as many as one read over HTTP has. */
+  /** Records per lease and per call, the same as for an HTTP read. */
   leaseRecordsMax: 1_000,
-  /** How long a worker may have a lease without extending it: SQS's longest visibility time-out. */
+  /** The longest that a worker may hold a lease without extending it: the maximum SQS visibility timeout. */
   leaseMsMax: 43_200_000,
-  /** Records of one partition that a group's workers have or gave back: Kafka's largest group.share.partition.max.record.locks. */
+  /**
+   * Leased or released records per group and partition: the maximum of Kafka's group.share.partition.max.record.locks.
+   */
   leasedPartitionRecordsMax: 10_000,
-  /** The same of all groups, 8 bytes each besides their lease. */
+  /** Leased or released records across all groups, 8 bytes each plus their lease. */
   leasedRecordsMax: 2_000_000,
-  /** Acknowledgements, returns and extensions that one call may bring. */
+  /** Acknowledgments, releases and extensions per call. */
   leaseChangesMax: 1_000,
-  /** Topics that one call may take from. */
+  /** Topics that one call may acquire leases from. */
   leaseTopicsMax: 100,
-  /** Attempts after which records go to the dead-letter topic, as a caller may set them. */
+  /** The most delivery attempts that a client may allow before records move to the dead-letter topic. */
   leaseAttemptsMax: 100,
-  /** Records of leases after which a batch for the log is closed: with the last partition's it stays far below `batchBytesMax`. */
+  /**
+   * Lease records after which a log batch is closed. Even with the last partition's records added, the batch stays far
+   * below `batchBytesMax`.
+   */
   leaseWriteRecordsMax: 10_000,
-  /** Leases that a description of a group lists. */
+  /** Leases listed in a group description. */
   describedLeasesMax: 10_000,
-  /** Leases of a partition whose acknowledgement is taken a second time. Each costs 25 bytes in every write of its leases. */
+  /**
+   * Completed leases per partition for which a repeated acknowledgment succeeds. Each adds 25 bytes to every write of
+   * the partition's leases.
+   */
   finishedLeasesMax: 32,
-  /** Bytes of records that are moved to or from a dead-letter topic at once. */
+  /** Bytes moved to or from a dead-letter topic in one step. */
   deadLetterStepBytes: 1 * MIB,
-  /** After records could not be moved to the dead-letter topic, until the next try. */
+  /** Retry delay after a failed move to the dead-letter topic. */
   deadLetterRetryMs: 10_000,
-  /** Lag rows in one /metrics answer; the rest is counted in a row of its own. */
-  metricsLagRowsMax: 10_000,
-  /** The node's history: a step each two seconds, an hour of them, some hundred bytes each. */
+  /** Lag series per /metrics response. A separate series counts the omitted ones. */
+  metricsLagSeriesMax: 10_000,
+  /** Node history: one sample every two seconds for an hour, a few hundred bytes each. */
   nodeHistoryStepMs: 2_000,
   nodeHistoryStepsMax: 1_800,
-  /** How often the delay of the event loop is looked at. */
+  /** Sampling interval for the event loop delay. */
   eventLoopCheckMs: 100,
-  /** Lags of which one question also learns the time: each may be a read of the log. */
+  /** Lag entries per request for which the time lag is also computed. Each may require a log read. */
   groupLagReadsMax: 1_000,
-  /** Keys of one pass of compaction, about 28 bytes each besides the keys themselves; the rest is left for the next pass. */
+  /** Keys per compaction pass, about 28 bytes each plus the key. Remaining keys are left for the next pass. */
   compactionKeysMax: 2_000_000,
-  /** The keys themselves. At least the largest batch, so that any key fits into an empty map. */
+  /** Total size of those keys. At least the maximum batch size, so that any key fits in an empty offset map. */
   compactionKeyBytesMax: 64 * MIB,
-  /** Records of one pass that get a bit in the key map: 8 MiB. Later ones are looked up twice. */
+  /** Records per pass that get a bit in the offset map (8 MiB in total). Later records are looked up twice. */
   compactionMarksMax: 64 * MIB,
-  /** Bytes that compaction works on before it lets others have the event loop: some milliseconds. */
+  /** Bytes to compact before yielding to the event loop: a few milliseconds of work. */
   compactionSliceBytes: 256 * KIB,
   /** How often compaction looks for the dirtiest log: Kafka's log.cleaner.backoff.ms. */
   compactionCheckMs: 15_000,
-  /** After a failure a partition is left alone for this long: damage does not mend itself, a full disk may. */
+  /**
+   * Delay before a failed compaction is retried. It is long because corruption persists, although a full disk may
+   * clear.
+   */
   compactionRetryMs: 300_000,
 
-  /** Bytes that the scrub reads at once: at the slowest budget that is sensible it still gives way several times a second. */
+  /** Size of one scrub read. Even at the lowest sensible rate, the scrubber still yields several times per second. */
   scrubSliceBytes: 256 * KIB,
   /** Default of --scrub-bytes-per-second: a terabyte in a day and a half, a few percent of any disk's reads. */
   scrubBytesPerSecond: 8 * MIB,
-  /** A pass begins so long after the last one did: ZFS's guides advise a week for plain disks. */
+  /** Interval between the starts of scrub passes. ZFS guides recommend a week for consumer disks. */
   scrubPeriodMs: 604_800_000,
-  /** How often the scrub looks whether a pass is due, and notes how far it is. */
+  /** How often the scrubber checks whether a pass is due and checkpoints its progress. */
   scrubCheckMs: 60_000,
-  /** Damaged places that a scrub reports for one file. */
-  scrubFaultsOfFileMax: 16,
-  /** Places that the scrub knows to have told; beyond, the oldest may be told again. */
+  /** Corrupt ranges reported per file. */
+  scrubCorruptionsPerFileMax: 16,
+  /** Corrupt ranges remembered as already reported. Above the limit, the oldest may be reported again. */
   scrubReportsMax: 10_000,
-  /** Partitions whose index of keys takes a step at once: each holds what one read gives, opened. */
+  /** Partitions whose key index is updated concurrently. Each holds the decompressed result of one read. */
   keyIndexFeedsMax: 4,
-  /** Bytes of log that one step reads, before others get the event loop: some milliseconds. */
+  /** Log bytes to index before yielding to the event loop: a few milliseconds of work. */
   keyIndexSliceBytes: 256 * KIB,
-  /** Keys of one write to an index, and of one step of removing old ones: it holds up the store's other writers. */
+  /** Keys per index write and per garbage collection step. Each blocks the store's other writers. */
   keyIndexWriteKeysMax: 10_000,
-  /** A longer key is named by its SHA-256: a store bounds its keys, and they lie in its memory and in each table's index. */
+  /**
+   * Longer keys are indexed by their SHA-256, because the store limits key size and keeps keys in memory and in table
+   * indexes.
+   */
   keyIndexKeyBytesMax: 1 * KIB,
-  /** After a failure an index is left alone for so long: damage does not mend itself, a full disk may. */
+  /** Delay before a failed index update is retried. Corruption persists, although a full disk may clear. */
   keyIndexRetryMs: 30_000,
-  /** Fewer changed keys are not worth a walk over the index for entries of trimmed records. */
-  keyIndexSweepKeysMin: 100_000,
-  /** Lookups by key that wait until the index has come far enough: each is a timer and an entry in its partition. */
+  /** Minimum number of changed keys before the index is scanned for entries of trimmed records. */
+  keyIndexGcKeysMin: 100_000,
+  /** Key lookups waiting for the index to catch up. Each has a timer and an entry in its partition. */
   keyLookupWaitsMax: 10_000,
-  /** Lookups that have a batch in memory and open it at once: each may take `decompressedBytesMax`. */
+  /** Lookups that load and decompress a batch concurrently. Each may use `decompressedBytesMax`. */
   keyLookupReadsMax: 8,
-  /** How long a lookup waits unless its caller says otherwise. */
+  /** Default timeout of a key lookup. */
   keyLookupWaitMsDefault: 10_000,
-  /** How often a lookup looks again when compaction or a newer record has taken away what it found. */
+  /** Attempts per lookup when compaction or a newer record invalidates the index entry that it found. */
   keyLookupAttemptsMax: 16,
-  /** HTTP: bytes of a key in a path. Percent-encoded it is up to three times as long, and must fit into `httpHeaderBytesMax`. */
+  /**
+   * HTTP: size of a key in a URL path. Percent-encoding can triple it, and it must still fit in `httpHeaderBytesMax`.
+   */
   httpKeyBytesMax: 4 * KIB,
 
-  /** Characters of an idempotency key: the draft's examples are UUIDs; a row of the table holds it. */
+  /** Length of an idempotency key, which is stored in the idempotency table. The IETF draft's examples are UUIDs. */
   idempotencyKeyCharsMax: 255,
-  /** How long a key's answer is kept, by the broker's clock: a caller that retries for longer has given up. */
-  idempotencyKeepMs: 86_400_000,
-  /** Keys that are kept, of all topics together. Full: 429, never a forgotten key. */
+  /** How long the result for an idempotency key is retained, by the broker's clock. Clients do not retry for longer. */
+  idempotencyRetentionMs: 86_400_000,
+  /** Idempotency keys retained across all topics. At the limit, new keys get 429. Keys are never evicted early. */
   idempotencyKeysMax: 500_000,
-  /** Memory that they may take: a request over many partitions has a long answer. */
+  /** Memory for the idempotency table. A request that spans many partitions has a large result. */
   idempotencyTableBytesMax: 512 * MIB,
-  /** Producer ids that wait for the next request with a key: as many as can be in work at once. */
+  /** Pooled producer ids for requests with an idempotency key: as many as there can be requests in flight. */
   idempotencyProducersMax: 4_096,
 
-  /** Key-value stores: a key lies whole in every index row and in each table's bounds. */
+  /** Key-value stores: key size. Keys are stored in full in index entries and in each table's key range. */
   storeKeyBytesMax: 64 * KIB,
-  /** A value: the largest record batch, with room for what stands around it. */
+  /** Value size: the largest record batch plus its framing. */
   storeValueBytesMax: 64 * MIB + 64 * KIB,
-  /** One write: it is one record of the write-ahead log, built and checked in memory. */
+  /** Size of a write batch. It is a single WAL record that is built and checksummed in memory. */
   storeBatchBytesMax: 80 * MIB,
   storeBatchOperationsMax: 1_000_000,
-  /** Keys that one step of a range delete removes: it holds up other writers. */
+  /** Keys removed per step of a range delete. Each step blocks other writers. */
   storeDeleteStepKeysMax: 10_000,
   /** Bytes that such a step reads to find its keys. */
   storeDeleteStepBytesMax: 4 * MIB,
-  /** Snapshots and scans that are open at once: each keeps versions and files alive. */
+  /** Concurrently open snapshots and scans. Each pins versions and files. */
   storeSnapshotsMax: 10_000,
-  /** Writes that wait for their turn in one store, and their bytes; beyond it `overloaded`. */
+  /** Queued writes per store, by count and by size. Further writes fail with `overloaded`. */
   storeWaitingWritesMax: 10_000,
   storeWaitingBytesMax: 256 * MIB,
-  /** Memory of one memtable: positions in it are 32-bit words, and a start reads as much from the log. */
+  /** Range of the memtable size. Memtable positions are 32-bit words, and startup replays this much of the WAL. */
   lsmMemtableBytesMin: 4 * KIB,
   lsmMemtableBytesMax: 1_024 * MIB,
-  /** Memtables that wait for their table; beyond it writers wait. */
+  /** Immutable memtables waiting to be flushed. Above the limit, writes stall. */
   lsmImmutableMemtablesMax: 2,
-  /** Tables of level 0, which all readers must look into, at which writers wait for compaction. */
+  /** Level 0 tables at which writes stall until compaction catches up. Every read must check all level 0 tables. */
   lsmLevel0TablesMax: 12,
-  /** Tables of level 0 at which writers slow down, so that they need not stop: half of those at which they would. */
+  /** Level 0 tables at which writes are throttled to avoid a stall: half of `lsmLevel0TablesMax`. */
   lsmLevel0SlowTables: 6,
-  /** The longest delay of one paced write, and the steps in which the work before level 0 is estimated. */
+  /** The longest delay of a throttled write, and the step limit for estimating the compaction work ahead of level 0. */
   lsmThrottleMsMax: 250,
   lsmThrottleStepsMax: 1_000,
-  /** Bytes of the write-ahead log that are not written; beyond it writers wait. A record may be larger. */
+  /** Unwritten WAL bytes above which writers wait. A single record may be larger. */
   lsmLogPendingBytesMax: 1 * MIB,
-  /** Bytes that mode `batch` may have written and not synced; beyond it writers wait for the sync. */
+  /** Bytes written but not synced in `batch` mode. Above the limit, writers wait for the sync. */
   lsmUnsyncedBytesMax: 16 * MIB,
-  /** A level beyond the first is cut into tables of about so many bytes: what one compaction step writes again. */
+  /** Target table size in levels above 0, which determines how much one compaction step rewrites. */
   lsmTableBytes: 16 * MIB,
-  /** Target of a data block: what one read fetches and checks. */
+  /** Target size of a data block, the unit of reading and checksumming. */
   lsmBlockBytes: 4 * KIB,
-  /** Bytes that flush and compaction work on before other work gets its turn: some milliseconds. */
+  /** Bytes to flush or compact before yielding to the event loop: a few milliseconds of work. */
   lsmSliceBytes: 256 * KIB,
-  /** Tables with an open file; the longest unused is closed. */
+  /** Open table files. The least recently used one is closed first. */
   lsmOpenTablesMax: 512,
-  /** After a failed flush or compaction, until the next try. */
+  /** Retry delay after a failed flush or compaction. */
   lsmRetryMs: 1_000,
-  /** Tables of one tree: the manifest is read whole, and its tables are held in memory. */
+  /** Tables per LSM store. The entire manifest is loaded, and the metadata of every table stays in memory. */
   lsmTablesMax: 100_000,
-  /** The manifest. It is written anew at each start and when it has grown past this. */
+  /** The manifest is rewritten at every startup and whenever it grows past this size. */
   lsmManifestRewriteBytes: 4 * MIB,
   lsmManifestBytesMax: 256 * MIB,
   /**
-   * The node's tree, beside everything else that a broker holds: a memtable, of which up to two more may wait for their
-   * table, and blocks of tables. Both are filled by what is written and read: an idle node has them empty.
+   * Memory of the node's shared LSM store, in addition to the broker's other budgets: the memtable (up to two more may
+   * be waiting for a flush) and the block cache. Both grow on demand, so they are empty on an idle node.
    */
   sharedLsmMemtableBytes: 16 * MIB,
   sharedLsmBlockCacheBytes: 16 * MIB,
 
-  /** Raft: without a word of the leader for this long, up to twice as long by chance, a follower asks for votes. */
+  /** Raft: election timeout. The actual timeout is randomized between this value and twice this value. */
   raftElectionMs: 1_000,
-  /** Four heartbeats fit into an election timeout: one lost or late heartbeat starts no election. */
+  /** Four heartbeats fit in an election timeout, so one lost or late heartbeat does not trigger an election. */
   raftHeartbeatMs: 250,
-  /** A group whose log has not grown for so long is quiet, and has fewer heartbeats. */
+  /** A group whose log has not grown for this long is idle and sends heartbeats less often. */
   raftIdleAfterMs: 4_000,
   raftIdleHeartbeatMs: 750,
-  /** Raft: how often each group looks at the time. */
+  /** Raft: tick interval of each group. */
   raftTickMs: 50,
-  /** Raft: messages of one group that wait while a vote is stored; more are dropped, as a network may do. */
+  /**
+   * Raft: messages queued per group while a vote is being persisted. Further messages are dropped, which Raft
+   * tolerates.
+   */
   raftWaitingMessagesMax: 256,
-  /** When the leader's process is known to have ended, voters ask one after another, this far apart. */
+  /** When the leader's process is known to have exited, voters start elections one after another at this interval. */
   raftElectionStaggerMs: 20,
-  /** The same voters ask again after this long, up to twice as long by chance; a vote takes two syncs. */
+  /** Those voters retry after this delay, randomized up to twice the value. A vote needs two syncs. */
   raftRetryMs: 50,
-  /** Records of one append: one read of the log for one follower. */
+  /** Record bytes per append: one log read for one follower. */
   raftAppendBytesMax: MIB,
-  /** Batches of one append where offsets are missing: those without records are not counted in its bytes. */
+  /** Batches per append when the log has offset gaps. Batches without records do not count toward the byte limit. */
   raftAppendBatchesMax: 16_384,
   /** Size of one read that scans a run of Raft control batches: about a hundred of them. */
   raftBatchScanBytes: 16 * KIB,
-  /** Appends on their way to one follower that it has not answered yet. Above it the follower gets heartbeats only. */
+  /** In-flight appends per follower, by size and by count. Above the limit, the follower gets only heartbeats. */
   raftWindowBytesMax: 4 * MIB,
   raftWindowAppendsMax: 256,
   /**
@@ -494,118 +567,136 @@ export const LIMITS = {
    * older version and forces an election. High enough that message loss does not reach it.
    */
   raftRepairRequestsMax: 12,
-  /** Raft: how often a node stores how far its replicas are committed. All of them share the two syncs. */
+  /** Raft: how often a node persists the commit offsets of its replicas. All replicas share the two syncs. */
   raftCommitStoreMs: 2_000,
   /** After a failed salvage of the LSM store, the next attempt waits this long: each one closes all its replicas. */
   lsmSalvageRetryMs: 60_000,
 
-  /** `node-state`: 512 bytes for each replica of a node, in steps that double; as many again may wait for removal. */
+  /**
+   * Size of `node-state`, which grows by doubling: 512 bytes per replica, plus as many slots again for pending
+   * removals.
+   */
   slotFileBytesMax: 256 * MIB,
-  /** A new topic is answered when its partitions have leaders, or after this long without. */
+  /** How long topic creation waits for the new partitions to elect leaders before it responds anyway. */
   topicLeadersMsMax: 5_000,
-  /** A node whose disk has refused a new replica tries again after so long. */
+  /** Retry delay after a disk error prevented the creation of a replica. */
   replicaRetryMs: 2_000,
-  /** How often a leader looks whether the replicas of its partition are where they belong. */
-  membersCheckMs: 1_000,
-  /** A node gets back what it should lead when it has been there for so long: one that fails again and again gets nothing. */
+  /** How often a leader compares its partition's voters with the assigned replicas. */
+  membershipCheckMs: 1_000,
+  /** How long a preferred leader must be up before leadership returns to it. This excludes a node in a crash loop. */
   preferredLeaderMs: 10_000,
-  /** Partitions that a node hands back at a time: each takes no records for a moment. */
+  /** Concurrent leadership transfers per node. Each partition briefly stops accepting records. */
   leaderTransfersConcurrentMax: 10,
 
-  /** A replica that goes on without its lost majority skips so many epochs: clients may know some that it has missed. */
+  /**
+   * Epochs that a replica skips when it recovers from quorum loss, because clients may have seen epochs that it missed.
+   */
   recoveryEpochs: 1_000,
-  /** Such a recovery gives up when the disk takes nothing for so long. */
+  /** Recovery from quorum loss fails if its disk writes do not succeed within this time. */
   recoveryMsMax: 120_000,
-  /** How long the cluster's status waits for what a node says of its replicas. */
-  statusAskMsMax: 2_000,
+  /** How long a cluster status request waits for each node to report its replicas. */
+  statusRequestMsMax: 2_000,
 
-  /** Nodes that found a cluster together: each votes on every change of the metadata. */
+  /** Initial voters of a cluster. Each votes on every metadata change. */
   initialVotersMax: 9,
-  /** Unsent bytes of one connection to another node; above it nothing more is read for it. One frame may go beyond. */
+  /** Unsent bytes per peer connection. Above the limit, nothing more is read for that peer. One frame may exceed it. */
   peerUnsentBytesMax: 32 * MIB,
-  /** Bytes of one write to another node, so that room becomes free in small steps. */
+  /** Size of one write to a peer, so that buffer space is freed in small steps. */
   peerWriteBytesMax: MIB,
-  /** Questions to one node that have no answer yet, and their bytes. One question is always taken. */
+  /** In-flight RPC requests per peer, by count and by size. One request is always accepted. */
   peerCallsMax: 10_000,
   peerCallsBytesMax: 64 * MIB,
-  /** From the first byte to a node's greeting, and what may come before it. */
+  /** Time from the first byte to a peer's hello frame, and the bytes accepted until then. */
   peerHelloMsMax: 5_000,
   peerHelloBytesMax: 64 * KIB,
-  /** Connections to the peer port that have not said who they are. A node greets at once. */
+  /** Connections to the peer port that have not completed the handshake. A real node sends its hello immediately. */
   unauthenticatedPeersMax: 100,
-  /** A connection between nodes that was silent for so long is asked for a sign of life. */
+  /** A peer connection is pinged after this much inactivity. */
   peerPingMs: 1_000,
-  /** How often nodes tell each other their wall clocks: so soon a clock that was set right counts. */
+  /** How often nodes exchange their wall clocks, and so how quickly a corrected clock takes effect. */
   clockSyncIntervalMs: 10_000,
-  /** A wall clock that is further from the middle one of its cluster is wrong. No delay of a frame comes near it. */
+  /** A wall clock further than this from the cluster median is considered wrong. Far above any network delay. */
   clockSkewMsMax: 60_000,
-  /** A node of which nothing came for so long counts as down. Only lists and placement go by it. */
+  /** A node is considered down after this long without traffic. Only node listings and replica placement use this. */
   peerUpMsMax: 3_000,
-  /** A connection between nodes on which nothing came for so long is made anew: the other machine may be another one now. */
-  peerSilentMsMax: 10_000,
-  /** Between two tries to reach another node, at first and at most. */
+  /**
+   * A peer connection is reopened after this long without traffic, because the address may now belong to another host.
+   */
+  peerIdleMsMax: 10_000,
+  /** Initial and maximum backoff for reconnecting to a peer. */
   peerRetryMsMin: 50,
   peerRetryMsMax: 1_000,
-  /** Items of a question or an answer between nodes: the largest request of a client, with what says how to read it. */
+  /** Items per RPC request or response: the largest client request plus the overhead of the RPC encoding. */
   callItemsMax: 4_000_000,
   /** A request that is forwarded to another node is retried for this long. */
   forwardTimeoutMs: 30_000,
-  /** A replica that has not caught up for so long is shown as out of sync: Kafka's replica.lag.time.max.ms. */
+  /** A replica that has not caught up for this long is reported as out of sync: Kafka's replica.lag.time.max.ms. */
   replicaLagMsMax: 30_000,
-  /** Between two tries, while a leader is elected. */
+  /** Retry delay for a request while a leader is being elected. */
   ownerRetryMs: 25,
-  /** How long a node waits for a change of the metadata that another one knows already. */
+  /** How long a node waits to receive a metadata change that another node has already applied. */
   metadataLagMsMax: 1_000,
-  /** How often a node without a cluster asks the others whether they are there. */
+  /** How often a bootstrapping node probes the other nodes. */
   bootstrapProbeMs: 200,
-  /** A node that starts asks whether the others are of its cluster. One that is silent holds it up for so long. */
+  /**
+   * At startup, a node checks that its peers belong to the same cluster. An unresponsive peer delays it by this long.
+   */
   foreignClusterProbeMsMax: 500,
-  /** How often it says for whom it waits when that has not changed. */
+  /** How often a bootstrapping node logs which nodes it is waiting for, if the list has not changed. */
   bootstrapLogMs: 10_000,
 
-  /** Records of the metadata log after which a snapshot takes their place: at a start, and in a cluster while it runs. */
+  /** Metadata log records after which a snapshot replaces them: at startup and, in a cluster, also at run time. */
   metadataRecordsBeforeSnapshot: 2_000,
 } as const;
 
-assert(2 * LIMITS.frameBytesMax <= LIMITS.binaryBytesMax, "The largest request and its answer must fit beside others");
+assert(
+  2 * LIMITS.frameBytesMax <= LIMITS.binaryBytesMax,
+  "binaryBytesMax must fit the largest request and its response",
+);
 assert(
   2 * LIMITS.frameBytesMax <= LIMITS.binaryBytesMax - LIMITS.responseBytesMax,
-  "Answers must leave room for large requests",
+  "responseBytesMax must leave memory for two of the largest requests",
 );
 assert(
   2 * LIMITS.batchBytesMax <= LIMITS.httpResponsesBytesMax && LIMITS.httpResponsesBytesMax <= LIMITS.responseBytesMax,
-  "The largest record must fit into half of an empty room",
+  "httpResponsesBytesMax must fit two of the largest batches and must not exceed responseBytesMax",
 );
 assert(
   LIMITS.grpcCallsMax * LIMITS.http2WindowBytes <= LIMITS.connectionBytesMax &&
     LIMITS.grpcMessageBytesMax <= LIMITS.connectionBytesMax,
-  "What gRPC's calls send unasked, or one message, must fit into a connection's memory",
+  "connectionBytesMax must fit the initial windows of all gRPC calls, and the largest gRPC message",
 );
 assert(LIMITS.fetchBytesMax < LIMITS.frameBytesMax, "A full fetch must fit into a frame");
 assert(LIMITS.batchBytesMax < LIMITS.frameBytesMax, "The largest batch must fit into a frame");
-assert(LIMITS.batchBytesDefaultMax <= LIMITS.batchBytesMax, "The default batch must be an allowed one");
+assert(
+  LIMITS.batchBytesDefaultMax <= LIMITS.batchBytesMax,
+  "The default batch size limit must not exceed batchBytesMax",
+);
 assert(
   LIMITS.httpWaitSecondsMax * 1_000 < LIMITS.httpIdleMsMax,
-  "A long poll must end before its connection counts as idle",
+  "A long poll must time out before its connection is considered idle",
 );
 assert(
   LIMITS.partitionProducersMax * LIMITS.producerBatchesMax * 46 + 10 <= LIMITS.producerSnapshotFileBytesMax,
-  "A full producer snapshot must be one that is read",
+  "producerSnapshotFileBytesMax must fit a full producer snapshot",
 );
-assert(2 * LIMITS.peerPingMs < LIMITS.peerUpMsMax, "One late sign of life must not make a node count as down");
+assert(2 * LIMITS.peerPingMs < LIMITS.peerUpMsMax, "One late ping must not mark a node as down");
 assert(3 * LIMITS.raftHeartbeatMs < LIMITS.raftElectionMs, "A lost heartbeat must not cause an election");
 assert(LIMITS.logWriteBytesMax <= LIMITS.logPendingBytesMax, "A full write must fit into the queue");
 assert(LIMITS.tailCacheBytesMax <= LIMITS.brokerTailCacheBytesMax, "One partition's cache must fit into the broker's");
 assert(
   LIMITS.batchBytesMax < LIMITS.storeValueBytesMax &&
     LIMITS.storeValueBytesMax + LIMITS.storeKeyBytesMax < LIMITS.storeBatchBytesMax,
-  "The largest batch of records must fit into a value, and a value into a write",
+  "The largest record batch must fit into a store value, and a value into a write batch",
 );
-assert(LIMITS.batchBytesMax <= LIMITS.compactionKeyBytesMax, "The largest key must fit into an empty key map");
+assert(LIMITS.batchBytesMax <= LIMITS.compactionKeyBytesMax, "The largest key must fit into an empty offset map");
 assert(
   LIMITS.keyIndexWriteKeysMax * (LIMITS.keyIndexKeyBytesMax + 64) < LIMITS.storeBatchBytesMax &&
     LIMITS.keyIndexWriteKeysMax < LIMITS.storeBatchOperationsMax,
-  "A step of an index must fit into one write",
+  "One key index step must fit into a write batch",
 );
-assert(LIMITS.batchBytesMax <= LIMITS.httpBodiesBytesMax, "The largest record must fit into the budget of all bodies");
-assert(3 * LIMITS.httpKeyBytesMax < LIMITS.httpHeaderBytesMax, "A key must fit into a request's head");
+assert(LIMITS.batchBytesMax <= LIMITS.httpBodiesBytesMax, "The largest record must fit into httpBodiesBytesMax");
+assert(
+  3 * LIMITS.httpKeyBytesMax < LIMITS.httpHeaderBytesMax,
+  "A percent-encoded key must fit into httpHeaderBytesMax",
+);

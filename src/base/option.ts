@@ -1,63 +1,69 @@
-/** How options are declared: a zod schema that reads the value and has the default, and what people read about it. */
+/**
+ * Helpers for declaring options. An option is a zod schema, which parses the value and has the default, plus help
+ * metadata.
+ */
 import { z } from "zod";
 
-/** What an option's schema does not say. */
+/** Option metadata that the schema cannot express. */
 export interface OptionDetails {
-  /** Its line in `--help`; none: only tests set it. */
+  /** The description in `--help`. Omitted for options that only tests set. */
   readonly help?: string;
-  /** How `--help` names the value; none: the flag is on or off and takes no value. */
+  /** The value's placeholder in `--help`. Omitted for boolean switches, which have no value. */
   readonly valueName?: string;
   /** The flag may be given more than once. */
   readonly isList?: boolean;
-  /** In place of `SENTINEL_` and the flag's name. */
+  /** Overrides the default environment variable, which is `SENTINEL_` plus the flag's name. */
   readonly environment?: string;
-  /** Refused by name, so that the user does not think it took effect. */
-  readonly isNotBuilt?: boolean;
-  /** The broker setting of Kafka's that it answers for; its type where the value's own does not say it. */
+  /** The option is not implemented. It is rejected explicitly, so that the user does not assume that it took effect. */
+  readonly isNotImplemented?: boolean;
+  /** The equivalent Kafka broker config. `type` is needed only if it cannot be inferred from the value. */
   readonly kafka?: {
     readonly name: string;
     readonly type?: "long" | "list";
-    /** Kafka's default; null: none by default; undefined: there is nothing like it in Kafka, or it must be given. */
+    /** Kafka's default. Null: unset by default. Undefined: Kafka has no equivalent, or the config is required. */
     readonly default?: string | null;
   };
 }
 
-/** A wrong value may be a whole object of the configuration file; its beginning is enough to find it. */
-const SHOWN_CHARS_MAX = 200;
+/** An invalid value can be an entire object from the configuration file. A prefix is enough to identify it. */
+const DISPLAY_CHARS_MAX = 200;
 
 export const optionDetails = z.registry<OptionDetails>();
 
-/** How a wrong value is shown. Not by `String`: an object of the configuration file may have a `toString` of its own. */
-export function shown(value: unknown): string {
-  return typeof value === "string" ? value : String(JSON.stringify(value)).slice(0, SHOWN_CHARS_MAX);
+/**
+ * Formats an invalid value for an error message. Avoids `String(value)`, because an object from the configuration file
+ * may override `toString`.
+ */
+export function displayValue(value: unknown): string {
+  return typeof value === "string" ? value : String(JSON.stringify(value)).slice(0, DISPLAY_CHARS_MAX);
 }
 
-/** A flag: the schema that reads its value, with its default, and what people read about it. */
+/** Declares a flag by attaching `details` to the schema that parses its value. */
 export function flag<Schema extends z.ZodType>(schema: Schema, details: OptionDetails): Schema {
   optionDetails.add(schema, details);
   return schema;
 }
 
-/** A flag that is known but does nothing yet. */
-export function notBuilt(valueName?: string): z.ZodOptional<z.ZodUnknown> {
+/** Declares a flag that is recognized but not implemented. */
+export function notImplemented(valueName?: string): z.ZodOptional<z.ZodUnknown> {
   const schema = z.unknown().optional();
   return flag(schema, {
-    help: "not built yet",
-    isNotBuilt: true,
+    help: "not implemented yet",
+    isNotImplemented: true,
     ...(valueName === undefined ? {} : { valueName }),
   });
 }
 
-/** An integer between two bounds, from a flag's text or from the configuration file's number. */
+/** An integer from `min` to `max` inclusive, given as a flag string or as a number in the configuration file. */
 export function integer(min: number, max: number): z.ZodType<number> {
   return z.unknown().transform((value, context): number => {
     const number = typeof value === "string" && /^-?\d{1,16}$/.test(value) ? Number(value) : value;
     if (typeof number !== "number" || !Number.isSafeInteger(number)) {
-      context.addIssue({ code: "custom", message: `${shown(value)} is not an integer` });
+      context.addIssue({ code: "custom", message: `${displayValue(value)} is not an integer` });
     } else if (number < min) {
-      context.addIssue({ code: "custom", message: `${number} is below ${min}` });
+      context.addIssue({ code: "custom", message: `${number} is below the minimum of ${min}` });
     } else if (number > max) {
-      context.addIssue({ code: "custom", message: `${number} is above ${max}` });
+      context.addIssue({ code: "custom", message: `${number} is above the maximum of ${max}` });
     } else {
       return number;
     }
@@ -65,29 +71,29 @@ export function integer(min: number, max: number): z.ZodType<number> {
   });
 }
 
-/** `true` or `false`. As the value of a flag, or as a switch that is on when it is named. */
+/** A boolean, given as a flag value (`true` or `false`) or as a switch that is true when present. */
 export function trueOrFalse(): z.ZodType<boolean> {
   return z.unknown().transform((value, context): boolean => {
     if (value === true || value === "true") return true;
     if (value === false || value === "false") return false;
-    context.addIssue({ code: "custom", message: `${shown(value)} is neither true nor false` });
+    context.addIssue({ code: "custom", message: `${displayValue(value)} is neither true nor false` });
     return z.NEVER;
   });
 }
 
 export function choice<const Values extends readonly [string, ...string[]]>(values: Values): z.ZodType<Values[number]> {
-  return z.enum(values, { error: ({ input }) => `${shown(input)} is not one of ${values.join(", ")}` });
+  return z.enum(values, { error: ({ input }) => `${displayValue(input)} is not one of ${values.join(", ")}` });
 }
 
 export function text(): z.ZodString {
-  return z.string({ error: ({ input }) => `${shown(input)} is not text` });
+  return z.string({ error: ({ input }) => `${displayValue(input)} is not a string` });
 }
 
 export function textList(): z.ZodDefault<z.ZodArray<z.ZodString>> {
   return z.array(text()).default([]);
 }
 
-/** `httpPort` → `http-port`: how flags and the configuration file name it. */
+/** Converts an option key to its name in flags and the configuration file: `httpPort` → `http-port`. */
 export function nameOf(key: string): string {
   return key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }

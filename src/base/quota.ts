@@ -1,26 +1,28 @@
 /**
- * How much clients may send and fetch, in Kafka's terms, as it is stored and as native frames carry it: a *quota* is the
- * limits of one entity, which is a user, a client id, or both. They hold on each node by itself.
+ * Kafka-style client quotas, in the format used in storage and native frames. A *quota* is the set of limits for one
+ * entity: a user, a client id, or both. Each node enforces quotas independently.
  */
 import { z } from "zod";
 import { LIMITS } from "./limits.ts";
 
-/** Bytes a second, of record batches as they are stored; and the share of a node's time that requests take. */
+/** The rates are in bytes per second of record batches as stored. The percentage is a share of a node's time. */
 export const QUOTA_KEYS = ["producer_byte_rate", "consumer_byte_rate", "request_percentage"] as const;
 export type QuotaKey = (typeof QUOTA_KEYS)[number];
 
 const quotaKey = z.enum(QUOTA_KEYS);
 const rate = z.number().positive();
 
-function areBytesWhole(limits: { readonly [Key in QuotaKey]?: number | null }): boolean {
+function areRatesIntegers(limits: { readonly [Key in QuotaKey]?: number | null }): boolean {
   return [limits.producer_byte_rate, limits.consumer_byte_rate].every((bytes) => Number.isSafeInteger(bytes ?? 1));
 }
 
-const WHOLE_BYTES = "Bytes a second are a whole number";
-const limitsSchema = z.partialRecord(quotaKey, rate).refine(areBytesWhole, WHOLE_BYTES);
-const limitChangesSchema = z.lazy(() => z.partialRecord(quotaKey, rate.nullable()).refine(areBytesWhole, WHOLE_BYTES));
+const RATE_NOT_INTEGER = "A byte rate must be an integer";
+const limitsSchema = z.partialRecord(quotaKey, rate).refine(areRatesIntegers, RATE_NOT_INTEGER);
+const limitChangesSchema = z.lazy(() =>
+  z.partialRecord(quotaKey, rate.nullable()).refine(areRatesIntegers, RATE_NOT_INTEGER)
+);
 
-/** Null stands for everybody who has no quota by name, each of whom gets as much. */
+/** Null is the default entity. Its quota applies separately to each user or client id without a quota of its own. */
 const entityName = z.string().min(1).max(LIMITS.userNameCharsMax).nullable().optional();
 
 const entityShape = { user: entityName, clientId: entityName };
@@ -29,14 +31,14 @@ function hasEntity({ user, clientId }: QuotaEntity): boolean {
   return user !== undefined || clientId !== undefined;
 }
 
-const NO_ENTITY = "A quota is for a user, a client id, or both";
+const NO_ENTITY = "A quota requires a user, a client id, or both";
 
 export const quotaSchema = z.lazy(() =>
   z.strictObject({ ...entityShape, limits: limitsSchema })
     .refine(hasEntity, NO_ENTITY)
 );
 
-/** Limits that are null are taken back; those that are not named stay. */
+/** A null limit is removed. An omitted limit is left unchanged. */
 export const quotaChangeSchema = z.lazy(() =>
   z.strictObject({ ...entityShape, limits: limitChangesSchema })
     .refine(hasEntity, NO_ENTITY)

@@ -1,33 +1,38 @@
-/** As `limits.ts`, for a broker with `--bucket`. */
+/** Resource limits for tiered storage (`--bucket`). See `limits.ts` for all other limits. */
 export const BUCKET_LIMITS = {
-  /** Failures at which a start gives up a bucket that has never worked. Good stores answer 500 now and then. */
-  firstTriesMax: 4,
-  /** Segments that a node uploads at once. Each has one part in memory. */
+  /**
+   * Failures after which startup gives up on a bucket that has never worked. Healthy stores return an occasional 500.
+   */
+  startupAttemptsMax: 4,
+  /** Concurrent segment uploads per node. Each holds one part in memory. */
   uploadsMax: 4,
-  /** One request of an upload. S3 takes no part below 5 MiB. */
+  /** Part size of a multipart upload. S3 requires at least 5 MiB. */
   partBytes: 8 * 1024 * 1024,
-  /** One request to the store, with its answer: a part passes at 140 kB/s. */
+  /** Timeout of one object store request, including its response. Enough to transfer a part at 140 kB/s. */
   requestMsMax: 60_000,
-  /** One request of a read, and a place in the cache. As large as a part: a store may read all of one to give some. */
+  /**
+   * Size of a range read and of a cache block. Equal to the part size, because a store may read an entire part to serve
+   * a range of it.
+   */
   blockBytes: 8 * 1024 * 1024,
-  /** Blocks that are fetched before a reader needs them: 250 MB/s from a store that takes 100 ms for one. */
+  /** Blocks to prefetch. Sustains 250 MB/s from a store that needs 100 ms per block. */
   readAheadBlocks: 3,
-  /** Blocks that are on their way, and so in memory. */
+  /** Concurrent block downloads. Each is held in memory. */
   downloadsMax: 8,
-  /** Blocks that readers wait for. More are refused. */
+  /** Blocks that readers may be waiting for. Further reads are rejected. */
   readsMax: 1_024,
-  /** Entries of uploaded segments' indexes in memory, some 30 bytes each. The one that is read stays in any case. */
+  /** Cached index entries of remote segments, about 30 bytes each. The index being read is never evicted. */
   indexEntriesMax: 2_000_000,
-  /** How long a client waits for the store; well below the 30 s after which Kafka's clients give a connection up. */
+  /** How long a client request waits for the store. Well below the 30 s request timeout of Kafka clients. */
   waitMsMax: 10_000,
-  /** The same, when somebody has just waited in vain: enough for what is in the cache. */
+  /** The shorter wait that applies right after another read timed out. Enough for a cache hit. */
   lateWaitMsMax: 100,
-  /** Segments of a partition. Its manifest is written whole, with 200 bytes for each. */
+  /** Remote segments per partition. The manifest is always rewritten in full, at 200 bytes per segment. */
   segmentsMax: 100_000,
-  /** The age at which an object goes that no manifest names. No upload takes half as long. */
+  /** Age at which an object that no manifest references is deleted. More than twice the duration of any upload. */
   orphanMs: 86_400_000,
-  /** How often the bucket is listed for those. */
-  sweepMs: 3_600_000,
-  /** Time between two lines in the log about a store that fails. */
+  /** Interval between scans of the bucket for such orphaned objects. */
+  gcIntervalMs: 3_600_000,
+  /** Minimum interval between log messages about a failing store. */
   reportMs: 60_000,
 } as const;

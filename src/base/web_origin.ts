@@ -1,24 +1,27 @@
-/** Names and origins as browsers write them. */
+/** Parsing and validation of host names, web origins and URLs. */
 
-/** The name without the port, in lower case; null when it is none. */
+/** Returns the lowercase host name without the port, or null if `host` is invalid. */
 export function hostName(host: string): string | null {
   const match = /^(\[[0-9a-fA-F:.]{2,45}\]|[^:[\]/\\@\s]{1,255})(?::[0-9]{1,5})?$/.exec(host);
   return match === null ? null : match[1]!.toLowerCase();
 }
 
-/** Why a text cannot be in `corsOrigins`, or null. Browsers send an origin without a path: one with it never matches. */
-export function corsOriginFault(text: string): string | null {
+/**
+ * Validates a `corsOrigins` entry and returns an error message or null. Browsers send origins without a path, so an
+ * entry with a path could never match.
+ */
+export function validateCorsOrigin(text: string): string | null {
   if (text === "*" || /^[a-z][a-z0-9+.-]*:\/\/[^/\s@?#,]+$/i.test(text)) return null;
-  return `${JSON.stringify(text)} is not a web origin: write https://app.example, without a slash at the end, or *`;
+  return `${JSON.stringify(text)} is not a web origin: expected https://app.example (no trailing slash) or *`;
 }
 
-/** Why a text cannot be `httpName`, or null. */
-export function httpNameFault(text: string): string | null {
+/** Validates `httpName` and returns an error message or null. */
+export function validateHttpName(text: string): string | null {
   return hostName(text) === null ? `${JSON.stringify(text)} is not HOST or HOST:PORT` : null;
 }
 
-/** Why a text cannot be `metadataPush`, or null. */
-export function pushUrlFault(text: string): string | null {
+/** Validates `metadataPush` and returns an error message or null. */
+export function validatePushUrl(text: string): string | null {
   if (/^https?:\/\/[^/\s@?#]+(?:\/[^\s?#]*[^/\s?#])?$/i.test(text)) return null;
-  return `${JSON.stringify(text)} is not an address: write https://metadata.example, without a slash at the end`;
+  return `${JSON.stringify(text)} is not a valid URL: expected https://metadata.example (no trailing slash)`;
 }

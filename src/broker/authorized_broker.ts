@@ -161,10 +161,10 @@ export class AuthorizedBroker implements BrokerApi {
   }
 
   fetch(request: FetchRequest): PendingFetch {
-    const isWhole = request.partitions.every(({ topic }) => this.rights.allows("read", "topic", topic));
+    const isComplete = request.partitions.every(({ topic }) => this.rights.allows("read", "topic", topic));
     return metered(
       this.#allowance,
-      () => isWhole ? this.#broker.fetch(request) : this.#fetchAllowed(request),
+      () => isComplete ? this.#broker.fetch(request) : this.#fetchAllowed(request),
       (fetched) => sum(fetched.flatMap(({ batches }) => batches.map(({ sizeBytes }) => sizeBytes))),
     );
   }
@@ -391,8 +391,8 @@ export class AuthorizedBroker implements BrokerApi {
   /** Returns why the caller may not produce to the topic, or null. Producing to a missing topic creates it. */
   #authorizeProduce(topic: string): SentinelError | null {
     if (!this.rights.allows("write", "topic", topic)) return authorizationError(this.rights, "write", "topic", topic);
-    const isNew = this.#broker.partitionCount(topic) === null;
-    return isNew && !this.#mayCreate(topic) ? authorizationError(this.rights, "create", "topic", topic) : null;
+    const isNonceValid = this.#broker.partitionCount(topic) === null;
+    return isNonceValid && !this.#mayCreate(topic) ? authorizationError(this.rights, "create", "topic", topic) : null;
   }
 
   /** Null: the caller may send this now, and it counts. Records may make their topic. */

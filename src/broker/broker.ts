@@ -158,7 +158,7 @@ export class Broker implements BrokerApi {
     const { counters, stepTimes } = this;
     const onError = (error: SentinelError): void => this.#onError(error);
     const shared = { topics, clock, compression, counters };
-    const buffers = this.buffers = new BufferPool({ spoils: platform.network.spoilsMemory ?? false });
+    const buffers = this.buffers = new BufferPool({ poisons: platform.network.poisonsMemory ?? false });
     const producing = new ProduceService({ ...shared, buffers, autoCreate, inMemory, partitioner, stepTimes });
     this.#producing = producing;
     this.leaders = {
@@ -222,7 +222,7 @@ export class Broker implements BrokerApi {
     hooks.onDirectoryReady?.();
     let storage: OpenStorage | null = null;
     try {
-      if (directory.wasAlone === true) await becomeFirstNode(platform, settings, directory);
+      if (directory.wasStandalone === true) await becomeFirstNode(platform, settings, directory);
       storage = await openStorage(platform, settings, directory, hooks);
       const broker = new Broker(platform, settings, directory, storage, hooks);
       broker.#takePart();

@@ -66,7 +66,7 @@ export interface RecordsApi {
 
   /**
    * As `produceRecords`, but once for each key of 1 to 255 visible ASCII characters, in this incarnation of the topic,
-   * for `idempotencyKeepMs`: sent again, the request is answered as it was the first time, also after a crash, and what
+   * for `idempotencyRetentionMs`: sent again, the request is answered as it was the first time, also after a crash, and what
    * a crash kept from being stored is appended. `idempotency_mismatch` for the key of another request,
    * `request_in_flight` while the first is in work, `overloaded` when there are too many keys, `invalid_parameter` with
    * acks `none`. When some partitions fail, the same request sent again stores what is missing.

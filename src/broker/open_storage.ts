@@ -56,7 +56,8 @@ export async function openStorage(
 ): Promise<OpenStorage> {
   const { data: path, flushIntervalMs, partitions: partitionsDefault, durability, segmentBytesMin } = settings;
   const { directoryId } = directory;
-  const wasOld = !directory.isNew && await raiseFormat(disk, path, () => migrateV1Votes(disk, random, directory));
+  const wasOld = !directory.isNonceValid &&
+    await raiseFormat(disk, path, () => migrateV1Votes(disk, random, directory));
   const state = await NodeState.open(disk, random, directory);
   if (state.wasLost && !wasOld) {
     onError?.(new SentinelError("storage_error", `${path}/${NODE_STATE_FILE} is missing or damaged, and is made anew`));
@@ -77,8 +78,8 @@ export async function openStorage(
   let topics: TopicRegistry | null = null;
   try {
     await store.openLsmStore();
-    const metadataReplica = await store.openMetadataLog(directory.isNew, METADATA_REPLICA_SETTINGS);
-    if (directory.isNew) await storeIdentity(disk, path, directory);
+    const metadataReplica = await store.openMetadataLog(directory.isNonceValid, METADATA_REPLICA_SETTINGS);
+    if (directory.isNonceValid) await storeIdentity(disk, path, directory);
     const metadata = new MetadataLog(metadataReplica, clock);
     const producerIds = new ProducerIdAllocator(metadata, clock.nowMs());
     const access = new SecurityStore({
@@ -161,7 +162,7 @@ export async function becomeFirstNode(
   const alone = await openStorage(platform, settings, directory, {});
   try {
     // A node of a cluster cannot do without its rows.
-    await alone.state.begin();
+    await alone.state.finishRebuild();
   } finally {
     await closeStorage(alone);
   }

@@ -61,7 +61,7 @@ export class Placement implements PlacementApi {
     const seen = nodeKeeper?.look() ?? { nodes: [{ id: calls.node, downMs: null, isLeaving: false }], viewAgeMs: 0 };
     const troubles = await Promise.all(
       seen.nodes.filter(({ downMs }) => downMs === null).map(({ id }) =>
-        calls.call(id, "ownTroubles", [id], LIMITS.statusAskMsMax).result.catch((thrown: unknown) => {
+        calls.call(id, "ownTroubles", [id], LIMITS.statusRequestMsMax).result.catch((thrown: unknown) => {
           const detail = `the node did not report the state of its replicas: ${asSentinelError(thrown).message}`;
           return [{ topic: METADATA_TOPIC, partition: 0, node: id, detail }];
         })

@@ -63,7 +63,7 @@ export class SaslSession {
   }
 
   /** Once for each connection. One whose certificate has said who it is may still become somebody else: an administrator. */
-  get mayBegin(): boolean {
+  get canStart(): boolean {
     return !this.#hasSignedIn;
   }
 
@@ -115,7 +115,7 @@ export class SaslSession {
       encodeBase64Url(nonce),
       (user) => gate.scramCredential(mechanism, user),
     );
-    return { take: (message) => Promise.resolve(server.take(message)) };
+    return { take: (message) => Promise.resolve(server.evaluate(message)) };
   }
 
   /** RFC 4616: whom to act for, the user and the password, with a zero byte between. */

@@ -39,7 +39,7 @@ export interface RecoveryOptions {
 }
 
 const NO_PEERS: Peers = {
-  hasRoom: () => false,
+  hasCapacity: () => false,
   send: () => {},
   call: () => ({ result: Promise.reject(new RpcError("A recovery asks no other node", false)), cancel: () => {} }),
   isUp: () => false,
@@ -59,7 +59,7 @@ export async function recoverUnsafely(
     throw new SentinelError("storage_error", `${given.data} is not the data directory of a cluster's node`);
   }
   const { identity, lock, path } = await openNodeDirectory(disk, random, given.data);
-  const directory = { ...identity!, lock, path, isNew: false };
+  const directory = { ...identity!, lock, path, isNonceValid: false };
   const settings = { ...given, nodeId: directory.nodeId };
   const node: ClusterNode = {
     directory,
@@ -166,8 +166,8 @@ async function carryOut(platform: Platform, storage: OpenStorage, { node, isLast
 }
 
 /** An only voter elects itself as soon as its disk has taken its vote. */
-async function until({ clock }: Platform, isSo: () => boolean): Promise<void> {
-  for (let waitedMs = 0; !isSo(); waitedMs += LIMITS.raftTickMs) {
+async function until({ clock }: Platform, condition: () => boolean): Promise<void> {
+  for (let waitedMs = 0; !condition(); waitedMs += LIMITS.raftTickMs) {
     if (waitedMs >= LIMITS.recoveryMsMax) {
       throw new SentinelError(
         "storage_error",

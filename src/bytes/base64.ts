@@ -1,8 +1,8 @@
-/** Base64 (RFC 4648 §4 and §5), strictly: one text for each byte string, but for the alphabet and the padding. */
+/** Strict base64 (RFC 4648 §4 and §5). Apart from alphabet and padding, each byte string has exactly one encoding. */
 
 const STANDARD = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 const URL_SAFE = `${STANDARD.slice(0, 62)}-_`;
-/** Marks in the table beside the six bits of a character: in which alphabet only it is, and that it is in none. */
+/** Flags stored above a character's six bits in the table: valid in only one alphabet, or in neither. */
 const STANDARD_ONLY = 0x40;
 const URL_ONLY = 0x80;
 const INVALID = 0x100;
@@ -11,30 +11,30 @@ const PADDING = 0x3d;
 const STANDARD_CODES = new TextEncoder().encode(STANDARD);
 const URL_CODES = new TextEncoder().encode(URL_SAFE);
 
-/** Node.js has the method from version 25 on. */
+/** Node.js supports `toBase64` since version 25. */
 const HAS_ENCODER = typeof Uint8Array.prototype.toBase64 === "function";
 
-/** Padded text in the standard alphabet. */
+/** Encodes with the standard alphabet and padding. */
 export function encodeBase64(bytes: Uint8Array): string {
-  return HAS_ENCODER ? bytes.toBase64() : encodeWithoutMethod(bytes, "base64");
+  return HAS_ENCODER ? bytes.toBase64() : encodeBase64Fallback(bytes, "base64");
 }
 
-/** Text in the url alphabet without padding. */
+/** Encodes with the URL-safe alphabet and no padding. */
 export function encodeBase64Url(bytes: Uint8Array): string {
   return HAS_ENCODER
     ? bytes.toBase64({ alphabet: "base64url", omitPadding: true })
-    : encodeWithoutMethod(bytes, "base64url");
+    : encodeBase64Fallback(bytes, "base64url");
 }
 
-/** What `Uint8Array.toBase64` gives, with padding in the standard alphabet only, for a runtime that lacks it. */
-export function encodeWithoutMethod(bytes: Uint8Array, alphabet: "base64" | "base64url"): string {
+/** Fallback for runtimes without `Uint8Array.toBase64`. Pads only with the standard alphabet. */
+export function encodeBase64Fallback(bytes: Uint8Array, alphabet: "base64" | "base64url"): string {
   const codes = alphabet === "base64" ? STANDARD_CODES : URL_CODES;
   const restBytes = bytes.length % 3;
-  const wholeBytes = bytes.length - restBytes;
+  const alignedBytes = bytes.length - restBytes;
   const charCount = alphabet === "base64" ? Math.ceil(bytes.length / 3) * 4 : Math.ceil(bytes.length * 4 / 3);
   const chars = new Uint8Array(charCount).fill(PADDING);
   let to = 0;
-  for (let at = 0; at < wholeBytes; at += 3) {
+  for (let at = 0; at < alignedBytes; at += 3) {
     const word = (bytes[at]! << 16) | (bytes[at + 1]! << 8) | bytes[at + 2]!;
     chars[to++] = codes[word >>> 18]!;
     chars[to++] = codes[(word >>> 12) & 63]!;
@@ -42,7 +42,7 @@ export function encodeWithoutMethod(bytes: Uint8Array, alphabet: "base64" | "bas
     chars[to++] = codes[word & 63]!;
   }
   if (restBytes > 0) {
-    const word = (bytes[wholeBytes]! << 16) | ((bytes[wholeBytes + 1] ?? 0) << 8);
+    const word = (bytes[alignedBytes]! << 16) | ((bytes[alignedBytes + 1] ?? 0) << 8);
     chars[to++] = codes[word >>> 18]!;
     chars[to++] = codes[(word >>> 12) & 63]!;
     if (restBytes === 2) chars[to++] = codes[(word >>> 6) & 63]!;
@@ -51,9 +51,8 @@ export function encodeWithoutMethod(bytes: Uint8Array, alphabet: "base64" | "bas
 }
 
 /**
- * The bytes of base64 text in one of the two alphabets, padded or not. Null for anything else: another character, white
- * space, both alphabets in one text, wrong padding, bits set that belong to no byte. (The runtimes' own decoders skip
- * white space.)
+ * Decodes base64 in either alphabet, with or without padding. Returns null for an invalid character, whitespace (which
+ * the runtimes' decoders skip), mixed alphabets, incorrect padding or nonzero trailing bits.
  */
 export function decodeBase64(text: string): Uint8Array | null {
   const chars = charsWithoutPadding(text);
@@ -61,7 +60,7 @@ export function decodeBase64(text: string): Uint8Array | null {
   if (chars < 0 || rest === 1) return null;
   const bytes = new Uint8Array((chars >>> 2) * 3 + (rest === 0 ? 0 : rest - 1));
   const table = TABLE;
-  let marks = 0;
+  let flags = 0;
   let outside = 0;
   let to = 0;
   let at = 0;
@@ -75,7 +74,7 @@ export function decodeBase64(text: string): Uint8Array | null {
     const second = table[b & 127]!;
     const third = table[c & 127]!;
     const fourth = table[d & 127]!;
-    marks |= first | second | third | fourth;
+    flags |= first | second | third | fourth;
     const word = ((first & 63) << 18) | ((second & 63) << 12) | ((third & 63) << 6) | (fourth & 63);
     bytes[to++] = word >>> 16;
     bytes[to++] = word >>> 8;
@@ -87,7 +86,7 @@ export function decodeBase64(text: string): Uint8Array | null {
       const code = text.charCodeAt(at);
       outside |= code;
       const entry = table[code & 127]!;
-      marks |= entry;
+      flags |= entry;
       word = (word << 6) | (entry & 63);
     }
     // Two characters have 12 bits for one byte, three have 18 for two.
@@ -97,10 +96,10 @@ export function decodeBase64(text: string): Uint8Array | null {
     bytes[to] = word >>> spareBits;
   }
   const mixed = STANDARD_ONLY | URL_ONLY;
-  return outside > 127 || (marks & INVALID) !== 0 || (marks & mixed) === mixed ? null : bytes;
+  return outside > 127 || (flags & INVALID) !== 0 || (flags & mixed) === mixed ? null : bytes;
 }
 
-/** The same for the url alphabet without padding alone: the form that a URL has. */
+/** Like `decodeBase64`, but accepts only the URL-safe alphabet without padding. */
 export function decodeBase64Url(text: string): Uint8Array | null {
   return /^[A-Za-z0-9_-]*$/.test(text) ? decodeBase64(text) : null;
 }

@@ -2,50 +2,50 @@ import { LIMITS } from "../base/limits.ts";
 import { RefCount } from "./ref_count.ts";
 
 /**
- * Sizes of buffers. Between them a frame wastes at most half; the largest has room for a batch of Kafka's default
- * maximum with its request around it. A buffer smaller than the first comes cheaply from the runtime's own allocator.
+ * Buffer size classes. A frame wastes at most half of its buffer. The largest class fits a request with one batch of
+ * Kafka's default maximum size. Smaller buffers are cheap to get from the runtime's allocator.
  */
 const SIZES = [64, 128, 256, 512, 1_088].map((kib) => kib * 1024);
 const POOLED_BYTES_MIN = 32 * 1024;
 const LARGEST = SIZES.at(-1)!;
 
-/** Fills released memory to expose late readers. It is no valid length, offset or text. */
-export const SPOILED = 0xdb;
+/** Fill byte for released memory, to expose use after release. It forms no valid length, offset or UTF-8 string. */
+export const POISON_BYTE = 0xdb;
 
 export interface PooledBuffer {
-  /** At least as large as was asked for; its content is what somebody left there. */
+  /** At least the requested size. The contents are left over from the previous use. */
   readonly bytes: Uint8Array<ArrayBuffer>;
-  /** Held once, for whoever took it. */
-  readonly lease: RefCount;
+  /** Starts at 1, for the caller of `take`. */
+  readonly refCount: RefCount;
 }
 
-/** Buffers that are used again when their lease has ended. Free buffers are bounded. Buffers in use are not counted. */
+/** Reuses buffers once their reference count drops to zero. Only free buffers count toward the size limit. */
 export class BufferPool {
   readonly #free: Uint8Array<ArrayBuffer>[][] = SIZES.map(() => []);
   readonly #freeBytesMax: number;
-  readonly #spoils: boolean;
+  readonly #poisons: boolean;
   #freeBytes = 0;
 
-  /** `spoils`: a returned buffer is overwritten, to expose use after release. */
-  constructor(options: { readonly freeBytesMax?: number; readonly spoils?: boolean } = {}) {
+  /** With `poisons`, released buffers are overwritten to expose use after release. */
+  constructor(options: { readonly freeBytesMax?: number; readonly poisons?: boolean } = {}) {
     this.#freeBytesMax = options.freeBytesMax ?? LIMITS.receiveBuffersFreeBytesMax;
-    this.#spoils = options.spoils ?? false;
+    this.#poisons = options.poisons ?? false;
   }
 
-  /** Bytes of the free buffers. */
   get freeBytes(): number {
     return this.#freeBytes;
   }
 
   /**
-   * A free buffer for `wantedBytes`, or a new one for the `neededBytes` that are sure: a size that is only announced
-   * allocates nothing. Null: sizes for which there is no use in pooling.
+   * Returns a free buffer that fits `wantedBytes` if there is one, and otherwise a buffer for `neededBytes`. A size
+   * that a peer has only declared therefore allocates nothing. Returns null if `wantedBytes` is outside the pooled
+   * range.
    */
   take(neededBytes: number, wantedBytes: number): PooledBuffer | null {
     if (wantedBytes < POOLED_BYTES_MIN || wantedBytes > LARGEST) return null;
     const bytes = this.#takeFree(sizeIndexFor(wantedBytes)) ?? this.#takeFree(sizeIndexFor(neededBytes)) ??
       new Uint8Array(SIZES[sizeIndexFor(neededBytes)]!);
-    return { bytes, lease: new RefCount(() => this.#put(bytes)) };
+    return { bytes, refCount: new RefCount(() => this.#put(bytes)) };
   }
 
   #takeFree(sizeIndex: number): Uint8Array<ArrayBuffer> | null {
@@ -56,7 +56,7 @@ export class BufferPool {
   }
 
   #put(bytes: Uint8Array<ArrayBuffer>): void {
-    if (this.#spoils) bytes.fill(SPOILED);
+    if (this.#poisons) bytes.fill(POISON_BYTE);
     if (this.#freeBytes + bytes.length > this.#freeBytesMax) return;
     this.#freeBytes += bytes.length;
     this.#free[sizeIndexFor(bytes.length)]!.push(bytes);

@@ -1,10 +1,10 @@
 /**
- * Finds a text in bytes, whatever the case of its ASCII letters (Boyer-Moore-Horspool): it looks at the last byte of each
- * place where the text could stand, and skips as far as that byte allows.
+ * Substring search in bytes, ignoring ASCII case (Boyer-Moore-Horspool). It checks the last byte of each candidate
+ * window and skips ahead as far as that byte allows.
  */
 export class BytePattern {
   readonly #folded: Uint8Array;
-  /** By folded byte: how far the next place is away when a place ends with it. */
+  /** The shift table: how far to advance when a window ends with this lowercased byte. */
   readonly #steps: Uint32Array;
 
   constructor(text: Uint8Array) {
@@ -31,5 +31,5 @@ export class BytePattern {
   }
 }
 
-/** Each byte, capital ASCII letters as small ones. */
+/** Maps each byte to its ASCII lowercase equivalent. */
 const FOLDED = Uint8Array.from({ length: 256 }, (_, byte) => byte >= 0x41 && byte <= 0x5a ? byte + 32 : byte);

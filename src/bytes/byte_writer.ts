@@ -3,8 +3,8 @@ import { utf8Bytes, writeUtf8 } from "./utf8.ts";
 import { writeUnsignedVarint, writeVarint, writeVarlong } from "./varint.ts";
 
 /**
- * Writes big-endian values one after another into an array that doubles when it is full, so that n bytes cost O(n).
- * Values out of a field's range are the caller's bug; they are cut to the field's width.
+ * Writes big-endian values sequentially into a buffer that doubles when full, so writing n bytes costs O(n). A value
+ * outside a field's range is a bug in the caller and is truncated to the field's width.
  */
 export class ByteWriter {
   /** Position of the next write: the number of bytes written. */
@@ -12,18 +12,18 @@ export class ByteWriter {
   #bytes: Uint8Array;
   #view: DataView;
 
-  /** `sizeBytes`: what is expected; right guesses save copies. */
+  /** `sizeBytes` is the initial capacity. An accurate estimate avoids copies. */
   constructor(sizeBytes = 256) {
     this.#bytes = new Uint8Array(Math.max(16, sizeBytes));
     this.#view = new DataView(this.#bytes.buffer);
   }
 
-  /** What was written, as a view; later writes may change it. */
+  /** A view of the bytes written so far. Later writes may modify it. */
   get written(): Uint8Array {
     return this.#bytes.subarray(0, this.at);
   }
 
-  /** What was written, in memory of its own. */
+  /** Returns a copy of the bytes written so far. */
   copy(): Uint8Array {
     return this.#bytes.slice(0, this.at);
   }
@@ -94,18 +94,18 @@ export class ByteWriter {
     this.#bytes.set(value, at);
   }
 
-  /** The text in UTF-8 without a length; `sizeBytes` is its `utf8Bytes`, for callers that have it already. */
+  /** Writes UTF-8 without a length prefix. Callers that already know `utf8Bytes(value)` can pass it as `sizeBytes`. */
   text(value: string, sizeBytes: number = utf8Bytes(value)): void {
     const at = this.#reserve(sizeBytes);
     writeUtf8(this.#bytes, at, value);
   }
 
-  /** Writes again at a place that was written before: a length that is known only now. */
+  /** Overwrites an earlier position, such as a length prefix that was not known at the time. */
   patchInt32(at: number, value: number): void {
     this.#view.setInt32(at, value);
   }
 
-  /** Moves over `sizeBytes` and returns where they start; grows when they do not fit. */
+  /** Advances by `sizeBytes`, growing the buffer if needed, and returns the start position. */
   #reserve(sizeBytes: number): number {
     const at = this.at;
     this.at = at + sizeBytes;

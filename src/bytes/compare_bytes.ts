@@ -1,11 +1,11 @@
-/** Byte strings in the order of their unsigned bytes; a prefix comes before what it begins. */
+/** Lexicographic comparison of unsigned bytes. A prefix sorts before any longer string that starts with it. */
 
-/** Below 0: `left` comes first; 0: they are equal. */
+/** Returns a negative number if `left` sorts first, 0 if both are equal, and a positive number otherwise. */
 export function compareBytes(left: Uint8Array, right: Uint8Array): number {
   return compareSlice(left, 0, left.length, right);
 }
 
-/** The same for `bytes[from, to)` as the left one. */
+/** Like `compareBytes`, with `bytes[from, to)` as the left operand. */
 export function compareSlice(bytes: Uint8Array, from: number, to: number, right: Uint8Array): number {
   const leftBytes = to - from;
   const common = leftBytes < right.length ? leftBytes : right.length;

@@ -1,10 +1,9 @@
 /**
- * HalfSipHash-2-4 with a 32-bit result (Aumasson and Bernstein's reference): a hash whose collisions cannot be prepared
- * without the seed. Tables whose keys come from clients need that: others let one client make every look-up walk the
- * whole table.
+ * HalfSipHash-2-4 with a 32-bit result, following Aumasson and Bernstein's reference implementation. Collisions cannot
+ * be constructed without the seed. Hash tables with client-supplied keys need this to resist hash flooding.
  */
 
-/** Two 32-bit words that are drawn by chance. */
+/** Two random 32-bit words. */
 export type HashSeed = readonly [number, number];
 
 /** The hash of bytes [start, end), an unsigned 32-bit number. */
@@ -14,13 +13,13 @@ export function halfSipHash(bytes: Uint8Array, start: number, end: number, seed:
   let v1 = seed[1] | 0;
   let v2 = 0x6c796765 ^ seed[0];
   let v3 = 0x74656462 ^ seed[1];
-  const wholeEnd = end - (length & 3);
-  // One loop for the words, the rest with the length, and the end: a function for the round would cost a call for each.
+  const wordsEnd = end - (length & 3);
+  // One loop handles the full words, the tail with the length, and finalization, to avoid a function call per round.
   for (let at = start, rounds = 2;;) {
     let word = 0;
     const isEnd = rounds === 4;
     if (isEnd) v2 ^= 0xff;
-    else if (at < wholeEnd) {
+    else if (at < wordsEnd) {
       word = bytes[at]! | bytes[at + 1]! << 8 | bytes[at + 2]! << 16 | bytes[at + 3]! << 24;
     } else {
       word = length << 24;
@@ -43,7 +42,7 @@ export function halfSipHash(bytes: Uint8Array, start: number, end: number, seed:
     }
     v0 ^= word;
     if (isEnd) return (v1 ^ v3) >>> 0;
-    if (at >= wholeEnd) rounds = 4;
+    if (at >= wordsEnd) rounds = 4;
     at += 4;
   }
 }

@@ -2,8 +2,8 @@ const SEED = 0x9747b28c;
 const MULTIPLIER = 0x5bd1e995;
 
 /**
- * MurmurHash2 as Kafka's Java client has it (Utils.murmur2), a signed 32-bit number: keyed records go where the Java
- * client would send them. `murmur2("21")` is −973932308.
+ * MurmurHash2 as a signed 32-bit number, identical to the Java client's Utils.murmur2, so that keyed records go to the
+ * same partitions. `murmur2("21")` is −973932308.
  */
 export function murmur2(bytes: Uint8Array): number {
   let hash = SEED ^ bytes.length;
@@ -22,7 +22,9 @@ export function murmur2(bytes: Uint8Array): number {
   return hash ^ (hash >>> 15);
 }
 
-/** Kafka's `toPositive`: drops the sign bit (it is not the absolute value). A partition is this modulo their number. */
+/**
+ * Kafka's `toPositive`: clears the sign bit (not the absolute value). The partition is this modulo the partition count.
+ */
 export function toPositive(hash: number): number {
   return hash & 0x7fffffff;
 }

@@ -1,9 +1,12 @@
 /**
- * Cyclic redundancy checks of 32 bits, reflected, of any polynomial. Sixteen tables of 256 words let one step take
- * sixteen bytes; the table lookups of one step do not wait for each other, which is what makes it quick.
+ * Reflected 32-bit CRC for any polynomial, using slicing-by-16. Sixteen tables of 256 words process sixteen bytes per
+ * step. It is fast because the lookups in a step are independent of each other.
  */
 
-/** Table k (at k × 256) is the effect of a byte that k more bytes follow. Signed words: JavaScript's bit operations are signed. */
+/**
+ * Table k (at k × 256) holds the effect of a byte followed by k more bytes. Words are signed, like JavaScript's bit
+ * operations.
+ */
 export function buildCrcTables(polynomial: number): Int32Array {
   const tables = new Int32Array(16 * 256);
   for (let byte = 0; byte < 256; byte++) {
@@ -18,7 +21,7 @@ export function buildCrcTables(polynomial: number): Int32Array {
   return tables;
 }
 
-/** The checksum of `bytes[start, end)`, unsigned, continued from `seed`, the checksum of the bytes before them. */
+/** Returns the unsigned checksum of `bytes[start, end)`. `seed` is the checksum of the preceding bytes. */
 export function slicingCrc(tables: Int32Array, bytes: Uint8Array, start: number, end: number, seed: number): number {
   let crc = ~seed;
   let at = start;

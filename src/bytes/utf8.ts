@@ -1,16 +1,16 @@
 /**
- * UTF-8, strictly: what is not UTF-8 is refused, never replaced, and a byte order mark is a character like any other.
- * (Runtimes' defaults drop the mark and put U+FFFD in place of what they cannot read.)
+ * Strict UTF-8: invalid input is rejected, and a byte order mark is an ordinary character. By default, the runtimes
+ * drop the mark and replace invalid input with U+FFFD.
  */
 
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const LENIENT_DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** Up to this length plain ASCII is put together here: a call of the runtime's decoder costs more than that many steps. */
+/** ASCII strings up to this length are decoded in JavaScript, which is cheaper than a call to the native decoder. */
 const SHORT_BYTES = 24;
 
-/** The text of `bytes[start, end)`, or null when they are not UTF-8. */
+/** Decodes `bytes[start, end)`. Returns null for invalid UTF-8. */
 export function decodeUtf8(bytes: Uint8Array, start = 0, end: number = bytes.length): string | null {
   if (end - start <= SHORT_BYTES) {
     const text = shortAscii(bytes, start, end);
@@ -23,18 +23,18 @@ export function decodeUtf8(bytes: Uint8Array, start = 0, end: number = bytes.len
   }
 }
 
-/** The text, with U+FFFD for what is not UTF-8: only where the field's own readers do so (Kafka's header names). */
+/** Replaces invalid UTF-8 with U+FFFD. Use it only for fields that Kafka decodes the same way, such as header names. */
 export function decodeUtf8Leniently(bytes: Uint8Array): string {
   const text = bytes.length <= SHORT_BYTES ? shortAscii(bytes, 0, bytes.length) : null;
   return text ?? LENIENT_DECODER.decode(bytes);
 }
 
-/** The bytes, or null when the text has a lone surrogate, which UTF-8 cannot say. */
+/** Returns null if the string has a lone surrogate, which UTF-8 cannot encode. */
 export function encodeUtf8(text: string): Uint8Array | null {
   return text.isWellFormed() ? ENCODER.encode(text) : null;
 }
 
-/** Bytes of the text in UTF-8; a lone surrogate counts three, as U+FFFD does, which encoders put in its place. */
+/** Returns the UTF-8 length. A lone surrogate counts as three bytes, because encoders replace it with U+FFFD. */
 export function utf8Bytes(text: string): number {
   let bytes = text.length;
   for (let at = 0; at < text.length; at++) {
@@ -44,14 +44,14 @@ export function utf8Bytes(text: string): number {
       bytes += 1;
     } else {
       bytes += 2;
-      // A pair is two units and four bytes.
+      // A surrogate pair is two code units and four bytes.
       if (unit >= 0xd800 && unit < 0xdc00 && isLowSurrogate(text.charCodeAt(at + 1))) at++;
     }
   }
   return bytes;
 }
 
-/** Writes the text at `at` and returns the position after it. The room (`utf8Bytes`) must be there. */
+/** Writes the string at `at` and returns the position after it. `into` must have space for `utf8Bytes(text)` bytes. */
 export function writeUtf8(into: Uint8Array, at: number, text: string): number {
   if (text.length <= 2 * SHORT_BYTES) {
     let unit = 0;
@@ -62,7 +62,9 @@ export function writeUtf8(into: Uint8Array, at: number, text: string): number {
   return at + ENCODER.encodeInto(text, into.subarray(at)).written;
 }
 
-/** Whether `bytes[start, end)` are UTF-8: no overlong forms, no surrogates, nothing above U+10FFFF, nothing cut off. */
+/**
+ * Whether `bytes[start, end)` is valid UTF-8: no overlong or truncated sequences, surrogates, or values above U+10FFFF.
+ */
 export function isValidUtf8(bytes: Uint8Array, start = 0, end: number = bytes.length): boolean {
   let at = start;
   while (at < end) {
@@ -92,12 +94,12 @@ function isContinuation(byte: number): boolean {
   return (byte & 0xc0) === 0x80;
 }
 
-/** False for NaN, which stands for the text's end. */
+/** Returns false for NaN, which `charCodeAt` returns past the end of the string. */
 function isLowSurrogate(unit: number): boolean {
   return unit >= 0xdc00 && unit < 0xe000;
 }
 
-/** The text when every byte is ASCII, else null. */
+/** Returns null unless every byte is ASCII. */
 function shortAscii(bytes: Uint8Array, start: number, end: number): string | null {
   let text = "";
   for (let at = start; at < end; at++) {

@@ -1,7 +1,6 @@
 /**
- * Variable-length integers of Kafka records and messages: seven bits a byte, low ones first. Signed ones are zig-zag
- * coded first (0, −1, 1, −2, …), so that small negative numbers stay short. Reading is `ByteReader`'s work; here are
- * their sizes and how they are written.
+ * Sizes and writers for Kafka's variable-length integers: seven bits per byte, least significant first. Signed values
+ * are zig-zag encoded (0, −1, 1, −2, …), so that small negative numbers stay short. `ByteReader` reads them.
  */
 
 const TWO_POW_32 = 4_294_967_296;
@@ -27,7 +26,7 @@ export function varlongBytes(value: number): number {
   return bytes;
 }
 
-/** Writes `value` in [0, 2^32) and returns the position after it. The room must be there. */
+/** Writes `value` in [0, 2^32) and returns the position after it. The caller must reserve the space. */
 export function writeUnsignedVarint(into: Uint8Array, at: number, value: number): number {
   let rest = value;
   while (rest > 127) {
@@ -38,16 +37,16 @@ export function writeUnsignedVarint(into: Uint8Array, at: number, value: number)
   return at + 1;
 }
 
-/** Writes an int32 zig-zag coded and returns the position after it. The room must be there. */
+/** Writes a zig-zag int32 and returns the position after it. The caller must reserve the space. */
 export function writeVarint(into: Uint8Array, at: number, value: number): number {
   return writeUnsignedVarint(into, at, ((value << 1) ^ (value >> 31)) >>> 0);
 }
 
-/** Writes a safe integer zig-zag coded and returns the position after it. The room must be there. */
+/** Writes a zig-zag safe integer and returns the position after it. The caller must reserve the space. */
 export function writeVarlong(into: Uint8Array, at: number, value: number): number {
   if (value >= -TWO_POW_31 && value < TWO_POW_31) return writeVarint(into, at, value);
-  // For a negative value the zig-zag code is 2 × −(value + 1) + 1; the doubling is done on the two halves, since it
-  // may pass 2^53.
+  // The zig-zag code of a negative value is 2 × −(value + 1) + 1. The two 32-bit halves are doubled separately, because
+  // the result may exceed 2^53.
   const magnitude = value < 0 ? -(value + 1) : value;
   const magnitudeLow = magnitude >>> 0;
   let high = (Math.floor(magnitude / TWO_POW_32) << 1) | (magnitudeLow >>> 31);

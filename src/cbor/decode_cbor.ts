@@ -1,10 +1,9 @@
 /**
- * A strict decoder for the part of CBOR (RFC 8949) that has a meaning in JSON, plus byte strings.
+ * A strict decoder for the JSON-compatible subset of CBOR (RFC 8949), plus byte strings.
  *
- * It is ours and not cbor-x's, because that library takes what we must refuse (equal keys, tags, text that is not UTF-8,
- * integers that a number cannot hold), so a check of the whole input would have to run before it. Reading once is also
- * quicker: 1,000 records with a key of 8 bytes and a value of 1 KB take 0.11 ms here on Bun and on Deno; cbor-x 1.6.8
- * without any check takes 0.28 ms and 0.14 ms.
+ * cbor-x accepts input that must be rejected (duplicate keys, tags, invalid UTF-8, unsafe integers), so it would need a
+ * separate validation pass. A single pass is also faster: 1,000 records with 8-byte keys and 1 KB values decode in 0.11
+ * ms on Bun and on Deno, compared with 0.28 ms and 0.14 ms for cbor-x 1.6.8 without validation.
  */
 import { assert } from "../base/assert.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -12,13 +11,13 @@ import { float32At, float64At, int16At } from "../bytes/big_endian.ts";
 import { concatBytes } from "../bytes/concat.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 
-/** What a decoded item can be. Byte strings are views into the input. */
+/** A decoded item. Byte strings are views into the input. */
 export type CborValue = null | boolean | number | string | Uint8Array | CborValue[] | { [key: string]: CborValue };
 
 export interface DecodeCborOptions {
-  /** How many arrays and maps may lie in each other; a scalar has depth 0. At most 64, since the decoder recurses. */
+  /** Maximum nesting of arrays and maps, where a scalar has depth 0. At most 64, because the decoder is recursive. */
   readonly depthMax: number;
-  /** How many items (values, map keys, containers) there may be. Default `LIMITS.bodyItemsMax`. */
+  /** Maximum number of items (values, map keys and containers). Defaults to `LIMITS.bodyItemsMax`. */
   readonly itemsMax?: number;
 }
 
@@ -26,91 +25,91 @@ const BYTES = 2;
 const TEXT = 3;
 const INDEFINITE = 31;
 const BREAK = 0xff;
-/** Texts up to this length may be remembered, in so many places (a power of two). */
-const KNOWN_BYTES = 24;
-const KNOWN_TEXTS = 64;
-/** A shorter input repeats too few values to be worth a table. */
+/** The maximum length of a cached string, and the number of cache slots (a power of two). */
+const CACHED_STRING_BYTES_MAX = 24;
+const STRING_CACHE_SLOTS = 64;
+/** Shorter inputs repeat too few values to justify a cache. */
 const REPEATING_BYTES_MIN = 512;
-type KnownTexts = (string | undefined)[];
-/** All requests have the same few keys. The runtime would look each new string up before it can name a member. */
-const KNOWN_KEYS: KnownTexts = Array.from({ length: KNOWN_TEXTS });
-/** An argument that stands for "until the break". */
+type StringCache = (string | undefined)[];
+/** All requests use the same few map keys. Caching them saves the runtime from interning a new string for each. */
+const KEY_CACHE: StringCache = Array.from({ length: STRING_CACHE_SLOTS });
+/** The argument value that represents an indefinite length. */
 const UNTIL_BREAK = -1;
 
 /**
- * The one item that `bytes` hold, or why they hold none. Integers are numbers within ±(2^53 − 1), floats are finite, maps
- * are plain objects with text keys, no two equal and none `__proto__`. Refused: tags, undefined and other simple values,
- * bytes after the item. Lengths are held against the bytes that are left before anything is allocated by them.
+ * Decodes exactly one item, or returns an error. Integers must be within ±(2^53 − 1) and floats must be finite. Maps
+ * become plain objects and need unique string keys other than `__proto__`. Tags, undefined, other simple values and
+ * trailing bytes are rejected. Lengths are checked against the remaining input before any allocation.
  */
 export function decodeCbor(
   bytes: Uint8Array,
   options: DecodeCborOptions,
-): { readonly value: CborValue } | { readonly fault: string } {
-  assert(options.depthMax <= LIMITS.bodyDepthMax, () => `A depth of ${options.depthMax} may end the stack`);
+): { readonly value: CborValue } | { readonly error: string } {
+  assert(options.depthMax <= LIMITS.bodyDepthMax, () => `depthMax ${options.depthMax} could overflow the stack`);
   const decoder = new Decoder(bytes, options.itemsMax ?? LIMITS.bodyItemsMax);
   const value = decoder.item(options.depthMax);
-  if (decoder.fault === null && decoder.at !== bytes.length) {
-    decoder.fail(`${bytes.length - decoder.at} bytes are left over`);
+  if (decoder.error === null && decoder.at !== bytes.length) {
+    decoder.fail(`${bytes.length - decoder.at} unexpected trailing bytes`);
   }
-  return decoder.fault === null ? { value } : { fault: decoder.fault };
+  return decoder.error === null ? { value } : { error: decoder.error };
 }
 
-/** Whether `decodeCbor` found a fault. */
-export function isCborFault(
-  answer: { readonly value: CborValue } | { readonly fault: string },
-): answer is { readonly fault: string } {
-  return "fault" in answer;
+/** Whether `decodeCbor` returned an error. */
+export function isCborError(
+  result: { readonly value: CborValue } | { readonly error: string },
+): result is { readonly error: string } {
+  return "error" in result;
 }
 
-/** Like `ByteReader`, it keeps the first fault and does nothing more after it: every loop looks at `fault`. */
+/** Like `ByteReader`, it records the first error and then stops. Every loop checks `error`. */
 class Decoder {
   readonly bytes: Uint8Array;
   at = 0;
-  fault: string | null = null;
+  error: string | null = null;
   #itemsLeft: number;
-  /** Short texts of this input that were decoded before, by a small hash. Values may be secret: none outlasts its input. */
-  readonly #knownValues: KnownTexts | null;
+  /** Short strings already decoded from this input, by hash. Values may be secret, so the cache is per input. */
+  readonly #valueCache: StringCache | null;
 
   constructor(bytes: Uint8Array, itemsMax: number) {
     this.bytes = bytes;
     this.#itemsLeft = itemsMax;
-    this.#knownValues = bytes.length < REPEATING_BYTES_MIN ? null : [];
+    this.#valueCache = bytes.length < REPEATING_BYTES_MIN ? null : [];
   }
 
-  fail(fault: string): null {
-    this.fault ??= `${fault}, at byte ${this.at}`;
+  fail(error: string): null {
+    this.error ??= `${error}, at byte ${this.at}`;
     return null;
   }
 
-  /** The next item; `depthLeft` more containers may open. */
+  /** Decodes the next item, which may nest `depthLeft` more containers. */
   item(depthLeft: number): CborValue {
     if (!this.#countItem()) return null;
-    if (this.at >= this.bytes.length) return this.fail("The input ends early");
+    if (this.at >= this.bytes.length) return this.fail("Unexpected end of input");
     const initial = this.bytes[this.at++]!;
     const major = initial >>> 5;
     if (major === 7) return this.#simple(initial);
-    if (major === 6) return this.fail("Tags are not accepted");
+    if (major === 6) return this.fail("Tags are not supported");
     const argument = this.#argument(initial);
-    if (this.fault !== null) return null;
+    if (this.error !== null) return null;
     if (major === BYTES) return argument === UNTIL_BREAK ? concatBytes(this.#chunks(BYTES)) : this.#take(argument);
-    if (major === TEXT) return this.#text(argument, this.#knownValues);
+    if (major === TEXT) return this.#text(argument, this.#valueCache);
     if (major === 4) return this.#array(argument, depthLeft);
     if (major === 5) return this.#map(argument, depthLeft);
-    if (argument === UNTIL_BREAK) return this.fail("An integer has no indefinite length");
+    if (argument === UNTIL_BREAK) return this.fail("An integer cannot have an indefinite length");
     const value = major === 0 ? argument : -1 - argument;
-    return Number.isSafeInteger(value) ? value : this.fail("An integer is beyond 2^53");
+    return Number.isSafeInteger(value) ? value : this.fail("Integer is outside the safe range of ±(2^53 - 1)");
   }
 
   #countItem(): boolean {
     if (this.#itemsLeft > 0) {
       this.#itemsLeft--;
-      return this.fault === null;
+      return this.error === null;
     }
-    this.fail("There are too many items");
+    this.fail("Too many items");
     return false;
   }
 
-  /** The argument of an initial byte: a value or a length; above 2^53 inexact, but never small. */
+  /** Reads the argument (a value or a length) of an initial byte. Above 2^53 it is inexact but never wraps around. */
   #argument(initial: number): number {
     const info = initial & 31;
     if (info < 24) return info;
@@ -119,8 +118,8 @@ class Decoder {
     const left = this.bytes.length - at;
     const width = info > 27 ? 0 : 1 << (info - 24);
     if (width === 0) this.fail(`Additional information ${info} is reserved`);
-    else if (width > left) this.fail("The input ends early");
-    if (this.fault !== null) return 0;
+    else if (width > left) this.fail("Unexpected end of input");
+    if (this.error !== null) return 0;
     this.at = at + width;
     let argument = 0;
     for (let next = at; next < this.at; next++) argument = argument * 256 + this.bytes[next]!;
@@ -130,14 +129,14 @@ class Decoder {
   #take(length: number): Uint8Array {
     const at = this.at;
     if (length > this.bytes.length - at) {
-      this.fail(`A string of ${length} bytes does not fit`);
+      this.fail(`String of ${length} bytes exceeds the remaining input`);
       return this.bytes.subarray(at, at);
     }
     this.at = at + length;
     return this.bytes.subarray(at, at + length);
   }
 
-  #text(argument: number, texts: KnownTexts | null): string {
+  #text(argument: number, cache: StringCache | null): string {
     if (argument === UNTIL_BREAK) {
       let text = "";
       for (const chunk of this.#chunks(TEXT)) text += this.#decodeText(chunk, 0, chunk.length, null);
@@ -145,46 +144,48 @@ class Decoder {
     }
     const at = this.at;
     if (argument > this.bytes.length - at) {
-      this.fail(`A string of ${argument} bytes does not fit`);
+      this.fail(`String of ${argument} bytes exceeds the remaining input`);
       return "";
     }
     this.at = at + argument;
-    return this.#decodeText(this.bytes, at, this.at, texts);
+    return this.#decodeText(this.bytes, at, this.at, cache);
   }
 
-  #decodeText(bytes: Uint8Array, start: number, end: number, texts: KnownTexts | null): string {
+  #decodeText(bytes: Uint8Array, start: number, end: number, cache: StringCache | null): string {
     const length = end - start;
-    // Without this, the same few names (`value`, `headers`, a trace id's) are put together again for every record.
-    const slot = texts !== null && length > 1 && length <= KNOWN_BYTES
-      ? (length * 31 + bytes[start]! * 7 + bytes[end - 1]!) & (KNOWN_TEXTS - 1)
+    // The cache avoids decoding the same few names (`value`, `headers`, a trace id header) for every record.
+    const slot = cache !== null && length > 1 && length <= CACHED_STRING_BYTES_MAX
+      ? (length * 31 + bytes[start]! * 7 + bytes[end - 1]!) & (STRING_CACHE_SLOTS - 1)
       : -1;
-    const known = slot < 0 ? undefined : texts![slot];
-    if (known !== undefined && isAsciiText(known, bytes, start, end)) return known;
+    const cached = slot < 0 ? undefined : cache![slot];
+    if (cached !== undefined && isAsciiText(cached, bytes, start, end)) return cached;
     const text = decodeUtf8(bytes, start, end);
-    if (text === null) this.fail("A text string is not UTF-8");
-    // Only ASCII has as many bytes as characters; another text could be taken for bytes that are not UTF-8.
-    else if (slot >= 0 && text.length === length) texts![slot] = text;
+    if (text === null) this.fail("Invalid UTF-8 in a text string");
+    // Cache only ASCII (one byte per character). Any other string could match a byte sequence that is invalid UTF-8.
+    else if (slot >= 0 && text.length === length) cache![slot] = text;
     return text ?? "";
   }
 
-  /** The pieces of a string of indefinite length: definite strings of the same type, up to the break. */
+  /** Reads the chunks of an indefinite-length string: definite-length strings of the same type, up to the break. */
   #chunks(major: number): Uint8Array[] {
     const chunks: Uint8Array[] = [];
     while (this.#countItem() && !this.#takeBreak()) {
       const initial = this.bytes[this.at] ?? 0;
-      if (initial >>> 5 !== major || (initial & 31) === INDEFINITE) this.fail("A chunk is not a string of its kind");
+      if (initial >>> 5 !== major || (initial & 31) === INDEFINITE) {
+        this.fail("Invalid chunk in an indefinite-length string");
+      }
       this.at++;
       const length = this.#argument(initial);
-      if (this.fault !== null) break;
+      if (this.error !== null) break;
       chunks.push(this.#take(length));
     }
     return chunks;
   }
 
-  /** Whether the next byte was the break. Also true where the input has ended, which is a fault. */
+  /** Consumes the next byte if it is a break. At the end of the input, records an error and also returns true. */
   #takeBreak(): boolean {
     if (this.at >= this.bytes.length) {
-      this.fail("The input ends early");
+      this.fail("Unexpected end of input");
       return true;
     }
     if (this.bytes[this.at] !== BREAK) return false;
@@ -193,47 +194,49 @@ class Decoder {
   }
 
   #array(count: number, depthLeft: number): CborValue {
-    if (!this.#mayOpen(count, 1, depthLeft)) return null;
+    if (!this.#checkContainer(count, 1, depthLeft)) return null;
     const values: CborValue[] = [];
-    while (this.fault === null && (count === UNTIL_BREAK ? !this.#takeBreak() : values.length < count)) {
+    while (this.error === null && (count === UNTIL_BREAK ? !this.#takeBreak() : values.length < count)) {
       values.push(this.item(depthLeft - 1));
     }
     return values;
   }
 
   #map(count: number, depthLeft: number): CborValue {
-    if (!this.#mayOpen(count, 2, depthLeft)) return null;
-    const members: { [key: string]: CborValue } = {};
+    if (!this.#checkContainer(count, 2, depthLeft)) return null;
+    const fields: { [key: string]: CborValue } = {};
     let read = 0;
-    while (this.fault === null && (count === UNTIL_BREAK ? !this.#takeBreak() : read < count)) {
+    while (this.error === null && (count === UNTIL_BREAK ? !this.#takeBreak() : read < count)) {
       read++;
       const key = this.#key();
-      if (this.fault !== null) return null;
-      // Assigning `__proto__` would set the object's prototype, not a member.
-      if (key === "__proto__") return this.fail("The key __proto__ is not accepted");
-      if (Object.hasOwn(members, key)) return this.fail(`The key ${JSON.stringify(key)} is there twice`);
-      members[key] = this.item(depthLeft - 1);
+      if (this.error !== null) return null;
+      // Assigning `__proto__` would set the object's prototype instead of a property.
+      if (key === "__proto__") return this.fail("The key __proto__ is not allowed");
+      if (Object.hasOwn(fields, key)) return this.fail(`Duplicate key ${JSON.stringify(key)}`);
+      fields[key] = this.item(depthLeft - 1);
     }
-    return members;
+    return fields;
   }
 
   #key(): string {
     if (!this.#countItem()) return "";
     const initial = this.bytes[this.at] ?? 0;
     if (initial >>> 5 !== TEXT) {
-      this.fail(this.at < this.bytes.length ? "A map's key is not a text string" : "The input ends early");
+      this.fail(this.at < this.bytes.length ? "Map keys must be text strings" : "Unexpected end of input");
       return "";
     }
     this.at++;
     const argument = this.#argument(initial);
-    return this.fault === null ? this.#text(argument, KNOWN_KEYS) : "";
+    return this.error === null ? this.#text(argument, KEY_CACHE) : "";
   }
 
-  /** Whether a container may open here: not too deep, and with no more items than bytes could hold. */
-  #mayOpen(count: number, itemBytesMin: number, depthLeft: number): boolean {
-    if (depthLeft <= 0) this.fail("The nesting is too deep");
-    else if (count * itemBytesMin > this.bytes.length - this.at) this.fail(`A count of ${count} does not fit`);
-    return this.fault === null;
+  /** Checks that a container is within the depth limit and that the remaining input can hold its items. */
+  #checkContainer(count: number, itemBytesMin: number, depthLeft: number): boolean {
+    if (depthLeft <= 0) this.fail("Nesting is too deep");
+    else if (count * itemBytesMin > this.bytes.length - this.at) {
+      this.fail(`Count ${count} exceeds the remaining input`);
+    }
+    return this.error === null;
   }
 
   #simple(initial: number): CborValue {
@@ -245,31 +248,31 @@ class Decoder {
       case 0xf6:
         return null;
       case 0xf7:
-        return this.fail("Undefined is not accepted: leave the member out");
+        return this.fail("Undefined is not supported; omit the field instead");
       case 0xf9:
       case 0xfa:
       case 0xfb:
         return this.#float(1 << (initial - 0xf8));
       case BREAK:
-        return this.fail("A break stands where nothing is open");
+        return this.fail("Unexpected break outside an indefinite-length item");
       default:
-        return this.fail("Simple values other than true, false and null are not accepted");
+        return this.fail("Simple values other than true, false and null are not supported");
     }
   }
 
   #float(width: number): CborValue {
     const at = this.at;
-    if (width > this.bytes.length - at) return this.fail("The input ends early");
+    if (width > this.bytes.length - at) return this.fail("Unexpected end of input");
     this.at = at + width;
     const { bytes } = this;
     const value = width === 2
       ? halfFloat(int16At(bytes, at) & 0xffff)
       : (width === 4 ? float32At : float64At)(bytes, at);
-    return Number.isFinite(value) ? value : this.fail("A float is not finite");
+    return Number.isFinite(value) ? value : this.fail("Floats must be finite");
   }
 }
 
-/** Whether `bytes[start, end)` say `text` in ASCII; false for any other text. */
+/** Whether `bytes[start, end)` is the encoding of the ASCII string `text`. */
 function isAsciiText(text: string, bytes: Uint8Array, start: number, end: number): boolean {
   if (text.length !== end - start) return false;
   for (let at = start; at < end; at++) if (text.charCodeAt(at - start) !== bytes[at]!) return false;

@@ -1,20 +1,21 @@
 /**
- * Writes CBOR (RFC 8949) as strictly as our peers may read it: shortest forms, definite lengths, no tags, integers as
- * integers. cbor-x writes integers above 2^32 as floats and byte arrays with a tag unless they are wrapped first; 1,000
- * records with a key of 8 bytes and a value of 1 KB take it 0.77 ms on Bun and 0.42 ms on Deno, here 0.19 ms on both.
+ * Encodes CBOR (RFC 8949) so that strict decoders accept it: shortest encodings, definite lengths, no tags, and
+ * integers as integers. cbor-x encodes integers above 2^32 as floats and tags byte arrays unless they are wrapped
+ * first. It also needs 0.77 ms on Bun and 0.42 ms on Deno for 1,000 records with 8-byte keys and 1 KB values, compared
+ * with 0.19 ms here.
  */
 import { unreachable } from "../base/assert.ts";
 import { ByteWriter } from "../bytes/byte_writer.ts";
 import { utf8Bytes } from "../bytes/utf8.ts";
 
 const TWO_POW_32 = 4_294_967_296;
-/** Small items are written here and copied out: a new writer costs more than the rest of a short answer. */
+/** Small items are encoded in a shared buffer and copied out, because allocating a writer would dominate their cost. */
 const SCRATCH_BYTES = 1_000;
 let scratch = new ByteWriter(SCRATCH_BYTES);
 
 /**
- * What can be written. Members that are undefined are left out. A bigint must fit into 64 bits (unsigned, or as CBOR's
- * negative integers); a number that is no safe integer is written as a 64-bit float.
+ * An encodable value. Undefined fields are omitted. A bigint must fit in 64 bits (unsigned, or as a CBOR negative
+ * integer). A number that is not a safe integer is encoded as a 64-bit float.
  */
 export type CborInput =
   | null
@@ -26,7 +27,10 @@ export type CborInput =
   | readonly CborInput[]
   | { readonly [key: string]: CborInput | undefined };
 
-/** The item's bytes. Members keep their order. Lone surrogates of a text turn into U+FFFD. A good guess saves copies. */
+/**
+ * Encodes one item. Field order is preserved, and lone surrogates become U+FFFD. An accurate `expectedBytes` avoids
+ * copies.
+ */
 export function encodeCbor(value: CborInput, expectedBytes = 0): Uint8Array {
   const writer = expectedBytes > SCRATCH_BYTES ? new ByteWriter(512 + expectedBytes) : scratch;
   writer.at = 0;
@@ -53,7 +57,7 @@ function writeItem(writer: ByteWriter, value: CborInput): void {
         return writer.bytes(value);
       }
       if (isList(value)) return writeList(writer, value);
-      return writeMembers(writer, value);
+      return writeMap(writer, value);
     default:
       return unreachable(value);
   }
@@ -68,15 +72,15 @@ function writeList(writer: ByteWriter, values: readonly CborInput[]): void {
   for (let index = 0; index < values.length; index++) writeItem(writer, values[index]!);
 }
 
-function writeMembers(writer: ByteWriter, members: { readonly [key: string]: CborInput | undefined }): void {
+function writeMap(writer: ByteWriter, fields: { readonly [key: string]: CborInput | undefined }): void {
   let count = 0;
-  for (const key in members) if (members[key] !== undefined) count++;
+  for (const key in fields) if (fields[key] !== undefined) count++;
   writeHead(writer, 5, count);
-  for (const key in members) {
-    const member = members[key];
-    if (member === undefined) continue;
+  for (const key in fields) {
+    const field = fields[key];
+    if (field === undefined) continue;
     writeText(writer, key);
-    writeItem(writer, member);
+    writeItem(writer, field);
   }
 }
 
@@ -105,7 +109,7 @@ function writeBigInt(writer: ByteWriter, value: bigint): void {
   writer.bigInt64(argument);
 }
 
-/** The initial byte and the argument, in the shortest form. */
+/** Writes the initial byte and the argument in the shortest encoding. */
 function writeHead(writer: ByteWriter, major: number, argument: number): void {
   const initial = major << 5;
   if (argument < 24) {

@@ -94,7 +94,7 @@ export class ClusterMember {
       onJoin,
       onConnected: (node) => {
         this.clusterClock.tell(node);
-        this.view.tellAll(node);
+        this.view.reportProgress(node);
       },
       onStopped: (node) => this.#driver.nodeStopped(node),
     });

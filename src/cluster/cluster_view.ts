@@ -105,7 +105,7 @@ export class ClusterView {
   /** How clients reach this node. */
   setOwn(node: NodeDescription): void {
     this.#nodes.set(this.#node, node);
-    for (const other of this.#others) this.tellAll(other);
+    for (const other of this.#others) this.reportProgress(other);
     this.#changed();
   }
 
@@ -140,7 +140,7 @@ export class ClusterView {
   }
 
   /** Everything that a node must know of this one. */
-  tellAll(to: NodeId): void {
+  reportProgress(to: NodeId): void {
     this.#tell(to, [...this.#led.values()]);
   }
 

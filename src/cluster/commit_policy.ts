@@ -58,7 +58,7 @@ export interface CommitPolicy {
   /** Something was appended, written or synced: the rule tells the log what is committed. */
   logAdvanced(): void;
   /** What is above the log's `writtenOffset` could not be written. */
-  onWriteRefused(error: SentinelError): void;
+  onWriteRejected(error: SentinelError): void;
   /** See `Replica`. */
   handOverTo(node: NodeId): boolean;
   close(): void;
@@ -89,7 +89,7 @@ export class LocalCommit implements CommitPolicy {
   }
 
   /** No other replica has it: it is taken back, and its offsets are used again. */
-  onWriteRefused(): void {
+  onWriteRejected(): void {
     this.#log.truncateFrom(this.#log.writtenOffset);
   }
 

@@ -8,7 +8,7 @@ import { SentinelError } from "../base/errors.ts";
 import type { TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { buildRecordBatch, recordBytes } from "../records/build_batch.ts";
-import { isRecordsFault, readRecords } from "../records/read_records.ts";
+import { isRecordsDecodeError, readRecords } from "../records/read_records.ts";
 import type { RecordInput, StoredRecord } from "../records/record.ts";
 import { BATCH_HEADER_BYTES, type RecordBatch } from "../records/record_batch.ts";
 
@@ -53,7 +53,7 @@ export function buildInternalBatch<R>(
   }
   const batch = buildRecordBatch(inputs, { nowMs });
   const stored = readRecords(batch);
-  if (isRecordsFault(stored)) throw unloadable(logName, stored.fault);
+  if (isRecordsDecodeError(stored)) throw unloadable(logName, stored.error);
   for (const record of stored) {
     const decoded = format.decode(record) ?? { fault: "Unknown record type" };
     if (isInvalidRecord(decoded)) throw unloadable(logName, decoded.fault);

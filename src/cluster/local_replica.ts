@@ -349,8 +349,8 @@ export class LocalReplica implements Replica, LogListener {
     this.#notify();
   }
 
-  onWriteRefused(error: SentinelError): void {
-    this.#rule.onWriteRefused(error);
+  onWriteRejected(error: SentinelError): void {
+    this.#rule.onWriteRejected(error);
     const { endOffset } = this.#log;
     const refused = this.#waiters.filter((waiter) => waiter.endOffset > endOffset);
     this.#waiters = this.#waiters.filter((waiter) => waiter.endOffset <= endOffset);

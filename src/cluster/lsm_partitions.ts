@@ -15,7 +15,7 @@ import {
   removePartitions,
   storedPartitions,
 } from "../storage/lsm_log/partitions.ts";
-import { type SharedLsmStore, TREE_DIRECTORY } from "./shared_lsm_store.ts";
+import { LSM_DIRECTORY, type SharedLsmStore } from "./shared_lsm_store.ts";
 
 interface LsmPartition {
   readonly topic: string;
@@ -80,20 +80,20 @@ export class LsmPartitions {
 
   /**
    * Removes what a crash has left of deleted topics, and of partitions that were never announced. Records that no metadata
-   * know of stay where they are and are never read: `setAside` has their names. `isWhole`: nothing of a deleted topic is
+   * know of stay where they are and are never read: `setAside` has their names. `isComplete`: nothing of a deleted topic is
    * left; a tree that is damaged, or a full disk, may not let it go now.
    */
   async sweep(
     standingOf: (topicId: string, partition: PartitionId) => Standing,
-  ): Promise<{ readonly setAside: string[]; readonly isWhole: boolean }> {
+  ): Promise<{ readonly setAside: string[]; readonly isComplete: boolean }> {
     const setAside: string[] = [];
     const { existing: store, failure } = this.#tree;
     try {
       if (store !== null) await this.#sweep(store, standingOf, setAside);
-      return { setAside, isWhole: failure === null };
+      return { setAside, isComplete: failure === null };
     } catch (thrown) {
       if (!(thrown instanceof SentinelError)) throw thrown;
-      return { setAside, isWhole: false };
+      return { setAside, isComplete: false };
     }
   }
 
@@ -107,7 +107,7 @@ export class LsmPartitions {
       const standing = standingOf(id, partition);
       if (standing === "known") continue;
       if (standing === "unknown" && await hasBatches(store, { topicId, partition })) {
-        setAside.push(`${TREE_DIRECTORY}/${id}-${partition}`);
+        setAside.push(`${LSM_DIRECTORY}/${id}-${partition}`);
       } else await removePartitions(store, topicId, partition, partition + 1);
     }
   }

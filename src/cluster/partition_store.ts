@@ -15,7 +15,7 @@ import type { NodeState, StoredReplica } from "../storage/node_state.ts";
 import { NEW_LOG } from "../storage/log_snapshot.ts";
 import { loadPartitionMetadata, storePartitionMetadata } from "../storage/partition_metadata.ts";
 import { type RecoveryReport } from "../storage/segments/recover_segments.ts";
-import { createWal, type LogLocation } from "../storage/segments/create_log.ts";
+import { createLog, type LogLocation } from "../storage/segments/create_log.ts";
 import { openSegmentLog, type SegmentStorage } from "../storage/segments/segment_storage.ts";
 import { copyPartition } from "../storage/lsm_log/partitions.ts";
 import { TailCacheBudget } from "../storage/tail_cache.ts";
@@ -74,11 +74,11 @@ export interface StoredTopic {
   readonly engine: StorageEngine;
 }
 
-interface PartitionPlace extends StoredTopic {
+interface PartitionRef extends StoredTopic {
   readonly partition: PartitionId;
 }
 
-export interface PartitionKey extends PartitionPlace {
+export interface PartitionKey extends PartitionRef {
   /** Those that have its replicas; null: the node is alone. */
   readonly nodes: readonly NodeId[] | null;
   /** Where a new log begins; default 0. */
@@ -133,7 +133,7 @@ export class PartitionStore {
     }
     const location = this.#locate(key);
     await this.#makeWay(location.directory);
-    await createWal(location, { ...NEW_LOG, startOffset: key.firstOffset ?? 0 });
+    await createLog(location, { ...NEW_LOG, startOffset: key.firstOffset ?? 0 });
     await storePartitionMetadata(this.#options.disk, location.directory, key.topicId);
   }
 
@@ -204,7 +204,7 @@ export class PartitionStore {
     }
   }
 
-  async #markCorrupt(key: PartitionPlace): Promise<void> {
+  async #markCorrupt(key: PartitionRef): Promise<void> {
     const { disk, member } = this.#options;
     if (member === null) return;
     const { directory, identity } = this.#locate(key);
@@ -305,7 +305,7 @@ export class PartitionStore {
 
   /** Removes what the tree has of partitions `from` and up, to before `to`, of whichever engine. */
   async removeFromTree(
-    { topicId, engine }: Pick<PartitionPlace, "topicId" | "engine">,
+    { topicId, engine }: Pick<PartitionRef, "topicId" | "engine">,
     from: PartitionId,
     to: PartitionId,
   ): Promise<void> {
@@ -319,7 +319,7 @@ export class PartitionStore {
    * Removes a partition's files, unless the directory is another incarnation's. The rename comes first: a crash in
    * between leaves a name that no topic has.
    */
-  async removeDirectory(key: PartitionPlace): Promise<void> {
+  async removeDirectory(key: PartitionRef): Promise<void> {
     if (key.engine === "lsm") return;
     const { disk, path } = this.#options;
     const { directory } = this.#locate(key);
@@ -339,12 +339,12 @@ export class PartitionStore {
 
   /**
    * Cleans up at the start: finishes removals, sets aside every unknown partition directory. A directory that is set
-   * aside is never read again and never removed by itself. Returns the names set aside; `isWhole`: nothing of a deleted
+   * aside is never read again and never removed by itself. Returns the names set aside; `isComplete`: nothing of a deleted
    * topic is left, so that it can be forgotten.
    */
-  async sweep(known: KnownPartitions): Promise<{ readonly setAside: string[]; readonly isWhole: boolean }> {
+  async sweep(known: KnownPartitions): Promise<{ readonly setAside: string[]; readonly isComplete: boolean }> {
     const { disk, path } = this.#options;
-    const { setAside, isWhole } = await this.#inTree.sweep(known.standingOf);
+    const { setAside, isComplete } = await this.#inTree.sweep(known.standingOf);
     for (const name of await disk.list(path)) {
       if (name.endsWith(DELETED_SUFFIX)) await removeTree(disk, `${path}/${name}`);
     }
@@ -356,7 +356,7 @@ export class PartitionStore {
       if (known.standingOf(place.topicId, place.partition) === "deleted") await this.removeDirectory(place);
       else if (await this.#setAside(`${path}/${place.name}`)) setAside.push(place.name);
     }
-    return { setAside, isWhole };
+    return { setAside, isComplete };
   }
 
   /** Every partition that there is something of, as `<topic id>-<partition>`. */
@@ -369,7 +369,7 @@ export class PartitionStore {
   }
 
   /** Those of topics. The topic id is empty where it cannot be read. */
-  async #directories(): Promise<(PartitionPlace & { readonly name: string })[]> {
+  async #directories(): Promise<(PartitionRef & { readonly name: string })[]> {
     const { disk, path } = this.#options;
     const found = (await disk.list(path)).flatMap((name) => {
       const [, topic = METADATA_TOPIC, partition] = PARTITION_DIRECTORY_REGEXP.exec(name) ?? [];
@@ -383,19 +383,19 @@ export class PartitionStore {
   }
 
   /**
-   * The metadata log: created when `isNew`. In a cluster all nodes have a replica, and one that is corrupt or missing
+   * The metadata log: created when `isNonceValid`. In a cluster all nodes have a replica, and one that is corrupt or missing
    * comes back offline until `rebuildMetadataLog`. Where no other replica could repair it, this fails instead.
    */
-  async openMetadataLog(isNew: boolean, settings: ReplicaSettings): Promise<Replica> {
+  async openMetadataLog(isNonceValid: boolean, settings: ReplicaSettings): Promise<Replica> {
     const { disk, path, node, member, state, random } = this.#options;
     // The log itself names the current replicas.
     const key = { ...METADATA_KEY, nodes: member === null ? null : [] };
     const location = this.#locate(key);
     const founders = member?.founders.map(({ id }) => id) ?? [node];
     const row = { group: METADATA_GROUP, since: 0, isRemoved: false };
-    if (isNew) {
+    if (isNonceValid) {
       await removeTree(disk, location.directory);
-      await createWal(location);
+      await createLog(location);
       await storePartitionMetadata(disk, location.directory, METADATA_TOPIC_ID);
       await disk.syncDirectory(path);
       await state.putRows([{ ...row, ...member?.hasJoined === true ? newReplica(random) : firstReplica(founders) }]);
@@ -422,11 +422,11 @@ export class PartitionStore {
     return this.#replicaOf(key, (await this.#createLogger(key, settings)).log, settings);
   }
 
-  #locate(key: Pick<PartitionPlace, "topic" | "topicId" | "partition">): LogLocation {
+  #locate(key: Pick<PartitionRef, "topic" | "topicId" | "partition">): LogLocation {
     const { disk, clock, path, state, member } = this.#options;
     const guard = member === null ? undefined : recoveryGuardOf(state, partitionName(key.topicId, key.partition));
     const directory = `${path}/${partitionName(key.topic, key.partition)}`;
-    return { disk, clock, directory, run: state.run, guard, identity: identityOf(key.topicId, key.partition) };
+    return { disk, clock, directory, run: state.bootId, guard, identity: identityOf(key.topicId, key.partition) };
   }
 
   async #makeWay(directory: string): Promise<void> {
@@ -468,7 +468,7 @@ async function readCompletely(log: PartitionLog): Promise<void> {
   for (let next = log.startOffset; next < log.endOffset;) {
     const batches = await log.read(next, { maxBytes: LIMITS.segmentReadBytes, upTo: log.endOffset });
     next = batches.at(-1)?.endOffset ?? log.endOffset;
-    for (const batch of batches) batch.lease?.release();
+    for (const batch of batches) batch.refCount?.release();
   }
 }
 

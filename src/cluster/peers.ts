@@ -17,7 +17,7 @@ export interface PendingCall {
 
 export interface Peers {
   /** Whether records should be read for this node now: little waits for its connection. */
-  hasRoom(to: NodeId): boolean;
+  hasCapacity(to: NodeId): boolean;
   /** Sends one of Raft's frames. It may be lost, late or doubled. `onSent`: its memory is free; maybe never called. */
   send(to: NodeId, frame: readonly Uint8Array[], onSent?: () => void): void;
   call(to: NodeId, request: Uint8Array, timeoutMs: number): PendingCall;

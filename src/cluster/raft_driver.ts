@@ -37,7 +37,7 @@ export interface RaftDriverOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly votes: VoteStore;
-  readonly peers: Pick<Peers, "hasRoom" | "send">;
+  readonly peers: Pick<Peers, "hasCapacity" | "send">;
   /** False: what this node says of where replicas belong may be out of date, so no voters are changed. */
   readonly knowsMembers?: () => boolean;
   /** See `RaftGroup.isAbandoned`. */
@@ -318,10 +318,10 @@ class GroupMember implements CommitPolicy {
   }
 
   /** Begins a round of heartbeats, and waits for what their answers should say. */
-  async #askMajority(waits: QuorumWaiters, isAnswered: (round: number) => boolean): Promise<void> {
+  async #askMajority(waits: QuorumWaiters, isConfirmed: (round: number) => boolean): Promise<void> {
     if (this.#isClosed || !this.isLeader) throw new SentinelError("not_leader", `${this.#name} is not led here`);
     const round = this.#group.confirmLeadership(this.#options.clock.monotonicMs());
-    const answered = waits.until(() => isAnswered(round));
+    const answered = waits.until(() => isConfirmed(round));
     this.#input(() => {});
     await answered;
   }
@@ -348,7 +348,7 @@ class GroupMember implements CommitPolicy {
     if (this.#log.isFull) this.#bearFullDisk();
     // The answers say how far the others are.
     if (!this.#trims.isEmpty) this.#input(() => void this.#group.confirmLeadership(nowMs));
-    const isHeldUp = this.#heldUpBy !== null && this.#options.peers.hasRoom(this.#heldUpBy);
+    const isHeldUp = this.#heldUpBy !== null && this.#options.peers.hasCapacity(this.#heldUpBy);
     const isDue = isHeldUp || nowMs >= this.#group.dueMs || this.#log.failure !== null;
     if (!isDue) return;
     this.#raftLog.followTrim();
@@ -498,7 +498,7 @@ class GroupMember implements CommitPolicy {
   transferLeadership(): boolean {
     const { node } = this.#me;
     const isHeard = this.#raftLog.voters.some((voter) =>
-      voter.node !== node && this.#options.peers.hasRoom(voter.node)
+      voter.node !== node && this.#options.peers.hasCapacity(voter.node)
     );
     if (this.#isClosed || !isHeard) return false;
     this.#input(() => this.#group.transferLeadership(this.#options.clock.monotonicMs()));
@@ -523,7 +523,7 @@ class GroupMember implements CommitPolicy {
   }
 
   /** Others may have it already: it stays in memory, and `tick` tries again. */
-  onWriteRefused(): void {
+  onWriteRejected(): void {
     this.#restsUntilMs = 0;
   }
 
@@ -690,7 +690,7 @@ class GroupMember implements CommitPolicy {
 
   /** The first offset that a follower who can be reached has not been sent; Infinity without one. */
   get #unsentOffset(): Offset {
-    const reached = this.#group.followers.filter(({ replica }) => this.#options.peers.hasRoom(replica.node));
+    const reached = this.#group.followers.filter(({ replica }) => this.#options.peers.hasCapacity(replica.node));
     return Math.min(...reached.map(({ nextOffset }) => nextOffset));
   }
 
@@ -699,7 +699,7 @@ class GroupMember implements CommitPolicy {
     while (!this.#reading.has(follower.node)) {
       const range = this.#group.nextAppend(follower);
       if (range === null) return;
-      if (!peers.hasRoom(follower.node)) return void (this.#heldUpBy = follower.node);
+      if (!peers.hasCapacity(follower.node)) return void (this.#heldUpBy = follower.node);
       const from = Math.max(range.from, this.#log.startOffset);
       const read = this.#log.read(from, { maxBytes: range.maxBytes, upTo: range.upTo });
       if (!Array.isArray(read)) return void this.#sendLater(range, read);
@@ -754,7 +754,7 @@ function electedUntilMs(clock: Clock): number {
 }
 
 interface Wait {
-  readonly isAnswered: () => boolean;
+  readonly isConfirmed: () => boolean;
   readonly resolve: () => void;
   readonly reject: (error: SentinelError) => void;
 }
@@ -768,12 +768,12 @@ class QuorumWaiters {
   }
 
   /** Resolves at the first `settle` that finds it answered, and all that came before it. */
-  until(isAnswered: () => boolean): Promise<void> {
-    return new Promise((resolve, reject) => this.#waits.push({ isAnswered, resolve, reject }));
+  until(isConfirmed: () => boolean): Promise<void> {
+    return new Promise((resolve, reject) => this.#waits.push({ isConfirmed, resolve, reject }));
   }
 
   settle(): void {
-    while (this.#waits[0]?.isAnswered()) this.#waits.shift()!.resolve();
+    while (this.#waits[0]?.isConfirmed()) this.#waits.shift()!.resolve();
   }
 
   fail(error: SentinelError): void {
@@ -801,7 +801,9 @@ export class RaftOutbox {
     frame.add(message);
     const batches = batchesOf(message.message);
     // A sender of records asks after each message whether there is room for more.
-    if (batches.length > 0) return this.#flush(to, frame, () => batches.forEach(({ lease }) => lease?.release()));
+    if (batches.length > 0) {
+      return this.#flush(to, frame, () => batches.forEach(({ refCount: lease }) => lease?.release()));
+    }
     if (this.#waiting.size === 0) void Promise.resolve().then(() => this.#flushAll());
     this.#waiting.add(to);
   }

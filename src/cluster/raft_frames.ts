@@ -10,7 +10,7 @@ import { LIMITS } from "../base/limits.ts";
 import { decodeUtf8, writeUtf8 } from "../bytes/utf8.ts";
 import type { AppendEntries, RaftMessage } from "../raft/messages.ts";
 import { decodeLogSnapshot, encodeLogSnapshot, type LogSnapshot, NEW_LOG } from "../storage/log_snapshot.ts";
-import { isBatchFault, parseRecordBatch, type RecordBatch } from "../records/record_batch.ts";
+import { isBatchParseError, parseRecordBatch, type RecordBatch } from "../records/record_batch.ts";
 
 export interface GroupMessage {
   /** Which partition's group it is for: its topic's id and its number. */
@@ -125,17 +125,17 @@ function decodeMessage(frame: Uint8Array, view: DataView, start: number, end: nu
   const group = nameEnd + 16 <= end ? decodeUtf8(frame, start + 2, nameEnd) : null;
   if (kind === undefined || group === null) return null;
   let at = nameEnd;
-  let isWhole = true;
+  let isComplete = true;
   const next = (): number => {
-    isWhole &&= at + 8 <= end;
-    const number = isWhole ? view.getFloat64(at) : 0;
-    isWhole &&= Number.isSafeInteger(number);
+    isComplete &&= at + 8 <= end;
+    const number = isComplete ? view.getFloat64(at) : 0;
+    isComplete &&= Number.isSafeInteger(number);
     at += 8;
     return number;
   };
   const [fromIncarnation, toIncarnation] = [next(), next()];
   const message = readMessage(kind, next);
-  const whole = isWhole ? withBody(message, at === end ? NO_BODY : frame.subarray(at, end)) : null;
+  const whole = isComplete ? withBody(message, at === end ? NO_BODY : frame.subarray(at, end)) : null;
   return whole === null ? null : { group, fromIncarnation, toIncarnation, message: whole };
 }
 
@@ -228,7 +228,7 @@ function readBatches(bytes: Uint8Array, prevOffset: number): AppendEntries["batc
   let due = prevOffset;
   for (let at = 0; at < bytes.length;) {
     const batch = parseRecordBatch(bytes, at, { verifyCrc: true, batchBytesMax: LIMITS.batchBytesMax });
-    if (isBatchFault(batch) || batch.baseOffset !== due) return null;
+    if (isBatchParseError(batch) || batch.baseOffset !== due) return null;
     batches.push(batch);
     due = batch.endOffset;
     at += batch.sizeBytes;

@@ -31,7 +31,7 @@ import { type TreeSummary, verifyLsm } from "../storage/lsm/verify.ts";
 import type { RecoveryGuard } from "../storage/recovery_guard.ts";
 import type { Scrubbing, VerifyOptions } from "../storage/scrub.ts";
 
-export const TREE_DIRECTORY = "tree";
+export const LSM_DIRECTORY = "tree";
 const SALVAGE_SUFFIX = ".salvage";
 
 /** A caller that must wait for the disk asks for a sync; the others do not wait. */
@@ -71,7 +71,7 @@ export class SharedLsmStore {
 
   constructor(options: SharedLsmStoreOptions) {
     this.#options = options;
-    this.#directory = `${options.path}/${TREE_DIRECTORY}`;
+    this.#directory = `${options.path}/${LSM_DIRECTORY}`;
   }
 
   /** Opens the tree if there is one. Its error is kept in `failure`: everything else on the node goes on. */
@@ -228,12 +228,17 @@ export async function verifySharedLsmStore(
   dataPath: string,
   options: VerifyOptions,
 ): Promise<TreeSummary | null> {
-  const directory = `${dataPath}/${TREE_DIRECTORY}`;
+  const directory = `${dataPath}/${LSM_DIRECTORY}`;
   if ((await disk.status(directory))?.kind !== "directory") return null;
   const identity = parseUuid((await readIdentity(disk, dataPath))?.directoryId ?? "");
   if (identity === null) {
     const path = `${dataPath}/meta.properties`;
-    options.onFinding({ severity: "damage", path, position: 0, detail: "the file is missing, and there is a tree" });
+    options.onFinding({
+      severity: "corruption",
+      path,
+      position: 0,
+      detail: "the file is missing, and there is a tree",
+    });
     return { tables: 0, logs: 0, bytes: 0, damaged: 1 };
   }
   const lock = await lockTree({ disk, directory });

@@ -1,20 +1,23 @@
-/** Bounds what all requests together hold: full means 429 at once, nothing is queued. */
+/**
+ * Admission control: limits the resources held by all HTTP requests together. A request that exceeds a limit is
+ * rejected immediately with 429 instead of being queued.
+ */
 import { SentinelError } from "../base/errors.ts";
 import type { HttpLimits } from "./http_options.ts";
 
-/** What one request holds of the common room. */
+/** The resources that one request holds. */
 export interface Reservation {
-  /** An ordinary request, or a long poll or stream, which have a bound of their own. */
+  /** `work`: an ordinary request. `wait`: a long poll or stream, which has a separate limit. `left`: released. */
   kind: "work" | "wait" | "left";
   bodyBytes: number;
-  /** Ends the wait; `stop` calls it. */
+  /** Cancels the long poll or stream. Called by `stop`. */
   cancelWait: (() => void) | null;
 }
 
 export class AdmissionControl {
   readonly #limits: HttpLimits;
   readonly #waiting: Set<Reservation> = new Set();
-  #inWork = 0;
+  #inFlight = 0;
   #bodiesBytes = 0;
   #searches = 0;
   #stopping = false;
@@ -23,8 +26,8 @@ export class AdmissionControl {
     this.#limits = limits;
   }
 
-  get requestsInWork(): number {
-    return this.#inWork;
+  get requestsInFlight(): number {
+    return this.#inFlight;
   }
 
   get waits(): number {
@@ -35,44 +38,51 @@ export class AdmissionControl {
     return this.#bodiesBytes;
   }
 
-  /** After `stop` nothing waits any more. */
+  /** True after `stop`. Requests must not start a long poll from then on. */
   get isStopping(): boolean {
     return this.#stopping;
   }
 
-  /** Takes a request in; `overloaded` when there is no room. */
+  /** Admits a request. Throws `overloaded` if too many requests are in flight. */
   enter(): Reservation {
-    if (this.#inWork >= this.#limits.httpRequestsInFlightMax) {
-      throw overloaded(`${this.#inWork} requests are in work`, this.#limits.httpRequestsInFlightMax);
+    if (this.#inFlight >= this.#limits.httpRequestsInFlightMax) {
+      throw overloaded(`Too many requests in flight: ${this.#inFlight}`, this.#limits.httpRequestsInFlightMax);
     }
-    this.#inWork += 1;
+    this.#inFlight += 1;
     return { kind: "work", bodyBytes: 0, cancelWait: null };
   }
 
-  /** Room for `bytes` more of a body, kept until the request leaves. */
-  reserveBody(holding: Reservation, bytes: number): void {
+  /**
+   * Reserves `bytes` more of the request body budget until `leave` is called. Throws `overloaded` if they do not fit.
+   */
+  reserveBody(reservation: Reservation, bytes: number): void {
     if (this.#bodiesBytes + bytes > this.#limits.httpBodiesBytesMax) {
-      throw overloaded(`${this.#bodiesBytes} bytes of bodies are in work`, this.#limits.httpBodiesBytesMax);
+      throw overloaded(
+        `Request body memory is exhausted: ${this.#bodiesBytes} bytes in use`,
+        this.#limits.httpBodiesBytesMax,
+      );
     }
     this.#bodiesBytes += bytes;
-    holding.bodyBytes += bytes;
+    reservation.bodyBytes += bytes;
   }
 
-  /** From now on the request waits for data. */
-  beginWait(holding: Reservation, cancelWait: () => void): void {
+  /**
+   * Moves a request from the in-flight count to the count of long polls and streams. Throws `overloaded` at the limit.
+   */
+  beginWait(reservation: Reservation, cancelWait: () => void): void {
     if (this.#waiting.size >= this.#limits.httpWaitsMax) {
-      throw overloaded(`${this.#waiting.size} requests wait`, this.#limits.httpWaitsMax);
+      throw overloaded(`Too many long polls and streams: ${this.#waiting.size}`, this.#limits.httpWaitsMax);
     }
-    this.#inWork -= 1;
-    holding.kind = "wait";
-    holding.cancelWait = cancelWait;
-    this.#waiting.add(holding);
+    this.#inFlight -= 1;
+    reservation.kind = "wait";
+    reservation.cancelWait = cancelWait;
+    this.#waiting.add(reservation);
   }
 
-  /** Takes a search in, which reads much of the log; `endSearch` must follow. */
+  /** Admits a search, which has its own limit because it scans the log. The caller must call `endSearch`. */
   beginSearch(): void {
     if (this.#searches >= this.#limits.httpSearchesMax) {
-      throw overloaded(`${this.#searches} searches are in work`, this.#limits.httpSearchesMax);
+      throw overloaded(`Too many concurrent searches: ${this.#searches}`, this.#limits.httpSearchesMax);
     }
     this.#searches += 1;
   }
@@ -81,23 +91,23 @@ export class AdmissionControl {
     this.#searches -= 1;
   }
 
-  /** Gives back what the request held. Idempotent: a stream may be ended from both sides. */
-  leave(holding: Reservation): void {
-    if (holding.kind === "work") this.#inWork -= 1;
-    else this.#waiting.delete(holding);
-    holding.kind = "left";
-    holding.cancelWait = null;
-    this.#bodiesBytes -= holding.bodyBytes;
-    holding.bodyBytes = 0;
+  /** Releases the reservation. Idempotent, because both the client and the server can close a stream. */
+  leave(reservation: Reservation): void {
+    if (reservation.kind === "work") this.#inFlight -= 1;
+    else this.#waiting.delete(reservation);
+    reservation.kind = "left";
+    reservation.cancelWait = null;
+    this.#bodiesBytes -= reservation.bodyBytes;
+    reservation.bodyBytes = 0;
   }
 
-  /** Ends all waits: long polls are answered with what there is, streams with their end. */
+  /** Cancels all waits. Long polls return the records that are available, and streams send their end event. */
   stop(): void {
     this.#stopping = true;
-    for (const holding of [...this.#waiting]) holding.cancelWait?.();
+    for (const reservation of [...this.#waiting]) reservation.cancelWait?.();
   }
 }
 
 function overloaded(what: string, limit: number): SentinelError {
-  return new SentinelError("overloaded", `${what}, and the limit is ${limit}`, { facts: { limit } });
+  return new SentinelError("overloaded", `${what} (limit ${limit})`, { facts: { limit } });
 }

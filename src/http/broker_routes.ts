@@ -1,4 +1,4 @@
-/** The broker itself: its limits, its nodes, its health, its metrics. */
+/** Routes that describe the broker: limits, cluster, health and metrics. */
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
@@ -16,7 +16,7 @@ import { topicPage } from "./topic_routes.ts";
 const readNoQuery = queryReader(noQuerySchema);
 const readMetricsQuery = queryReader(metricsQuerySchema);
 
-export function showLimits(app: HttpAppContext, exchange: Exchange): Response {
+export function getLimits(app: HttpAppContext, exchange: Exchange): Response {
   readNoQuery(exchange.request.url);
   const { limits } = app;
   return respond(exchange, 200, {
@@ -33,21 +33,21 @@ export function showLimits(app: HttpAppContext, exchange: Exchange): Response {
     keyBytesMax: limits.httpKeyBytesMax,
     waitSecondsMax: limits.httpWaitSecondsMax,
     waitsMax: limits.httpWaitsMax,
-    requestsInWorkMax: limits.httpRequestsInFlightMax,
+    requestsInFlightMax: limits.httpRequestsInFlightMax,
     pageTopicsMax: limits.httpPageTopicsMax,
     pageGroupsMax: limits.httpPageGroupsMax,
     searchBytesMax: limits.httpSearchBytesMax,
     searchesMax: limits.httpSearchesMax,
     idempotencyKeyCharsMax: LIMITS.idempotencyKeyCharsMax,
     idempotencyKeysMax: LIMITS.idempotencyKeysMax,
-    idempotencyKeepSeconds: LIMITS.idempotencyKeepMs / 1_000,
+    idempotencyKeepSeconds: LIMITS.idempotencyRetentionMs / 1_000,
     topicNameCharsMax: LIMITS.topicNameCharsMax,
     topicPartitionsMax: LIMITS.topicPartitionsMax,
   });
 }
 
-/** Nodes and controller, and page by page the leader of each partition. */
-export function showCluster(app: HttpAppContext, exchange: Exchange): Response {
+/** Returns the nodes, the controller, and the partition leaders of one page of topics. */
+export function getCluster(app: HttpAppContext, exchange: Exchange): Response {
   const { names, next } = topicPage(app, exchange.request.url);
   const { clusterId, controller, nodes, down } = app.broker.describeCluster();
   const leaders: CborInput[] = [];
@@ -66,26 +66,29 @@ export function showCluster(app: HttpAppContext, exchange: Exchange): Response {
   });
 }
 
-/** The process answers. */
-export function showLife(_app: HttpAppContext, exchange: Exchange): Response {
+/** Liveness probe: succeeds whenever the process can respond. */
+export function getLiveness(_app: HttpAppContext, exchange: Exchange): Response {
   return respond(exchange, 200, { status: "ok" });
 }
 
-/** The broker takes work. */
-export function showReadiness(app: HttpAppContext, exchange: Exchange): Response {
+/** Readiness probe: succeeds if the broker accepts requests. */
+export function getReadiness(app: HttpAppContext, exchange: Exchange): Response {
   if (app.broker.isReady && !app.admission.isStopping) return respond(exchange, 200, { status: "ok" });
-  throw new SentinelError("shutting_down", "The broker is not ready: recovery is not done yet, or it is stopping");
+  const detail = app.admission.isStopping
+    ? "The broker is shutting down"
+    : "The broker is not ready: it is still starting up or has begun to shut down";
+  throw new SentinelError("shutting_down", detail);
 }
 
-/** Metrics that `collect` leaves out are not computed. */
-export async function showMetrics(app: HttpAppContext, exchange: Exchange): Promise<Response> {
+/** Computes only the metrics that the `collect` parameter selects. */
+export async function getMetrics(app: HttpAppContext, exchange: Exchange): Promise<Response> {
   const { collect } = readMetricsQuery(exchange.request.url);
   const collectors = new Set(collect === undefined ? COLLECTORS : collect.split(",") as Collector[]);
   const { broker, clock, node, admission, memory } = app;
   const extra: MetricsExtra = {
     nowMonotonicMs: clock.monotonicMs(),
     activeConnections: app.activeConnections?.() ?? 0,
-    httpRequestsInWork: admission.requestsInWork,
+    httpRequestsInWork: admission.requestsInFlight,
     httpWaits: admission.waits,
     httpAnswerBytes: memory.heldBytes,
     ...(collectors.has("groups") ? { groupLags: await readGroupLags(broker) } : {}),

@@ -1,20 +1,20 @@
-/** Answers in the content encoding that the caller asked for (`Accept-Encoding`). Streams go out as they are. */
+/** Compresses responses according to `Accept-Encoding`. Streams are never compressed. */
 import { encodeUtf8 } from "../bytes/utf8.ts";
 import type { Codec, Compression } from "../platform/compression.ts";
 import { asBody, type Exchange } from "./exchange.ts";
 import { qualityOf } from "./media_types.ts";
 
-/** Less than this fits into one or two packets anyway. */
+/** Smaller bodies fit into one or two packets even without compression. */
 const COMPRESSED_BYTES_MIN = 2_048;
-/** gzip's fastest: its others take three times as long for a tenth less. */
+/** The fastest gzip level. Higher levels take three times as long and save only about 10% more. */
 const GZIP_LEVEL = 1;
 
-/** Whether an answer is large enough to be looked at: most are not, and go out at once. */
+/** Whether the response is large enough to compress. Most are not, and skip the asynchronous step. */
 export function mayCompress(exchange: Exchange): boolean {
   return exchange.body !== null && exchange.body.length >= COMPRESSED_BYTES_MIN;
 }
 
-/** The answer, compressed if the caller takes that. */
+/** Compresses a 200 response if the client accepts zstd or gzip. */
 export async function compressResponse(
   exchange: Exchange,
   response: Response,
@@ -23,7 +23,7 @@ export async function compressResponse(
   const { body, request } = exchange;
   if (body === null || response.status !== 200) return response;
   const { headers, status } = response;
-  // A record's value: pictures and archives are compressed already.
+  // Skip raw record values, which are often already compressed (images, archives).
   if (headers.get("content-type") === "application/octet-stream") return response;
   headers.append("vary", "accept-encoding");
   const codec = acceptedCodec(request.headers.get("accept-encoding"));
@@ -31,14 +31,14 @@ export async function compressResponse(
   const bytes = typeof body === "string" ? encodeUtf8(body)! : body;
   const compressed = await compression.compress(codec, bytes, codec === "gzip" ? GZIP_LEVEL : undefined);
   headers.set("content-encoding", codec);
-  // Other bytes under the same tag: it is a weak one now (RFC 9110 §8.8.1).
+  // The bytes differ from those of the uncompressed response, so the ETag becomes weak (RFC 9110 §8.8.1).
   const etag = headers.get("etag");
   if (etag !== null) headers.set("etag", `W/${etag}`);
   exchange.body = compressed;
   return new Response(asBody(compressed), { status, headers });
 }
 
-/** Whether a caller takes a content encoding. */
+/** Whether an `Accept-Encoding` header allows `codec`. */
 export function acceptsCodec(header: string | null, codec: Codec): boolean {
   return (header ?? "").split(",").some((part) => {
     const parameters = part.split(";");
@@ -46,7 +46,7 @@ export function acceptsCodec(header: string | null, codec: Codec): boolean {
   });
 }
 
-/** zstd where both are taken: it is several times as fast. */
+/** Prefers zstd, which is several times faster than gzip. */
 function acceptedCodec(header: string | null): Codec | null {
   return (["zstd", "gzip"] as const).find((codec) => acceptsCodec(header, codec)) ?? null;
 }

@@ -1,22 +1,23 @@
 /**
- * The origins that may call from a browser. Any web page can make the browser of a developer post to a broker on
- * loopback: so a request from a foreign `Origin` is refused, and on a loopback listener a `Host` that is no loopback
- * name too (a name of the attacker's own that points to 127.0.0.1).
+ * CORS policy and DNS rebinding protection.
  *
- * On other listeners every `Host` is taken, since the names of a network cannot be known. But an `Origin` that equals the
- * `Host` proves nothing there: the attacker's page has a name that points to the broker (DNS rebinding). It counts as the
- * broker's own page only under an IP address, which no DNS answer can give to somebody else, or under a name that the
- * broker was told.
+ * Any web page can make a developer's browser send requests to a broker on loopback. The broker therefore rejects
+ * requests from a foreign `Origin`. A loopback listener also rejects a `Host` that is not one of its own names, because
+ * an attacker can point their own domain at 127.0.0.1.
+ *
+ * Other listeners accept any `Host`, because the broker cannot know all of its names on a network. There, an `Origin`
+ * that equals `Host` proves nothing: the attacker's domain may resolve to the broker (DNS rebinding). Such a request
+ * counts as same-origin only if the host is an IP address, a loopback name or a configured name.
  */
 import { SentinelError } from "../base/errors.ts";
-import { corsOriginFault, hostName, httpNameFault } from "../base/web_origin.ts";
+import { hostName, validateCorsOrigin, validateHttpName } from "../base/web_origin.ts";
 import type { HttpAppOptions } from "./http_options.ts";
 
 const EXPOSED =
   "etag, idempotency-replayed, location, log-cursor, log-offset, log-partition, log-tail, log-timestamp, " +
   "retry-after, www-authenticate, x-request-id";
 const ALLOWED_METHODS = "GET, HEAD, POST, PUT, PATCH, DELETE";
-/** A preflight's answer may be kept for this long. */
+/** How long a browser may cache a preflight response. */
 const PREFLIGHT_SECONDS = "600";
 const HEADER_NAMES = /^[A-Za-z0-9!#$%&'*+.^_`|~, -]{1,1000}$/;
 
@@ -24,17 +25,17 @@ export class CorsPolicy {
   readonly #origins: ReadonlySet<string>;
   readonly #allowsAny: boolean;
   readonly #isLoopback: boolean;
-  /** Names of this broker, without port. */
+  /** Host names of this broker, without ports. */
   readonly #names: ReadonlySet<string>;
-  /** The public name, with its port if it has one. */
+  /** The value of `--http-name`, including its port if it has one. */
   readonly #publicHost: string | null;
-  /** The last `Host` that passed: most requests bring the same. */
+  /** Caches the last accepted `Host`, because most requests send the same one. */
   #lastHost: string | null = null;
 
   constructor(options: HttpAppOptions) {
     const origins = options.corsOrigins ?? [];
-    for (const fault of [...origins.map(corsOriginFault), httpNameFault(options.httpName ?? "localhost")]) {
-      if (fault !== null) throw new SentinelError("invalid_parameter", fault);
+    for (const error of [...origins.map(validateCorsOrigin), validateHttpName(options.httpName ?? "localhost")]) {
+      if (error !== null) throw new SentinelError("invalid_parameter", error);
     }
     this.#origins = new Set(origins.map((origin) => origin.toLowerCase()));
     this.#allowsAny = origins.includes("*");
@@ -45,13 +46,13 @@ export class CorsPolicy {
     this.#names = new Set(publicName === null ? names : [...names, publicName]);
   }
 
-  /** Whether other origins than the broker's own may call. */
+  /** Whether any cross-origin requests are allowed. */
   get hasCors(): boolean {
     return this.#origins.size > 0;
   }
 
-  /** The fault of a request that this broker must not serve, or null. */
-  refuse(request: Request): SentinelError | null {
+  /** Checks `Host` and `Origin`. Returns the error to reject the request with, or null if it is allowed. */
+  validate(request: Request): SentinelError | null {
     if (this.#isLoopback) {
       const host = hostOf(request);
       if (host !== this.#lastHost) {
@@ -59,7 +60,7 @@ export class CorsPolicy {
         if (name === null || !this.#isOwnName(name)) {
           return new SentinelError(
             "misdirected",
-            `Host ${JSON.stringify(host)} is no name of this broker; --http-name says the one that a proxy passes on`,
+            `Host ${JSON.stringify(host)} is not a name of this broker. If a proxy forwards it, set --http-name`,
           );
         }
         this.#lastHost = host;
@@ -69,12 +70,15 @@ export class CorsPolicy {
     if (origin === null || this.#isListed(origin) || this.#isOwn(origin, hostOf(request))) return null;
     return new SentinelError(
       "forbidden_origin",
-      `Origin ${JSON.stringify(origin)} is not allowed; --cors-origin allows a web application, --http-name says by ` +
-        "which name browsers reach this broker",
+      `Origin ${JSON.stringify(origin)} is not allowed. Use --cors-origin to allow a web application, or ` +
+        "--http-name to set the name that browsers use to reach this broker",
     );
   }
 
-  /** Headers of an answer to a listed origin, with the preflight's own where that was asked; null for the others. */
+  /**
+   * Returns the CORS response headers, including the preflight headers for OPTIONS. An origin that is not allowed gets
+   * only `Vary`. Returns null if CORS is not configured.
+   */
   corsHeaders(request: Request): Readonly<Record<string, string>> | null {
     if (this.#origins.size === 0) return null;
     const origin = request.headers.get("origin");
@@ -87,17 +91,17 @@ export class CorsPolicy {
     if (request.method !== "OPTIONS") return headers;
     headers["access-control-allow-methods"] = ALLOWED_METHODS;
     headers["access-control-max-age"] = PREFLIGHT_SECONDS;
-    const wanted = request.headers.get("access-control-request-headers");
-    if (wanted !== null && HEADER_NAMES.test(wanted)) headers["access-control-allow-headers"] = wanted;
+    const requested = request.headers.get("access-control-request-headers");
+    if (requested !== null && HEADER_NAMES.test(requested)) headers["access-control-allow-headers"] = requested;
     return headers;
   }
 
-  /** A page that the broker itself served. */
+  /** Whether `origin` is a page served by this broker. */
   #isOwn(origin: string, host: string): boolean {
     const match = /^https?:\/\/([^/]+)$/.exec(origin.toLowerCase());
     if (match === null) return false;
     const originHost = match[1]!;
-    // A proxy may pass its own name for the broker in place of the Host that the browser sent.
+    // A proxy may replace the browser's Host header with its own name for the broker.
     if (originHost === this.#publicHost) return true;
     if (originHost !== host.toLowerCase()) return false;
     const name = hostName(originHost);
@@ -113,7 +117,7 @@ export class CorsPolicy {
   }
 }
 
-/** `host:port` as the caller wrote it. A request that was made in this process has it in its URL only. */
+/** The `host:port` that the client sent. Requests created in this process have no Host header, only a URL. */
 function hostOf(request: Request): string {
   const header = request.headers.get("host");
   if (header !== null) return header;

@@ -1,12 +1,14 @@
 /**
- * Cursors: where a reader goes on, kept only by the caller, so that any node can serve the next read. To
- * callers they are opaque; every character may stand in a URL as it is.
+ * A cursor is a reader's position. Only the client stores it, so any node can serve the next read. Cursors are opaque
+ * to clients and URL-safe.
  *
- * One partition:   `p.<topic id>.<partition>.<offset>`
- * All partitions:  `a.<topic id>.<partition to begin with>.<offset>~<offset>~…`   one for each partition
+ * ```
+ * One partition:   p.<topic id>.<partition>.<offset>
+ * All partitions:  a.<topic id>.<partition to read first>.<offset>~<offset>~…   (one offset per partition)
+ * ```
  *
- * Numbers are in base 36. The topic id ties a cursor to one incarnation of a topic: after a delete and a new create its
- * offsets mean other records.
+ * Numbers are in base 36. The topic id ties a cursor to one incarnation of a topic, because the same offsets refer to
+ * different records after the topic is deleted and recreated.
  */
 import { type Offset, OFFSET_MAX, type PartitionId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -17,13 +19,13 @@ export type Cursor =
   | {
     readonly kind: "all";
     readonly topicId: string;
-    /** Which partition the next read begins with: none waits for ever behind a busy one. */
+    /** The partition that the next read starts with. It rotates so that a busy partition cannot starve the others. */
     readonly first: PartitionId;
-    /** By partition. A partition that could not be read yet has the place where it was to begin. */
+    /** Indexed by partition. A partition that could not be read yet keeps its requested start position. */
     readonly offsets: readonly StartOffset[];
   };
 
-/** In place of an offset. */
+/** Markers for start positions that have not been resolved to an offset. */
 const EARLIEST = "-";
 const LATEST = "_";
 
@@ -38,7 +40,7 @@ export function encodeCursor(cursor: Cursor): string {
   return `a.${cursor.topicId}.${cursor.first.toString(36)}.${offsets}`;
 }
 
-/** The cursor, or null when the text is none: it may have been changed on its way. */
+/** Returns null if `text` is not a valid cursor. The text comes from the client and is untrusted. */
 export function decodeCursor(text: string): Cursor | null {
   const parts = text.split(".", 5);
   if (parts.length !== 4) return null;

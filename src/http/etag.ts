@@ -1,4 +1,4 @@
-/** Answers with a strong `ETag`, for callers that have an earlier one (RFC 9110 §8.8.3). */
+/** Responses with a strong `ETag`, for conditional requests and caching (RFC 9110 §8.8.3). */
 import type { Offset, PartitionId } from "../base/ids.ts";
 import { crc32c } from "../bytes/crc32c.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
@@ -9,12 +9,18 @@ import type { HttpAppContext } from "./http_app_context.ts";
 import { documentFormat } from "./media_types.ts";
 
 export interface TaggedContent {
-  /** Names what is answered. With the content's checksum it is the tag: below `fsync` an offset may be given again. */
+  /**
+   * Identifies the content. The ETag also includes a checksum, because with durability below `fsync` an offset can be
+   * reused for a different record after a crash.
+   */
   readonly name: string;
   readonly body: CborInput;
 }
 
-/** 200 with the content, or 304 when the caller has it. What may differ at the same content belongs into `headers`. */
+/**
+ * Responds with 200, or with 304 if `If-None-Match` matches. Values that can change while the content stays the same
+ * must go into `headers`.
+ */
 export function etagResponse(
   exchange: Exchange,
   { name, body }: TaggedContent,
@@ -33,43 +39,42 @@ export function etagResponse(
   return new Response(asBody(bytes), { status: 200, headers: all });
 }
 
-/** `If-None-Match`: a list of tags, weak ones compared as if they were strong (RFC 9110 §13.1.2), or `*`. */
+/** Whether `If-None-Match` (a list of ETags, or `*`) matches, using weak comparison (RFC 9110 §13.1.2). */
 export function matches(header: string | null, etag: string): boolean {
   if (header === null) return false;
   return header.trim() === "*" || header.split(",").some((tag) => tag.trim().replace(/^W\//, "") === etag);
 }
 
 /**
- * Answers that never change: `from` and `to` are both below the high watermark and every record between them is there.
- * They carry a strong ETag; what grows with the log (`tail`) is therefore a header and not in the body. With the topic's
- * id in the URL the answer may be kept for ever: no other topic can come to stand behind that URL.
+ * A complete range of records at or below the high watermark. The response has a strong ETag, so `tail`, which grows
+ * with the log, is sent as a header instead of in the body. If the URL includes the topic id, the response may be cached
+ * indefinitely, because the URL can never refer to another topic.
  */
-
 export interface ClosedRange {
   readonly description: TopicDescription;
   readonly range: { readonly partition: PartitionId; readonly from: Offset; readonly to: Offset };
   readonly tail: Offset;
-  /** Whether the URL names the topic's id. */
+  /** Whether the URL includes the topic id. */
   readonly isPinned: boolean;
   readonly body: CborInput;
 }
 
 const IMMUTABLE = "max-age=31536000, immutable";
-/** What survives the loss of power: only then is an offset never given to another record. */
-const LASTING: ReadonlySet<string> = new Set<AckDurability>(["fsync", "quorum-fsync"]);
+/** Durability levels that survive power loss. Only these guarantee that an offset is never reused. */
+const DURABLE_LEVELS: ReadonlySet<string> = new Set<AckDurability>(["fsync", "quorum-fsync"]);
 
 export function immutableRangeResponse(app: HttpAppContext, exchange: Exchange, closed: ClosedRange): Response {
   const { partition, from, to } = closed.range;
   const headers: Record<string, string> = { "log-tail": String(closed.tail) };
-  if (closed.isPinned && isLasting(app, closed.description)) {
-    // A cache that several people share must not give the records to those who have no right to them.
+  if (closed.isPinned && hasImmutableRecords(app, closed.description)) {
+    // With authentication, a shared cache must not serve the records to unauthorized clients.
     headers["cache-control"] = `${app.brokerFor === undefined ? "public" : "private"}, ${IMMUTABLE}`;
   }
   const name = `${closed.description.topicId}-${partition}-${from}-${to}`;
   return etagResponse(exchange, { name, body: closed.body }, headers);
 }
 
-function isLasting(app: HttpAppContext, description: TopicDescription): boolean {
+function hasImmutableRecords(app: HttpAppContext, description: TopicDescription): boolean {
   const isCompacted = (description.config["cleanup.policy"] ?? "delete").includes("compact");
-  return !isCompacted && LASTING.has(description.config["durability"] ?? app.durability ?? "fsync");
+  return !isCompacted && DURABLE_LEVELS.has(description.config["durability"] ?? app.durability ?? "fsync");
 }

@@ -1,30 +1,30 @@
-/** One request on its way through the app, and the answers that it can get. */
+/** Per-request state, and helpers that build responses. */
 import type { RequestContext } from "../platform/http_server.ts";
 import { type CborInput, encodeCbor } from "../cbor/encode_cbor.ts";
 import type { Reservation } from "./admission.ts";
-import { acceptedFormat, type AnswerFormat, documentFormat } from "./media_types.ts";
+import { acceptedFormat, documentFormat, type ResponseFormat } from "./media_types.ts";
 
 export class Exchange {
-  /** Names the request in the answer's `X-Request-Id`, in problems and in the log. */
+  /** The request id. Appears in the `X-Request-Id` header, in problem documents and in the log. */
   readonly id: string;
   readonly request: Request;
   readonly context: RequestContext;
-  readonly holding: Reservation;
-  /** Set when the answer is a stream: the request leaves when that ends, not when the answer starts. */
+  readonly reservation: Reservation;
+  /** Set for a streaming response, whose reservation is released when the stream ends instead of when it starts. */
   isStreaming = false;
-  /** The answer's body where it is whole, so that it can be compressed. */
+  /** The response body if it is fully buffered, kept so that it can be compressed. */
   body: string | Uint8Array | null = null;
-  #accepted: AnswerFormat | null = null;
+  #accepted: ResponseFormat | null = null;
 
-  constructor(id: string, request: Request, context: RequestContext, holding: Reservation) {
+  constructor(id: string, request: Request, context: RequestContext, reservation: Reservation) {
     this.id = id;
     this.request = request;
     this.context = context;
-    this.holding = holding;
+    this.reservation = reservation;
   }
 
-  /** The form that the caller asked for. */
-  get accepted(): AnswerFormat {
+  /** The response format negotiated from the `Accept` header. */
+  get accepted(): ResponseFormat {
     this.#accepted ??= acceptedFormat(this.request.headers.get("accept"));
     return this.#accepted;
   }
@@ -34,7 +34,7 @@ export class Exchange {
   }
 }
 
-/** An answer of one document, in the form that the caller asked for. */
+/** Responds with one document, in JSON or CBOR according to `Accept`. */
 export function respond(
   exchange: Exchange,
   status: number,
@@ -52,7 +52,7 @@ export function respond(
   });
 }
 
-/** An answer whose JSON text is there already: the short way of produce and read. */
+/** Responds with JSON that is already serialized. */
 export function respondJson(
   exchange: Exchange,
   status: number,
@@ -65,15 +65,15 @@ export function respondJson(
   return new Response(text, { status, headers: headers === undefined ? all : { ...all, ...headers } });
 }
 
-/** On every answer. Nothing may be kept by a cache unless a route says otherwise, and no browser may guess at its type. */
+/** Headers of every response. They disable MIME sniffing, and disable caching unless a route overrides that. */
 export function commonHeaders(exchange: { readonly id: string }): Record<string, string> {
   return { "x-request-id": exchange.id, "x-content-type-options": "nosniff", "cache-control": "no-store" };
 }
 
 /**
- * On a stream of records. A proxy that collects the answer (nginx by default), or compresses it, would hold records back
- * until its buffer is full. Some compress what must not be transformed (Caddy up to 2.6.2), but none does it twice: hence
- * a content encoding that changes nothing.
+ * Headers of a record stream. A proxy that buffers the response (nginx does by default) or compresses it would delay
+ * records until its buffer is full. Some proxies ignore `no-transform` (Caddy up to 2.6.2), but none compresses a
+ * response that already has a content encoding, so the stream declares `identity`.
  */
 export function streamHeaders(exchange: { readonly id: string }, contentType: string): Record<string, string> {
   return {
@@ -85,7 +85,7 @@ export function streamHeaders(exchange: { readonly id: string }, contentType: st
   };
 }
 
-/** The web types want to know that no other thread shares the bytes; ours never do. */
+/** Narrows the type for `Response`, which does not accept a SharedArrayBuffer. Bodies never use one. */
 export function asBody<Body extends string | Uint8Array>(
   bytes: Body,
 ): Body extends string ? Body : Uint8Array<ArrayBuffer> {

@@ -1,4 +1,4 @@
-/** Committed offsets of a group: the store that Kafka's clients see. */
+/** Consumer group routes: list and describe groups, and read and set the committed offsets that Kafka clients use. */
 import { z } from "zod";
 import { type FieldError, SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -10,17 +10,15 @@ import { assertNoGroupError, type GroupDescription, groupError } from "../coordi
 import { type Exchange, respond } from "./exchange.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
 import { queryReader } from "./query.ts";
-import { readChecked } from "./request_body.ts";
+import { readValidated } from "./request_body.ts";
 import { integerText, noQuerySchema, topicNameSchema } from "./schemas.ts";
-
-/** The shapes of what goes in and out about groups. */
 
 const offset = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER);
 const partition = z.number().int().min(0).max(LIMITS.topicPartitionsMax - 1);
 
 export const groupOffsetsQuerySchema = z.lazy(() =>
   z.strictObject({
-    topic: topicNameSchema.optional().describe("Only offsets of this topic"),
+    topic: topicNameSchema.optional().describe("Return only the offsets of this topic"),
   })
 );
 
@@ -30,13 +28,13 @@ export const putGroupOffsetsBodySchema = z.lazy(() =>
       topic: topicNameSchema,
       partition,
       offset,
-      metadata: z.string().refine((text) => text.isWellFormed(), "has a lone surrogate").optional(),
+      metadata: z.string().refine((text) => text.isWellFormed(), "must not contain a lone surrogate").optional(),
     })).min(1).max(LIMITS.topicPartitionsMax),
   })
 );
 
 const state = z.enum(["Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead"]);
-const timeMs = z.number().int().describe("Milliseconds since 1970");
+const timeMs = z.number().int().describe("Unix time in milliseconds");
 
 export const groupListQuerySchema = z.lazy(() =>
   z.strictObject({
@@ -51,9 +49,9 @@ export const groupListSchema = z.lazy(() =>
       state,
       protocolType: z.string(),
       members: z.number().int(),
-      topics: z.array(z.string()).describe("Topics in which it has committed"),
-      lag: offset.describe("Records behind the high watermarks, over all partitions in which it has committed"),
-      advancedAt: timeMs.optional().describe("When one of its offsets last changed"),
+      topics: z.array(z.string()).describe("Topics in which the group has committed offsets"),
+      lag: offset.describe("Total lag in records, over all partitions with a committed offset"),
+      advancedAt: timeMs.optional().describe("When any of the group's committed offsets last changed"),
     })),
     nextPageToken: z.string().optional(),
   })
@@ -72,7 +70,7 @@ export const groupSchema = z.lazy(() =>
       clientId: z.string(),
       host: z.string(),
       partitions: z.array(z.object({ topic: z.string(), partition })),
-      advancedAt: timeMs.optional().describe("When an offset of its partitions last changed"),
+      advancedAt: timeMs.optional().describe("When a committed offset of the member's partitions last changed"),
     })),
     leases: z.array(z.object({
       topic: z.string(),
@@ -80,11 +78,11 @@ export const groupSchema = z.lazy(() =>
       generation: z.number().int(),
       first: offset,
       last: offset,
-      records: z.number().int().describe("That are not acknowledged"),
+      records: z.number().int().describe("Number of unacknowledged records"),
       attempt: z.number().int(),
       state: z.enum(["leased", "returned", "dead"]),
       untilMs: timeMs,
-    })).describe("What workers over HTTP have, or had and did not acknowledge"),
+    })).describe("Leases given to HTTP workers that still have unacknowledged records"),
   })
 );
 
@@ -97,32 +95,34 @@ export const groupOffsetsSchema = z.lazy(() =>
       partition,
       offset,
       metadata: z.string(),
-      timestamp: z.number().int().describe("When it was committed, in milliseconds since 1970"),
-      end: offset.optional().describe("The high watermark; absent when the partition is gone"),
+      timestamp: z.number().int().describe("Commit time, as Unix time in milliseconds"),
+      end: offset.optional().describe("The high watermark. Absent if the partition no longer exists"),
       lag: offset.optional(),
       lagMs: z.number().int().optional().describe(
-        "For how long the first record has been there that the group has not committed; absent when that is not known",
+        "Age in milliseconds of the oldest record that the group has not committed. Absent if unknown",
       ),
-      advancedAt: timeMs.optional().describe("When the offset last changed, as far as this process knows"),
+      advancedAt: timeMs.optional().describe("When the offset last changed, as observed by this process"),
     })),
   })
 );
 
 const readQuery = queryReader(groupOffsetsQuerySchema);
-/** No member: an administrator's commit, which only a group without members takes. */
+const readPageQuery = queryReader(groupListQuerySchema);
+const readNoQuery = queryReader(noQuerySchema);
+/** Identifies an administrative commit, which is only accepted while the group has no members. */
 const NO_MEMBER = { memberId: "", instanceId: null, generation: -1 };
 
-export async function showGroupOffsets(
+export async function getGroupOffsets(
   app: HttpAppContext,
   exchange: Exchange,
   path: PathParameters,
 ): Promise<Response> {
   const group = groupOf(path);
   const { topic } = readQuery(exchange.request.url);
-  return await answerOffsets(app, exchange, { group, topic });
+  return await respondWithOffsets(app, exchange, { group, topic });
 }
 
-/** All of them, or none: a position that cannot be kept refuses the whole request, with a pointer for each. */
+/** Validates all offsets first. One invalid offset rejects the entire request, with a JSON pointer for each error. */
 export async function putGroupOffsets(
   app: HttpAppContext,
   exchange: Exchange,
@@ -130,7 +130,7 @@ export async function putGroupOffsets(
 ): Promise<Response> {
   const group = groupOf(path);
   const { topic } = readQuery(exchange.request.url);
-  const body = await readChecked(app, exchange, putGroupOffsetsBodySchema);
+  const body = await readValidated(app, exchange, putGroupOffsetsBodySchema);
   const offsets = body.offsets.map(({ metadata = "", ...each }): CommitPartition => ({
     ...each,
     metadata,
@@ -142,12 +142,12 @@ export async function putGroupOffsets(
   await groups.whenLoaded(group);
   const description = await groups.describe(group);
   if (typeof description === "string") throw groupError(description, group);
-  if (description !== null && description.state !== "Empty") throw inUse(description);
+  if (description !== null && description.state !== "Empty") throw groupNotEmptyError(description);
   for (const { error } of await groups.commitOffsets(group, NO_MEMBER, offsets)) assertNoGroupError(error, group);
-  return await answerOffsets(app, exchange, { group, topic });
+  return await respondWithOffsets(app, exchange, { group, topic });
 }
 
-async function answerOffsets(
+async function respondWithOffsets(
   app: HttpAppContext,
   exchange: Exchange,
   { group, topic }: { readonly group: string; readonly topic: string | undefined },
@@ -164,60 +164,57 @@ async function answerOffsets(
   const ends = new Map(lags.map((each, at) => [`${each.topic}-${each.partition}`, { ...each, lagMs: lagsMs[at]! }]));
   const offsets = fetched.offsets.filter((each) => topic === undefined || each.topic === topic).map((each) => {
     const { offset, metadata, commitTimestampMs } = each.committed!;
-    const behind = ends.get(`${each.topic}-${each.partition}`);
+    const partitionLag = ends.get(`${each.topic}-${each.partition}`);
     return {
       topic: each.topic,
       partition: each.partition,
       offset,
       metadata,
       timestamp: commitTimestampMs,
-      ...(behind === undefined ? {} : { end: behind.end, lag: behind.lag, advancedAt: behind.advancedMs }),
-      ...(behind === undefined || behind.lagMs === null ? {} : { lagMs: behind.lagMs }),
+      ...(partitionLag === undefined
+        ? {}
+        : { end: partitionLag.end, lag: partitionLag.lag, advancedAt: partitionLag.advancedMs }),
+      ...(partitionLag === undefined || partitionLag.lagMs === null ? {} : { lagMs: partitionLag.lagMs }),
     };
   });
   return respond(exchange, 200, { group, state: description.state, offsets });
 }
 
-function inUse({ groupId, members, leases }: GroupDescription): SentinelError {
+function groupNotEmptyError({ groupId, members, leases }: GroupDescription): SentinelError {
   const count = leases.filter(({ state }) => state === "leased").length;
-  const users = count > 0 ? `${count} leases over HTTP` : `${members.length} members of Kafka's protocol`;
-  return new SentinelError("group_not_empty", `Group ${groupId} is used by ${users}: stop them before you set offsets`);
+  const users = count > 0 ? `${count} HTTP leases` : `${members.length} Kafka members`;
+  return new SentinelError("group_not_empty", `Cannot set offsets: group ${groupId} has ${users}. Stop them first`);
 }
 
-/** Before anything is stored: what the topics do not have, and what is too large. */
+/** Throws if any partition does not exist or any metadata is too large. */
 function assertStorable(app: HttpAppContext, offsets: readonly CommitPartition[]): void {
-  const faults: FieldError[] = [];
+  const errors: FieldError[] = [];
   let code: "unknown_partition" | "offset_metadata_too_large" = "unknown_partition";
   offsets.forEach(({ topic, partition, metadata }, at) => {
     const count = app.broker.partitionCount(topic);
     if (count === null || partition >= count) {
-      faults.push({ pointer: `/offsets/${at}`, detail: `There is no partition ${partition} of topic ${topic}` });
+      errors.push({ pointer: `/offsets/${at}`, detail: `Partition ${partition} of topic ${topic} does not exist` });
     } else if (utf8Bytes(metadata) > LIMITS.offsetMetadataBytesMax) {
-      if (faults.length === 0) code = "offset_metadata_too_large";
-      const detail = `The metadata is larger than ${LIMITS.offsetMetadataBytesMax} bytes`;
-      faults.push({ pointer: `/offsets/${at}/metadata`, detail });
+      if (errors.length === 0) code = "offset_metadata_too_large";
+      const detail = `Offset metadata exceeds the limit of ${LIMITS.offsetMetadataBytesMax} bytes`;
+      errors.push({ pointer: `/offsets/${at}/metadata`, detail });
     }
   });
-  if (faults.length > 0) throw new SentinelError(code, faults[0]!.detail, { errors: faults });
+  if (errors.length > 0) throw new SentinelError(code, errors[0]!.detail, { errors });
 }
 
-/** The group that the path names. */
+/** Returns the validated group id from the path. */
 export function groupOf(path: PathParameters): string {
   const group = path["group"] ?? "";
   if (group === "" || utf8Bytes(group) > LIMITS.groupNameBytesMax) {
-    throw new SentinelError("invalid_group_id", `A group id has 1 to ${LIMITS.groupNameBytesMax} bytes`);
+    throw new SentinelError("invalid_group_id", `Group id must be 1 to ${LIMITS.groupNameBytesMax} bytes long`);
   }
   return group;
 }
 
-/** Consumer groups: all of them in lines, and one with its members. */
-
-const readPageQuery = queryReader(groupListQuerySchema);
-const readNoQuery = queryReader(noQuerySchema);
-
 export async function listGroups(app: HttpAppContext, exchange: Exchange): Promise<Response> {
   const query = readPageQuery(exchange.request.url);
-  const after = query.pageToken === undefined ? null : nameOfToken(query.pageToken);
+  const after = query.pageToken === undefined ? null : decodePageToken(query.pageToken);
   const limit = Math.min(query.limit, app.limits.httpPageGroupsMax);
   const { error, groups } = await app.broker.groups.list();
   assertNoGroupError(error, "");
@@ -227,7 +224,7 @@ export async function listGroups(app: HttpAppContext, exchange: Exchange): Promi
       group: groupId,
       state,
       protocolType,
-      ...await sumOf(app.broker.groups, groupId),
+      ...await summarizeGroup(app.broker.groups, groupId),
     })),
   );
   const last = rest.length > limit ? rest[limit - 1] : undefined;
@@ -235,7 +232,7 @@ export async function listGroups(app: HttpAppContext, exchange: Exchange): Promi
   return respond(exchange, 200, { groups: rows, ...next });
 }
 
-async function sumOf(groups: GroupsApi, groupId: string): Promise<{ readonly [key: string]: CborInput }> {
+async function summarizeGroup(groups: GroupsApi, groupId: string): Promise<{ readonly [key: string]: CborInput }> {
   const [description, lags] = await Promise.all([groups.describe(groupId), groups.lags(groupId)]);
   const members = description === null || typeof description === "string" ? 0 : description.members.length;
   return {
@@ -246,7 +243,7 @@ async function sumOf(groups: GroupsApi, groupId: string): Promise<{ readonly [ke
   };
 }
 
-export async function showGroup(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
+export async function getGroup(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
   const group = groupOf(path);
   readNoQuery(exchange.request.url);
   const { groups } = app.broker;
@@ -265,7 +262,7 @@ export async function showGroup(app: HttpAppContext, exchange: Exchange, path: P
       memberId,
       instanceId,
       clientId,
-      // Kafka writes a slash before the address.
+      // Kafka formats the client host with a leading slash.
       host: clientHost.replace(/^\//, ""),
       partitions: partitions.map(({ topic, partition }) => ({ topic, partition })),
       ...lastAdvance(own),
@@ -280,13 +277,13 @@ function lastAdvance(lags: readonly GroupLag[]): { readonly advancedAt?: number 
   return { advancedAt: lags.reduce((last, { advancedMs }) => Math.max(last, advancedMs), 0) };
 }
 
-/** The last name of the page before, which a token holds. */
-function nameOfToken(token: string): string {
+/** Decodes a page token, which holds the last group id of the previous page. */
+function decodePageToken(token: string): string {
   const bytes = decodeBase64Url(token);
   const name = bytes === null ? null : decodeUtf8(bytes);
   if (name !== null) return name;
   throw new SentinelError(
     "invalid_parameter",
-    `Parameter pageToken is ${JSON.stringify(token.slice(0, 100))}, which is no page`,
+    `Invalid pageToken ${JSON.stringify(token.slice(0, 100))}`,
   );
 }

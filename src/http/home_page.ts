@@ -1,4 +1,4 @@
-/** `GET /`: the dashboard for browsers, and for programs the addresses of this broker and its first topics. */
+/** `GET /`: serves the dashboard to browsers, and the broker's addresses and first topics to other clients. */
 import { assert } from "../base/assert.ts";
 import { LIMITS } from "../base/limits.ts";
 import { decodeBase64 } from "../bytes/base64.ts";
@@ -13,8 +13,8 @@ import { topicRows } from "./topic_routes.ts";
 
 const readNoQuery = queryReader(noQuerySchema);
 
-/** The page for callers that name HTML, which browsers do; else JSON or CBOR. */
-export async function showHome(app: HttpAppContext, exchange: Exchange): Promise<Response> {
+/** Responds with the dashboard if `Accept` includes HTML, and otherwise with JSON or CBOR. */
+export async function getHome(app: HttpAppContext, exchange: Exchange): Promise<Response> {
   const { url, headers } = exchange.request;
   if (/\btext\/html\b/i.test(headers.get("accept") ?? "")) return await dashboard(app, exchange);
   readNoQuery(url);
@@ -24,8 +24,8 @@ export async function showHome(app: HttpAppContext, exchange: Exchange): Promise
 const VARIES = { vary: "accept" };
 
 /**
- * Only the page's own script and style may run, and it may talk to its own broker only. No text can become markup: the
- * browser refuses every way to parse it (Trusted Types).
+ * Allows only the dashboard's own script and style, and connections only to this broker. Trusted Types with no policy
+ * make the browser reject every API that parses a string as markup.
  */
 const CONTENT_SECURITY_POLICY = [
   "default-src 'none'",
@@ -40,27 +40,27 @@ const CONTENT_SECURITY_POLICY = [
   "trusted-types 'none'",
 ].join("; ");
 
-let packed: Uint8Array | null = null;
+let gzipped: Uint8Array | null = null;
 
 async function dashboard({ compression }: HttpAppContext, exchange: Exchange): Promise<Response> {
   const { request } = exchange;
-  packed ??= decodeBase64(DOCUMENT.replaceAll("\n", ""));
-  assert(packed !== null, "The dashboard's document is base64");
-  const isPacked = acceptsCodec(request.headers.get("accept-encoding"), "gzip");
-  const etag = `"${SCRIPT_SHA256.slice(0, 12)}${STYLE_SHA256.slice(0, 12)}${isPacked ? "-gzip" : ""}"`;
+  gzipped ??= decodeBase64(DOCUMENT.replaceAll("\n", ""));
+  assert(gzipped !== null, "The embedded dashboard must be valid base64");
+  const acceptsGzip = acceptsCodec(request.headers.get("accept-encoding"), "gzip");
+  const etag = `"${SCRIPT_SHA256.slice(0, 12)}${STYLE_SHA256.slice(0, 12)}${acceptsGzip ? "-gzip" : ""}"`;
   const headers: Record<string, string> = {
     ...commonHeaders(exchange),
     etag,
     vary: "accept, accept-encoding",
-    // It is asked for each time, and sent again only when the broker has another one.
+    // The browser revalidates on every load and downloads the page again only if it has changed.
     "cache-control": "no-cache",
     "content-security-policy": CONTENT_SECURITY_POLICY,
     "referrer-policy": "no-referrer",
   };
   if (matches(request.headers.get("if-none-match"), etag)) return new Response(null, { status: 304, headers });
-  const body = isPacked ? packed : await compression.decompress("gzip", packed, LIMITS.dashboardBytesMax);
+  const body = acceptsGzip ? gzipped : await compression.decompress("gzip", gzipped, LIMITS.dashboardBytesMax);
   headers["content-type"] = "text/html; charset=utf-8";
-  if (isPacked) headers["content-encoding"] = "gzip";
+  if (acceptsGzip) headers["content-encoding"] = "gzip";
   headers["content-length"] = String(body.length);
   return new Response(asBody(body), { status: 200, headers });
 }
@@ -77,7 +77,7 @@ async function summaryOf(app: HttpAppContext, request: Request) {
   };
 }
 
-/** As the caller reached us, so that the address works where it is read. */
+/** The base URL that the client used, so that the returned address is reachable from that client. */
 function addressOf(request: Request): string {
   const { protocol, host } = new URL(request.url);
   const isSecure = protocol === "https:" || request.headers.get("x-forwarded-proto") === "https";

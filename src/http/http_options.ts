@@ -1,4 +1,4 @@
-/** What the HTTP face is made of and which bounds it keeps. */
+/** Options and limits of the HTTP API. */
 import { assert } from "../base/assert.ts";
 import type { TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -13,7 +13,7 @@ import type { Compression } from "../platform/compression.ts";
 import type { ProcessUsage } from "../platform/platform.ts";
 import type { Random } from "../platform/random.ts";
 
-/** The rows of `LIMITS` that the HTTP face keeps; a test, or an operator, may set others. */
+/** The entries of `LIMITS` that the HTTP API enforces. `HttpAppOptions.limits` can override them. */
 export interface HttpLimits {
   readonly httpRecordsMax: number;
   readonly httpBodyBytesMax: number;
@@ -41,16 +41,16 @@ export interface HttpLimits {
   readonly decompressedBytesMax: number;
 }
 
-/** What the answers of all listeners count in. */
+/** The memory budget shared by the responses of all listeners. */
 export interface SharedMemory {
   readonly leftBytes: number;
-  /** So many bytes more are held; fewer when it is negative. */
+  /** Adds `bytes` to the memory in use. A negative value releases memory. */
   change(bytes: number): void;
 }
 
 export interface NodeStatus {
   readonly version: string;
-  /** As `Platform.runtime`. */
+  /** See `Platform.runtime`. */
   readonly runtime: string;
   readonly startedAtMs: TimestampMs;
   readonly history: Pick<NodeHistory, "since" | "recentDelayMs">;
@@ -64,37 +64,40 @@ export interface HttpAppOptions extends RequestAuthenticator {
   readonly clock: Clock;
   readonly random: Random;
   readonly compression: Compression;
-  /** Where answers count that callers have not taken. Absent: this app is alone. */
+  /** The budget charged for responses that clients have not read yet. If absent, only this app's own limit applies. */
   readonly sharedMemory?: SharedMemory;
-  /** Rows that differ from `LIMITS`. */
+  /** Overrides for `LIMITS`. */
   readonly limits?: Partial<HttpLimits>;
-  /** Web origins that may call (`https://app.example`), or `*` for any. Default: none but the broker's own. */
+  /** Allowed CORS origins (`https://app.example`), or `*` for any. By default only same-origin requests are allowed. */
   readonly corsOrigins?: readonly string[];
-  /** `host` or `host:port` by which browsers reach this listener through a proxy. */
+  /** The `host` or `host:port` that browsers use to reach this listener through a proxy. */
   readonly httpName?: string;
-  /** Names without port under which clients reach this listener, besides loopback ones. */
+  /** Non-loopback host names, without ports, that clients use to reach this listener. */
   readonly advertisedHosts?: readonly string[];
-  /** Whether the listener is bound to a loopback address: then a foreign `Host` is refused, which stops DNS rebinding. */
+  /** Whether the listener is bound to loopback. If so, it rejects a foreign `Host` to prevent DNS rebinding. */
   readonly isLoopback?: boolean;
-  /** The broker's own durability, for topics that set none: below `fsync` an answer is never marked immutable. */
+  /** The default durability of topics. Below `fsync`, responses are never marked immutable. */
   readonly durability?: AckDurability;
-  /** Connections that are open now, on all listeners; `/metrics` shows it. */
+  /** Returns the number of open connections on all listeners, for `/metrics`. */
   readonly activeConnections?: () => number;
-  /** What `/v1/node` tells of this process. Absent: the app runs outside of a server. */
+  /** Process status for `/v1/node`. Absent if the app runs outside a server. */
   readonly node?: NodeStatus;
-  /** Whether the dashboard offers to change things. It is no protection: the API can do the same. */
+  /** Whether the dashboard shows controls that modify state. This is not access control: the API is unaffected. */
   readonly dashboardWrite?: boolean;
-  /** Told which topic was deleted, and by whom, for the log. */
+  /** Called with the deleted topic and the client that deleted it, for logging. */
   readonly onTopicDeleted?: (topic: string, by: string) => void;
-  /** Called with what is our own bug behind an answer of 500, for the log. */
+  /** Called with the unexpected exception that caused a 500 response, for logging. */
   readonly onInternalError?: (requestId: string, thrown: unknown) => void;
 }
 
-/** `LIMITS` with the given rows in place of its own. */
-export function httpLimits(changed: Partial<HttpLimits> = {}): HttpLimits {
-  const limits: HttpLimits = { ...LIMITS, ...changed };
-  assert(limits.httpBodyBytesMax <= limits.httpBodiesBytesMax, "One full body must fit into the budget of all bodies");
-  assert(limits.httpReadRecordsDefault <= limits.httpReadRecordsMax, "The default read must be an allowed one");
-  assert(limits.fetchBytesDefault <= limits.fetchBytesMax, "The default read must be an allowed one");
+/** Returns `LIMITS` with the given overrides applied. */
+export function httpLimits(overrides: Partial<HttpLimits> = {}): HttpLimits {
+  const limits: HttpLimits = { ...LIMITS, ...overrides };
+  assert(limits.httpBodyBytesMax <= limits.httpBodiesBytesMax, "httpBodyBytesMax must not exceed httpBodiesBytesMax");
+  assert(
+    limits.httpReadRecordsDefault <= limits.httpReadRecordsMax,
+    "The default read limit must not exceed the maximum",
+  );
+  assert(limits.fetchBytesDefault <= limits.fetchBytesMax, "fetchBytesDefault must not exceed fetchBytesMax");
   return limits;
 }

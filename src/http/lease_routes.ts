@@ -1,4 +1,4 @@
-/** Records by lease: a worker takes them, does its work and acknowledges, each with one request to any node. */
+/** Lease routes. A worker acquires records, processes them and acknowledges them. Any node can serve each request. */
 import { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -9,91 +9,99 @@ import { type LeaseChange, parseLeaseToken } from "../coordinator/group/lease/ty
 import { type Exchange, respond } from "./exchange.ts";
 import { groupOf } from "./group_routes.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
-import { recordEncoding } from "./page_encoding.ts";
+import { encodeRecord } from "./page_encoding.ts";
 import { problemOf } from "./problem.ts";
-import { readChecked } from "./request_body.ts";
+import { readValidated } from "./request_body.ts";
 import { problemSchema, storedRecordSchema, topicNameSchema } from "./schemas.ts";
-
-/** The shapes of what workers with leases send and get. */
 
 const offset = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER);
 const leaseMs = z.number().int().min(1).max(LIMITS.leaseMsMax);
-const lease = z.string().describe("As it was given");
+const lease = z.string().describe("The lease token returned when the lease was acquired");
 const offsets = z.array(offset).min(1).max(LIMITS.leaseRecordsMax).optional().describe(
-  "Only these records of the lease",
+  "Apply only to these records of the lease",
 );
 
-export const takeLeasesBodySchema = z.lazy(() =>
+export const acquireLeasesBodySchema = z.lazy(() =>
   z.strictObject({
     topics: z.array(topicNameSchema).min(1).max(LIMITS.leaseTopicsMax),
     mode: z.enum(["ordered", "share"]).default("ordered").describe(
-      "ordered: one worker at a time has a partition; share: many do, and the order is not kept",
+      "ordered: a partition is leased to one worker at a time. share: to many workers, without ordering",
     ),
     max: z.number().int().min(1).max(LIMITS.leaseRecordsMax).default(LIMITS.httpReadRecordsDefault).describe(
-      "Records of the whole answer",
+      "Maximum number of records in the response",
     ),
     maxBytes: z.number().int().min(1).max(LIMITS.fetchBytesMax).default(LIMITS.fetchBytesDefault),
     wait: z.number().int().min(0).max(LIMITS.httpWaitSecondsMax).default(0).describe(
-      "Seconds to wait for a first record",
+      "Seconds to wait if no record is available",
     ),
-    leaseMs: leaseMs.default(30_000).describe("After this time the records are given out again"),
+    leaseMs: leaseMs.default(30_000).describe("Milliseconds until unacknowledged records are redelivered"),
     attempts: z.number().int().min(1).max(LIMITS.leaseAttemptsMax).nullable().optional().describe(
-      "So often is a record given out before it goes to the dead-letter topic; null: for ever. " +
-        "By default 5 in mode share, for ever in mode ordered",
+      "Delivery attempts before a record is sent to the dead-letter topic, or null for unlimited. " +
+        "Defaults to 5 in share mode and to unlimited in ordered mode",
     ),
   })
 );
 
-export const takenLeasesSchema = z.lazy(() =>
+export const acquiredLeasesSchema = z.lazy(() =>
   z.object({
     leases: z.array(z.object({
-      lease: z.string().describe("Shown to acknowledge"),
+      lease: z.string().describe("The token that identifies this lease in acks, nacks and extends"),
       topic: z.string(),
       partition: z.number().int(),
       attempt: z.number().int(),
-      expiresAt: z.number().int().describe("Milliseconds since 1970"),
+      expiresAt: z.number().int().describe("Unix time in milliseconds"),
       records: z.array(storedRecordSchema),
     })),
   })
 );
 
-export const changeLeasesBodySchema = z.lazy(() =>
+export const updateLeasesBodySchema = z.lazy(() =>
   z.strictObject({
     acks: z.array(z.strictObject({
       lease,
-      upTo: offset.optional().describe("The last record that is done; without it and offsets, all are"),
+      upTo: offset.optional().describe(
+        "Last offset to acknowledge. Without upTo and offsets, acknowledges all records",
+      ),
       offsets,
     })).default([]),
     nacks: z.array(z.strictObject({
       lease,
       offsets,
-      delayMs: z.number().int().min(0).max(LIMITS.leaseMsMax).default(0).describe("Not given out again before"),
-      deadLetter: z.boolean().default(false).describe("To the dead-letter topic at once"),
+      delayMs: z.number().int().min(0).max(LIMITS.leaseMsMax).default(0).describe("Delay before redelivery"),
+      deadLetter: z.boolean().default(false).describe("Send the records to the dead-letter topic immediately"),
     })).default([]),
-    extends: z.array(z.strictObject({ lease, ms: leaseMs.describe("From now on") })).default([]),
+    extends: z.array(z.strictObject({ lease, ms: leaseMs.describe("New lease duration, counted from now") })).default(
+      [],
+    ),
   })
 );
 
-export const changedLeasesSchema = z.lazy(() =>
+export const leaseResultsSchema = z.lazy(() =>
   z.object({
     results: z.array(z.union([
-      z.object({ ok: z.literal(true), expiresAt: z.number().int().optional().describe("Of an extended lease") }),
+      z.object({
+        ok: z.literal(true),
+        expiresAt: z.number().int().optional().describe("New expiry of an extended lease"),
+      }),
       z.object({ problem: problemSchema }),
-    ])).describe("Of acks, then nacks, then extends, in their order"),
+    ])).describe("One result per operation, in request order: acks, then nacks, then extends"),
   })
 );
 
-/** Kafka's group.share.delivery.count.limit. In order, a record is given out until somebody acknowledges it. */
+/**
+ * Share mode uses the default of Kafka's `group.share.delivery.count.limit`. Ordered mode redelivers a record until it
+ * is acknowledged.
+ */
 const ATTEMPTS_DEFAULT = { share: 5, ordered: null };
 
-export async function takeLeases(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
+export async function acquireLeases(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
   const group = groupOf(path);
-  const body = await readChecked(app, exchange, takeLeasesBodySchema);
+  const body = await readValidated(app, exchange, acquireLeasesBodySchema);
   await app.broker.learnTopics(body.topics);
   const partitions = body.topics.reduce((sum, topic) => sum + (app.broker.partitionCount(topic) ?? 0), 0);
   const limit = app.limits.httpReadPartitionsMax;
   if (partitions > limit) {
-    const detail = `The topics have ${partitions} partitions, and one request goes over at most ${limit}`;
+    const detail = `The topics have ${partitions} partitions, which exceeds the limit of ${limit} per request`;
     throw new SentinelError("invalid_parameter", detail, { facts: { limit } });
   }
   const request: TakeRequest = {
@@ -106,17 +114,17 @@ export async function takeLeases(app: HttpAppContext, exchange: Exchange, path: 
     waitMs: 0,
     memory: app.memory,
   };
-  const leases = await takeOrWait(app, exchange, group, request, body.wait * 1_000);
-  return respond(exchange, 200, { leases: leases.map((lease) => leaseForm(lease, exchange)) });
+  const leases = await acquireOrWait(app, exchange, group, request, body.wait * 1_000);
+  return respond(exchange, 200, { leases: leases.map((lease) => encodeLease(lease, exchange)) });
 }
 
-export async function changeLeases(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
+export async function updateLeases(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
   const group = groupOf(path);
-  const { acks, nacks, extends: extensions } = await readChecked(app, exchange, changeLeasesBodySchema);
+  const { acks, nacks, extends: extensions } = await readValidated(app, exchange, updateLeasesBodySchema);
   const limit = app.limits.leaseChangesMax;
   const count = acks.length + nacks.length + extensions.length;
   if (count > limit) {
-    const detail = `The request changes ${count} leases, and the limit is ${limit}`;
+    const detail = `The request updates ${count} leases, which exceeds the limit of ${limit}`;
     throw new SentinelError("invalid_parameter", detail, { facts: { limit } });
   }
   const changes: LeaseChange[] = [
@@ -130,11 +138,11 @@ export async function changeLeases(app: HttpAppContext, exchange: Exchange, path
     ...extensions.map(({ lease, ms }) => ({ kind: "extend" as const, claim: parseLeaseToken(lease), ms })),
   ];
   const outcomes = changes.length === 0 ? [] : await app.broker.groups.leases.change(group, changes);
-  return respond(exchange, 200, { results: outcomes.map((outcome) => outcomeForm(outcome, exchange)) });
+  return respond(exchange, 200, { results: outcomes.map((outcome) => encodeOutcome(outcome, exchange)) });
 }
 
-/** Only where there is nothing yet, and the caller is willing to, it waits. */
-async function takeOrWait(
+/** Tries to acquire leases immediately, and long-polls only if no records are available and `waitMs` is positive. */
+async function acquireOrWait(
   app: HttpAppContext,
   exchange: Exchange,
   group: string,
@@ -142,15 +150,15 @@ async function takeOrWait(
   waitMs: number,
 ): Promise<readonly AcquiredLease[]> {
   const { leases } = app.broker.groups;
-  const taken = await leases.take(group, request).result;
-  if (taken.length > 0 || waitMs === 0 || app.admission.isStopping) return taken;
+  const acquired = await leases.take(group, request).result;
+  if (acquired.length > 0 || waitMs === 0 || app.admission.isStopping) return acquired;
   const { signal } = exchange.request;
   if (signal.aborted) return [];
   const pending = leases.take(group, { ...request, waitMs });
   const cancel = (): void => pending.cancel();
   signal.addEventListener("abort", cancel, { once: true });
   try {
-    app.admission.beginWait(exchange.holding, cancel);
+    app.admission.beginWait(exchange.reservation, cancel);
     exchange.context.keepOpen();
     return await pending.result;
   } finally {
@@ -159,7 +167,7 @@ async function takeOrWait(
   }
 }
 
-function leaseForm(
+function encodeLease(
   { token, topic, partition, attempt, expiresMs, records }: AcquiredLease,
   exchange: Exchange,
 ): { readonly [name: string]: CborInput } {
@@ -169,12 +177,15 @@ function leaseForm(
     partition,
     attempt,
     expiresAt: expiresMs,
-    records: records.map((record) => recordEncoding({ record, partition }, exchange)),
+    records: records.map((record) => encodeRecord({ record, partition }, exchange)),
   };
 }
 
-function outcomeForm({ error, expiresMs }: ChangeOutcome, exchange: Exchange): { readonly [name: string]: CborInput } {
+function encodeOutcome(
+  { error, expiresMs }: ChangeOutcome,
+  exchange: Exchange,
+): { readonly [name: string]: CborInput } {
   if (error === null) return expiresMs === undefined ? { ok: true } : { ok: true, expiresAt: expiresMs };
-  const detail = "The lease has ended, or was never given: its records are done, or are given out again";
+  const detail = "The lease has expired or is unknown. Its records were already acknowledged or will be redelivered";
   return { problem: problemOf(new SentinelError(error, detail), exchange.id) };
 }

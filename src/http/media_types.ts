@@ -1,13 +1,13 @@
-/** Which form an answer takes (`Accept`) and which form a body has (`Content-Type`). */
+/** Content negotiation: the format of a response (`Accept`) and of a request body (`Content-Type`). */
 
-/** Forms of an answer that is one document. */
+/** Formats of a response that is a single document. */
 export type DocumentFormat = "json" | "cbor";
-/** Forms of an answer that is a stream of records. */
+/** Formats of a response that is a stream of records. */
 export type StreamFormat = "events" | "ndjson" | "cbor-seq";
-/** `value`: one record's value as it is. */
-export type AnswerFormat = DocumentFormat | StreamFormat | "value";
+/** `value` is the raw bytes of one record's value. */
+export type ResponseFormat = DocumentFormat | StreamFormat | "value";
 
-const FORMATS: ReadonlyMap<string, AnswerFormat> = new Map<string, AnswerFormat>([
+const FORMATS: ReadonlyMap<string, ResponseFormat> = new Map<string, ResponseFormat>([
   ["application/json", "json"],
   ["application/problem+json", "json"],
   ["application/*", "json"],
@@ -27,13 +27,13 @@ export const STREAM_CONTENT_TYPES: Readonly<Record<StreamFormat, string>> = {
 };
 
 /**
- * The form that `Accept` likes best, of equals the first. If it names no type that we support, the answer is JSON:
- * an answer in an unwanted form says more than a refusal.
+ * Returns the supported format with the highest `q` value, or the first one in case of a tie. Falls back to JSON if
+ * `Accept` lists no supported type, because that is more useful to the client than a 406.
  */
-export function acceptedFormat(accept: string | null): AnswerFormat {
+export function acceptedFormat(accept: string | null): ResponseFormat {
   if (accept === null || accept === "*/*" || accept === "application/json") return "json";
   if (accept === "application/cbor") return "cbor";
-  let best: AnswerFormat = "json";
+  let best: ResponseFormat = "json";
   let bestQuality = 0;
   for (const part of accept.split(",")) {
     const parameters = part.split(";");
@@ -48,12 +48,14 @@ export function acceptedFormat(accept: string | null): AnswerFormat {
   return best;
 }
 
-/** The form of a document when records are asked for as a stream: problems come before the stream starts. */
-export function documentFormat(format: AnswerFormat): DocumentFormat {
+/**
+ * The document format that corresponds to `format`. Used, for example, for errors that occur before a stream starts.
+ */
+export function documentFormat(format: ResponseFormat): DocumentFormat {
   return format === "cbor" || format === "cbor-seq" ? "cbor" : "json";
 }
 
-/** The form of a request's body, or null when it is none that we read. */
+/** Returns the format of a request body, or null if the content type is not supported. */
 export function bodyFormat(contentType: string | null): DocumentFormat | null {
   if (contentType === "application/json") return "json";
   if (contentType === "application/cbor") return "cbor";
@@ -69,15 +71,15 @@ export function bodyFormat(contentType: string | null): DocumentFormat | null {
   return "json";
 }
 
-const LINES = new Set(["application/x-ndjson", "application/ndjson", "application/jsonl"]);
+const NDJSON_TYPES = new Set(["application/x-ndjson", "application/ndjson", "application/jsonl"]);
 
-/** Whether a body is JSON documents, one a line. */
-export function isLines(contentType: string | null): boolean {
+/** Whether the body is newline-delimited JSON. */
+export function isNdjson(contentType: string | null): boolean {
   if (contentType === null || contentType === "application/json") return false;
-  return LINES.has(contentType.split(";", 1)[0]!.trim().toLowerCase());
+  return NDJSON_TYPES.has(contentType.split(";", 1)[0]!.trim().toLowerCase());
 }
 
-/** The `q` of a media range, 1 when it has none, 0 when it cannot be read. */
+/** The `q` value of a media range: 1 if it is absent, 0 if it is malformed. */
 export function qualityOf(parameters: readonly string[]): number {
   for (const parameter of parameters.slice(1)) {
     const text = parameter.trim().toLowerCase();

@@ -1,4 +1,4 @@
-/** `GET /v1/node`: the node that answers, and what it did in the last hour. */
+/** `GET /v1/node`: the status of this node and its metrics for the last hour. */
 import { z } from "zod";
 import { type Exchange, respond } from "./exchange.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
@@ -11,7 +11,7 @@ const perSecond = z.array(z.number());
 export const nodeQuerySchema = z.lazy(() =>
   z.strictObject({
     after: integerText(0, Number.MAX_SAFE_INTEGER).default(0).describe(
-      "Only steps of the history after this time, in milliseconds since 1970",
+      "Return only history samples after this Unix time in milliseconds",
     ),
   })
 );
@@ -21,12 +21,12 @@ export const nodeSchema = z.lazy(() =>
     id: z.number().int(),
     version: z.string(),
     runtime: z.string(),
-    startedAt: count.describe("Milliseconds since 1970"),
+    startedAt: count.describe("Unix time in milliseconds"),
     connections: count,
     memoryBytes: count.nullable(),
-    eventLoopDelayMs: z.number().nullable().describe("The longest of the last ten seconds"),
+    eventLoopDelayMs: z.number().nullable().describe("Maximum over the last 10 seconds"),
     disk: z.object({ path: z.string(), totalBytes: count.nullable(), usableBytes: count.nullable() }),
-    dashboardWrite: z.boolean().describe("Whether the dashboard offers to change things"),
+    dashboardWrite: z.boolean().describe("Whether the dashboard shows controls that modify state"),
     history: z.object({
       times: z.array(count),
       recordsIn: perSecond,
@@ -34,14 +34,14 @@ export const nodeSchema = z.lazy(() =>
       bytesIn: perSecond,
       bytesOut: perSecond,
       errors: perSecond,
-      produceMs: z.array(z.number().nullable()).describe("Time in which 99 of 100 produce requests were answered"),
-    }).describe("A value for each step, rates are per second"),
+      produceMs: z.array(z.number().nullable()).describe("99th percentile of produce latency"),
+    }).describe("One value per sample. Rates are per second"),
   })
 );
 
 const readQuery = queryReader(nodeQuerySchema);
 
-export async function showNode(app: HttpAppContext, exchange: Exchange): Promise<Response> {
+export async function getNode(app: HttpAppContext, exchange: Exchange): Promise<Response> {
   const { after } = readQuery(exchange.request.url);
   const { broker, node } = app;
   const { path, totalBytes, usableBytes } = await broker.describeLogDirectory();
@@ -54,7 +54,7 @@ export async function showNode(app: HttpAppContext, exchange: Exchange): Promise
     connections: app.activeConnections?.() ?? 0,
     memoryBytes: node?.usage?.().residentBytes ?? null,
     eventLoopDelayMs: node?.history.recentDelayMs ?? null,
-    // A broker in memory has no disk that could be full.
+    // An in-memory broker has no disk, so it reports no usable bytes.
     disk: { path, totalBytes, usableBytes: totalBytes === null ? null : usableBytes },
     dashboardWrite: app.dashboardWrite ?? false,
     history: {

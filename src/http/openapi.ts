@@ -1,4 +1,4 @@
-/** The OpenAPI 3.1 description of the API, made of the route table and the schemas that validate. */
+/** Generates the OpenAPI 3.1 document from the route table and the validation schemas. */
 import { z } from "zod";
 import { problemSchema, topicNameSchema } from "./schemas.ts";
 import { STREAM_CONTENT_TYPES } from "./media_types.ts";
@@ -6,7 +6,7 @@ import { type Route, ROUTES } from "./routes.ts";
 
 type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };
 
-/** The document as JSON text. The slow part of it is done once, when somebody asks first. */
+/** Returns the document as JSON. It is generated on the first call and then cached. */
 export function openApiText(): string {
   cached ??= JSON.stringify(openApiDocument());
   return cached;
@@ -25,12 +25,14 @@ function openApiDocument(): Json {
     info: {
       title: "Sentinel",
       version: "1",
-      description: "A distributed log over HTTP. Every fault is an RFC 9457 problem, in JSON or CBOR.",
+      description: "A distributed log over HTTP. Errors are RFC 9457 problem documents, in JSON or CBOR.",
     },
     paths,
     components: {
       schemas: components,
-      securitySchemes: { token: { type: "http", scheme: "bearer", description: "Where the broker asks: a token" } },
+      securitySchemes: {
+        token: { type: "http", scheme: "bearer", description: "Required if authentication is enabled" },
+      },
     },
   };
 }
@@ -38,11 +40,11 @@ function openApiDocument(): Json {
 function operation(route: Route): Json {
   const parameters = [...pathParameters(route), ...queryParameters(route), ...headerParameters(route)];
   const responses: Record<string, Json> = {};
-  for (const [status, schema] of Object.entries(route.answers)) {
-    responses[status] = { description: route.summary, ...answerContent(route, schema) };
+  for (const [status, schema] of Object.entries(route.responses)) {
+    responses[status] = { description: route.summary, ...responseContent(route, schema) };
   }
   responses["default"] = {
-    description: "What went wrong",
+    description: "An error, as an RFC 9457 problem document",
     content: {
       "application/problem+json": { schema: jsonSchema(problemSchema, "output") },
       "application/problem+cbor": { schema: jsonSchema(problemSchema, "output") },
@@ -51,8 +53,8 @@ function operation(route: Route): Json {
   return {
     operationId: route.operationId,
     summary: route.summary,
-    // The empty one: a broker without a secret asks nobody.
-    security: route.isOpen === true ? [] : [{}, { token: [] }],
+    // The empty requirement makes the token optional, because authentication may be disabled.
+    security: route.isPublic === true ? [] : [{}, { token: [] }],
     ...(parameters.length === 0 ? {} : { parameters }),
     ...requestBody(route),
     responses,
@@ -72,7 +74,7 @@ function pathParameters(route: Route): Json[] {
   }));
 }
 
-/** What a parameter's text stands for: an integer has its bounds, though a URL holds only text. */
+/** Uses each parameter's parsed type, so that an integer is documented with its range instead of as a string. */
 function queryParameters(route: Route): Json[] {
   if (route.query === undefined) return [];
   const { shape } = route.query instanceof z.ZodLazy ? route.query.unwrap() : route.query;
@@ -85,14 +87,14 @@ function queryParameters(route: Route): Json[] {
 }
 
 function headerParameters(route: Route): Json[] {
-  if (route.takesKey !== true) return [];
+  if (route.acceptsIdempotencyKey !== true) return [];
   return [{
     name: "Idempotency-Key",
     in: "header",
     required: false,
     description:
-      "1 to 255 visible ASCII characters in quotes: sent again with the same key, the request stores nothing " +
-      "and gets the first answer, with Idempotency-Replayed: true",
+      "1 to 255 visible ASCII characters in double quotes. A retry with the same key appends nothing and returns " +
+      "the original response with Idempotency-Replayed: true",
     schema: { type: "string" },
   }];
 }
@@ -107,13 +109,13 @@ function requestBody(route: Route): { readonly [key: string]: Json } {
       content: {
         "application/json": { schema },
         "application/cbor": { schema },
-        ...(route.takesLines === true ? { "application/x-ndjson": { schema: { type: "string" } } } : {}),
+        ...(route.acceptsNdjson === true ? { "application/x-ndjson": { schema: { type: "string" } } } : {}),
       },
     },
   };
 }
 
-function answerContent(route: Route, schema: z.ZodType | string | null): { readonly [key: string]: Json } {
+function responseContent(route: Route, schema: z.ZodType | string | null): { readonly [key: string]: Json } {
   if (schema === null) return {};
   if (typeof schema === "string") return { content: { [schema]: { schema: { type: "string" } } } };
   const document = jsonSchema(schema, "output");
@@ -128,12 +130,12 @@ function answerContent(route: Route, schema: z.ZodType | string | null): { reado
   return { content };
 }
 
-/** Schemas with a name go to `components`, where all operations refer to them. */
+/** Named schemas, collected here so that operations can reference them. */
 const components: Record<string, Json> = {};
 
 function jsonSchema(schema: z.ZodType, io: "input" | "output"): Json {
-  const made = z.toJSONSchema(schema, { io, unrepresentable: "any" });
-  const text = JSON.stringify(made).replaceAll('"#/$defs/', '"#/components/schemas/');
+  const generated = z.toJSONSchema(schema, { io, unrepresentable: "any" });
+  const text = JSON.stringify(generated).replaceAll('"#/$defs/', '"#/components/schemas/');
   const { $schema: _, $defs, id: __, ...rest } = JSON.parse(text) as Record<string, Json>;
   for (const [name, named] of Object.entries(($defs ?? {}) as Record<string, Record<string, Json>>)) {
     const { id: ___, ...withoutId } = named;

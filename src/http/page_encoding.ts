@@ -1,4 +1,4 @@
-/** Records of a page in the form of the answer. */
+/** Converts records to the negotiated response format. */
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import { recordToCbor, recordToJson } from "../records/record_encoding.ts";
 import type { Exchange } from "./exchange.ts";
@@ -6,12 +6,12 @@ import { documentFormat } from "./media_types.ts";
 import type { PageRecord } from "./fetched_records.ts";
 import type { Page } from "./topic_reader.ts";
 
-/** One record: an object for JSON, or one with byte strings for CBOR. */
-export function recordEncoding({ record, partition }: PageRecord, exchange: Exchange): CborInput {
+/** Converts one record to a JSON object, or to a CBOR map with byte strings. */
+export function encodeRecord({ record, partition }: PageRecord, exchange: Exchange): CborInput {
   if (documentFormat(exchange.accepted) === "cbor") return recordToCbor(record, partition);
   return recordToJson(record, partition) as unknown as CborInput;
 }
 
 export function pageRecords(page: Page, exchange: Exchange): { readonly records: readonly CborInput[] } {
-  return { records: page.records.map((record) => recordEncoding(record, exchange)) };
+  return { records: page.records.map((record) => encodeRecord(record, exchange)) };
 }

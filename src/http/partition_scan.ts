@@ -1,11 +1,11 @@
 /**
- * Reads one partition from its end towards its start, for a search. Logs are read forwards, so that it takes a window of
- * offsets at a time: some hundred kilobytes, whatever the size of the records.
+ * Scans one partition backward for a search. A log can only be read forward, so the scan reads one window of offsets at
+ * a time. It adapts the window to a few hundred kilobytes, regardless of the record size.
  */
 import { SentinelError } from "../base/errors.ts";
 import { type Offset, type PartitionId, partitionName } from "../base/ids.ts";
 import { decompressRecords } from "../records/compressed_batch.ts";
-import { isRecordsFault, readRecords } from "../records/read_records.ts";
+import { isRecordsDecodeError, readRecords } from "../records/read_records.ts";
 import type { StoredRecord } from "../records/record.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
@@ -15,24 +15,24 @@ export interface ScanRange {
   readonly topic: string;
   readonly topicId: string;
   readonly partition: PartitionId;
-  /** The lowest offset that is looked at. */
+  /** The first offset to scan, inclusive. */
   readonly from: Offset;
-  /** The offset after the highest one. */
+  /** The end offset, exclusive. */
   readonly to: Offset;
-  /** Offsets that are read at first; what they turn out to hold decides on the next ones. */
+  /** The initial window size in offsets. Later windows adapt to the number of bytes read. */
   readonly windowOffsets: number;
 }
 
-/** A record that the filter let through. Nothing of it lies in the batch, which so can go. */
+/** A record that matched the filter. It is a copy, so it does not keep its batch in memory. */
 export interface FoundRecord {
   readonly partition: PartitionId;
-  /** Its value may be cut. */
+  /** The value may be truncated. */
   readonly record: StoredRecord;
-  /** Of the whole value; 0 for a tombstone. */
+  /** The size of the value before truncation, or 0 for a tombstone. */
   readonly valueBytes: number;
   /**
-   * By which records of several partitions are put in order: the record's time, or the one of a newer record of its
-   * partition where that is older. So it never rises from a record to the one before it.
+   * The sort key for merging partitions. It is based on record and batch timestamps, adjusted so that it never
+   * decreases as the offset increases within a partition.
    */
   readonly orderMs: number;
 }
@@ -50,7 +50,7 @@ export class PartitionScan {
   #windowOffsets: number;
   #newestMs = Infinity;
   #problem: SentinelError | null = null;
-  /** What was read until now. */
+  /** Totals read so far. */
   readBytes = 0;
   readRecords = 0;
 
@@ -65,7 +65,7 @@ export class PartitionScan {
     this.#windowOffsets = Math.max(1, range.windowOffsets);
   }
 
-  /** Everything from here on was read. */
+  /** All records at or after this offset have been scanned. */
   get position(): Offset {
     return this.#position;
   }
@@ -74,17 +74,17 @@ export class PartitionScan {
     return this.#position <= this.#from || this.#problem !== null;
   }
 
-  /** No record that is still to be read comes before this time in the order. */
+  /** An upper bound on the `orderMs` of all records that have not been scanned yet. */
   get newestMs(): number {
     return this.#newestMs;
   }
 
-  /** Why it cannot go on, or null. */
+  /** The error that stopped the scan, or null. */
   get problem(): SentinelError | null {
     return this.#problem;
   }
 
-  /** Reads the next window; what was found in it, in the order of the offsets. */
+  /** Scans the next window and returns its matches in offset order. */
   async readWindow(): Promise<readonly FoundRecord[]> {
     while (!this.isDone) {
       const found = await this.#read(Math.max(this.#from, this.#position - this.#windowOffsets));
@@ -93,7 +93,9 @@ export class PartitionScan {
     return [];
   }
 
-  /** Null: nothing was settled, since the window was too large or begins in a part of the log that is gone. */
+  /**
+   * Returns null without advancing if the window was too large, starts before the log start offset, or cannot be read.
+   */
   async #read(start: Offset): Promise<readonly FoundRecord[] | null> {
     const window = new Window(this.#newestMs);
     let begin = start;
@@ -103,11 +105,11 @@ export class PartitionScan {
       if (part === null) return null;
       const [first] = part;
       if (first === undefined) break;
-      // The whole first batch, so that the next window does not read it again.
+      // Extend the window to the start of the first batch, so that the next window does not read that batch again.
       if (at === start) begin = Math.max(this.#from, Math.min(start, first.baseOffset));
       for (const batch of part) {
         if (batch.baseOffset >= this.#position) break;
-        window.noteBatch(batch);
+        window.onBatch(batch);
         await this.#search(batch, begin, window);
         if (this.#problem !== null) return window.found;
       }
@@ -125,7 +127,7 @@ export class PartitionScan {
     return window.found;
   }
 
-  /** Null: the log begins later by now, or cannot be read. */
+  /** Returns null if the log start offset has moved past `offset` or the read fails. */
   async #fetch(offset: Offset): Promise<readonly RecordBatch[] | null> {
     const { topic, topicId, partition } = this.#range;
     const maxBytes = this.#windowBytes;
@@ -156,15 +158,17 @@ export class PartitionScan {
     if (batch.isControl) return;
     try {
       const { compression, limits } = this.#app;
-      const isPlain = batch.codec === "none";
+      const isUncompressed = batch.codec === "none";
       const plain = await decompressRecords(batch, compression, limits.decompressedBytesMax);
-      if (!this.#filter.mayBeIn(plain)) return;
-      const records = readRecords(batch, isPlain ? { from } : { from, plain });
-      if (isRecordsFault(records)) throw new SentinelError("corrupt_batch", records.fault);
+      if (!this.#filter.mayMatch(plain)) return;
+      const records = readRecords(batch, isUncompressed ? { from } : { from, plain });
+      if (isRecordsDecodeError(records)) throw new SentinelError("corrupt_batch", records.error);
       for (const record of records) {
         if (record.offset >= this.#position) return;
-        window.noteRecord(record);
-        if (this.#filter.matches(record)) window.found.push(this.#filter.show(this.partition, record, window.orderMs));
+        window.onRecord(record);
+        if (this.#filter.matches(record)) {
+          window.found.push(this.#filter.toResult(this.partition, record, window.orderMs));
+        }
       }
     } catch (thrown) {
       if (!(thrown instanceof SentinelError)) throw thrown;
@@ -174,10 +178,10 @@ export class PartitionScan {
   }
 }
 
-/** What one window has shown, batch by batch. */
+/** Accumulates the matches and timestamps of one window, batch by batch. */
 class Window {
   readonly found: FoundRecord[] = [];
-  /** Of the window behind it: nothing here counts as newer. */
+  /** The oldest `orderMs` of the next newer window, which caps `orderMs` in this one. */
   readonly #limitMs: number;
   #runningMs = -Infinity;
   #oldestMs: number | null = null;
@@ -187,22 +191,22 @@ class Window {
     this.#limitMs = limitMs;
   }
 
-  noteBatch(batch: RecordBatch): void {
+  onBatch(batch: RecordBatch): void {
     this.bytes += batch.sizeBytes;
     this.#runningMs = Math.max(this.#runningMs, batch.maxTimestamp);
     this.#oldestMs ??= this.orderMs;
   }
 
-  noteRecord(record: StoredRecord): void {
+  onRecord(record: StoredRecord): void {
     this.#runningMs = Math.max(this.#runningMs, record.timestamp);
   }
 
-  /** Of the record that was noted last. */
+  /** The sort key of the most recently visited record. */
   get orderMs(): number {
     return Math.min(this.#runningMs, this.#limitMs);
   }
 
-  /** Of everything before the window. */
+  /** An upper bound on the `orderMs` of all records before this window. */
   get oldestMs(): number {
     return this.#oldestMs ?? this.#limitMs;
   }

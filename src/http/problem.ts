@@ -1,13 +1,15 @@
-/** Faults as RFC 9457 problems, in JSON or CBOR: every answer with a status of 400 and up is one. */
+/** Encodes errors as RFC 9457 problem documents, in JSON or CBOR. Every response with status 400 or above is one. */
 import { ERRORS, type SentinelError } from "../base/errors.ts";
 import { type CborInput, encodeCbor } from "../cbor/encode_cbor.ts";
 import { asBody, commonHeaders } from "./exchange.ts";
 import type { DocumentFormat } from "./media_types.ts";
 
-/** After which a caller may try again, when we cannot know better. */
+/** The default for `Retry-After` if the error does not specify a delay. */
 const RETRY_AFTER_MS = 1_000;
 
-/** The members of a problem. `instance` is the request's id; facts of the error (`tail`, `limit`) are members too. */
+/**
+ * Builds a problem document. `instance` is the request id, and error details (`tail`, `limit`) become extension fields.
+ */
 export function problemOf(error: SentinelError, requestId: string): Record<string, CborInput> {
   const row = ERRORS[error.code];
   const problem: Record<string, CborInput> = {

@@ -1,4 +1,4 @@
-/** `POST /v1/topics/{topic}/records` and `/raw`: appends records. */
+/** `POST /v1/topics/{topic}/records` and `/raw`: append records to a topic. */
 import { asSentinelError, type FieldError, SentinelError } from "../base/errors.ts";
 import type { Offset, PartitionId } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -6,19 +6,19 @@ import type { AckDurability, ProduceOptions, ProduceOutcome, ProducerRecord } fr
 import { encodeUtf8 } from "../bytes/utf8.ts";
 import type { CborInput } from "../cbor/encode_cbor.ts";
 import type { RecordHeader } from "../records/record.ts";
-import { isFieldFault } from "../records/record_encoding.ts";
+import { isFieldError } from "../records/record_encoding.ts";
 import { type Exchange, respond } from "./exchange.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
 import { problemOf } from "./problem.ts";
 import { queryReader } from "./query.ts";
 import { type BodyRecords, readBodyRecords } from "./produce_body.ts";
-import { type BodyBound, readBody } from "./request_body.ts";
+import { type BodyLimit, readBody } from "./request_body.ts";
 import { PRODUCE_DEFAULTS, produceQuerySchema, rawQuerySchema } from "./schemas.ts";
 
 const readProduceQuery = queryReader(produceQuerySchema, PRODUCE_DEFAULTS);
 const readRawQuery = queryReader(rawQuerySchema);
 
-/** From the weakest on: an answer about several partitions names what all of them reached. */
+/** Ordered from weakest to strongest. A response for several partitions reports the weakest level reached. */
 const DURABILITIES: readonly AckDurability[] = ["memory", "os", "interval", "fsync", "quorum-fsync"];
 const LOG_HEADER = "log-header-";
 /** A token (RFC 9110 §5.6.2). */
@@ -34,12 +34,12 @@ export async function produceRecords(
   const topic = topicOf(path);
   const query = readProduceQuery(exchange.request.url);
   const expectedOffset = expectedOffsetOf(exchange, query.partition);
-  // The decoded body may be fifty times its size. It must not stay while the records wait for the disk.
+  // The decoded body can be 50 times its encoded size, so do not keep a reference to it while waiting for the disk.
   const { records, pointerTo } = await readBodyRecords(app, exchange, query.values === "true").then((list) => ({
-    records: formRecords(app, list, query.partition),
+    records: decodeRecords(app, list, query.partition),
     pointerTo: list.pointerTo,
   }));
-  if (expectedOffset !== undefined) refuseOtherPartitions(pointerTo, records, query.partition);
+  if (expectedOffset !== undefined) rejectOtherPartitions(pointerTo, records, query.partition);
   try {
     return await produce(app, exchange, topic, records, produceOptions(query.acks, expectedOffset));
   } catch (thrown) {
@@ -47,13 +47,13 @@ export async function produceRecords(
   }
 }
 
-/** The body, whatever its type, is one value as it is. */
+/** Appends the request body unchanged as the value of one record, regardless of its content type. */
 export async function produceRaw(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
   const topic = topicOf(path);
   const query = readRawQuery(exchange.request.url);
   const expectedOffset = expectedOffsetOf(exchange, query.partition);
   const names = headerNames(query.headers);
-  const value = await readBody(app, exchange, rawBound(app, topic));
+  const value = await readBody(app, exchange, rawBodyLimit(app, topic));
   const key = query.key === undefined ? null : encodeUtf8(query.key);
   const record = { key, value, headers: rawHeaders(exchange.request.headers, names) };
   const routed: ProducerRecord = query.partition === undefined ? { record } : { record, partition: query.partition };
@@ -72,12 +72,17 @@ async function produce(
     const doneKeys = doneKeysOf(exchange);
     const { replayed, outcomes } = await app.broker.produceOnce(topic, key, records, { ...options, doneKeys });
     const headers: Record<string, string> = replayed ? { "idempotency-replayed": "true" } : {};
-    return answerOutcomes(exchange, outcomes, records.length, options, headers);
+    return respondWithOutcomes(exchange, outcomes, records.length, options, headers);
   }
-  return answerOutcomes(exchange, await app.broker.produceRecords(topic, records, options), records.length, options);
+  return respondWithOutcomes(
+    exchange,
+    await app.broker.produceRecords(topic, records, options),
+    records.length,
+    options,
+  );
 }
 
-function answerOutcomes(
+function respondWithOutcomes(
   exchange: Exchange,
   outcomes: readonly ProduceOutcome[],
   recordCount: number,
@@ -97,34 +102,36 @@ function produceOptions(acks: ProduceOptions["acks"], expectedOffset: Offset | u
   return expectedOffset === undefined ? { acks } : { acks, expectedOffset };
 }
 
-function formRecords(app: HttpAppContext, list: BodyRecords, partition: PartitionId | undefined): ProducerRecord[] {
-  if (list.count === 0) throw new SentinelError("invalid_record", "There are no records");
+function decodeRecords(app: HttpAppContext, list: BodyRecords, partition: PartitionId | undefined): ProducerRecord[] {
+  if (list.count === 0) throw new SentinelError("invalid_record", "The request contains no records");
   if (list.count > app.limits.httpRecordsMax) {
     throw new SentinelError(
       "too_large",
-      `The request has ${list.count} records or more, and the limit recordsMax is ${app.limits.httpRecordsMax}`,
+      `The request has at least ${list.count} records, which exceeds the limit of ${app.limits.httpRecordsMax} (recordsMax)`,
       { facts: { limit: app.limits.httpRecordsMax } },
     );
   }
   const records: ProducerRecord[] = [];
-  const faults: FieldError[] = [];
+  const errors: FieldError[] = [];
   for (let index = 0; index < list.count; index++) {
-    const formed = list.form(index);
-    if (isFieldFault(formed)) faults.push(formed);
-    else if (formed.partition !== undefined || partition === undefined) records.push(formed);
-    else records.push({ record: formed.record, partition });
+    const decoded = list.decode(index);
+    if (isFieldError(decoded)) errors.push(decoded);
+    else if (decoded.partition !== undefined || partition === undefined) records.push(decoded);
+    else records.push({ record: decoded.record, partition });
   }
-  if (faults.length === 0) return records;
-  const first = faults[0]!;
+  if (errors.length === 0) return records;
+  const first = errors[0]!;
   throw new SentinelError(
     "invalid_record",
-    `${faults.length} of ${list.count} records are not valid; at ${first.pointer || "the root"}: ${first.detail}`,
-    { errors: faults },
+    `${errors.length} of ${list.count} records are invalid. First error at ${
+      first.pointer || "the root"
+    }: ${first.detail}`,
+    { errors },
   );
 }
 
-/** With If-Match all records go to the partition whose next offset was named. */
-function refuseOtherPartitions(
+/** With `If-Match`, every record must go to the partition that the expected offset refers to. */
+function rejectOtherPartitions(
   pointerTo: BodyRecords["pointerTo"],
   records: readonly ProducerRecord[],
   partition: PartitionId | undefined,
@@ -132,54 +139,62 @@ function refuseOtherPartitions(
   const other = records.findIndex((routed) => routed.partition !== partition);
   if (other === -1) return;
   const pointer = `${pointerTo(other)}/partition`;
-  const detail = `With If-Match every record goes to partition ${partition}`;
+  const detail = `With If-Match, every record must go to partition ${partition}`;
   throw new SentinelError("invalid_record", detail, { errors: [{ pointer, detail }] });
 }
 
-/** `If-Match: "<offset>"`: append only if the partition ends at that offset. */
+/** Parses `If-Match: "<offset>"`, which makes the append conditional on the partition's end offset. */
 function expectedOffsetOf(exchange: Exchange, partition: PartitionId | undefined): Offset | undefined {
   const text = exchange.request.headers.get("if-match");
   if (text === null) return undefined;
   const match = /^"(0|[1-9][0-9]{0,15})"$/.exec(text.trim());
   const offset = match === null ? NaN : Number(match[1]);
   if (!Number.isSafeInteger(offset)) {
-    throw new SentinelError("invalid_parameter", `If-Match is ${text}, and must be one offset in quotes, as "1042"`);
+    throw new SentinelError(
+      "invalid_parameter",
+      `Invalid If-Match ${text}: expected one quoted offset, such as "1042"`,
+    );
   }
   if (partition === undefined) {
     throw new SentinelError(
       "invalid_parameter",
-      "If-Match needs the parameter partition: offsets belong to a partition",
+      "If-Match requires the partition parameter, because offsets are per partition",
     );
   }
   return offset;
 }
 
 /**
- * `Idempotency-Key: "<key>"`, a string of structured fields (RFC 8941); without its quotes it is the same key. The
- * broker validates the key.
+ * Parses `Idempotency-Key: "<key>"`, a structured field string (RFC 8941). The quotes are optional. The broker
+ * validates the key itself.
  */
 function idempotencyKeyOf(exchange: Exchange): string | null {
   const text = exchange.request.headers.get(IDEMPOTENCY_KEY)?.trim();
   if (text === undefined) return null;
   const key = /^"(.*)"$/.exec(text)?.[1] ?? text;
   if (!/["\\]/.test(key)) return key;
-  throw new SentinelError("invalid_parameter", `Idempotency-Key is ${text}, and must be one string, as "5f0c-1"`);
+  throw new SentinelError(
+    "invalid_parameter",
+    `Invalid Idempotency-Key ${text}: expected one string, such as "5f0c-1"`,
+  );
 }
 
-/** `Idempotency-Done: "<key>", "<key>"`: keys of earlier requests that were answered and will not be sent again. */
+/**
+ * Parses `Idempotency-Done: "<key>", "<key>"`: idempotency keys of completed requests that the client will not retry.
+ */
 function doneKeysOf(exchange: Exchange): readonly string[] {
   const text = exchange.request.headers.get(IDEMPOTENCY_DONE)?.trim() ?? "";
   if (!/^(?:"[^"\\]*"(?:\s*,\s*(?=")|$))*$/.test(text)) {
     throw new SentinelError(
       "invalid_parameter",
-      `Idempotency-Done is ${text}, and must be strings, as "5f0c-1", "5f0c-2"`,
+      `Invalid Idempotency-Done ${text}: expected a list of strings, such as "5f0c-1", "5f0c-2"`,
     );
   }
   return [...text.matchAll(/"([^"]*)"/g)].map((match) => match[1]!);
 }
 
-/** One value may be as large as the topic takes it: the broker counts exactly, with the batch around it. */
-function rawBound(app: HttpAppContext, topic: string): BodyBound {
+/** Limits a raw body to the topic's `max.message.bytes`. The broker does the exact check, including batch overhead. */
+function rawBodyLimit(app: HttpAppContext, topic: string): BodyLimit {
   const description = app.broker.describeTopic(topic);
   const configured = description === null
     ? app.broker.describeConfig({}).find(({ name }) => name === "max.message.bytes")?.value
@@ -188,17 +203,17 @@ function rawBound(app: HttpAppContext, topic: string): BodyBound {
   return { bytesMax, name: `max.message.bytes of topic ${topic}` };
 }
 
-/** What the parameter `headers` lists. */
+/** Parses the `headers` parameter, a comma-separated list of header names. */
 function headerNames(list: string | undefined): ReadonlySet<string> {
   const names = list === undefined ? [] : list.split(",").map((name) => name.trim().toLowerCase());
-  const wrong = names.find((name) => !HEADER_NAME.test(name));
-  if (wrong === undefined) return new Set(names);
-  throw new SentinelError("invalid_parameter", `Parameter headers has ${JSON.stringify(wrong)}, which names no header`);
+  const invalid = names.find((name) => !HEADER_NAME.test(name));
+  if (invalid === undefined) return new Set(names);
+  throw new SentinelError("invalid_parameter", `Invalid header name ${JSON.stringify(invalid)} in parameter headers`);
 }
 
 /**
- * As headers of the record: the content type, the request's headers in `names`, and `Log-Header-<name>` ones under their
- * own name. HTTP gives names in lower case.
+ * Builds the record headers from `Content-Type`, the request headers listed in `names`, and `Log-Header-<name>` headers
+ * with the prefix removed. Header names are lowercase.
  */
 function rawHeaders(headers: Headers, names: ReadonlySet<string>): readonly RecordHeader[] {
   const found: RecordHeader[] = [];
@@ -211,7 +226,7 @@ function rawHeaders(headers: Headers, names: ReadonlySet<string>): readonly Reco
   return found;
 }
 
-/** A header's value is bytes, of which runtimes make one character each: back to the bytes that were sent. */
+/** Recovers the original bytes of a header value, which runtimes decode as Latin-1. */
 function headerBytes(text: string): Uint8Array {
   const bytes = new Uint8Array(text.length);
   for (let at = 0; at < text.length; at++) {
@@ -236,7 +251,7 @@ function acknowledgement(outcomes: readonly ProduceOutcome[], recordCount: numbe
   return { acks, offsets, durability: DURABILITIES[weakest]! };
 }
 
-/** One row for each record, in the order of the request. */
+/** One result per record, in request order. */
 function partialResults(outcomes: readonly ProduceOutcome[], recordCount: number, requestId: string): CborInput[] {
   const results: CborInput[] = new Array(recordCount);
   for (const outcome of outcomes) {
@@ -250,7 +265,7 @@ function partialResults(outcomes: readonly ProduceOutcome[], recordCount: number
   return results;
 }
 
-/** The broker counts records from `/records/0`; the body may be a list or one record. */
+/** Rewrites the broker's `/records/N` error pointers to match the body, which may be an array or a single record. */
 function withPointersInto(pointerTo: BodyRecords["pointerTo"], error: SentinelError): SentinelError {
   if (error.errors.length === 0) return error;
   const errors = error.errors.map(({ pointer, detail }) => {

@@ -1,11 +1,11 @@
-/** Query parameters: parsed strictly, checked by a schema, and refused when they are unknown (a typo must not be silent). */
+/** Strict parsing and validation of query parameters. Unknown parameters are rejected so that typos are noticed. */
 import type { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
 
-/** Reads the query of a URL by one schema. The answer for a URL without a query is computed once. */
+/** Parses and validates the query string of a URL. The result for an empty query string is cached. */
 export type QueryReader<Query> = (url: string) => Query;
 
-/** `defaults`: what the schema makes of no query. With them, such a request does not wait for the schema to be built. */
+/** `defaults` is the result for an empty query string. Passing it lets such requests skip building a lazy schema. */
 export function queryReader<Schema extends z.ZodType>(
   schema: Schema,
   defaults?: z.output<Schema>,
@@ -16,13 +16,13 @@ export function queryReader<Schema extends z.ZodType>(
     if (text === "" && defaults !== undefined) return defaults;
     const parameters = parseQuery(text);
     const parsed = schema.safeParse(parameters);
-    if (!parsed.success) throw faultOf(parsed.error, parameters);
+    if (!parsed.success) throw toRequestError(parsed.error, parameters);
     if (text === "") defaults = parsed.data;
     return parsed.data;
   };
 }
 
-/** Each parameter once, decoded strictly; `+` is a space, as forms and `URLSearchParams` write it. */
+/** Rejects duplicate parameters and invalid percent-encoding. Decodes `+` as a space, like `URLSearchParams`. */
 export function parseQuery(text: string): Record<string, string> {
   const parameters: Record<string, string> = Object.create(null);
   const hash = text.indexOf("#");
@@ -31,7 +31,7 @@ export function parseQuery(text: string): Record<string, string> {
     const equals = pair.indexOf("=");
     const name = decodeComponent(equals === -1 ? pair : pair.slice(0, equals));
     if (Object.hasOwn(parameters, name)) {
-      throw new SentinelError("invalid_parameter", `Parameter ${JSON.stringify(name)} is given twice`);
+      throw new SentinelError("invalid_parameter", `Duplicate parameter ${JSON.stringify(name)}`);
     }
     parameters[name] = equals === -1 ? "" : decodeComponent(pair.slice(equals + 1));
   }
@@ -42,15 +42,15 @@ function decodeComponent(text: string): string {
   try {
     return decodeURIComponent(text.includes("+") ? text.replaceAll("+", " ") : text);
   } catch {
-    throw new SentinelError("invalid_parameter", `${JSON.stringify(text)} is not percent-encoded UTF-8`);
+    throw new SentinelError("invalid_parameter", `${JSON.stringify(text)} is not valid percent-encoded UTF-8`);
   }
 }
 
-function faultOf(error: z.ZodError, parameters: Readonly<Record<string, string>>): SentinelError {
+function toRequestError(error: z.ZodError, parameters: Readonly<Record<string, string>>): SentinelError {
   const issue = error.issues[0]!;
   if (issue.code === "unrecognized_keys") {
     const names = issue.keys.map((key) => JSON.stringify(key)).join(", ");
-    return new SentinelError("invalid_parameter", `Parameter ${names} is not known here`);
+    return new SentinelError("invalid_parameter", `Unknown parameter ${names}`);
   }
   const name = String(issue.path[0] ?? "");
   const value = Object.hasOwn(parameters, name) ? `is ${JSON.stringify(parameters[name])}` : "is missing";

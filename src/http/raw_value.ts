@@ -1,6 +1,6 @@
 /**
- * One record's value as its bytes (`Accept: application/octet-stream`), for programs that want no JSON around it. All
- * else is in headers. 204: there is no record yet, or it is a tombstone, which has a `Log-Offset`.
+ * Responses that contain the raw bytes of one record's value (`Accept: application/octet-stream`). The record's
+ * metadata is sent in headers. Status 204 means a tombstone if `Log-Offset` is present, and otherwise no record.
  */
 import { crc32c } from "../bytes/crc32c.ts";
 import { matches } from "./etag.ts";
@@ -20,14 +20,14 @@ export function rawValueResponse(
   }
   const value = found?.record.value ?? null;
   if (value === null) return new Response(null, { status: 204, headers });
-  // Never the type that the record's producer named: HTML of a stranger would run as a page of this broker.
+  // Never use the producer's content type: untrusted HTML would run with this broker's origin.
   headers["content-type"] = "application/octet-stream";
   exchange.body = value;
   return new Response(asBody(value), { status: 200, headers });
 }
 
-/** The same, or 304 when the caller has it. `name` is the record's. */
-export function taggedValueAnswer(
+/** Like `rawValueResponse`, but with an ETag, and 304 if `If-None-Match` matches. `name` identifies the record. */
+export function rawValueEtagResponse(
   exchange: Exchange,
   found: PageRecord,
   name: string,

@@ -1,4 +1,4 @@
-/** `GET …/records` of one partition and of a whole topic: one page, a long poll, or a stream. */
+/** `GET …/records` for one partition or an entire topic, as a single page, a long poll or a stream. */
 import { SentinelError } from "../base/errors.ts";
 import { type Offset, OFFSET_MAX, type PartitionId } from "../base/ids.ts";
 import { assertTopicId } from "../partitions/topic_registry.ts";
@@ -32,7 +32,7 @@ export async function readPartition(
   if (partition >= description.partitions.length) {
     throw new SentinelError(
       "unknown_partition",
-      `Partition ${partition} of topic ${topic} does not exist; it has ${description.partitions.length}`,
+      `Partition ${partition} of topic ${topic} does not exist (partition count: ${description.partitions.length})`,
     );
   }
   const cursor = cursorOf(exchange, query, description);
@@ -58,7 +58,12 @@ export async function readPartition(
     if (hasReadAll(exchange, from, query.to)) {
       return new Response(null, { status: 204, headers: commonHeaders(exchange) });
     }
-    return await streamRecords(app, exchange, reader, { ...streamOptions(query), page: options, formPage, cursorText });
+    return await streamRecords(app, exchange, reader, {
+      ...streamOptions(query),
+      page: options,
+      encodePage: formPage,
+      cursorText,
+    });
   }
   const page = await readOnce(app, exchange, reader, options, query);
   if (exchange.accepted === "value") return rawValueResponse(exchange, page.records[0], { "log-cursor": cursorText() });
@@ -95,7 +100,7 @@ export async function readTopic(app: HttpAppContext, exchange: Exchange, path: P
     topic,
     topicId: description.topicId,
     positions,
-    isWholeTopic: true,
+    readsAllPartitions: true,
     isPeek: query.peek === "true",
     first,
   });
@@ -109,14 +114,19 @@ export async function readTopic(app: HttpAppContext, exchange: Exchange, path: P
   });
   const options = pageOptions(app, exchange, query);
   if (isStream(exchange)) {
-    return await streamRecords(app, exchange, reader, { ...streamOptions(query), page: options, formPage, cursorText });
+    return await streamRecords(app, exchange, reader, {
+      ...streamOptions(query),
+      page: options,
+      encodePage: formPage,
+      cursorText,
+    });
   }
   const page = await readOnce(app, exchange, reader, options, query);
   if (exchange.accepted === "value") return rawValueResponse(exchange, page.records[0], { "log-cursor": cursorText() });
   return respond(exchange, 200, formPage(page));
 }
 
-/** One page. Only where there is nothing yet, and the caller is willing to, it waits. */
+/** Reads one page. Long-polls only if no records are available and the request has a `wait` parameter. */
 async function readOnce(
   app: HttpAppContext,
   exchange: Exchange,
@@ -127,7 +137,7 @@ async function readOnce(
   const page = await reader.readPage(options);
   const waitMs = (query.wait ?? 0) * 1_000;
   if (page.records.length > 0 || waitMs === 0 || exchange.isHead || app.admission.isStopping) return page;
-  app.admission.beginWait(exchange.holding, () => reader.cancel());
+  app.admission.beginWait(exchange.reservation, () => reader.cancel());
   exchange.context.keepOpen();
   const signal = exchange.request.signal;
   const cancel = (): void => reader.cancel();
@@ -159,10 +169,13 @@ function streamOptions({ limit, wait, cursors }: ReadQuery) {
   };
 }
 
-/** An EventSource comes back when its stream has ended, also behind the last record. 204 tells it to stop (HTML §9.2.3). */
+/**
+ * Whether a reconnecting EventSource has already read up to `to`. An EventSource reconnects whenever its stream ends,
+ * and only a 204 stops it (HTML §9.2.3).
+ */
 function hasReadAll(exchange: Exchange, from: StartOffset, to: Offset | undefined): boolean {
-  const hasReturned = exchange.request.headers.get("last-event-id") !== null;
-  return hasReturned && to !== undefined && typeof from === "number" && from >= to;
+  const isReconnect = exchange.request.headers.get("last-event-id") !== null;
+  return isReconnect && to !== undefined && typeof from === "number" && from >= to;
 }
 
 function isStream({ accepted }: Exchange): boolean {
@@ -173,10 +186,10 @@ function partitionOf(path: PathParameters): PartitionId {
   const text = path["partition"] ?? "";
   const parsed = partitionPathSchema.safeParse(text);
   if (parsed.success) return parsed.data;
-  throw new SentinelError("unknown_partition", `${JSON.stringify(text.slice(0, 100))} is no partition of any topic`);
+  throw new SentinelError("unknown_partition", `Invalid partition number ${JSON.stringify(text.slice(0, 100))}`);
 }
 
-/** The topic as it is now; with `topicId` only the incarnation that the caller means. */
+/** Describes the topic. Throws if it does not exist, or if `topicId` is given and refers to another incarnation. */
 function describe(app: HttpAppContext, topic: string, topicId: string | undefined): TopicDescription {
   const description = app.broker.describeTopic(topic);
   if (description === null) throw new SentinelError("unknown_topic", `Topic ${topic} does not exist`);
@@ -184,7 +197,10 @@ function describe(app: HttpAppContext, topic: string, topicId: string | undefine
   return description;
 }
 
-/** The cursor of the request: an interrupted stream's `Last-Event-ID` is newer than the one in its URL. */
+/**
+ * Returns the request's cursor, if any. `Last-Event-ID` takes precedence, because a stream reconnects with its original
+ * URL.
+ */
 function cursorOf(exchange: Exchange, query: ReadQuery, description: TopicDescription): Cursor | null {
   const lastEventId = isStream(exchange) ? exchange.request.headers.get("last-event-id") : null;
   const text = lastEventId ?? query.cursor;
@@ -194,18 +210,18 @@ function cursorOf(exchange: Exchange, query: ReadQuery, description: TopicDescri
     const name = lastEventId === null ? "Parameter cursor" : "Last-Event-ID";
     throw new SentinelError(
       "invalid_parameter",
-      `${name} is ${JSON.stringify(text.slice(0, 100))}, which is no cursor`,
+      `${name} is not a valid cursor: ${JSON.stringify(text.slice(0, 100))}`,
     );
   }
   assertTopicId(description.name, description.topicId, cursor.topicId);
   const last = cursor.kind === "partition" ? cursor.partition : Math.max(cursor.first, cursor.offsets.length - 1);
   if (last >= description.partitions.length) {
-    throw new SentinelError("invalid_parameter", `The cursor names partition ${last}, which the topic does not have`);
+    throw new SentinelError("invalid_parameter", `The cursor refers to partition ${last}, which does not exist`);
   }
   return cursor;
 }
 
-/** A partition that the cursor does not know was added later, or not read before: it is read from its first record. */
+/** A partition that is missing from the cursor (added later, or not read before) is read from the earliest offset. */
 function cursorOffset(cursor: Cursor, partition: PartitionId): StartOffset {
   if (cursor.kind === "all") return cursor.offsets[partition] ?? "earliest";
   return cursor.partition === partition ? cursor.offset : "earliest";
@@ -220,7 +236,7 @@ async function startOffset(
   if (from === "earliest" || from === "latest") return from;
   const number = Number(from.startsWith("@") ? from.slice(1) : from);
   if (number > OFFSET_MAX) {
-    throw new SentinelError("invalid_parameter", `Parameter from is ${from}, above the limit of ${OFFSET_MAX}`);
+    throw new SentinelError("invalid_parameter", `Parameter from is ${from}, which exceeds the limit of ${OFFSET_MAX}`);
   }
   return from.startsWith("@") ? (await app.broker.offsetFor(topic, partition, number)).offset : number;
 }

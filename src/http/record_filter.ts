@@ -1,4 +1,4 @@
-/** What a search looks for in records, and how much of them it shows. */
+/** Matches records against a search and truncates them for the result. */
 import type { PartitionId } from "../base/ids.ts";
 import { BytePattern } from "../bytes/byte_pattern.ts";
 import { encodeUtf8 } from "../bytes/utf8.ts";
@@ -6,15 +6,15 @@ import type { StoredRecord } from "../records/record.ts";
 import type { FoundRecord } from "./partition_scan.ts";
 
 export interface FilterOptions {
-  /** In the key or in the value. */
+  /** Matches the key or the value. */
   readonly text?: string | undefined;
   readonly key?: string | undefined;
   readonly value?: string | undefined;
-  /** Values are cut to so many bytes. */
+  /** Values are truncated to this many bytes. */
   readonly previewBytes: number;
 }
 
-/** All texts must be there. The case of ASCII letters does not matter. */
+/** A record matches if it contains all of the given strings. Matching is case-insensitive for ASCII letters. */
 export class RecordFilter {
   readonly #text: BytePattern | null;
   readonly #key: BytePattern | null;
@@ -28,12 +28,14 @@ export class RecordFilter {
     this.#previewBytes = previewBytes;
   }
 
-  get isOpen(): boolean {
+  get matchesAll(): boolean {
     return this.#text === null && this.#key === null && this.#value === null;
   }
 
-  /** Whether any of a batch's records can match. Much cheaper than to read them: keys and values stand there as they are. */
-  mayBeIn(records: Uint8Array): boolean {
+  /**
+   * A cheap pre-check on a batch's uncompressed bytes, which contain keys and values verbatim. False rules out a match.
+   */
+  mayMatch(records: Uint8Array): boolean {
     return isIn(this.#text, records) && isIn(this.#key, records) && isIn(this.#value, records);
   }
 
@@ -41,8 +43,12 @@ export class RecordFilter {
     return (isIn(this.#text, key) || isIn(this.#text, value)) && isIn(this.#key, key) && isIn(this.#value, value);
   }
 
-  /** The record without the rest of its batch. */
-  show(partition: PartitionId, { offset, timestamp, key, value, headers }: StoredRecord, orderMs: number): FoundRecord {
+  /** Copies the record, so that the result does not keep its batch in memory. */
+  toResult(
+    partition: PartitionId,
+    { offset, timestamp, key, value, headers }: StoredRecord,
+    orderMs: number,
+  ): FoundRecord {
     return {
       partition,
       orderMs,
@@ -51,7 +57,7 @@ export class RecordFilter {
         offset,
         timestamp,
         key: key?.slice() ?? null,
-        value: value === null ? null : cut(value, this.#previewBytes),
+        value: value === null ? null : truncate(value, this.#previewBytes),
         headers: headers.map((header) => ({ key: header.key, value: header.value?.slice() ?? null })),
       },
     };
@@ -66,8 +72,8 @@ function isIn(pattern: BytePattern | null, bytes: Uint8Array | null): boolean {
   return pattern === null || (bytes !== null && pattern.isIn(bytes));
 }
 
-/** A copy of the first bytes. A character of UTF-8 is not cut apart. */
-function cut(value: Uint8Array, bytesMax: number): Uint8Array {
+/** Copies at most `bytesMax` bytes without splitting a UTF-8 character. */
+function truncate(value: Uint8Array, bytesMax: number): Uint8Array {
   let end = Math.min(value.length, bytesMax);
   if (end < value.length) { while (end > 0 && (value[end]! & 0xc0) === 0x80) end -= 1; }
   return value.slice(0, end);

@@ -1,6 +1,6 @@
 /**
- * Searches a topic from its newest records to its oldest ones, over several partitions, until enough was found or a
- * search has read as much as it may. It always reads on in the partition whose unread records can be the newest.
+ * Searches partitions from newest to oldest until enough records match or the byte or time limit is reached. Each step
+ * scans the partition whose remaining records may be the newest.
  */
 import type { Offset, PartitionId } from "../base/ids.ts";
 import type { HttpAppContext } from "./http_app_context.ts";
@@ -9,13 +9,13 @@ import type { FoundRecord, PartitionScan } from "./partition_scan.ts";
 export interface SearchResult {
   /** Newest first. */
   readonly records: readonly FoundRecord[];
-  /** By partition: everything from here on was looked at, and is in `records` if it was found. */
+  /** For each partition, the offset at and after which all matches are included in `records`. */
   readonly positions: ReadonlyMap<PartitionId, Offset>;
-  /** Whether there is anything before the positions. */
+  /** Whether any records before `positions` remain to be searched. */
   readonly hasMore: boolean;
 }
 
-/** After so long others get the event loop. */
+/** How long a search runs before it yields to the event loop. */
 const SLICE_MS = 8;
 
 export async function searchRecords(
@@ -39,13 +39,13 @@ export async function searchRecords(
   }
   found.keepNewest();
   const positions = new Map(
-    scans.map(({ partition, position }) => [partition, Math.max(position, found.leftOutEnd(partition))]),
+    scans.map(({ partition, position }) => [partition, Math.max(position, found.droppedEnd(partition))]),
   );
   const hasMore = scans.some((scan) => !scan.isDone || positions.get(scan.partition)! > scan.position);
   return { records: found.records, positions, hasMore };
 }
 
-/** Null: all is read. */
+/** Returns null if all scans are done. */
 function scanOfNewest(scans: readonly PartitionScan[]): PartitionScan | null {
   let newest: PartitionScan | null = null;
   for (const scan of scans) {
@@ -54,12 +54,12 @@ function scanOfNewest(scans: readonly PartitionScan[]): PartitionScan | null {
   return newest;
 }
 
-/** The newest of all that was found, and where the others begin. */
+/** Keeps the newest matches, and tracks where the dropped ones are so that the next page finds them again. */
 class FoundRecords {
   records: FoundRecord[] = [];
   readonly #recordsMax: number;
-  /** By partition: the offset after the highest record that was found and left out. */
-  readonly #leftOut = new Map<PartitionId, Offset>();
+  /** For each partition, the offset after the highest match that was dropped. */
+  readonly #droppedEnds = new Map<PartitionId, Offset>();
 
   constructor(recordsMax: number) {
     this.#recordsMax = recordsMax;
@@ -70,7 +70,7 @@ class FoundRecords {
     if (this.records.length > 2 * this.#recordsMax) this.keepNewest();
   }
 
-  /** Whether there are enough that no record of this time or before can come ahead of them. */
+  /** Whether the page can be filled with matches at or after `timeMs`, so that older records cannot displace any. */
   hasAllSince(timeMs: number): boolean {
     if (this.records.length < this.#recordsMax) return false;
     let count = 0;
@@ -78,17 +78,17 @@ class FoundRecords {
     return count >= this.#recordsMax;
   }
 
-  /** Within a partition this is the order of the offsets: so what is left out lies before what is kept. */
+  /** Sorts and drops the excess. Within a partition the sort follows offsets, so dropped matches precede kept ones. */
   keepNewest(): void {
     this.records.sort((left, right) =>
       right.orderMs - left.orderMs || right.record.offset - left.record.offset || left.partition - right.partition
     );
     for (const { partition, record } of this.records.splice(this.#recordsMax)) {
-      this.#leftOut.set(partition, Math.max(this.leftOutEnd(partition), record.offset + 1));
+      this.#droppedEnds.set(partition, Math.max(this.droppedEnd(partition), record.offset + 1));
     }
   }
 
-  leftOutEnd(partition: PartitionId): Offset {
-    return this.#leftOut.get(partition) ?? 0;
+  droppedEnd(partition: PartitionId): Offset {
+    return this.#droppedEnds.get(partition) ?? 0;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Records as they come, for as long as the caller listens: server-sent events, NDJSON or a CBOR sequence. Pull-based: the
- * next page is read only when the connection has taken the last one, so a slow reader costs one page of memory.
+ * Streams records as server-sent events, NDJSON or a CBOR sequence. The stream is pull-based: the next page is read
+ * only after the previous one was written to the connection, so a slow client holds only one page of memory.
  */
 import { asSentinelError } from "../base/errors.ts";
 import { type Exchange, streamHeaders } from "./exchange.ts";
@@ -12,16 +12,16 @@ import type { Page, PageOptions, TopicReader } from "./topic_reader.ts";
 
 export interface StreamOptions extends StreamEncoderOptions {
   readonly page: PageOptions;
-  /** Records after which the stream ends. */
+  /** The stream ends after this many records. */
   readonly recordsMax: number;
-  /** The stream ends when nothing came for so long. */
+  /** The stream ends if no record arrives for this long. */
   readonly idleMsMax: number;
 }
 
-/** A page that others leave no room for is tried again after it. */
+/** The delay before retrying a page that did not fit into the response memory. */
 const OVERLOADED_PAUSE_MS = 1_000;
 
-/** The first page is read before the answer starts: an error at the start gets its own status. */
+/** Reads the first page before responding, so that an initial error is reported with its HTTP status. */
 export async function streamRecords(
   app: HttpAppContext,
   exchange: Exchange,
@@ -30,32 +30,32 @@ export async function streamRecords(
 ): Promise<Response> {
   const stream = new RecordStream(app, exchange, reader, options);
   await stream.readFirst();
-  const headers = streamHeaders(exchange, STREAM_CONTENT_TYPES[stream.form.format]);
+  const headers = streamHeaders(exchange, STREAM_CONTENT_TYPES[stream.encoder.format]);
   if (exchange.isHead) return new Response(null, { status: 200, headers });
-  app.admission.beginWait(exchange.holding, () => reader.cancel());
+  app.admission.beginWait(exchange.reservation, () => reader.cancel());
   exchange.context.keepOpen();
   exchange.isStreaming = true;
   return new Response(streamingBody(app.memory, stream), { status: 200, headers });
 }
 
 class RecordStream implements BodySource {
-  readonly form: StreamEncoder;
+  readonly encoder: StreamEncoder;
   readonly #app: HttpAppContext;
   readonly #exchange: Exchange;
   readonly #reader: TopicReader;
   readonly #options: StreamOptions;
   #recordsLeft: number;
-  /** Since when nothing was sent to the caller, and since when no record was there. */
+  /** When anything, including a ping, was last sent. `#idleSinceMs` is when a record was last sent. */
   #quietSinceMs: number;
   #idleSinceMs: number;
   /** The first page, until it is sent. */
   #first: Page | null = null;
-  /** Where the log ended at the last page, for pings while there is no room for another one. */
+  /** The high watermarks of the last page, used for pings while there is no memory to read another page. */
   #last: Page = { records: [], tails: new Map(), problems: [] };
   #isEnded = false;
 
   constructor(app: HttpAppContext, exchange: Exchange, reader: TopicReader, options: StreamOptions) {
-    this.form = new StreamEncoder(exchange, options);
+    this.encoder = new StreamEncoder(exchange, options);
     this.#app = app;
     this.#exchange = exchange;
     this.#reader = reader;
@@ -72,7 +72,7 @@ class RecordStream implements BodySource {
   end(): void {
     this.#isEnded = true;
     this.#reader.cancel();
-    this.#app.admission.leave(this.#exchange.holding);
+    this.#app.admission.leave(this.#exchange.reservation);
   }
 
   async next(): Promise<Uint8Array | null> {
@@ -86,7 +86,7 @@ class RecordStream implements BodySource {
           this.#last = { records: [], tails: page.tails, problems: page.problems };
           if (page.records.length > 0) return this.#records(page);
           if (this.#idleMs() >= this.#options.idleMsMax) return this.#end("idle");
-          // A first piece at once: servers send the answer's head with it, and many clients wait for that.
+          // Send a first chunk immediately: servers flush the response headers with it, and many clients wait for them.
           if (page === first || this.#quietMs() >= this.#app.limits.httpStreamPingMs) return this.#ping(page);
         }
         const reason = this.#endReason();
@@ -100,11 +100,11 @@ class RecordStream implements BodySource {
       this.#isEnded = true;
       const error = asSentinelError(thrown);
       if (error.code === "internal") this.#app.onInternalError?.(this.#exchange.id, thrown);
-      return this.form.problem(error);
+      return this.encoder.problem(error);
     }
   }
 
-  /** A page, or an empty one when the next ping is due or the caller's patience ends. Null: there was no room for it. */
+  /** Reads a page, which is empty if a ping is due or the idle timeout expires. Returns null if memory is exhausted. */
   async #readPage(): Promise<Page | null> {
     const pingMs = this.#app.limits.httpStreamPingMs;
     const idleLeftMs = this.#options.idleMsMax - this.#idleMs();
@@ -144,20 +144,20 @@ class RecordStream implements BodySource {
 
   #ping(page: Page): Uint8Array {
     this.#quietSinceMs = this.#app.clock.monotonicMs();
-    return this.form.ping(page);
+    return this.encoder.ping(page);
   }
 
   #records(page: Page): Uint8Array {
     this.#recordsLeft -= page.records.length;
     this.#quietSinceMs = this.#app.clock.monotonicMs();
     this.#idleSinceMs = this.#quietSinceMs;
-    const bytes = this.form.records(page);
+    const bytes = this.encoder.records(page);
     page.release?.();
     return bytes;
   }
 
   #end(reason: EndReason): Uint8Array | null {
     this.#isEnded = true;
-    return this.form.end(reason);
+    return this.encoder.end(reason);
   }
 }

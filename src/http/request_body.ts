@@ -1,16 +1,16 @@
-/** Reads a request's body under its bounds and turns it into a value. Total: any bytes give a value or a fault. */
+/** Reads and decodes request bodies within their limits. Any input yields either a value or a `SentinelError`. */
 import type { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import { decodeCbor } from "../cbor/decode_cbor.ts";
-import type { Compression, OpenedCodec } from "../platform/compression.ts";
+import type { Compression, DecompressionCodec } from "../platform/compression.ts";
 import type { AdmissionControl } from "./admission.ts";
 import type { Exchange } from "./exchange.ts";
 import type { HttpLimits } from "./http_options.ts";
 import { bodyFormat, type DocumentFormat } from "./media_types.ts";
 
-/** What reading a body needs besides the request. */
+/** The dependencies needed to read a body. */
 export interface BodyReader {
   readonly broker: Pick<BrokerApi, "access">;
   readonly admission: AdmissionControl;
@@ -18,37 +18,44 @@ export interface BodyReader {
   readonly limits: HttpLimits;
 }
 
-/** Content encodings that we open, by the codec that opens them. */
-const ENCODINGS: ReadonlyMap<string, OpenedCodec> = new Map<string, OpenedCodec>([
+/** Supported content encodings and their codecs. */
+const ENCODINGS: ReadonlyMap<string, DecompressionCodec> = new Map<string, DecompressionCodec>([
   ["gzip", "gzip"],
   ["x-gzip", "gzip"],
   ["deflate", "deflate"],
   ["zstd", "zstd"],
 ]);
 
-/** Wrong places of one body that its sender is told of. */
-const ERRORS_TOLD_MAX = 100;
+/** The maximum number of validation errors reported for one body. */
+const REPORTED_ERRORS_MAX = 100;
 
-/** The limit of a body in bytes, and the limit's name for a refusal. */
-export interface BodyBound {
+const QUOTE = 0x22;
+const BACKSLASH = 0x5c;
+const OPEN_BRACKET = 0x5b;
+const CLOSE_BRACKET = 0x5d;
+const OPEN_BRACE = 0x7b;
+const CLOSE_BRACE = 0x7d;
+
+/** A body size limit, and its name for error messages. */
+export interface BodyLimit {
   readonly bytesMax: number;
   readonly name: string;
 }
 
-/** The whole body, its content encoding opened. Without `bound` the limit of all JSON and CBOR bodies holds. */
+/** Reads the entire body and decompresses it according to `Content-Encoding`. The default limit is `bodyBytesMax`. */
 export async function readBody(
   reader: BodyReader,
   exchange: Exchange,
-  bound: BodyBound = { bytesMax: reader.limits.httpBodyBytesMax, name: "bodyBytesMax" },
+  limit: BodyLimit = { bytesMax: reader.limits.httpBodyBytesMax, name: "bodyBytesMax" },
 ): Promise<Uint8Array> {
   const headers = exchange.request.headers;
   const encoding = headers.get("content-encoding");
   const codec = encoding === null ? null : codecOf(encoding);
-  const bytes = await readWhole(reader, exchange, bound);
-  return codec === null ? bytes : await open(reader, exchange, codec, bytes, bound);
+  const bytes = await readEncodedBody(reader, exchange, limit);
+  return codec === null ? bytes : await decompressBody(reader, exchange, codec, bytes, limit);
 }
 
-/** The value in a JSON or CBOR body, and in which of the two it came. */
+/** Reads and parses a JSON or CBOR body. */
 export async function readDocument(
   reader: BodyReader,
   exchange: Exchange,
@@ -58,7 +65,7 @@ export async function readDocument(
   const format = bodyFormat(contentType);
   if (format === null && options.isOptional !== true) throw unknownType(contentType);
   const body = await readBody(reader, exchange);
-  // Many clients name a type also where they send nothing.
+  // Check the length instead of the content type, because many clients send a content type with an empty body.
   if (options.isOptional === true && body.length === 0) return { format: "json", value: {}, bytes: body };
   if (format === null) throw unknownType(contentType);
   return reader.broker.access.allowance.work(() => {
@@ -68,49 +75,51 @@ export async function readDocument(
   });
 }
 
-/** A JSON or CBOR body as its schema says; `invalid_parameter` with a pointer for each wrong place. */
-export async function readChecked<Schema extends z.ZodType>(
+/** Reads a JSON or CBOR body and validates it. Throws `invalid_parameter` with a JSON pointer for each error. */
+export async function readValidated<Schema extends z.ZodType>(
   reader: BodyReader,
   exchange: Exchange,
   schema: Schema,
 ): Promise<z.output<Schema>> {
   const parsed = schema.safeParse((await readDocument(reader, exchange)).value);
   if (parsed.success) return parsed.data;
-  const errors = parsed.error.issues.slice(0, ERRORS_TOLD_MAX).map((issue) => ({
+  const errors = parsed.error.issues.slice(0, REPORTED_ERRORS_MAX).map((issue) => ({
     pointer: issue.path.map((name) => `/${String(name)}`).join(""),
     detail: issue.message,
   }));
   const { pointer, detail } = errors[0]!;
-  throw new SentinelError("invalid_parameter", `The body is not valid: ${pointer} ${detail}`, { errors });
+  throw new SentinelError("invalid_parameter", `Invalid request body: ${pointer} ${detail}`, { errors });
 }
 
 function unknownType(contentType: string | null): SentinelError {
-  const named = contentType === null ? "There is no content type" : `Content type ${JSON.stringify(contentType)}`;
-  return new SentinelError("unsupported_media_type", `${named}; this takes application/json or application/cbor`);
+  const problem = contentType === null
+    ? "Missing content type"
+    : `Unsupported content type ${JSON.stringify(contentType)}`;
+  return new SentinelError("unsupported_media_type", `${problem}: expected application/json or application/cbor`);
 }
 
-/** Some programs on Windows begin every text with this mark. */
+/** Strips the UTF-8 byte order mark that some Windows programs write. */
 export function withoutByteOrderMark(bytes: Uint8Array): Uint8Array {
   return bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf ? bytes.subarray(3) : bytes;
 }
 
-/** `what` begins the text of a fault. */
+/** Parses JSON. `what` is the subject of error messages, such as "The body". */
 export function parseJson(bytes: Uint8Array, limits: HttpLimits, what: string): unknown {
   if (jsonDepthExceeds(bytes, limits.bodyDepthMax)) throw tooDeep(limits, what);
   const text = decodeUtf8(bytes);
-  if (text === null) throw new SentinelError("invalid_request", `${what} is not UTF-8`);
+  if (text === null) throw new SentinelError("invalid_request", `${what} is not valid UTF-8`);
   try {
     return JSON.parse(text);
   } catch {
-    // The runtime's own words differ from one to the next and may quote the body.
-    throw new SentinelError("invalid_request", `${what} is ${bytes.length === 0 ? "empty" : "not JSON"}`);
+    // Do not reuse the parser's message: it differs between runtimes and may quote the body.
+    throw new SentinelError("invalid_request", `${what} is ${bytes.length === 0 ? "empty" : "not valid JSON"}`);
   }
 }
 
 function parseCbor(bytes: Uint8Array, limits: HttpLimits): unknown {
   const decoded = decodeCbor(bytes, { depthMax: limits.bodyDepthMax });
   if ("fault" in decoded) {
-    throw new SentinelError("invalid_request", `The body is not CBOR that we take: ${decoded.fault}`);
+    throw new SentinelError("invalid_request", `Invalid CBOR body: ${decoded.fault}`);
   }
   return decoded.value;
 }
@@ -121,79 +130,73 @@ function tooDeep(limits: HttpLimits, what: string): SentinelError {
   });
 }
 
-/** Counted against the budget of all bodies while it comes, before it is kept. */
-async function readWhole({ admission }: BodyReader, exchange: Exchange, bound: BodyBound): Promise<Uint8Array> {
+/** Reads the body, charging each chunk to the request body budget before it is buffered. */
+async function readEncodedBody({ admission }: BodyReader, exchange: Exchange, limit: BodyLimit): Promise<Uint8Array> {
   let length = 0;
   try {
     return await exchange.context.readBody((count) => {
       length += count;
-      if (length > bound.bytesMax) throw tooLarge(bound, `${length} bytes or more`);
-      admission.reserveBody(exchange.holding, count);
+      if (length > limit.bytesMax) throw tooLarge(limit, `at least ${length} bytes`);
+      admission.reserveBody(exchange.reservation, count);
     });
   } catch (thrown) {
-    throw bodyFault(thrown);
+    throw bodyError(thrown);
   }
 }
 
-async function open(
+async function decompressBody(
   reader: BodyReader,
   exchange: Exchange,
-  codec: OpenedCodec,
+  codec: DecompressionCodec,
   bytes: Uint8Array,
-  bound: BodyBound,
+  limit: BodyLimit,
 ): Promise<Uint8Array> {
-  let opened: Uint8Array;
+  let decompressed: Uint8Array;
   try {
-    opened = await reader.compression.decompress(codec, bytes, bound.bytesMax);
+    decompressed = await reader.compression.decompress(codec, bytes, limit.bytesMax);
   } catch (thrown) {
     if (thrown instanceof SentinelError && thrown.code === "too_large") {
-      throw tooLarge(bound, `more than ${bound.bytesMax} bytes when it is opened`);
+      throw tooLarge(limit, `more than ${limit.bytesMax} bytes after decompression`);
     }
     if (thrown instanceof SentinelError && thrown.code === "corrupt_batch") {
-      throw new SentinelError("invalid_request", `The body is not ${codec}, which its content encoding says`);
+      throw new SentinelError("invalid_request", `The body does not match its Content-Encoding: invalid ${codec} data`);
     }
     throw thrown;
   }
-  reader.admission.reserveBody(exchange.holding, opened.length);
-  return opened;
+  reader.admission.reserveBody(exchange.reservation, decompressed.length);
+  return decompressed;
 }
 
-function codecOf(encoding: string): OpenedCodec | null {
+function codecOf(encoding: string): DecompressionCodec | null {
   const name = encoding.trim().toLowerCase();
   if (name === "" || name === "identity") return null;
   const codec = ENCODINGS.get(name);
   if (codec !== undefined) return codec;
   throw new SentinelError(
     "unsupported_media_type",
-    `Content encoding ${JSON.stringify(encoding)} is not supported; gzip, deflate and zstd are`,
+    `Unsupported content encoding ${JSON.stringify(encoding)}: expected gzip, deflate or zstd`,
   );
 }
 
-function tooLarge({ bytesMax, name }: BodyBound, what: string): SentinelError {
-  return new SentinelError("too_large", `The body has ${what}, and the limit ${name} is ${bytesMax}`, {
+function tooLarge({ bytesMax, name }: BodyLimit, what: string): SentinelError {
+  return new SentinelError("too_large", `The body has ${what}, which exceeds the limit of ${bytesMax} (${name})`, {
     facts: { limit: bytesMax },
   });
 }
 
-/** Why a body did not arrive: the server's own verdict when it gave one, else the caller broke off. */
-function bodyFault(thrown: unknown): SentinelError {
+/** Passes a `SentinelError` through. Any other exception means that the client aborted the upload. */
+function bodyError(thrown: unknown): SentinelError {
   if (thrown instanceof SentinelError) return thrown;
-  return new SentinelError("invalid_request", "The body did not arrive whole", { cause: thrown });
+  return new SentinelError("invalid_request", "The request body was not received completely", { cause: thrown });
 }
 
-/** The nesting of a JSON text, found before it is parsed: a parser's own stack must not depend on what a caller sends. */
-
-const QUOTE = 0x22;
-const BACKSLASH = 0x5c;
-const OPEN_BRACKET = 0x5b;
-const CLOSE_BRACKET = 0x5d;
-const OPEN_BRACE = 0x7b;
-const CLOSE_BRACE = 0x7d;
-
 /**
- * Whether arrays and objects are nested deeper than `depthMax`. One pass; strings are skipped by searching for their
- * closing quote. Text that is not JSON gives some answer, and the parser refuses it afterwards: a string that never
- * closes hides nothing, since no parser goes past it.
+ * Whether arrays and objects are nested deeper than `depthMax`. Runs before parsing, so that a client cannot overflow
+ * the parser's stack.
+ *
+ * This is a single pass that skips strings by searching for the closing quote. The result for invalid JSON is
+ * unspecified, because the parser rejects it afterward. An unterminated string cannot hide nesting, because the parser
+ * stops there too.
  */
 export function jsonDepthExceeds(bytes: Uint8Array, depthMax: number): boolean {
   let depth = 0;
@@ -211,7 +214,7 @@ export function jsonDepthExceeds(bytes: Uint8Array, depthMax: number): boolean {
   return false;
 }
 
-/** Where the string that begins at `start` ends, or −1. A quote after an odd number of backslashes is part of it. */
+/** Returns the index of the quote that closes the string at `start`, or -1. Skips escaped quotes. */
 function closingQuote(bytes: Uint8Array, start: number): number {
   let at = bytes.indexOf(QUOTE, start);
   while (at !== -1) {

@@ -1,7 +1,9 @@
 /**
- * The memory of answers, from when their records are read until their callers have taken them. Half of it is for answers
- * of ordinary size: a few callers who ask for much and take nothing leave the others their room. When that is used up
- * too, answers become smaller, and a record that needs more gets the room of a caller who has taken nothing for long.
+ * Accounts for response memory, from the moment records are read until the client has received them.
+ *
+ * Half of the budget is reserved for responses of ordinary size, so that a few clients that request a lot and then stop
+ * reading cannot starve the others. When that half is exhausted too, responses get smaller. If a single record still
+ * does not fit, stalled responses are aborted to free memory.
  */
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -10,31 +12,33 @@ import type { MemoryReservation, ReadMemory } from "../partitions/types.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { HttpAppOptions, HttpLimits, SharedMemory } from "./http_options.ts";
 
-/** An answer that its caller is taking. */
+/** A response that the client has not finished reading. */
 export interface UnsentResponse {
-  /** Gives its memory back and ends its connection. */
-  cut(): void;
+  /** Releases the response's memory and closes its connection. */
+  abort(): void;
 }
 
 export interface ResponseMemoryOptions {
   readonly clock: Clock;
   readonly bytesMax: number;
-  /** An answer of which nothing was taken for so long may be cut for others. */
+  /** A response that the client has not read from for this long may be aborted to free memory. */
   readonly stallMsMax: number;
   readonly shared: SharedMemory;
 }
 
-/** An answer of ordinary size: the default of `maxBytes`. */
+/** The size of an ordinary response, which is the default `maxBytes`. */
 const ORDINARY_BYTES = LIMITS.fetchBytesDefault;
-/** Given out although nothing is left. The buffers of a socket hold it, whether its caller reads or not. */
+/** Granted even when the budget is exhausted. This much fits into socket buffers even if the client does not read. */
 const GRANT_BYTES_MIN = 32 * 1024;
 
-/** Of reads that are in work at once. Each makes several times its size in texts, which only the collector takes back. */
+/**
+ * Limits concurrent reads. Each one allocates several times its size in strings, which only garbage collection frees.
+ */
 const READING_BYTES_MAX = 16 * ORDINARY_BYTES;
 
 export class ResponseMemory implements ReadMemory {
   readonly #options: ResponseMemoryOptions;
-  /** When something was last taken of each; the one that is stalled for longest comes first. */
+  /** When each response last made progress, ordered so that the longest-stalled one comes first. */
   readonly #unsent = new Map<UnsentResponse, number>();
   readonly #waiting: MemoryWaitQueue;
   #heldBytes = 0;
@@ -42,14 +46,14 @@ export class ResponseMemory implements ReadMemory {
 
   constructor(options: ResponseMemoryOptions) {
     this.#options = options;
-    this.#waiting = new MemoryWaitQueue(options.clock, (bytes) => this.take(bytes));
+    this.#waiting = new MemoryWaitQueue(options.clock, (bytes) => this.handleFrame(bytes));
   }
 
   get heldBytes(): number {
     return this.#heldBytes;
   }
 
-  take(wantedBytes: number): number {
+  handleFrame(wantedBytes: number): number {
     const ordinaryBytes = Math.min(ORDINARY_BYTES, this.#leftBytes);
     const largeBytes = Math.floor(this.#leftForLargeBytes / 2);
     const bytes = Math.min(wantedBytes, Math.max(largeBytes, ordinaryBytes, GRANT_BYTES_MIN));
@@ -58,52 +62,58 @@ export class ResponseMemory implements ReadMemory {
     return bytes;
   }
 
-  /** A batch is read whole, however little is granted. So while much is held or being read, large reads take turns. */
+  /**
+   * A batch is always read completely, even if the grant is smaller. Large reads are therefore queued under memory
+   * pressure.
+   */
   awaitRoom(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): MemoryReservation | null {
-    const isCalm = this.#leftForLargeBytes > 0 && this.#readingBytes < READING_BYTES_MAX && this.#waiting.isEmpty;
-    return isCalm || hasAtMost?.(LIMITS.smallRequestBytesMax) ? null : this.#waiting.join(wantedBytes);
+    const hasCapacity = this.#leftForLargeBytes > 0 && this.#readingBytes < READING_BYTES_MAX && this.#waiting.isEmpty;
+    return hasCapacity || hasAtMost?.(LIMITS.smallRequestBytesMax) ? null : this.#waiting.join(wantedBytes);
   }
 
   giveBack(bytes: number): void {
     this.hold(-bytes);
     this.#readingBytes -= bytes;
-    this.#waiting.noteRead();
+    this.#waiting.onRead();
   }
 
-  /** Counts bytes that are there already; negative when they are gone. */
+  /** Accounts for bytes that are already allocated. A negative value releases them. */
   hold(bytes: number): void {
     this.#heldBytes += bytes;
     this.#options.shared.change(bytes);
   }
 
-  /** The caller has taken a piece of the answer, or its first piece is ready. */
-  noteTaken(answer: UnsentResponse): void {
-    this.#unsent.delete(answer);
-    this.#unsent.set(answer, this.#options.clock.monotonicMs());
+  /** Called when the first chunk of a response is ready and whenever the client reads another one. */
+  onProgress(response: UnsentResponse): void {
+    this.#unsent.delete(response);
+    this.#unsent.set(response, this.#options.clock.monotonicMs());
   }
 
-  /** Nothing of the answer is held any more. */
-  noteSent(answer: UnsentResponse): void {
-    this.#unsent.delete(answer);
+  /** Called when a response no longer holds any memory. */
+  onSent(response: UnsentResponse): void {
+    this.#unsent.delete(response);
   }
 
-  /** A record comes whole, however small its answer should be. Fails with `overloaded` when there is no room for it. */
-  assertRoomFor(recordBytes: number): void {
+  /**
+   * Ensures that one record fits, because records are never split. Aborts stalled responses if necessary, and throws
+   * `overloaded` if that does not free enough memory.
+   */
+  ensureCapacityFor(recordBytes: number): void {
     const { bytesMax, clock, stallMsMax } = this.#options;
-    for (const [answer, takenMs] of this.#unsent) {
-      if (this.#hasRoomFor(recordBytes) || clock.monotonicMs() - takenMs < stallMsMax) break;
-      answer.cut();
+    for (const [response, progressMs] of this.#unsent) {
+      if (this.#hasCapacityFor(recordBytes) || clock.monotonicMs() - progressMs < stallMsMax) break;
+      response.abort();
     }
-    if (this.#hasRoomFor(recordBytes)) return;
+    if (this.#hasCapacityFor(recordBytes)) return;
     throw new SentinelError(
       "overloaded",
-      `A record has ${recordBytes} bytes, and other callers have not taken ${this.#heldBytes} bytes of their answers; ` +
-        `the limit is ${bytesMax}`,
+      `Not enough response memory for a record of ${recordBytes} bytes: unread responses hold ${this.#heldBytes} ` +
+        `bytes (limit ${bytesMax})`,
       { facts: { limit: bytesMax } },
     );
   }
 
-  #hasRoomFor(recordBytes: number): boolean {
+  #hasCapacityFor(recordBytes: number): boolean {
     const leftBytes = recordBytes > ORDINARY_BYTES ? this.#leftForLargeBytes : this.#leftBytes;
     return recordBytes <= Math.max(leftBytes, GRANT_BYTES_MIN);
   }
@@ -118,8 +128,8 @@ export class ResponseMemory implements ReadMemory {
   }
 }
 
-/** Of one app. */
-export function answerMemory({ clock, sharedMemory }: HttpAppOptions, limits: HttpLimits): ResponseMemory {
+/** Creates the response memory budget of one app. */
+export function createResponseMemory({ clock, sharedMemory }: HttpAppOptions, limits: HttpLimits): ResponseMemory {
   return new ResponseMemory({
     clock,
     bytesMax: limits.httpResponsesBytesMax,

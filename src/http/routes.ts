@@ -1,4 +1,4 @@
-/** All routes, as data: the router and `/openapi.json` are made of this one table. */
+/** The route table. Both the router and `/openapi.json` are generated from it. */
 import type { z } from "zod";
 import {
   aclListSchema,
@@ -9,9 +9,11 @@ import {
   deletedAclsSchema,
   listAcls,
 } from "./acl_routes.ts";
-import { showCluster, showLife, showLimits, showMetrics, showReadiness } from "./broker_routes.ts";
+import { getCluster, getLimits, getLiveness, getMetrics, getReadiness } from "./broker_routes.ts";
 import type { Exchange } from "./exchange.ts";
 import {
+  getGroup,
+  getGroupOffsets,
   groupListQuerySchema,
   groupListSchema,
   groupOffsetsQuerySchema,
@@ -20,25 +22,23 @@ import {
   listGroups,
   putGroupOffsets,
   putGroupOffsetsBodySchema,
-  showGroup,
-  showGroupOffsets,
 } from "./group_routes.ts";
-import { showHome } from "./home_page.ts";
+import { getHome } from "./home_page.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
-import { lookUpKey } from "./key_routes.ts";
+import { getByKey } from "./key_routes.ts";
 import {
-  changedLeasesSchema,
-  changeLeases,
-  changeLeasesBodySchema,
-  takeLeases,
-  takeLeasesBodySchema,
-  takenLeasesSchema,
+  acquiredLeasesSchema,
+  acquireLeases,
+  acquireLeasesBodySchema,
+  leaseResultsSchema,
+  updateLeases,
+  updateLeasesBodySchema,
 } from "./lease_routes.ts";
-import { nodeQuerySchema, nodeSchema, showNode } from "./node_routes.ts";
+import { getNode, nodeQuerySchema, nodeSchema } from "./node_routes.ts";
 import { produceRaw, produceRecords } from "./produce_routes.ts";
 import { readPartition, readTopic } from "./read_routes.ts";
 import * as schemas from "./schemas.ts";
-import { searchAnswerSchema, searchQuerySchema, searchTopic } from "./search_routes.ts";
+import { searchQuerySchema, searchResponseSchema, searchTopic } from "./search_routes.ts";
 import {
   createdTokenSchema,
   createToken,
@@ -47,32 +47,32 @@ import {
   revokeToken,
   tokenListSchema,
 } from "./token_routes.ts";
-import { deleteTopic, listTopics, patchTopic, putTopic, showTopic, showTopicConfig } from "./topic_routes.ts";
+import { deleteTopic, getTopic, getTopicConfig, listTopics, patchTopic, putTopic } from "./topic_routes.ts";
 
-/** What one status of a route's answer holds; null: nothing. */
-export type AnswerSchemas = Readonly<Record<number, z.ZodType | string | null>>;
+/** The response body for each status: a schema, a media type, or null for no body. */
+export type ResponseSchemas = Readonly<Record<number, z.ZodType | string | null>>;
 
 export interface Route {
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
-  /** `:name` is one segment. */
+  /** `:name` matches one path segment. */
   readonly path: string;
-  /** Names the operation in the OpenAPI document. */
+  /** The OpenAPI operation id. Also labels the route's latency metric. */
   readonly operationId: string;
   readonly summary: string;
   readonly query?: z.ZodObject | z.ZodLazy<z.ZodObject>;
-  /** A JSON or CBOR body, or `any`: bytes of whatever type. */
+  /** The schema of a JSON or CBOR body, or `any` for raw bytes of any content type. */
   readonly body?: z.ZodType | "any";
   readonly bodyOptional?: boolean;
-  /** The body may also be NDJSON: one of its records a line. */
-  readonly takesLines?: boolean;
-  /** Takes an `Idempotency-Key`. */
-  readonly takesKey?: boolean;
-  /** Answers callers without credentials too, where the broker asks for them. */
-  readonly isOpen?: boolean;
-  readonly answers: AnswerSchemas;
-  /** Records can be had as a stream too. */
+  /** Whether the body may also be NDJSON, with one record per line. */
+  readonly acceptsNdjson?: boolean;
+  /** Whether the route supports the `Idempotency-Key` header. */
+  readonly acceptsIdempotencyKey?: boolean;
+  /** Whether the route is served without credentials even if authentication is enabled. */
+  readonly isPublic?: boolean;
+  readonly responses: ResponseSchemas;
+  /** Whether records can also be returned as a stream. */
   readonly streams?: boolean;
-  /** Media types in which the answer can be had besides JSON and CBOR. */
+  /** Response media types other than JSON and CBOR. */
   readonly otherTypes?: readonly string[];
   readonly handle: (app: HttpAppContext, exchange: Exchange, path: PathParameters) => Response | Promise<Response>;
 }
@@ -81,7 +81,7 @@ const TOPIC = "/v1/topics/:topic";
 const ONE_VALUE = ["application/octet-stream"];
 const GROUP_OFFSETS = "/v1/groups/:group/offsets";
 
-/** `/openapi.json` describes this table and so is not in it. */
+/** `/openapi.json` is generated from this table and is not listed in it. */
 export const ROUTES: readonly Route[] = [
   {
     method: "POST",
@@ -90,12 +90,12 @@ export const ROUTES: readonly Route[] = [
     summary: "Append records",
     query: schemas.produceQuerySchema,
     body: schemas.produceBodySchema,
-    takesLines: true,
-    takesKey: true,
-    answers: {
-      200: schemas.produceAnswerSchema,
+    acceptsNdjson: true,
+    acceptsIdempotencyKey: true,
+    responses: {
+      200: schemas.produceResponseSchema,
       202: schemas.noQuerySchema,
-      207: schemas.partialAnswerSchema,
+      207: schemas.partialResponseSchema,
     },
     handle: produceRecords,
   },
@@ -103,20 +103,20 @@ export const ROUTES: readonly Route[] = [
     method: "POST",
     path: `${TOPIC}/raw`,
     operationId: "produceRaw",
-    summary: "Append the body as one record",
+    summary: "Append the request body as one record",
     query: schemas.rawQuerySchema,
     body: "any",
-    takesKey: true,
-    answers: { 200: schemas.produceAnswerSchema, 202: schemas.noQuerySchema },
+    acceptsIdempotencyKey: true,
+    responses: { 200: schemas.produceResponseSchema, 202: schemas.noQuerySchema },
     handle: produceRaw,
   },
   {
     method: "GET",
     path: `${TOPIC}/partitions/:partition/records`,
     operationId: "readPartition",
-    summary: "Read one partition",
+    summary: "Read records from one partition",
     query: schemas.readPartitionQuerySchema,
-    answers: { 200: schemas.partitionPageSchema, 204: null, 304: null },
+    responses: { 200: schemas.partitionPageSchema, 204: null, 304: null },
     streams: true,
     otherTypes: ONE_VALUE,
     handle: readPartition,
@@ -125,9 +125,9 @@ export const ROUTES: readonly Route[] = [
     method: "GET",
     path: `${TOPIC}/records`,
     operationId: "readTopic",
-    summary: "Read all partitions",
+    summary: "Read records from all partitions",
     query: schemas.readAllQuerySchema,
-    answers: { 200: schemas.allPartitionsPageSchema },
+    responses: { 200: schemas.allPartitionsPageSchema },
     streams: true,
     otherTypes: ONE_VALUE,
     handle: readTopic,
@@ -136,30 +136,30 @@ export const ROUTES: readonly Route[] = [
     method: "GET",
     path: `${TOPIC}/search`,
     operationId: "searchTopic",
-    summary: "Find records, newest first",
+    summary: "Search records, newest first",
     query: searchQuerySchema,
-    answers: { 200: searchAnswerSchema },
+    responses: { 200: searchResponseSchema },
     handle: searchTopic,
   },
   {
     method: "GET",
     path: `${TOPIC}/keys/:key`,
-    operationId: "lookUpKey",
-    summary: "Get the newest record of a key in a compacted topic",
+    operationId: "getByKey",
+    summary: "Get the latest record for a key in a compacted topic",
     query: schemas.lookUpQuerySchema,
-    answers: { 200: schemas.storedRecordSchema, 304: null },
+    responses: { 200: schemas.storedRecordSchema, 304: null },
     otherTypes: ONE_VALUE,
-    handle: lookUpKey,
+    handle: getByKey,
   },
   {
     method: "GET",
     path: `${TOPIC}/keys/`,
-    operationId: "lookUpEmptyKey",
-    summary: "Get the newest record whose key has no bytes",
+    operationId: "getByEmptyKey",
+    summary: "Get the latest record for the empty key",
     query: schemas.lookUpQuerySchema,
-    answers: { 200: schemas.storedRecordSchema, 304: null },
+    responses: { 200: schemas.storedRecordSchema, 304: null },
     otherTypes: ONE_VALUE,
-    handle: lookUpKey,
+    handle: getByKey,
   },
   {
     method: "GET",
@@ -167,50 +167,50 @@ export const ROUTES: readonly Route[] = [
     operationId: "listTopics",
     summary: "List topics by name",
     query: schemas.pageQuerySchema,
-    answers: { 200: schemas.topicListSchema },
+    responses: { 200: schemas.topicListSchema },
     handle: listTopics,
   },
   {
     method: "PUT",
     path: TOPIC,
     operationId: "putTopic",
-    summary: "Make a topic, or make sure that it is there",
+    summary: "Create a topic if it does not exist",
     body: schemas.createTopicBodySchema,
     bodyOptional: true,
-    answers: { 200: schemas.topicSchema, 201: schemas.topicSchema },
+    responses: { 200: schemas.topicSchema, 201: schemas.topicSchema },
     handle: putTopic,
   },
   {
     method: "GET",
     path: TOPIC,
-    operationId: "showTopic",
-    summary: "Show a topic and its partitions",
-    answers: { 200: schemas.topicSchema },
-    handle: showTopic,
+    operationId: "getTopic",
+    summary: "Describe a topic and its partitions",
+    responses: { 200: schemas.topicSchema },
+    handle: getTopic,
   },
   {
     method: "GET",
     path: `${TOPIC}/config`,
-    operationId: "showTopicConfig",
-    summary: "Show every setting of a topic",
-    answers: { 200: schemas.topicConfigSchema },
-    handle: showTopicConfig,
+    operationId: "getTopicConfig",
+    summary: "Get the configuration of a topic, including defaults",
+    responses: { 200: schemas.topicConfigSchema },
+    handle: getTopicConfig,
   },
   {
     method: "PATCH",
     path: TOPIC,
     operationId: "patchTopic",
-    summary: "Change settings, add partitions",
+    summary: "Update a topic's configuration or add partitions",
     body: schemas.alterTopicBodySchema,
-    answers: { 200: schemas.topicSchema },
+    responses: { 200: schemas.topicSchema },
     handle: patchTopic,
   },
   {
     method: "DELETE",
     path: TOPIC,
     operationId: "deleteTopic",
-    summary: "Remove a topic and its records",
-    answers: { 204: null },
+    summary: "Delete a topic and its records",
+    responses: { 204: null },
     handle: deleteTopic,
   },
   {
@@ -219,168 +219,168 @@ export const ROUTES: readonly Route[] = [
     operationId: "listGroups",
     summary: "List consumer groups by name, with their lag",
     query: groupListQuerySchema,
-    answers: { 200: groupListSchema },
+    responses: { 200: groupListSchema },
     handle: listGroups,
   },
   {
     method: "GET",
     path: "/v1/groups/:group",
-    operationId: "showGroup",
-    summary: "Show a group and its members",
-    answers: { 200: groupSchema },
-    handle: showGroup,
+    operationId: "getGroup",
+    summary: "Describe a consumer group and its members",
+    responses: { 200: groupSchema },
+    handle: getGroup,
   },
   {
     method: "GET",
     path: GROUP_OFFSETS,
-    operationId: "showGroupOffsets",
-    summary: "Show a group's committed offsets and its lag",
+    operationId: "getGroupOffsets",
+    summary: "Get a group's committed offsets and lag",
     query: groupOffsetsQuerySchema,
-    answers: { 200: groupOffsetsSchema },
-    handle: showGroupOffsets,
+    responses: { 200: groupOffsetsSchema },
+    handle: getGroupOffsets,
   },
   {
     method: "PUT",
     path: GROUP_OFFSETS,
     operationId: "putGroupOffsets",
-    summary: "Set offsets of a group without members",
+    summary: "Set the committed offsets of a group that has no members",
     query: groupOffsetsQuerySchema,
     body: putGroupOffsetsBodySchema,
-    answers: { 200: groupOffsetsSchema },
+    responses: { 200: groupOffsetsSchema },
     handle: putGroupOffsets,
   },
   {
     method: "POST",
     path: "/v1/groups/:group/leases",
-    operationId: "takeLeases",
-    summary: "Take records to work on",
-    body: takeLeasesBodySchema,
-    answers: { 200: takenLeasesSchema },
-    handle: takeLeases,
+    operationId: "acquireLeases",
+    summary: "Acquire leases on records",
+    body: acquireLeasesBodySchema,
+    responses: { 200: acquiredLeasesSchema },
+    handle: acquireLeases,
   },
   {
     method: "POST",
     path: "/v1/groups/:group/ack",
-    operationId: "changeLeases",
-    summary: "Acknowledge records, give them back, or keep them for longer",
-    body: changeLeasesBodySchema,
-    answers: { 200: changedLeasesSchema },
-    handle: changeLeases,
+    operationId: "updateLeases",
+    summary: "Acknowledge or release leased records, or extend leases",
+    body: updateLeasesBodySchema,
+    responses: { 200: leaseResultsSchema },
+    handle: updateLeases,
   },
   {
     method: "POST",
     path: "/v1/tokens",
     operationId: "createToken",
-    summary: "Make a bearer token",
+    summary: "Create a bearer token",
     body: createTokenBodySchema,
-    answers: { 201: createdTokenSchema },
+    responses: { 201: createdTokenSchema },
     handle: createToken,
   },
   {
     method: "GET",
     path: "/v1/tokens",
     operationId: "listTokens",
-    summary: "List tokens, without what their owners send",
-    answers: { 200: tokenListSchema },
+    summary: "List tokens, without their secrets",
+    responses: { 200: tokenListSchema },
     handle: listTokens,
   },
   {
     method: "DELETE",
     path: "/v1/tokens/:token",
     operationId: "revokeToken",
-    summary: "Refuse a token from now on, by its id",
-    answers: { 204: null },
+    summary: "Revoke a token by id",
+    responses: { 204: null },
     handle: revokeToken,
   },
   {
     method: "POST",
     path: "/v1/acls",
     operationId: "createAcls",
-    summary: "Say what users may do",
+    summary: "Create ACLs",
     body: createAclsBodySchema,
-    answers: { 204: null },
+    responses: { 204: null },
     handle: createAcls,
   },
   {
     method: "GET",
     path: "/v1/acls",
     operationId: "listAcls",
-    summary: "List what users may do",
+    summary: "List ACLs",
     query: aclQuerySchema,
-    answers: { 200: aclListSchema },
+    responses: { 200: aclListSchema },
     handle: listAcls,
   },
   {
     method: "DELETE",
     path: "/v1/acls",
     operationId: "deleteAcls",
-    summary: "Remove all ACLs that have these parameters",
+    summary: "Delete all ACLs that match a filter",
     query: aclQuerySchema,
-    answers: { 200: deletedAclsSchema },
+    responses: { 200: deletedAclsSchema },
     handle: deleteAcls,
   },
   {
     method: "GET",
     path: "/v1/limits",
-    operationId: "showLimits",
-    summary: "Show the limits that requests must keep",
-    answers: { 200: schemas.limitsSchema },
-    handle: showLimits,
+    operationId: "getLimits",
+    summary: "Get the request limits",
+    responses: { 200: schemas.limitsSchema },
+    handle: getLimits,
   },
   {
     method: "GET",
     path: "/v1/cluster",
-    operationId: "showCluster",
-    summary: "Show nodes, controller and leaders",
+    operationId: "getCluster",
+    summary: "Describe the cluster: nodes, controller and partition leaders",
     query: schemas.pageQuerySchema,
-    answers: { 200: schemas.clusterSchema },
-    handle: showCluster,
+    responses: { 200: schemas.clusterSchema },
+    handle: getCluster,
   },
   {
     method: "GET",
     path: "/v1/node",
-    operationId: "showNode",
-    summary: "Show the node that answers, and what it did in the last hour",
+    operationId: "getNode",
+    summary: "Get this node's status and its metrics for the last hour",
     query: nodeQuerySchema,
-    answers: { 200: nodeSchema },
-    handle: showNode,
+    responses: { 200: nodeSchema },
+    handle: getNode,
   },
   {
     method: "GET",
     path: "/",
-    operationId: "showHome",
-    summary: "Show the addresses of the broker and its first topics, and to browsers the dashboard",
-    // The dashboard is a page without data. Its API calls then need a token.
-    isOpen: true,
-    answers: { 200: schemas.homeSchema },
+    operationId: "getHome",
+    summary: "Get the broker's addresses and first topics, or the dashboard in a browser",
+    // The dashboard page contains no data. Its API calls require a token.
+    isPublic: true,
+    responses: { 200: schemas.homeSchema },
     otherTypes: ["text/html"],
-    handle: showHome,
+    handle: getHome,
   },
   {
     method: "GET",
     path: "/livez",
-    operationId: "showLife",
-    summary: "Whether the process answers",
-    isOpen: true,
-    answers: { 200: schemas.statusSchema },
-    handle: showLife,
+    operationId: "getLiveness",
+    summary: "Liveness probe",
+    isPublic: true,
+    responses: { 200: schemas.statusSchema },
+    handle: getLiveness,
   },
   {
     method: "GET",
     path: "/readyz",
-    operationId: "showReadiness",
-    summary: "Whether the broker takes work",
-    isOpen: true,
-    answers: { 200: schemas.statusSchema },
-    handle: showReadiness,
+    operationId: "getReadiness",
+    summary: "Readiness probe",
+    isPublic: true,
+    responses: { 200: schemas.statusSchema },
+    handle: getReadiness,
   },
   {
     method: "GET",
     path: "/metrics",
-    operationId: "showMetrics",
-    summary: "Counters in Prometheus' text format",
+    operationId: "getMetrics",
+    summary: "Get metrics in the Prometheus text format",
     query: schemas.metricsQuerySchema,
-    answers: { 200: "text/plain" },
-    handle: showMetrics,
+    responses: { 200: "text/plain" },
+    handle: getMetrics,
   },
 ];

@@ -1,7 +1,8 @@
 /**
- * The shapes of everything that goes in and out, once: they validate, they are the types, and `/openapi.json` is made of
- * them. One exception, for speed: the records of a produce request are checked by `records/record_form.ts` (a schema's
- * pass over 1,000 records costs more than storing them); `recordSchema` describes them to readers.
+ * Request and response schemas. They validate input, define the TypeScript types and generate `/openapi.json`.
+ *
+ * For speed, the records of a produce request are validated by `records/record_encoding.ts` instead, because running a
+ * schema over 1,000 records costs more than storing them. `recordSchema` only documents them.
  */
 import { z } from "zod";
 import { LIMITS } from "../base/limits.ts";
@@ -9,9 +10,9 @@ import { COLLECTORS } from "../metrics/render_metrics.ts";
 
 const OFFSET_TEXT = /^(0|[1-9][0-9]{0,15})$/;
 
-/** A whole number as text: digits only, no sign, no exponent, no space, no leading zero. */
+/** A decimal integer in a string: digits only, with no sign, exponent, whitespace or leading zero. */
 export function integerText(min: number, max: number) {
-  return z.string().regex(OFFSET_TEXT, "must be a whole number").transform(Number).pipe(
+  return z.string().regex(OFFSET_TEXT, "must be a non-negative integer").transform(Number).pipe(
     z.number().int().min(min).max(max),
   );
 }
@@ -32,22 +33,22 @@ const headerValue = z.lazy(() => z.union([z.string(), z.null(), z.strictObject({
 
 const jsonValueSchema = z.lazy(() => z.json().meta({ id: "JsonValue" }));
 
-/** A record as it is sent. */
+/** A record in a produce request. */
 export const recordSchema = z.lazy(() =>
   z.object({
     key: z.string().nullable().optional(),
     keyB64: z.base64().optional(),
     value: jsonValueSchema.optional().describe(
-      "Text is its UTF-8 bytes, null a tombstone, anything else its compact JSON",
+      "A string is stored as UTF-8, null is a tombstone, and any other value is stored as compact JSON",
     ),
-    valueB64: z.base64().optional().describe("Any bytes, in place of value"),
+    valueB64: z.base64().optional().describe("A binary value in base64. Use instead of value"),
     headers: z.array(z.tuple([z.string(), headerValue])).optional(),
-    timestamp: offset.optional().describe("Milliseconds since 1970"),
+    timestamp: offset.optional().describe("Unix time in milliseconds"),
     partition: partition.optional(),
   }).meta({ id: "Record" })
 );
 
-/** Only the envelope: the records inside are not looked at. */
+/** Validates only the envelope, not the records in it. */
 export const produceEnvelopeSchema = z.strictObject({ records: z.array(z.unknown()) });
 export const produceBodySchema = z.lazy(() =>
   z.union([
@@ -61,13 +62,13 @@ export const PRODUCE_DEFAULTS = { acks: "all", values: "false" } as const;
 const appendQuerySchema = z.lazy(() =>
   z.strictObject({
     acks: z.enum(["all", "leader", "none"]).default(PRODUCE_DEFAULTS.acks),
-    partition: partitionText.optional().describe("For records that name none"),
+    partition: partitionText.optional().describe("The partition for records that do not specify one"),
   })
 );
 export const produceQuerySchema = z.lazy(() =>
   appendQuerySchema.unwrap().extend({
     values: z.enum(["true", "false"]).default(PRODUCE_DEFAULTS.values).describe(
-      "The body has plain values, a record each: a list of them, one a line in NDJSON, or a single one",
+      "Treat the body as plain values, one per record: an array, NDJSON lines, or a single value",
     ),
   })
 );
@@ -75,17 +76,17 @@ export const rawQuerySchema = z.lazy(() =>
   appendQuerySchema.unwrap().extend({
     key: z.string().optional(),
     headers: z.string().optional().describe(
-      "Names of request headers, with commas between, that are kept as the record's headers",
+      "Comma-separated names of request headers to store as record headers",
     ),
   })
 );
 
 export const durabilitySchema = z.enum(["memory", "os", "interval", "fsync", "quorum-fsync"]);
-export const produceAnswerSchema = z.lazy(() =>
+export const produceResponseSchema = z.lazy(() =>
   z.object({
     acks: z.array(z.object({ partition, first: offset, count: z.number().int() })),
     offsets: z.array(z.tuple([partition, offset])).describe(
-      "Partition and offset of each record, in the order of the request",
+      "Partition and offset of each record, in request order",
     ),
     durability: durabilitySchema,
   })
@@ -97,7 +98,7 @@ export const problemSchema = z.lazy(() =>
     title: z.string(),
     status: z.number().int(),
     detail: z.string(),
-    instance: z.string().describe("The request's id"),
+    instance: z.string().describe("The request id"),
     code: z.string(),
     kafkaError: z.number().int().optional(),
     retryable: z.boolean(),
@@ -105,7 +106,7 @@ export const problemSchema = z.lazy(() =>
   }).meta({ id: "Problem" })
 );
 
-export const partialAnswerSchema = z.lazy(() =>
+export const partialResponseSchema = z.lazy(() =>
   z.object({
     results: z.array(z.union([z.object({ partition, offset }), z.object({ problem: problemSchema })])),
   })
@@ -113,52 +114,52 @@ export const partialAnswerSchema = z.lazy(() =>
 
 const startText = z.string().regex(
   /^(earliest|latest|@?(0|[1-9][0-9]{0,15}))$/,
-  "must be earliest, latest, an offset or @ and milliseconds",
+  "must be earliest, latest, an offset, or @ followed by a timestamp",
 );
 
 const readQueryShape = {
-  from: startText.optional().describe("earliest (the default), latest, an offset, or @ and milliseconds since 1970"),
-  cursor: z.string().optional().describe("Where an earlier read ended; wins over from"),
+  from: startText.optional().describe("earliest (default), latest, an offset, or @ and a Unix time in milliseconds"),
+  cursor: z.string().optional().describe("The cursor returned by a previous read. Takes precedence over from"),
   limit: integerText(1, LIMITS.httpReadRecordsMax).optional(),
   maxBytes: integerText(1, LIMITS.fetchBytesMax).default(LIMITS.fetchBytesDefault),
   wait: integerText(0, LIMITS.httpWaitSecondsMax).optional().describe(
-    "Seconds to wait for a first record; a stream ends when none came for so long, without it never",
+    "Seconds to wait if no record is available. For a stream, the idle timeout, which is unlimited by default",
   ),
   isolation: z.enum(["committed", "uncommitted"]).default("committed"),
   clamp: z.enum(["true", "false"]).default("false").describe(
-    "Read from the nearest offset when the wanted one is gone",
+    "If the offset is out of range, read from the nearest valid offset",
   ),
   cursors: z.enum(["true", "false"]).default("false").describe(
-    "In streams of NDJSON and CBOR: after the records of each page, and with each ping, an object with the cursor",
+    "In NDJSON and CBOR streams, send an object with the cursor after each page and with each ping",
   ),
-  peek: z.enum(["true", "false"]).default("false").describe("Only look: the read does not count as consumption"),
-  topicId: z.string().optional().describe("Refuse the read when the topic is another one of the same name"),
+  peek: z.enum(["true", "false"]).default("false").describe("Do not count this read as consumption"),
+  topicId: z.string().optional().describe("Reject the read if the topic has a different id (it was recreated)"),
 };
 export const readAllQuerySchema = z.strictObject(readQueryShape);
 export const readPartitionQuerySchema = z.lazy(() =>
   z.strictObject({
     ...readQueryShape,
-    to: offsetText.optional().describe("Where to end, exclusive"),
+    to: offsetText.optional().describe("End offset, exclusive"),
   })
 );
 
 export const lookUpQuerySchema = z.lazy(() =>
   z.strictObject({
     keyEncoding: z.enum(["text", "base64url"]).default("text").describe(
-      "How the path has the key: as percent-encoded UTF-8, or any bytes as base64url without padding",
+      "Encoding of the key in the path: percent-encoded UTF-8, or unpadded base64url for binary keys",
     ),
     partition: partitionText.optional().describe(
-      "Default: the partition that the broker's partitioner gives to the key",
+      "Defaults to the partition that the broker's partitioner assigns to the key",
     ),
     wait: integerText(0, LIMITS.httpWaitSecondsMax).optional().describe(
-      `Seconds to wait until the index of keys has reached the high watermark; ${
+      `Seconds to wait for the key index to reach the high watermark (default ${
         LIMITS.keyLookupWaitMsDefault / 1_000
-      } by default`,
+      })`,
     ),
   })
 );
 
-/** A record as it is read. */
+/** A record in a read response. */
 export const storedRecordSchema = z.lazy(() =>
   z.object({
     partition,
@@ -177,7 +178,7 @@ export const partitionPageSchema = z.lazy(() =>
     records: z.array(storedRecordSchema),
     cursor: z.string(),
     next: offset,
-    tail: offset.optional().describe("The high watermark; in an answer with an ETag it is the header Log-Tail"),
+    tail: offset.optional().describe("The high watermark. Responses with an ETag send it in the Log-Tail header"),
   })
 );
 export const allPartitionsPageSchema = z.lazy(() =>
@@ -185,7 +186,7 @@ export const allPartitionsPageSchema = z.lazy(() =>
     records: z.array(storedRecordSchema),
     cursor: z.string(),
     tails: z.record(z.string(), offset),
-    problems: z.array(problemSchema).optional().describe("Partitions that could not be read this time"),
+    problems: z.array(problemSchema).optional().describe("Errors for partitions that could not be read"),
   })
 );
 
@@ -202,12 +203,12 @@ export const topicListSchema = z.lazy(() =>
       topicId: z.string(),
       partitions: z.number().int(),
       records: z.number().int().describe(
-        "Offsets from the start to the high watermark: compaction may have removed some",
+        "Number of offsets from the log start to the high watermark, including those removed by compaction",
       ),
       bytes: z.number().int(),
-      end: offset.describe("Sum of the high watermarks: it grows by each record that is written"),
-      faulty: z.number().int().describe("Partitions that are offline, damaged, or not on all of their replicas"),
-      underReplicated: z.number().int().describe("Those of them that only lack replicas"),
+      end: offset.describe("Sum of the high watermarks. Increases by one for each record written"),
+      unhealthy: z.number().int().describe("Number of offline, corrupt or under-replicated partitions"),
+      underReplicated: z.number().int().describe("Number of partitions that are only under-replicated"),
     })),
     nextPageToken: z.string().optional(),
   })
@@ -223,7 +224,9 @@ export const createTopicBodySchema = z.lazy(() =>
 export const alterTopicBodySchema = z.lazy(() =>
   z.strictObject({
     partitions: z.number().int().optional(),
-    config: z.record(z.string(), z.string().nullable()).optional().describe("null returns a setting to its default"),
+    config: z.record(z.string(), z.string().nullable()).optional().describe(
+      "A null value resets the key to its default",
+    ),
   })
 );
 export const topicSchema = z.lazy(() =>
@@ -242,7 +245,7 @@ export const topicSchema = z.lazy(() =>
       highWatermark: offset,
       bytes: z.number().int(),
       offline: z.string().optional(),
-      damaged: z.string().optional().describe("what the scrub has found; the rest is served"),
+      corruption: z.string().optional().describe("Corruption found by the scrubber. Intact data is still served"),
     })),
   }).meta({ id: "Topic" })
 );
@@ -271,9 +274,11 @@ export const clusterSchema = z.lazy(() =>
   z.object({
     clusterId: z.string(),
     controller: z.number().int(),
-    nodes: nodeListSchema.describe("Those that are up, the one that answers first"),
-    down: nodeListSchema.describe("Those that the one that answers cannot reach"),
-    leaders: z.array(z.object({ topic: z.string(), leaders: z.array(z.number().int()).describe("By partition") })),
+    nodes: nodeListSchema.describe("Reachable nodes, starting with the node that served this request"),
+    down: nodeListSchema.describe("Nodes that the serving node cannot reach"),
+    leaders: z.array(
+      z.object({ topic: z.string(), leaders: z.array(z.number().int()).describe("Indexed by partition") }),
+    ),
     nextPageToken: z.string().optional(),
   })
 );
@@ -281,16 +286,16 @@ export const clusterSchema = z.lazy(() =>
 export const homeSchema = z.lazy(() =>
   z.object({
     http: z.string(),
-    kafka: z.string().describe("host:port of Kafka's protocol and of native frames"),
+    kafka: z.string().describe("host:port for the Kafka and native protocols"),
     topics: topicListSchema.unwrap().shape.topics,
-    topicCount: z.number().int().describe("All topics: the list has the first ones"),
+    topicCount: z.number().int().describe("Total number of topics. The topics list may be truncated"),
   })
 );
 export const metricsQuerySchema = z.lazy(() =>
   z.strictObject({
-    collect: z.string().regex(COLLECT, `must be some of ${COLLECTORS.join(", ")}, with commas between`).optional()
+    collect: z.string().regex(COLLECT, `must be a comma-separated list of ${COLLECTORS.join(", ")}`).optional()
       .describe(
-        `Only these parts: ${COLLECTORS.join(", ")}`,
+        `Comma-separated collectors to include: ${COLLECTORS.join(", ")}`,
       ),
   })
 );

@@ -1,4 +1,4 @@
-/** `GET …/search`: the newest records of a topic, all of them or those that hold a text. */
+/** `GET …/search`: returns the newest records of a topic, optionally filtered by substring. */
 import { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
 import type { Offset, PartitionId } from "../base/ids.ts";
@@ -9,7 +9,7 @@ import type { PartitionState, StartOffset, TopicDescription } from "../partition
 import { decodeCursor, encodeCursor } from "./cursor.ts";
 import { type Exchange, respond } from "./exchange.ts";
 import { type HttpAppContext, type PathParameters, topicOf } from "./http_app_context.ts";
-import { recordEncoding } from "./page_encoding.ts";
+import { encodeRecord } from "./page_encoding.ts";
 import { type FoundRecord, PartitionScan } from "./partition_scan.ts";
 import { problemOf } from "./problem.ts";
 import { queryReader } from "./query.ts";
@@ -18,46 +18,44 @@ import { searchRecords } from "./record_search.ts";
 import { integerText, partitionText, problemSchema, storedRecordSchema } from "./schemas.ts";
 import { assertReadable } from "./topic_reader.ts";
 
-/** The shapes of a search and of its answer. */
-
-const soughtText = z.string().max(LIMITS.httpSearchTextCharsMax).optional();
-const place = z.string().regex(/^@?(0|[1-9][0-9]{0,14})$/, "must be an offset, or @ and milliseconds since 1970");
+const searchText = z.string().max(LIMITS.httpSearchTextCharsMax).optional();
+const offsetOrTime = z.string().regex(/^@?(0|[1-9][0-9]{0,14})$/, "must be an offset, or @ followed by a timestamp");
 
 export const searchQuerySchema = z.lazy(() =>
   z.strictObject({
-    text: soughtText.describe("What the key or the value holds; the case of ASCII letters does not matter"),
-    key: soughtText.describe("What the key holds"),
-    value: soughtText.describe("What the value holds"),
-    partition: partitionText.optional().describe("Only this partition"),
-    from: place.optional().describe("The oldest record: an offset, or @ and milliseconds since 1970"),
-    to: place.optional().describe("Where to begin, exclusive: an offset, or @ and milliseconds since 1970"),
-    before: z.string().optional().describe("Go on with older records: `before` of the last answer"),
-    after: z.string().optional().describe("Only records that have come since: `after` of an earlier answer"),
+    text: searchText.describe("Substring of the key or the value. Case-insensitive for ASCII letters"),
+    key: searchText.describe("Substring of the key"),
+    value: searchText.describe("Substring of the value"),
+    partition: partitionText.optional().describe("Search only this partition"),
+    from: offsetOrTime.optional().describe("Lower bound, inclusive: an offset, or @ and a Unix time in milliseconds"),
+    to: offsetOrTime.optional().describe("Upper bound, exclusive: an offset, or @ and a Unix time in milliseconds"),
+    before: z.string().optional().describe("Continue with older records. Pass `before` from the previous response"),
+    after: z.string().optional().describe("Search only newer records. Pass `after` from an earlier response"),
     limit: integerText(1, LIMITS.httpReadRecordsMax).default(LIMITS.httpReadRecordsDefault),
     preview: integerText(0, LIMITS.httpSearchPreviewBytesMax).default(LIMITS.httpSearchPreviewBytesDefault).describe(
-      "Bytes of each value that are shown",
+      "Truncate each value to this many bytes",
     ),
   })
 );
 
-export const searchAnswerSchema = z.lazy(() =>
+export const searchResponseSchema = z.lazy(() =>
   z.object({
     records: z.array(
       storedRecordSchema.unwrap().extend({
-        valueBytes: z.number().int().optional().describe("Of the whole value, where only its beginning is shown"),
+        valueBytes: z.number().int().optional().describe("Size of the full value. Present if the value was truncated"),
       }),
     ).describe("Newest first"),
-    before: z.string().optional().describe("For what is older; absent when all was searched"),
-    after: z.string().describe("For what comes from now on"),
+    before: z.string().optional().describe("Cursor for older records. Absent if the search is complete"),
+    after: z.string().describe("Cursor for records appended after this search"),
     searched: z.object({ records: z.number().int(), bytes: z.number().int() }),
-    problems: z.array(problemSchema).optional().describe("Partitions that could not be read"),
+    problems: z.array(problemSchema).optional().describe("Errors for partitions that could not be read"),
   })
 );
 
 const readQuery = queryReader(searchQuerySchema);
 type SearchQuery = ReturnType<typeof readQuery>;
 
-/** One step of a search: reads are cheap when they are neither small nor hold up others. */
+/** Bytes read per search step: large enough to be efficient, and small enough not to delay other requests. */
 const WINDOW_BYTES = 512 * 1024;
 
 export async function searchTopic(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
@@ -66,7 +64,7 @@ export async function searchTopic(app: HttpAppContext, exchange: Exchange, path:
   const description = app.broker.describeTopic(topic);
   if (description === null) throw new SentinelError("unknown_topic", `Topic ${topic} does not exist`);
   app.admission.beginSearch();
-  const windowBytes = app.memory.take(WINDOW_BYTES);
+  const windowBytes = app.memory.handleFrame(WINDOW_BYTES);
   try {
     const [states = []] = await app.broker.partitionStates([topic]);
     return await search(app, exchange, { description, states, query, windowBytes });
@@ -88,8 +86,8 @@ async function search(app: HttpAppContext, exchange: Exchange, search: Search): 
   const searched = partitionsOf(app, description.name, states, query);
   const recordsMax = Math.min(query.limit, app.limits.httpReadRecordsMax);
   const filter = new RecordFilter({ ...query, previewBytes: query.preview });
-  const before = positionsOf(description, "before", query.before);
-  const after = positionsOf(description, "after", query.after);
+  const before = committedOffsets(description, "before", query.before);
+  const after = committedOffsets(description, "after", query.after);
   const problems: SentinelError[] = [];
   const scans: PartitionScan[] = [];
   for (const partition of searched) {
@@ -103,7 +101,7 @@ async function search(app: HttpAppContext, exchange: Exchange, search: Search): 
     const range = { topic, topicId, partition: partition.partition, ...await boundsOf(app, topic, partition, query) };
     const from = Math.max(range.from, after(partition.partition, 0));
     const to = Math.min(range.to, before(partition.partition, Infinity));
-    const windowOffsets = filter.isOpen
+    const windowOffsets = filter.matchesAll
       ? Math.ceil(recordsMax / searched.length) + 1
       : Math.ceil(windowBytes * (partition.highWatermark - partition.start + 1) / (partition.bytes + 1));
     scans.push(new PartitionScan(app, { ...range, from, to, windowOffsets }, filter, windowBytes));
@@ -116,7 +114,7 @@ async function search(app: HttpAppContext, exchange: Exchange, search: Search): 
   if (records.length === 0 && problems.length === searched.length && problems.length > 0) throw problems[0]!;
   const ends = new Map(searched.map(({ partition, highWatermark }) => [partition, highWatermark]));
   return respond(exchange, 200, {
-    records: records.map((found) => foundForm(found, exchange)),
+    records: records.map((found) => encodeMatch(found, exchange)),
     ...(hasMore ? { before: cursorText(description, query, positions) } : {}),
     after: cursorText(description, query, ends),
     searched: {
@@ -127,10 +125,10 @@ async function search(app: HttpAppContext, exchange: Exchange, search: Search): 
   });
 }
 
-function foundForm(found: FoundRecord, exchange: Exchange): CborInput {
-  const form = recordEncoding(found, exchange) as { readonly [key: string]: CborInput };
-  const isCut = found.valueBytes > (found.record.value?.length ?? 0);
-  return isCut ? { ...form, valueBytes: found.valueBytes } : form;
+function encodeMatch(found: FoundRecord, exchange: Exchange): CborInput {
+  const encoded = encodeRecord(found, exchange) as { readonly [key: string]: CborInput };
+  const isTruncated = found.valueBytes > (found.record.value?.length ?? 0);
+  return isTruncated ? { ...encoded, valueBytes: found.valueBytes } : encoded;
 }
 
 function partitionsOf(
@@ -147,29 +145,29 @@ function partitionsOf(
   if (partition !== undefined) return [partition];
   throw new SentinelError(
     "unknown_partition",
-    `Partition ${query.partition} of topic ${name} does not exist; it has ${partitions.length}`,
+    `Partition ${query.partition} of topic ${name} does not exist (partition count: ${partitions.length})`,
   );
 }
 
-/** Which offsets of a partition the request asks for; times are looked up in it. */
+/** Resolves `from` and `to` to offsets in one partition, looking up timestamps if necessary. */
 async function boundsOf(
   app: HttpAppContext,
   topic: string,
   { partition, start, highWatermark }: PartitionState,
   { from, to }: SearchQuery,
 ): Promise<{ readonly from: Offset; readonly to: Offset }> {
-  const offsetOf = async (place: string): Promise<Offset> =>
-    place.startsWith("@")
-      ? (await app.broker.offsetFor(topic, partition, Number(place.slice(1)))).offset
-      : Number(place);
+  const offsetOf = async (position: string): Promise<Offset> =>
+    position.startsWith("@")
+      ? (await app.broker.offsetFor(topic, partition, Number(position.slice(1)))).offset
+      : Number(position);
   return {
     from: from === undefined ? start : Math.max(start, await offsetOf(from)),
     to: to === undefined ? highWatermark : Math.min(highWatermark, await offsetOf(to)),
   };
 }
 
-/** The positions of a cursor that an earlier answer gave. A partition that it does not know has `otherwise`. */
-function positionsOf(
+/** Decodes a cursor into a lookup function, which returns `otherwise` for partitions that are not in the cursor. */
+function committedOffsets(
   { name, topicId }: TopicDescription,
   parameter: string,
   text: string | undefined,
@@ -177,7 +175,7 @@ function positionsOf(
   if (text === undefined) return (_partition, otherwise) => otherwise;
   const cursor = decodeCursor(text);
   if (cursor === null) {
-    const detail = `Parameter ${parameter} is ${JSON.stringify(text.slice(0, 100))}, which is no cursor`;
+    const detail = `Parameter ${parameter} is not a valid cursor: ${JSON.stringify(text.slice(0, 100))}`;
     throw new SentinelError("invalid_parameter", detail);
   }
   assertTopicId(name, topicId, cursor.topicId);

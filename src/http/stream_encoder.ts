@@ -1,6 +1,6 @@
 /**
- * How a record stream looks in each form. Events have an id each, so that an EventSource always knows where to go on; in
- * the other forms a caller asks for cursors, which come as lines (or items) of their own.
+ * Encodes a record stream in each format. Every server-sent event has the cursor as its id, so that an EventSource can
+ * resume. In the other formats, the client opts in to cursors, which are sent as separate lines or items.
  */
 import type { SentinelError } from "../base/errors.ts";
 import { concatBytes } from "../bytes/concat.ts";
@@ -8,19 +8,19 @@ import { encodeUtf8 } from "../bytes/utf8.ts";
 import { type CborInput, encodeCbor } from "../cbor/encode_cbor.ts";
 import type { Exchange } from "./exchange.ts";
 import type { StreamFormat } from "./media_types.ts";
-import { recordEncoding } from "./page_encoding.ts";
+import { encodeRecord } from "./page_encoding.ts";
 import { problemOf } from "./problem.ts";
 import type { Page } from "./topic_reader.ts";
 
-/** Why a stream ended by itself. */
+/** Why the server ended a stream. */
 export type EndReason = "complete" | "idle" | "stopping";
 
 export interface StreamEncoderOptions {
-  /** What is shown of a page, the same as an answer of one page. */
-  readonly formPage: (page: Page) => { readonly [key: string]: CborInput };
-  /** Where a reader goes on after what was sent. */
+  /** Builds the document for a page, as in a non-streaming response. */
+  readonly encodePage: (page: Page) => { readonly [key: string]: CborInput };
+  /** Returns the cursor for the position after the records sent so far. */
   readonly cursorText: () => string;
-  /** Cursors in the forms whose records have none. */
+  /** Whether to send cursors in NDJSON and CBOR sequences. */
   readonly hasCursors: boolean;
 }
 
@@ -36,16 +36,16 @@ export class StreamEncoder {
   }
 
   records(page: Page): Uint8Array {
-    if (this.format === "events") return this.#event("records", this.#options.formPage(page));
-    const items = page.records.map((record) => recordEncoding(record, this.#exchange));
-    if (this.#options.hasCursors) items.push(this.#place(page));
+    if (this.format === "events") return this.#event("records", this.#options.encodePage(page));
+    const items = page.records.map((record) => encodeRecord(record, this.#exchange));
+    if (this.#options.hasCursors) items.push(this.#position(page));
     return this.#items(items);
   }
 
-  /** Says that the stream lives. Without cursors it is an empty line, or the CBOR item null. */
+  /** A keep-alive message. Without cursors, it is an empty line or a CBOR null. */
   ping(page: Page): Uint8Array {
-    if (this.format === "events") return this.#event("ping", this.#place(page));
-    if (this.#options.hasCursors) return this.#items([this.#place(page)]);
+    if (this.format === "events") return this.#event("ping", this.#position(page));
+    if (this.#options.hasCursors) return this.#items([this.#position(page)]);
     return this.format === "ndjson" ? line("") : encodeCbor(null);
   }
 
@@ -54,20 +54,20 @@ export class StreamEncoder {
     return this.format === "events" ? this.#event("problem", problem) : this.#items([{ problem }]);
   }
 
-  /** Null where the stream just ends. */
+  /** Returns null if the stream ends without a final message. */
   end(reason: EndReason): Uint8Array | null {
     const end = { reason, cursor: this.#options.cursorText() };
     if (this.format === "events") return this.#event("end", end);
     return this.#options.hasCursors ? this.#items([end]) : null;
   }
 
-  /** The page without its records: the cursor, and where the log ends. */
-  #place(page: Page): { readonly [key: string]: CborInput } {
-    const { records: _, ...place } = this.#options.formPage(page);
-    return place;
+  /** The page without its records: the cursor and the high watermarks. */
+  #position(page: Page): { readonly [key: string]: CborInput } {
+    const { records: _, ...position } = this.#options.encodePage(page);
+    return position;
   }
 
-  /** JSON text has no line break in it, so one `data:` line holds it. */
+  /** Serialized JSON contains no line breaks, so it fits on one `data:` line. */
   #event(name: string, data: unknown): Uint8Array {
     return line(`event: ${name}\nid: ${this.#options.cursorText()}\ndata: ${JSON.stringify(data)}\n`);
   }

@@ -1,26 +1,28 @@
-/** Answers that are handed over piece by piece, as their callers take them; until then they count as held. */
+/** Response bodies that are sent in chunks as the client reads them. Unsent bytes count against the response memory. */
 import { encodeUtf8 } from "../bytes/utf8.ts";
 import type { ResponseMemory } from "./response_memory.ts";
 import { SentinelError } from "../base/errors.ts";
 import type { Exchange } from "./exchange.ts";
 
 export interface BodySource {
-  /** The next part, or null behind the last one. */
+  /** Returns the next part, or null after the last one. */
   next(): Promise<Uint8Array | null>;
-  /** All was taken, or the caller has left. Called once. */
+  /** Called once, when the body is complete or the client has disconnected. */
   end(): void;
 }
 
-/** The buffers of a socket hold as much, whether its caller reads or not. */
-const SENT_AT_ONCE_BYTES_MAX = 64 * 1024;
-const PIECE_BYTES_MAX = 128 * 1024;
-const NOTHING = new Uint8Array(0);
+/** A body of this size fits into socket buffers even if the client does not read. */
+const UNCHUNKED_BYTES_MAX = 64 * 1024;
+const CHUNK_BYTES_MAX = 128 * 1024;
+const EMPTY = new Uint8Array(0);
 
-/** The answer itself, or the same with a paced body when it is whole and large. */
+/**
+ * Converts a large buffered response into one that is streamed with backpressure. Returns other responses unchanged.
+ */
 export function withBackpressure(exchange: Exchange, response: Response, memory: ResponseMemory): Response {
   const { body } = exchange;
-  // Not by `response.body`: to ask for it makes a copy.
-  if (body === null || body.length <= SENT_AT_ONCE_BYTES_MAX || exchange.isHead || response.status === 304) {
+  // Avoid `response.body` here, because accessing it copies the body.
+  if (body === null || body.length <= UNCHUNKED_BYTES_MAX || exchange.isHead || response.status === 304) {
     return response;
   }
   let unsent = typeof body === "string" ? encodeUtf8(body) : body;
@@ -29,42 +31,49 @@ export function withBackpressure(exchange: Exchange, response: Response, memory:
   const { status, headers } = response;
   headers.set("content-length", String(unsent!.length));
   const next = async (): Promise<Uint8Array | null> => {
-    const whole = unsent;
+    const bytes = unsent;
     unsent = null;
-    return whole;
+    return bytes;
   };
   return new Response(streamingBody(memory, { next, end: () => {} }), { status, headers });
 }
 
 export function streamingBody(memory: ResponseMemory, source: BodySource): ReadableStream<Uint8Array<ArrayBuffer>> {
-  let part: Uint8Array = NOTHING;
+  let part: Uint8Array = EMPTY;
   let at = 0;
   let isEnded = false;
-  let isCut = false;
+  let isAborted = false;
   const unsent = {
-    cut(): void {
-      isCut = true;
+    buildPage(): void {
+      isAborted = true;
       end();
     },
   };
-  /** The server asks for more when it has sent what it got: then the last part is gone. */
+  /**
+   * Replaces the current part. The server pulls only after it has sent the previous chunk, so the old part is released.
+   */
   const replace = (next: Uint8Array): void => {
     memory.hold(next.length - part.length);
-    if (next.length === 0) memory.noteSent(unsent);
+    if (next.length === 0) memory.onSent(unsent);
     part = next;
     at = 0;
   };
   const end = (): void => {
     if (isEnded) return;
     isEnded = true;
-    replace(NOTHING);
+    replace(EMPTY);
     source.end();
   };
   return new ReadableStream({
     async pull(controller) {
-      if (isCut) throw new SentinelError("overloaded", "The answer was not taken, and others needed its memory");
+      if (isAborted) {
+        throw new SentinelError(
+          "overloaded",
+          "Response aborted: the client stopped reading and the response memory limit was reached",
+        );
+      }
       if (at === part.length) {
-        replace(NOTHING);
+        replace(EMPTY);
         const next = await source.next();
         if (isEnded) return;
         if (next === null) {
@@ -73,10 +82,10 @@ export function streamingBody(memory: ResponseMemory, source: BodySource): Reada
         }
         replace(next);
       }
-      const piece = part.subarray(at, at + PIECE_BYTES_MAX);
-      at += piece.length;
-      memory.noteTaken(unsent);
-      controller.enqueue(piece as Uint8Array<ArrayBuffer>);
+      const chunk = part.subarray(at, at + CHUNK_BYTES_MAX);
+      at += chunk.length;
+      memory.onProgress(unsent);
+      controller.enqueue(chunk as Uint8Array<ArrayBuffer>);
     },
     cancel: end,
   }, { highWaterMark: 0 });

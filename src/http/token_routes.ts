@@ -1,4 +1,4 @@
-/** Bearer tokens: make, list, revoke. */
+/** Routes that create, list and revoke bearer tokens. */
 import { z } from "zod";
 import { aclRuleSchema, aclRulesSchema } from "../base/acl_rule.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -7,7 +7,7 @@ import type { TokenDescription } from "../security/types.ts";
 import { commonHeaders, type Exchange, respond } from "./exchange.ts";
 import type { HttpAppContext, PathParameters } from "./http_app_context.ts";
 import { queryReader } from "./query.ts";
-import { readChecked } from "./request_body.ts";
+import { readValidated } from "./request_body.ts";
 import { noQuerySchema } from "./schemas.ts";
 
 const time = z.number().int().min(0);
@@ -15,9 +15,9 @@ const ruleSchema = aclRuleSchema.meta({ id: "AclRule" });
 
 export const createTokenBodySchema = z.lazy(() =>
   z.strictObject({
-    name: z.string().min(1).max(LIMITS.userNameCharsMax).describe("For people; several tokens may have one name"),
-    rules: aclRulesSchema.min(1).describe("Kafka's ACLs; a deny wins, and what no rule allows is refused"),
-    expiresAt: time.nullable().default(null).describe("Milliseconds since 1970; null: no end"),
+    name: z.string().min(1).max(LIMITS.userNameCharsMax).describe("A display name, not necessarily unique"),
+    rules: aclRulesSchema.min(1).describe("Kafka ACL rules. Deny takes precedence, and anything not allowed is denied"),
+    expiresAt: time.nullable().default(null).describe("Unix time in milliseconds, or null for no expiry"),
   })
 );
 
@@ -33,7 +33,7 @@ const tokenSchema = z.lazy(() =>
 
 export const createdTokenSchema = z.lazy(() =>
   tokenSchema.unwrap().extend({
-    token: z.string().describe("What the caller sends as Authorization: Bearer. It is told this once"),
+    token: z.string().describe("The secret to send as Authorization: Bearer. Returned only once"),
   }).meta({ id: "CreatedToken" })
 );
 
@@ -43,14 +43,14 @@ const readNoQuery = queryReader(noQuerySchema);
 
 export async function createToken(app: HttpAppContext, exchange: Exchange): Promise<Response> {
   readNoQuery(exchange.request.url);
-  const { name, rules, expiresAt } = await readChecked(app, exchange, createTokenBodySchema);
+  const { name, rules, expiresAt } = await readValidated(app, exchange, createTokenBodySchema);
   const { token, description } = await app.broker.access.createToken({ name, rules, expiresMs: expiresAt });
-  return respond(exchange, 201, { ...tokenForm(description), token });
+  return respond(exchange, 201, { ...encodeToken(description), token });
 }
 
 export function listTokens(app: HttpAppContext, exchange: Exchange): Response {
   readNoQuery(exchange.request.url);
-  return respond(exchange, 200, { tokens: app.broker.access.tokens().map(tokenForm) });
+  return respond(exchange, 200, { tokens: app.broker.access.tokens().map(encodeToken) });
 }
 
 export async function revokeToken(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
@@ -59,6 +59,6 @@ export async function revokeToken(app: HttpAppContext, exchange: Exchange, path:
   return new Response(null, { status: 204, headers: commonHeaders(exchange) });
 }
 
-function tokenForm({ id, name, rules, createdMs, expiresMs }: TokenDescription): Record<string, CborInput> {
+function encodeToken({ id, name, rules, createdMs, expiresMs }: TokenDescription): Record<string, CborInput> {
   return { id, name, rules: rules.map((rule) => ({ ...rule })), createdAt: createdMs, expiresAt: expiresMs };
 }

@@ -1,6 +1,6 @@
 /**
- * Reads one or several partitions of a topic page by page: asks the broker for batches, opens them and cuts records out
- * of them. Keeps where it is in each partition; that is what a cursor says.
+ * Reads one or more partitions of a topic page by page. It fetches batches from the broker, decodes their records and
+ * tracks the position in each partition, which is what a cursor encodes.
  */
 import { SentinelError } from "../base/errors.ts";
 import type { Offset, PartitionId } from "../base/ids.ts";
@@ -10,27 +10,27 @@ import { contentBytes, FetchedRecords, type PageRecord } from "./fetched_records
 
 export interface Page {
   readonly records: readonly PageRecord[];
-  /** High watermarks by partition, of those that could be read. */
+  /** The high watermarks of the partitions that could be read. */
   readonly tails: ReadonlyMap<PartitionId, Offset>;
-  /** Partitions that could not be read while others gave records. */
+  /** Errors of partitions that could not be read while others returned records. */
   readonly problems: readonly SentinelError[];
-  /** Gives back the memory that the records lie in, once they are copied. It need not be called. */
+  /** Releases the buffers that back the records, after they have been copied. Calling it is optional. */
   readonly release?: () => void;
 }
 
 export interface PageOptions {
   readonly recordsMax: number;
-  /** Bytes of keys, values and headers; the first record comes whatever its size. */
+  /** Limits the total size of keys, values and headers. The first record is returned regardless of its size. */
   readonly maxBytes: number;
-  /** How long to wait for a first record. */
+  /** How long to wait if no record is available. */
   readonly waitMs: number;
-  /** Where to end, exclusive; for one partition. */
+  /** The end offset, exclusive. Only for single-partition reads. */
   readonly to?: Offset;
-  /** Go on from the nearest offset where the wanted one is gone. */
+  /** Whether to continue from the nearest valid offset if the requested one is out of range. */
   readonly clamp: boolean;
 }
 
-/** An offset may fall out of the log again while it is clamped, by retention; a reader that loses this race so often is too slow. */
+/** Retention can delete a clamped offset before it is read. The read fails after losing that race this many times. */
 const CLAMPS_MAX = 8;
 
 export class TopicReader {
@@ -39,14 +39,14 @@ export class TopicReader {
   readonly #app: HttpAppContext;
   readonly #positions: Map<PartitionId, StartOffset>;
   readonly #partitions: PartitionId[];
-  /** All partitions of the topic are read, also those that are added later. */
-  readonly #isWholeTopic: boolean;
+  /** Whether to read all partitions of the topic, including those added later. */
+  readonly #readsAllPartitions: boolean;
   readonly #isPeek: boolean;
-  /** Index in `#partitions` of the one that the next page begins with. */
+  /** The index in `#partitions` of the partition that the next page starts with. */
   #firstIndex: number;
   #pending: PendingFetch | null = null;
   #cancelled = false;
-  /** The size of a record that found no room, or 0. It is not read from the log again before there is room. */
+  /** The size of a record that did not fit into the response memory, or 0. It is not fetched again until it fits. */
   #nextRecordBytes = 0;
 
   constructor(
@@ -55,7 +55,7 @@ export class TopicReader {
       readonly topic: string;
       readonly topicId: string;
       readonly positions: Map<PartitionId, StartOffset>;
-      readonly isWholeTopic?: boolean;
+      readonly readsAllPartitions?: boolean;
       readonly isPeek?: boolean;
       readonly first?: PartitionId;
     },
@@ -65,12 +65,12 @@ export class TopicReader {
     this.topicId = start.topicId;
     this.#positions = start.positions;
     this.#partitions = [...start.positions.keys()];
-    this.#isWholeTopic = start.isWholeTopic ?? false;
+    this.#readsAllPartitions = start.readsAllPartitions ?? false;
     this.#isPeek = start.isPeek ?? false;
     this.#firstIndex = Math.max(0, this.#partitions.indexOf(start.first ?? 0));
   }
 
-  /** The partition that the next page begins with. */
+  /** The partition that the next page starts with. */
   get first(): PartitionId {
     return this.#partitions[this.#firstIndex] ?? 0;
   }
@@ -79,31 +79,33 @@ export class TopicReader {
     return this.#cancelled;
   }
 
-  /** The offset that is read next, once a page was read. */
+  /** The next offset to read. Only valid after a page has been read. */
   position(partition: PartitionId): Offset {
     const position = this.#positions.get(partition);
     return typeof position === "number" ? position : 0;
   }
 
-  /** Where each partition is read next; not an offset for one that could not be read yet. */
+  /**
+   * The next position of each partition. A partition that could not be read yet may still be "earliest" or "latest".
+   */
   positions(): StartOffset[] {
     return this.#partitions.map((partition) => this.#positions.get(partition)!);
   }
 
-  /** Ends a wait: the page comes with what is there. Nothing waits afterwards. */
+  /** Makes the current read return the available records immediately, and prevents later reads from waiting. */
   cancel(): void {
     this.#cancelled = true;
     this.endWait();
   }
 
-  /** Ends the wait of the page that is being read now. */
+  /** Ends the wait of the current read only. */
   endWait(): void {
     this.#pending?.cancel();
   }
 
-  /** Fails with what is wrong with the only partition, or with all of them. */
+  /** Reads the next page. Throws a partition's error only if no other partition returned records. */
   async readPage(options: PageOptions): Promise<Page> {
-    this.#app.memory.assertRoomFor(this.#nextRecordBytes);
+    this.#app.memory.ensureCapacityFor(this.#nextRecordBytes);
     const clock = this.#app.clock;
     const deadlineMs = clock.monotonicMs() + options.waitMs;
     let leftMs = options.waitMs;
@@ -112,18 +114,18 @@ export class TopicReader {
       const parts = await this.#fetch(options.maxBytes, leftMs);
       if (options.clamp && clamps++ < CLAMPS_MAX && this.#clampAll(parts)) continue;
       const before = this.positions();
-      const page = await this.#cut(parts, options);
+      const page = await this.#buildPage(parts, options);
       if (page.records.length > 0 || this.#cancelled) return page;
       leftMs = deadlineMs - clock.monotonicMs();
-      // Nothing came in the whole wait, or what came has nothing to show (empty batches): then the rest is waited for.
+      // Keep waiting only if the fetch returned early because of empty batches or newly added partitions.
       const hasMoved = this.positions().some((position, index) => position !== before[index]);
       if (leftMs <= 0 || (!hasMoved && !this.#addPartitions())) return page;
     }
   }
 
-  /** Partitions that the topic got meanwhile are read from their first record. Whether there are any. */
+  /** Starts reading newly added partitions from their earliest offset. Returns whether there were any. */
   #addPartitions(): boolean {
-    if (!this.#isWholeTopic) return false;
+    if (!this.#readsAllPartitions) return false;
     const before = this.#partitions.length;
     const count = this.#app.broker.partitionCount(this.topic) ?? 0;
     if (count > before) assertReadable(this.#app, this.topic, count);
@@ -144,7 +146,7 @@ export class TopicReader {
     });
     this.#pending = this.#app.broker.fetch({
       partitions,
-      ...(this.#isWholeTopic ? { partitionsKnown: count } : {}),
+      ...(this.#readsAllPartitions ? { partitionsKnown: count } : {}),
       isPeek: this.#isPeek,
       minBytes: 1,
       memory: this.#app.memory,
@@ -162,7 +164,7 @@ export class TopicReader {
     }
   }
 
-  /** Whether an offset was outside its log; then it is inside now. */
+  /** Moves out-of-range positions to the nearest valid offset. Returns whether any position changed. */
   #clampAll(parts: readonly FetchedPartition[]): boolean {
     let moved = false;
     for (const part of parts) {
@@ -177,13 +179,14 @@ export class TopicReader {
     return moved;
   }
 
-  /** Takes a fair share of each partition first and fills the page from whoever has more. */
-  async #cut(parts: readonly FetchedPartition[], options: PageOptions): Promise<Page> {
-    // Compressed batches are larger when they are opened.
-    const maxBytes = this.#app.memory.take(options.maxBytes);
-    const release = (): void => parts.forEach(({ batches }) => batches.forEach(({ lease }) => lease?.release()));
+  /** Builds a page from an equal share of each partition, then fills it from the partitions that have more records. */
+  async #buildPage(parts: readonly FetchedPartition[], options: PageOptions): Promise<Page> {
+    // Reserve memory again, because decompressed batches are larger than the fetched bytes.
+    const maxBytes = this.#app.memory.handleFrame(options.maxBytes);
+    const release = (): void =>
+      parts.forEach(({ batches }) => batches.forEach(({ refCount: lease }) => lease?.release()));
     try {
-      return { ...await this.#cutPage(parts, { ...options, maxBytes }), release };
+      return { ...await this.#fillPage(parts, { ...options, maxBytes }), release };
     } catch (thrown) {
       release();
       throw thrown;
@@ -192,32 +195,32 @@ export class TopicReader {
     }
   }
 
-  async #cutPage(parts: readonly FetchedPartition[], options: PageOptions): Promise<Page> {
+  async #fillPage(parts: readonly FetchedPartition[], options: PageOptions): Promise<Page> {
     const tails = new Map<PartitionId, Offset>();
     const problems: SentinelError[] = [];
     const sources: FetchedRecords[] = [];
     for (const part of parts) {
       if (part.error !== undefined) {
-        problems.push(this.#faultOf(part, part.error));
+        problems.push(this.#problemOf(part, part.error));
         continue;
       }
       tails.set(part.partition, part.highWatermark);
       sources.push(new FetchedRecords(part, this.#app, options.to));
     }
     const records: PageRecord[] = [];
-    const room = { recordsLeft: options.recordsMax, bytesLeft: options.maxBytes, isFirst: true };
+    const budget = { recordsLeft: options.recordsMax, bytesLeft: options.maxBytes, isFirst: true };
     const full = sources.filter((source) => source.hasBatches);
     const share = Math.max(1, Math.ceil(options.recordsMax / Math.max(1, full.length)));
     for (const countMax of [share, options.recordsMax]) {
       for (const source of full) {
-        if (room.recordsLeft === 0 || room.bytesLeft <= 0) break;
-        await source.take(countMax, room, records);
+        if (budget.recordsLeft === 0 || budget.bytesLeft <= 0) break;
+        await source.readInto(countMax, budget, records);
       }
     }
     this.#nextRecordBytes = records.length > 0 ? contentBytes(records[0]!.record) : 0;
-    this.#app.memory.assertRoomFor(this.#nextRecordBytes);
+    this.#app.memory.ensureCapacityFor(this.#nextRecordBytes);
     this.#nextRecordBytes = 0;
-    // Not before: if a batch cannot be read, nothing of this page is sent, and nothing of it may be passed over.
+    // Advance only now: if a batch cannot be read, the page is not sent and none of its records may be skipped.
     for (const source of full) this.#positions.set(source.partition, source.position);
     const last = records.at(-1);
     if (last !== undefined) {
@@ -228,8 +231,8 @@ export class TopicReader {
     return { records, tails, problems };
   }
 
-  /** The partition's own fault, with what helps the caller to go on. */
-  #faultOf(part: FetchedPartition, error: SentinelError): SentinelError {
+  /** Adds the partition to its error, and for `offset_out_of_range` also the valid range. */
+  #problemOf(part: FetchedPartition, error: SentinelError): SentinelError {
     const facts = error.code === "offset_out_of_range"
       ? { ...error.facts, partition: part.partition, ...endsOf(part, error) }
       : { ...error.facts, partition: part.partition };
@@ -237,19 +240,21 @@ export class TopicReader {
   }
 }
 
-/** A cursor over all partitions holds the offset of each, and must fit into a URL. */
+/**
+ * Limits the partition count of an all-partitions read, because its cursor holds every offset and must fit into a URL.
+ */
 export function assertReadable({ limits }: HttpAppContext, topic: string, partitionCount: number): void {
   const limit = limits.httpReadPartitionsMax;
   if (partitionCount <= limit) return;
   throw new SentinelError(
     "invalid_parameter",
-    `Topic ${topic} has ${partitionCount} partitions, and one read goes over at most ${limit}: ` +
-      "read the partitions one by one",
+    `Topic ${topic} has ${partitionCount} partitions, which exceeds the limit of ${limit} per read. ` +
+      "Read the partitions individually",
     { facts: { limit } },
   );
 }
 
-/** Where the log begins and ends: the fault knows it where the partition's answer has no ends. */
+/** The log start offset and high watermark, taken from the error details if they are present. */
 function endsOf(part: FetchedPartition, error: SentinelError): { readonly earliest: Offset; readonly tail: Offset } {
   const { earliest, tail } = error.facts;
   return {

@@ -22,7 +22,7 @@ export function topicPage(
   url: string,
 ): { readonly names: readonly string[]; readonly next: { readonly nextPageToken?: string } } {
   const query = readPageQuery(url);
-  const after = query.pageToken === undefined ? "" : nameOfToken(query.pageToken);
+  const after = query.pageToken === undefined ? "" : decodePageToken(query.pageToken);
   const limit = Math.min(query.limit, app.limits.httpPageTopicsMax);
   const names: string[] = [];
   for (const name of app.broker.topicNames()) {
@@ -44,7 +44,7 @@ export async function topicRows({ broker }: HttpAppContext, names: readonly stri
   return (await wholeTopics(broker, known)).map((topic) => ({ ...topicRow(topic) }));
 }
 
-export async function showTopic(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
+export async function getTopic(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
   const topic = topicOf(path);
   readNoQuery(exchange.request.url);
   const description = app.broker.describeTopic(topic);
@@ -53,7 +53,7 @@ export async function showTopic(app: HttpAppContext, exchange: Exchange, path: P
 }
 
 /** Every setting that the topic has, also those that it leaves at their defaults. */
-export function showTopicConfig(app: HttpAppContext, exchange: Exchange, path: PathParameters): Response {
+export function getTopicConfig(app: HttpAppContext, exchange: Exchange, path: PathParameters): Response {
   const topic = topicOf(path);
   readNoQuery(exchange.request.url);
   const entries = app.broker.describeTopicConfig(topic);
@@ -176,13 +176,13 @@ function topicForm({ name, topicId, config, partitions }: TopicWithState): CborI
       highWatermark,
       bytes,
       ...(offline === undefined ? {} : { offline }),
-      ...(damaged === undefined ? {} : { damaged }),
+      ...(damaged === undefined ? {} : { corruption: damaged }),
     })),
   };
 }
 
 /** The last name of the page before, which a token holds. */
-function nameOfToken(token: string): string {
+function decodePageToken(token: string): string {
   const bytes = token.length > 400 ? null : decodeBase64(token);
   const name = bytes === null ? null : decodeUtf8(bytes);
   if (name !== null && TOPIC_NAME.test(name)) return name;
@@ -203,7 +203,7 @@ export interface TopicRow {
   /** Sum of the high watermarks: it grows by each record that is written. */
   readonly end: number;
   /** Partitions that are offline, damaged, or not on all of their replicas. */
-  readonly faulty: number;
+  readonly unhealthy: number;
   /** Those of them that only lack replicas: they take and give records. */
   readonly underReplicated: number;
 }
@@ -228,7 +228,7 @@ function topicRow({ name, topicId, partitions }: TopicWithState): TopicRow {
     records,
     bytes,
     end,
-    faulty: unwell + underReplicated,
+    unhealthy: unwell + underReplicated,
     underReplicated,
   };
 }

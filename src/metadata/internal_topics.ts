@@ -27,7 +27,7 @@ export const OFFSETS_TOPIC_CONFIG: TopicConfig = {
 export const IDEMPOTENCY_TOPIC_CONFIG: TopicConfig = {
   "cleanup.policy": "compact,delete",
   "durability": "fsync",
-  "retention.ms": String(LIMITS.idempotencyKeepMs + 3_600_000),
+  "retention.ms": String(LIMITS.idempotencyRetentionMs + 3_600_000),
   "segment.bytes": "67108864",
   "segment.ms": "3600000",
   "storage.engine": "log",

@@ -12,7 +12,7 @@ import type { NodeId, Offset } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Clock } from "../platform/clock.ts";
-import { isRecordsFault, readRecords } from "../records/read_records.ts";
+import { isRecordsDecodeError, readRecords } from "../records/read_records.ts";
 import type { RecordBatch } from "../records/record_batch.ts";
 import type { LogSettings } from "../storage/partition_log.ts";
 import type { PartitionMembers } from "../cluster/commit_policy.ts";
@@ -225,7 +225,7 @@ export class MetadataLog {
       if (batch.recordCount === 0) this.#passOver(batch.endOffset);
       else if (!batch.isControl) this.#applyBatch(batch);
       this.#readOffset = batch.endOffset;
-      batch.lease?.release();
+      batch.refCount?.release();
     }
     const { appliedOffset } = this;
     const waiters = this.#waiters;
@@ -237,8 +237,8 @@ export class MetadataLog {
   #applyBatch(batch: RecordBatch): void {
     const from = this.#readOffset;
     const read = readRecords(batch, { from });
-    if (isRecordsFault(read)) {
-      throw new SentinelError("storage_error", `The metadata log is damaged at offset ${from}: ${read.fault}`);
+    if (isRecordsDecodeError(read)) {
+      throw new SentinelError("storage_error", `The metadata log is damaged at offset ${from}: ${read.error}`);
     }
     const records = read.map((record) => parseRecord(record.value, record.offset));
     const [first] = records;

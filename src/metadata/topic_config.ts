@@ -99,7 +99,7 @@ export function topicSettingFault(name: string, value: string, defaults: TopicCo
       return wrong === undefined ? null : `${badValue(name, wrong)}: String must be one of: ${type.values.join(", ")}`;
     }
     case "replicas":
-      return replicasFault(name, value);
+      return validateReplicaList(name, value);
     case "ratio":
       return ratioFault(name, value);
     case "integer":
@@ -116,7 +116,7 @@ function booleanFault(name: string, value: string, { hasBucket }: TopicConfigDef
   return "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.";
 }
 
-function replicasFault(name: string, value: string): string | null {
+function validateReplicaList(name: string, value: string): string | null {
   const items = listOf(value);
   if (value.trim() === "" || value.trim() === "*" || items.every((item) => /^\d{1,10}:\d{1,10}$/.test(item))) {
     return null;

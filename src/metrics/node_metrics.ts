@@ -46,13 +46,13 @@ function processFamilies(startedAtMs: number, usage: ProcessUsage | undefined): 
     (startedAtMs / 1_000).toFixed(3),
   );
   if (usage === undefined) return started;
-  const { residentBytes, heapBytes, processorSeconds } = usage;
+  const { residentBytes, heapBytes, cpuSeconds } = usage;
   return started +
     family(
       "process_cpu_seconds_total",
       "counter",
       "Total user and system CPU time spent in seconds.",
-      processorSeconds.toFixed(3),
+      cpuSeconds.toFixed(3),
     ) +
     gauge("process_resident_memory_bytes", "Resident memory size in bytes.", residentBytes) +
     gauge("sentinel_heap_bytes", "Memory of JavaScript objects", heapBytes);

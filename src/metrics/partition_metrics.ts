@@ -62,7 +62,7 @@ export async function readGroupLags(broker: BrokerApi): Promise<GroupLags> {
   const own: GroupLag[] = [];
   let left = 0;
   for (const lag of groups.ownLags()) {
-    if (own.length === LIMITS.metricsLagRowsMax) {
+    if (own.length === LIMITS.metricsLagSeriesMax) {
       left = groups.ownPositions - own.length;
       break;
     }
@@ -113,7 +113,7 @@ function furthestBehind(rows: readonly GroupLag[]): Row[] {
 /** How far each index of keys is behind. Sorted, so that the same ones are left out each time. */
 export function keyIndexFamilies({ keys }: BrokerApi): string {
   const rows = keys.progress();
-  const shown = rows.slice(0, LIMITS.metricsLagRowsMax);
+  const shown = rows.slice(0, LIMITS.metricsLagSeriesMax);
   if (shown.length === 0) return "";
   return gauges(
     "sentinel_key_index_lag",

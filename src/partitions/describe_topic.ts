@@ -87,7 +87,7 @@ function followersOf({ followers = [] }: Replica): Pick<PartitionState, "followe
 }
 
 function corruptionOf({ scrubbing }: Replica): Pick<PartitionState, "damaged"> {
-  const [first, ...others] = scrubbing?.damage ?? [];
+  const [first, ...others] = scrubbing?.corruption ?? [];
   if (first === undefined) return {};
   const more = others.length === 0 ? "" : `, and ${others.length} places more`;
   return { damaged: `${first.path} at position ${first.position}: ${first.detail}${more}` };

@@ -32,7 +32,7 @@ export class ReassignmentReconciler {
   }
 
   start(): void {
-    this.#cancel = this.#options.clock.after(LIMITS.membersCheckMs, () => {
+    this.#cancel = this.#options.clock.after(LIMITS.membershipCheckMs, () => {
       this.#handBack();
       this.#finishMoves();
       this.start();
@@ -61,7 +61,7 @@ export class ReassignmentReconciler {
     for (const { entry: { name, assignment, moves }, replicas } of this.#options.topics.values()) {
       const finished = [...moves].flatMap(([partition, before]): WantedMove[] => {
         const nodes = assignment![partition]!;
-        return before !== null && isWhole(replicas[partition]!, nodes) ? [[partition, nodes]] : [];
+        return before !== null && isComplete(replicas[partition]!, nodes) ? [[partition, nodes]] : [];
       });
       // A lost message is sent again.
       if (finished.length > 0) this.#options.finish(name, finished).catch(() => {});
@@ -89,7 +89,7 @@ export class ReassignmentReconciler {
 }
 
 /** Whether these nodes, and no others, vote on what is committed, as the partition's leader knows it. */
-function isWhole({ isLeader, leader, members }: Replica, nodes: readonly NodeId[]): boolean {
+function isComplete({ isLeader, leader, members }: Replica, nodes: readonly NodeId[]): boolean {
   if (!isLeader || members?.isCommitted === false) return false;
   const voters = members?.voters.map(({ node }) => node) ?? [leader];
   return voters.length === nodes.length && nodes.every((node) => voters.includes(node));

@@ -133,7 +133,7 @@ export class ReplicaFiles {
       if (state.rowOf(group) === null) state.adopt({ ...newReplica(random), group, since: -1, isRemoved: false });
     }
     // A full disk is served all the same.
-    await isDone(() => state.begin());
+    await isDone(() => state.finishRebuild());
   }
 
   /**
@@ -154,12 +154,12 @@ export class ReplicaFiles {
       const dash = group.lastIndexOf("-");
       return group !== METADATA_GROUP && standingOf(group.slice(0, dash), Number(group.slice(dash + 1))) !== "known";
     });
-    const { setAside, isWhole } = await store.sweep({
+    const { setAside, isComplete } = await store.sweep({
       standingOf,
       isDirectoryKnown: (topic, partition, topicId) =>
         table.hasDirectory(topic, partition, topicId) || isSpared(topicId, partition),
     });
-    if (isWhole && left.length > 0) {
+    if (isComplete && left.length > 0) {
       await isDone(async () => {
         // The last process may not have synced its removals.
         for (const engine of ["log", "lsm"] as const) await store.syncEntries(engine);

@@ -95,7 +95,7 @@ export class ReplicaReconciler {
     await this.#files.adopt(entries, (entry) => this.#settingsOf(entry));
     if (!isCurrent) this.#swept = this.#sweepLater();
     const setAside = isCurrent ? await this.#sweep() : [];
-    const report: OpenReport = { segments: 0, offsetMax: 0, cutBytes: 0, setAside, offline: [] };
+    const report: OpenReport = { segments: 0, offsetMax: 0, truncatedBytes: 0, setAside, offline: [] };
     await inParallel(entries.length, async (at) => {
       const entry = entries[at]!;
       const settings = this.#settingsOf(entry);
@@ -333,7 +333,7 @@ export class ReplicaReconciler {
   /** Removes, makes and opens replicas. False: something is left to do; what could not be made is offline until then. */
   async #settle(topic: Topic): Promise<boolean> {
     const { entry, replicas, settings } = topic;
-    let isWhole = await this.#leave(topic, this.#planned(entry, "leave", "remove"));
+    let isComplete = await this.#leave(topic, this.#planned(entry, "leave", "remove"));
     const closed = this.#planned(entry, "open").filter((partition) => replicas[partition] instanceof NonLocalReplica);
     const missing = this.#planned(entry, "make");
     const failure = await this.#make(entry, missing);
@@ -346,7 +346,7 @@ export class ReplicaReconciler {
       if (await isDone(() => this.#files.rebuild(entry, partition))) {
         this.#pendingRebuilds.delete(partitionName(entry.topicId, partition));
         closed.push(partition);
-      } else isWhole = false;
+      } else isComplete = false;
     }
     const opened = await this.#open(entry, failure === null ? [...closed, ...missing] : closed, settings);
     if (failure !== null) {
@@ -356,7 +356,7 @@ export class ReplicaReconciler {
       const reason = new SentinelError("unknown_topic", `The topic ${entry.name} is not there any more`);
       await closeAll([...opened.values()], reason);
     }
-    return isWhole && failure === null;
+    return isComplete && failure === null;
   }
 
   /** Makes all of these replicas, or none and says why. */
@@ -386,15 +386,15 @@ export class ReplicaReconciler {
       await replica.close(new SentinelError("not_leader", moved)).catch(() => {});
     });
     if (gone.size > 0) this.#put(entry, gone);
-    let isWhole = gone.size === partitions.length;
+    let isComplete = gone.size === partitions.length;
     for (const partition of gone.keys()) {
       this.#options.member?.view.lead(entry.topicId, partition, null);
       this.#pendingRebuilds.delete(partitionName(entry.topicId, partition));
-      if (!await this.#files.remove(entry, partition, partition + 1)) isWhole = false;
+      if (!await this.#files.remove(entry, partition, partition + 1)) isComplete = false;
     }
     // While the leader was asked, the metadata may have brought a partition back.
-    if (isWhole) this.#settleLater(entry.name);
-    return isWhole;
+    if (isComplete) this.#settleLater(entry.name);
+    return isComplete;
   }
 
   /** The metadata alone cannot say it: a leader may know older or newer ones than this node, and count on the replica. */
@@ -418,7 +418,7 @@ export class ReplicaReconciler {
       replicas.set(partition, opened.replica);
       if (report === null) return;
       report.segments += opened.report?.segments ?? 0;
-      report.cutBytes += opened.report?.cutBytes ?? 0;
+      report.truncatedBytes += opened.report?.truncatedBytes ?? 0;
       report.offsetMax = Math.max(report.offsetMax, opened.replica.endOffset);
       if (opened.replica.failure !== null) report.offline.push(opened.replica.failure);
     });

@@ -46,7 +46,7 @@ export interface OpenReport {
   segments: number;
   /** The largest end offset of all partitions. */
   offsetMax: number;
-  cutBytes: number;
+  truncatedBytes: number;
   readonly setAside: string[];
   readonly offline: SentinelError[];
 }

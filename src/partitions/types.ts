@@ -104,7 +104,7 @@ export interface FetchRequest {
 /** Room for what reads bring into memory. */
 export interface ReadMemory {
   /** As much of `wantedBytes` as there is room for, at least a small part; to be given back when the read is over. */
-  take(wantedBytes: number): number;
+  handleFrame(wantedBytes: number): number;
   giveBack(bytes: number): void;
   /**
    * A wait until there is room; null: `take` finds some now. Absent: reads never wait. `hasAtMost` says whether all that

@@ -1,15 +1,15 @@
-/** Takes back what was asked for; does nothing when it has happened. */
+/** Cancels a scheduled callback. Does nothing if the callback has already run. */
 export type Cancel = () => void;
 
-/** Time. Wall-clock time may jump; durations and deadlines go by the monotonic one. */
+/** Time and timers. The wall clock may jump, so use the monotonic clock for durations and deadlines. */
 export interface Clock {
   /** Milliseconds since 1970, an integer. */
   nowMs(): number;
-  /** Milliseconds since some moment, with fractions; never goes back. */
+  /** Fractional milliseconds since an arbitrary origin. Never decreases. */
   monotonicMs(): number;
   /**
-   * Calls `run` once, not before `delayMs` have passed. A pending call does not keep the process alive. With 0 it runs in
-   * the next turn of the event loop: long work yields so.
+   * Calls `run` once, after at least `delayMs`. A pending timer does not keep the process alive. With a delay of 0,
+   * `run` is called on the next event-loop tick, which is how long-running work yields.
    */
   after(delayMs: number, run: () => void): Cancel;
 }

@@ -1,20 +1,22 @@
-/** Kafka's codecs by their number in a batch's attributes (protocol.md §5.4). */
+/** The compression codecs that Kafka defines for record batches. */
 export type Codec = "gzip" | "snappy" | "lz4" | "zstd";
 
-/** What can be opened: besides Kafka's codecs HTTP's `deflate`, which is zlib's format; some send it without its frame. */
-export type OpenedCodec = Codec | "deflate";
+/** Codecs that can be decompressed: Kafka's, plus HTTP's `deflate` (zlib format, or raw deflate from some clients). */
+export type DecompressionCodec = Codec | "deflate";
 
 export interface Compression {
-  /** `level`: of gzip or zstd, in their own numbers; the others have none. Left out: the codec's default. */
+  /** `level` applies only to gzip and zstd, on the codec's own scale. It defaults to the codec's default level. */
   compress(codec: Codec, bytes: Uint8Array, level?: number): Promise<Uint8Array>;
   /**
-   * Opens one compressed block. Fails with a `SentinelError` `corrupt_batch` when it is damaged, and with `too_large`
-   * as soon as the output would pass `outputBytesMax`: a declared length is never trusted, nothing larger is allocated.
+   * Decompresses one block. Fails with the `SentinelError` `corrupt_batch` if the block is corrupt, and with
+   * `too_large` as soon as the output would exceed `outputBytesMax`. It never trusts a declared length or allocates
+   * more than that.
    */
-  decompress(codec: OpenedCodec, bytes: Uint8Array, outputBytesMax: number): Promise<Uint8Array>;
+  decompress(codec: DecompressionCodec, bytes: Uint8Array, outputBytesMax: number): Promise<Uint8Array>;
   /**
-   * Opens a small block at once: to hand it to another thread would cost more than to open it. Null: it may expand to
-   * more than `outputBytesMax`; `decompress` opens it. Fails with `corrupt_batch` when it is damaged.
+   * Decompresses a small block synchronously, which is cheaper than a round trip to another thread. Returns null if the
+   * output may exceed `outputBytesMax`, in which case the caller uses `decompress`. Throws `corrupt_batch` if the block
+   * is corrupt.
    */
   decompressSmall(codec: Codec, bytes: Uint8Array, outputBytesMax: number): Uint8Array | null;
 }

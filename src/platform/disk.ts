@@ -1,9 +1,9 @@
 /**
- * Files, as a log needs them. What each method makes durable, and who may call at once, is part of the contract: the
- * conformance suite (`test/conformance/disk.ts`) runs it against every adapter. All failures are `PlatformError`s.
+ * The file system interface. The durability and concurrency guarantees of each method are part of the contract, which
+ * `test/conformance/disk.ts` verifies for every adapter. All failures are `PlatformError`s.
  */
 
-/** `read`: must exist. `write`: read and write, made when missing. `create`: read and write, must not exist. */
+/** `read`: the file must exist. `write`: read-write, created if missing. `create`: read-write, must not exist. */
 export type OpenMode = "read" | "write" | "create";
 
 export interface FileStatus {
@@ -12,9 +12,9 @@ export interface FileStatus {
 }
 
 export interface DiskSpace {
-  /** Null: there is no bound. */
+  /** Null if the capacity is unlimited. */
   readonly totalBytes: number | null;
-  /** What this process can still write. */
+  /** Free space available to this process. */
   readonly freeBytes: number;
 }
 
@@ -22,22 +22,25 @@ export interface Disk {
   open(path: string, mode: OpenMode): Promise<DiskFile>;
   /** Names (not paths) in a directory, sorted by code unit. */
   list(directory: string): Promise<string[]>;
-  /** Null when there is nothing. Symbolic links are not followed: they are `other`. */
+  /** Returns null if the path does not exist. Symbolic links are not followed and have the kind `other`. */
   status(path: string): Promise<FileStatus | null>;
-  /** Makes the directory and its parents, mode 0700; nothing happens when it exists. Durable after `syncDirectory` of the parent. */
+  /**
+   * Creates the directory and its parents with mode 0700, unless it exists. Durable after `syncDirectory` of the
+   * parent.
+   */
   makeDirectory(path: string): Promise<void>;
   /** Atomic, replaces `to`. Durable after `syncDirectory` of the parent. */
   rename(from: string, to: string): Promise<void>;
-  /** A file or an empty directory. `not_found` when there is nothing. Durable after `syncDirectory` of the parent. */
+  /** Removes a file or an empty directory, or fails with `not_found`. Durable after `syncDirectory` of the parent. */
   remove(path: string): Promise<void>;
-  /** Makes the directory's entries durable: what was created, renamed or removed in it. */
+  /** Makes all creations, renames and removals in the directory durable. */
   syncDirectory(path: string): Promise<void>;
   /**
-   * An exclusive lock on a file (made when missing) that every process on every runtime sees; freed by `release` or when
-   * the process ends. `locked` when another holds it.
+   * Acquires an exclusive lock on a file, creating the file if needed. Processes on all runtimes respect the lock. It
+   * is held until `release` or process exit. Fails with `locked` if the lock is already held.
    */
   lock(path: string): Promise<DiskLock>;
-  /** Of the file system that the path lies on. */
+  /** Returns the capacity and free space of the file system that contains `path`. */
   space(path: string): Promise<DiskSpace>;
 }
 
@@ -45,22 +48,29 @@ export interface DiskLock {
   release(): Promise<void>;
 }
 
-/** An open file. Reads may run at any time, beside each other, a write and a sync. One write or truncate at a time. */
+/**
+ * An open file. Reads may run concurrently with each other, a write and a sync. Only one write or truncate may run at a
+ * time.
+ */
 export interface DiskFile {
-  /** Fills `into` from `position`; the count is smaller only where the file ends. Never delayed by a sync that is running. */
+  /**
+   * Fills `into` from `position` and returns the byte count, which is short only at end of file. Never waits for a
+   * running sync.
+   */
   readAt(position: number, into: Uint8Array): Promise<number>;
   /**
-   * Writes the slices one after another from `position`: all of them, or it fails and the bytes from `position` on are
-   * unknown. The slices must not change until it is done. In the page cache afterwards, not durable.
+   * Writes all slices contiguously from `position`. After a failure, the contents from `position` onward are undefined.
+   * The caller must not modify the slices until the write completes. The data is then in the page cache but not yet
+   * durable.
    */
   writeAt(position: number, slices: readonly Uint8Array[]): Promise<void>;
   /**
-   * Makes all data of completed writes, and the size needed to read it, durable (fdatasync). After a failure nothing is
-   * known to be durable: never retry.
+   * Makes the data of all completed writes durable, along with the file size needed to read it (fdatasync). Never retry
+   * a failed sync: the data may have been lost even if the retry succeeds.
    */
   sync(): Promise<void>;
   truncate(sizeBytes: number): Promise<void>;
   sizeBytes(): Promise<number>;
-  /** Waits for running operations. Idempotent; later calls of the others fail with `closed`. */
+  /** Waits for running operations, then closes the file. Idempotent. Other methods fail with `closed` afterward. */
   close(): Promise<void>;
 }

@@ -1,6 +1,6 @@
 /**
- * The only names that the core may use and that are not ECMAScript itself: web classes that every runtime has. The core
- * is compiled with this file and without any runtime's types, so that another name is a type error.
+ * The only non-ECMAScript globals that the core may use: web APIs that every runtime provides. The core is compiled
+ * with this file instead of a runtime's types, so using any other global is a type error.
  */
 declare class TextEncoder {
   encode(text: string): Uint8Array<ArrayBuffer>;
@@ -10,7 +10,7 @@ declare class TextDecoder {
   constructor(label?: string, options?: { fatal?: boolean; ignoreBOM?: boolean });
   decode(bytes?: Uint8Array): string;
 }
-/** What `bytes/crc32c_folding.ts` needs of it; it does without where there is none. */
+/** The subset that `bytes/crc32c_folding.ts` uses. There is a fallback for runtimes without WebAssembly. */
 declare namespace WebAssembly {
   class Module {
     constructor(bytes: Uint8Array<ArrayBuffer>);
@@ -20,7 +20,7 @@ declare namespace WebAssembly {
     readonly exports: object;
   }
 }
-/** Named by `platform/http_server.ts` only; `http/` sees the full types. */
+/** Used only by `platform/http_server.ts`. `http/` is compiled with the full types. */
 interface Request {
   readonly url: string;
 }

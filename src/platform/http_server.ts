@@ -1,49 +1,56 @@
 import type { Address, Listener } from "./network.ts";
 import type { ServerIdentity, TlsPeer } from "./tls.ts";
 
-/** What the handler learns of a request besides the `Request` itself. */
+/** Per-request information and operations that `Request` does not provide. */
 export interface RequestContext {
-  /** `host:port` of the caller. */
+  /** `host:port` of the client. */
   readonly peer: string;
-  /** Null: the connection is not encrypted. */
+  /** Null if the connection does not use TLS. */
   readonly tls: TlsPeer | null;
-  /** Says that this request may stay open longer than an ordinary one: a long poll or a stream. */
+  /** Marks the request as a long poll or stream, which may stay open longer than an ordinary request. */
   keepOpen(): void;
   /**
-   * The body, whole; empty when there is none. Once a request: the `Request` itself has no body to be read, since a
-   * stream in between costs more than everything else. `onBytes` hears of bytes before they are kept, and what it throws
-   * ends the reading. Fails with `too_large`, `timed_out`, or `invalid_request` when the body is damaged or cut off.
+   * Reads the complete body, which may be empty. Call it at most once per request. The body is not available through
+   * `Request`, because a web stream would dominate the cost of a request.
+   *
+   * `onBytes` is called before each chunk is buffered and may throw to abort the read. Fails with `too_large`,
+   * `timed_out`, or `invalid_request` if the body is malformed or truncated.
    */
   readBody(onBytes?: (count: number) => void): Promise<Uint8Array>;
 }
 
 export interface HttpServerOptions {
-  /** Time for a request's headers to arrive whole; the connection is cut after it. */
+  /** The connection is closed if a request's headers do not arrive within this time. */
   readonly headerMsMax: number;
-  /** A connection without a request, or without progress of one that did not say `keepOpen`, is cut after it. */
+  /**
+   * The connection is closed after this long without a request, or without progress on a request that did not call
+   * `keepOpen`.
+   */
   readonly idleMsMax: number;
-  /** A request with a larger header block is refused with 431. */
+  /** A request with a larger header block is rejected with 431. */
   readonly headerBytesMax: number;
-  /** `readBody` fails above it, whatever the declared length says. */
+  /** `readBody` fails above this size, regardless of the declared length. */
   readonly bodyBytesMax: number;
-  /** Time for a body to arrive whole. */
+  /** Time to receive the complete body. */
   readonly bodyMsMax: number;
-  /** A request that said `keepOpen` and whose caller takes nothing of its answer for this long is cut. */
+  /** A `keepOpen` request is aborted if the client reads none of the response for this long. */
   readonly writeStallMsMax: number;
-  /** Above it a connection is not served: closed, or (where only requests can be counted) answered 503. */
+  /** Further connections are closed, or get 503 on runtimes that can only count requests. */
   readonly connectionsMax: number;
-  /** Serves `https`; each new connection gets what the function gives then. As in `Network.listen`. */
+  /**
+   * Enables HTTPS. Each new connection uses the identity that the function currently returns, as in `Network.listen`.
+   */
   readonly identity?: () => ServerIdentity;
 }
 
 export interface HttpListener extends Listener {
-  /** Requests and streams that are open now. */
+  /** The number of open requests and streams. */
   openRequests(): number;
-  /** Takes no more requests, waits at most `deadlineMs` for those in work, then cuts them. */
+  /** Stops accepting requests, waits up to `deadlineMs` for in-flight requests, then aborts them. */
   stop(deadlineMs: number): Promise<void>;
 }
 
-/** An HTTP server as the core needs it: the core writes the handler, the adapter brings the sockets. */
+/** An HTTP server. The core supplies the handler and the adapter manages the sockets. */
 export interface HttpServer {
   listen(
     address: Address,

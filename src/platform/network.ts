@@ -5,46 +5,52 @@ import type { ClientTls, ServerIdentity, TlsPeer } from "./tls.ts";
 export type { Address };
 
 export interface Network {
-  /** Memory that is used again is overwritten first, so that whoever still looks at it is found out: the simulation's. */
-  readonly spoilsMemory?: boolean;
+  /** Set by the simulator: buffers are poisoned before reuse, to expose code that still reads them. */
+  readonly poisonsMemory?: boolean;
   /**
-   * Accepts connections until the listener is closed. With `identity` they are encrypted, and each new one gets what the
-   * function gives then. `onConnection` hears of those that have agreed on keys; the others end within
-   * `LIMITS.tlsHandshakeMsMax`.
+   * Accepts connections until the listener is closed. With `identity`, connections use TLS, each with the identity that
+   * the function currently returns. `onConnection` is called only after a successful handshake. Other connections are
+   * closed within `LIMITS.tlsHandshakeMsMax`.
    */
   listen(
     address: Address,
     onConnection: (connection: Connection) => void,
     identity?: () => ServerIdentity,
   ): Promise<Listener>;
-  /** With `tls`, fails with `tls_failed` when the other side does not speak TLS, is not trusted or does not trust us. */
+  /**
+   * With `tls`, fails with `tls_failed` if the server does not support TLS or either side rejects the other's
+   * certificate.
+   */
   connect(address: Address, tls?: ClientTls): Promise<Connection>;
 }
 
 export interface Listener {
   readonly address: Address;
-  /** Takes no more connections; those that exist go on. */
+  /** Stops accepting connections. Existing connections stay open. */
   close(): Promise<void>;
 }
 
 export interface Connection {
   /**
-   * The next bytes, in a buffer that is the caller's, or null when the peer has closed its side. One call at a time.
-   * At most `connectionReadBytesMax`; as much is taken from the socket while nobody reads: that is the back-pressure.
-   * Fails with `connection_reset`, or `closed` after `close`.
+   * Returns the next chunk, which the caller then owns, or null if the peer has closed its side. Only one call may be
+   * pending. A chunk has at most `connectionReadBytesMax` bytes. The adapter also buffers at most that much between
+   * calls, which provides backpressure. Fails with `connection_reset`, or with `closed` after `close`.
    */
   read(): Promise<Uint8Array | null>;
-  /**
-   * Gives back a chunk from `read` for reuse. The caller must keep no view of it. Not to call
-   * it is always right.
-   */
+  /** Returns a chunk from `read` for reuse. The caller must not keep any view of it. Calling this is optional. */
   recycle(chunk: Uint8Array): void;
-  /** Writes the slices in order; done when the socket has taken them all. One call at a time. The slices must not change until then. */
+  /**
+   * Writes the slices in order and resolves when the socket has accepted all of them. Only one call may be pending. The
+   * caller must not modify the slices until then.
+   */
   write(slices: readonly Uint8Array[]): Promise<void>;
-  /** Ends both directions. `abort: true` drops unsent bytes (a reset). Idempotent; a running read ends with null or `closed`. */
+  /**
+   * Closes both directions. `abort: true` resets the connection and drops unsent bytes. Idempotent. A pending read
+   * returns null or fails with `closed`.
+   */
   close(options?: { abort?: boolean }): void;
-  /** `host:port` of the other side, for logs. */
+  /** `host:port` of the peer, for logs. */
   readonly peer: string;
-  /** Null: the connection is not encrypted. */
+  /** Null if the connection does not use TLS. */
   readonly tls: TlsPeer | null;
 }

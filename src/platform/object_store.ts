@@ -1,32 +1,35 @@
 /**
- * An object store, below one prefix. An object is there whole or not at all, and whoever reads after a write sees it.
- * Failures are `PlatformError`s. A write that failed may have happened, or may still happen.
+ * An object store, scoped to one key prefix. Writes are atomic, and reads are consistent after a write. Failures are
+ * `PlatformError`s. A failed write may have been applied, or may still be applied later.
  */
 import type { DiskFile } from "./disk.ts";
 
 export interface ObjectStore {
-  /** For people: `s3://NAME/PREFIX`. */
+  /** Display name: `s3://NAME/PREFIX`. */
   readonly name: string;
-  /** A whole object; null when there is none. */
+  /** Reads an entire object. Returns null if it does not exist. */
   get(key: string): Promise<{ readonly bytes: Uint8Array; readonly etag: string } | null>;
   /** Fills all of `into` from an object. */
   getRange(key: string, position: number, into: Uint8Array): Promise<void>;
   /** Writes an object of any size, with bounded memory. */
   put(key: string, source: Pick<DiskFile, "readAt">, sizeBytes: number): Promise<void>;
-  /** Writes an object if it has this ETag; with null, if there is none. Returns its new ETag, or null: it was not so. */
+  /**
+   * Conditional write: succeeds if the object has this ETag or, if `etag` is null, does not exist. Returns the new
+   * ETag, or null if the condition failed.
+   */
   swap(key: string, bytes: Uint8Array, etag: string | null): Promise<string | null>;
-  /** Nothing happens when there is no such object. */
+  /** Does nothing if the object does not exist. */
   remove(key: string): Promise<void>;
-  /** A page of the objects whose keys begin so. `from`: the `next` of the page before, null for the first. */
+  /** Lists one page of objects with this prefix. `from` is the previous page's `next`, or null for the first page. */
   list(prefix: string, from: string | null): Promise<ObjectPage>;
-  /** Frees what is left of writes that were begun at least so long ago, and never ended. */
+  /** Aborts incomplete uploads that started at least `ageMsMin` ago. */
   removeUnfinished(prefix: string, ageMsMin: number): Promise<void>;
-  /** What is under way fails, and all that comes later. */
+  /** Fails all in-flight and future requests. */
   close(): void;
 }
 
 export interface ObjectPage {
-  /** `ageMs`: since it was written, by the store's own clock. */
+  /** `ageMs` is the time since the object was written, by the store's clock. */
   readonly objects: readonly { readonly key: string; readonly ageMs: number }[];
   readonly next: string | null;
 }

@@ -1,15 +1,18 @@
 import type { ObjectStore } from "./object_store.ts";
 
-/** Servers elsewhere: what the broker tells them, and the signature by which they know who tells it. */
+/** Outbound HTTP requests, and the signatures with which the broker authenticates them. */
 export interface OutboundHttp {
-  /** Sends a body by PUT. Fails with a `PlatformError` when there is no answer within `timeoutMs`. */
+  /** Sends a PUT request. Fails with a `PlatformError` if no response arrives within `timeoutMs`. */
   put(url: string, body: Uint8Array, options: PutOptions): Promise<PutResponse>;
-  /** The Ed25519 signature (RFC 8032) of a message, 64 bytes. Any 32 bytes are a private key. */
+  /** Returns the 64-byte Ed25519 signature (RFC 8032) of a message. Any 32 bytes are a valid private key. */
   sign(privateKey: Uint8Array, message: Uint8Array): Promise<Uint8Array>;
-  /** What checks these signatures: 32 bytes in base64url. */
+  /** Returns the matching 32-byte public key in base64url. */
   publicKeyOf(privateKey: Uint8Array): Promise<string>;
-  /** `s3://NAME/PREFIX`. Sends nothing yet. Fails with `invalid_config` when this process has no keys. */
-  openBucket(url: string): Promise<ObjectStore>;
+  /**
+   * Creates a client for `s3://NAME/PREFIX` without sending a request. Fails with `invalid_config` if the process has
+   * no credentials.
+   */
+  openTieredStorage(url: string): Promise<ObjectStore>;
 }
 
 export interface PutOptions {
@@ -19,6 +22,6 @@ export interface PutOptions {
 
 export interface PutResponse {
   readonly status: number;
-  /** The beginning of its body. */
+  /** A prefix of the response body. */
   readonly text: string;
 }

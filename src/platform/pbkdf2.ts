@@ -1,6 +1,6 @@
 /**
- * Hashes a password slowly, which is its purpose: PBKDF2 with HMAC (RFC 8018), as many bytes as the hash has. It runs in a
- * thread of the runtime's, so that it does not block the event loop.
+ * PBKDF2 with HMAC (RFC 8018). The output is as long as the hash. It is slow by design, so it runs on a runtime thread
+ * instead of blocking the event loop.
  */
 export type Pbkdf2 = (
   hash: "sha256" | "sha512",

@@ -8,36 +8,38 @@ import type { Pbkdf2 } from "./pbkdf2.ts";
 import type { Random } from "./random.ts";
 import type { ClusterTls, Tls } from "./tls.ts";
 
-/** What this process takes of the machine. */
+/** Resource usage of this process. */
 export interface ProcessUsage {
   readonly residentBytes: number;
   readonly heapBytes: number;
-  /** Processor time since its start, of all threads. */
-  readonly processorSeconds: number;
+  /** CPU time of all threads since the process started. */
+  readonly cpuSeconds: number;
 }
 
-/** Everything that the machine room provides. An adapter makes one; the core asks for no more than this. */
+/**
+ * Everything that the core needs from the runtime and the operating system. Each adapter provides an implementation.
+ */
 export interface Platform {
-  /** The runtime and its version, as logs and benchmarks name it: `bun 1.4.5`. */
+  /** The runtime's name and version for logs and benchmarks, such as `bun 1.4.5`. */
   readonly runtime: string;
   readonly clock: Clock;
   readonly compression: Compression;
-  /** Where the broker's data lies: the machine's files, or memory. */
+  /** Storage for the broker's data: the host's file system or memory. */
   readonly disk: Disk;
-  /** The machine's files, wherever the data lies: certificates are read from there. */
+  /** The host's file system, even if `disk` is in memory. Used to read certificates. */
   readonly files: Disk;
   readonly httpServer: HttpServer;
   readonly network: Network;
-  /** Absent in a simulated world. */
+  /** Absent in the simulator. */
   readonly outbound?: OutboundHttp;
   readonly pbkdf2: Pbkdf2;
   readonly random: Random;
-  /** Left out where there is no process. */
+  /** Absent if there is no operating system process. */
   readonly processUsage?: () => ProcessUsage;
   readonly tls: Tls;
   /**
-   * The same certificates on every node that has the same secrets: the first is used, all are accepted. Left out in a
-   * simulated world, where nobody listens in.
+   * Derives TLS certificates from the cluster secrets, so that nodes with the same secrets get the same certificates.
+   * The first is presented and all are trusted. Absent in the simulator, which needs no encryption.
    */
   readonly clusterTls?: (secrets: readonly Uint8Array[]) => Promise<ClusterTls>;
 }

@@ -1,8 +1,8 @@
 import type { Cancel } from "./clock.ts";
 
-/** The process around a command: its arguments, its three streams, its signals. */
+/** The process environment of a CLI command: arguments, standard streams and signals. */
 export interface Terminal {
-  /** Without the program's own name. */
+  /** Excludes the program name. */
   readonly args: readonly string[];
   /** All variables whose name starts with `SENTINEL_`. */
   readonly environment: ReadonlyMap<string, string>;
@@ -10,16 +10,16 @@ export interface Terminal {
   readonly stdinIsTerminal: boolean;
   readonly stdoutIsTerminal: boolean;
   readonly stderrIsTerminal: boolean;
-  /** Chunks of standard input until its end. */
+  /** Yields chunks of standard input until end of file. */
   stdin(): AsyncIterable<Uint8Array>;
   /**
-   * Done when the operating system has taken the bytes: a slow reader of a pipe slows the writer. False when the reader
-   * is gone (EPIPE).
+   * Resolves when the operating system has accepted the bytes, so a slow pipe reader applies backpressure. Returns
+   * false if the reader has closed the pipe (EPIPE).
    */
   writeOut(bytes: Uint8Array): Promise<boolean>;
   writeError(bytes: Uint8Array): Promise<boolean>;
-  /** Calls `run` at SIGINT or SIGTERM in place of the runtime's own ending. */
+  /** Calls `run` on SIGINT or SIGTERM instead of letting the runtime exit. */
   onStop(run: (signal: "SIGINT" | "SIGTERM") => void): Cancel;
-  /** Ends the process at once, for a stop that was asked for twice. */
+  /** Exits immediately. Used when a second signal arrives during shutdown. */
   exitNow(code: number): never;
 }

@@ -1,47 +1,47 @@
-/** Encrypted connections (TLS 1.2 and later), and who the other side is. All texts are PEM. */
+/** TLS (1.2 and later) configuration and peer identity. Certificates and keys are PEM strings. */
 import type { TimestampMs } from "../base/ids.ts";
 
-/** What a listener shows its clients, as read from files. */
+/** The contents of a listener's TLS files. */
 export interface ServerTlsFiles {
-  /** Its certificate, and behind it those that lead to an authority. */
+  /** The server certificate, followed by its intermediate certificates. */
   readonly certificate: string;
   readonly key: string;
-  /** Each client must bring a certificate of one of these authorities; null: none is asked for. */
+  /** CAs for verifying the required client certificate. Null if no client certificate is requested. */
   readonly clientAuthorities: string | null;
 }
 
-/** Such files, checked. An adapter's own: it may hold more than is said here. */
+/** A validated `ServerTlsFiles`. Adapters may add their own fields. */
 export interface ServerIdentity {
-  /** When the certificate ends: clients refuse it from then on. */
-  readonly endsMs: TimestampMs;
+  /** When the certificate expires. */
+  readonly expiresMs: TimestampMs;
 }
 
-/** How a client checks whom it has reached, and says who it is. */
+/** How a client verifies the server and identifies itself. */
 export interface ClientTls {
-  /** The authorities to trust; null: those of the system and of the runtime. */
+  /** The CAs to trust. Null selects those of the system and the runtime. */
   readonly authorities: string | null;
-  /** A certificate of its own, for a broker that asks for one. */
+  /** The client certificate, for a broker that requires one. */
   readonly identity: { readonly certificate: string; readonly key: string } | null;
-  /** The name that the other side's certificate must have; left out: the host that was connected to. */
+  /** The name that the server's certificate must match. Defaults to the host being connected to. */
   readonly serverName?: string;
 }
 
-/** With what the nodes of a cluster know each other. */
+/** Mutual TLS configuration for connections between the nodes of a cluster. */
 export interface ClusterTls {
   readonly server: ServerIdentity;
   readonly client: ClientTls;
 }
 
-/** What TLS says of the other side of a connection. */
+/** The peer's identity as established by TLS. */
 export interface TlsPeer {
   /**
-   * The distinguished name of its checked certificate, written as Kafka writes it (RFC 2253): `CN=app,O=Shop`. Null: it
-   * was not asked for one.
+   * The distinguished name of the verified certificate in Kafka's format (RFC 2253), such as `CN=app,O=Shop`. Null if
+   * no certificate was requested.
    */
   readonly certificateName: string | null;
 }
 
 export interface Tls {
-  /** Fails with `invalid_config` when no client could connect with these files: damaged, or of different pairs. */
+  /** Throws `invalid_config` if the files are unusable: malformed, or the key does not match the certificate. */
   serverIdentity(files: ServerTlsFiles): ServerIdentity;
 }

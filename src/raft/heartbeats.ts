@@ -19,7 +19,7 @@ export class Heartbeats {
   }
 
   /** Where the log ends, with each heartbeat that is sent and each append that is taken. */
-  noteEnd(endOffset: Offset, nowMs: number): void {
+  recordEndOffset(endOffset: Offset, nowMs: number): void {
     if (endOffset !== this.#endOffset) [this.#endOffset, this.#grewMs] = [endOffset, nowMs];
     this.#isQuiet = nowMs - this.#grewMs >= LIMITS.raftIdleAfterMs;
   }

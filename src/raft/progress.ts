@@ -56,7 +56,7 @@ export class Progress {
   }
 
   /** Whether records may go out. */
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return !this.#isProbing && !this.isFull && this.restartsAt === null &&
       this.#windowBytes < LIMITS.raftWindowBytesMax && this.#window.length < LIMITS.raftWindowAppendsMax;
   }

@@ -470,7 +470,7 @@ export class RaftGroup {
     if (diverging !== null) return this.#send(from, this.#replyWith(0, diverging));
 
     const equalTo = this.#takeBatches(prevOffset, batches);
-    this.#beats.noteEnd(equalTo, this.#nowMs);
+    this.#beats.recordEndOffset(equalTo, this.#nowMs);
     this.#electionMs += this.#beats.graceMs;
     this.#matched = Math.max(this.#matched, equalTo);
     // Never by our own end: behind `matched` there may be uncommitted records.
@@ -653,7 +653,7 @@ export class RaftGroup {
   }
 
   #beginRound(): void {
-    this.#beats.noteEnd(this.#log.endOffset, this.#nowMs);
+    this.#beats.recordEndOffset(this.#log.endOffset, this.#nowMs);
     this.#beats.begin(this.#nowMs);
     this.#round += 1;
     for (const follower of this.followers) {
@@ -700,7 +700,7 @@ export class RaftGroup {
   /** What a connection with room should read for this follower; null: nothing now. */
   nextAppend(to: ReplicaId): AppendRange | null {
     const follower = this.#followerOf(to);
-    if (follower === null || !follower.hasRoom) return null;
+    if (follower === null || !follower.hasCapacity) return null;
     const from = follower.nextOffset;
     const upTo = this.#mayForgetVoters
       ? Math.min(this.#log.durableOffset, this.#log.votersOffset - 1)
@@ -712,7 +712,7 @@ export class RaftGroup {
   /** The message for what was read; null: too late, the follower needs something else by now. */
   appendOf(range: AppendRange, batches: readonly LogBatch[]): AppendEntries | null {
     const follower = range.epoch === this.#epoch ? this.#followerOf(range.to) : null;
-    if (follower === null || !follower.hasRoom || follower.nextOffset !== range.from) return null;
+    if (follower === null || !follower.hasCapacity || follower.nextOffset !== range.from) return null;
     if (range.from < this.#log.startOffset || batches.length === 0) return null;
     const message = this.#entriesFor(follower, batches);
     follower.sent(batches);

@@ -1,6 +1,6 @@
 /**
- * Makes record batches from records: what the HTTP and native faces, and the broker's own control records, do. The size
- * is computed first, so a batch is one allocation and is written in one pass; its checksum comes last.
+ * Builds record batches for the HTTP and native APIs and for the broker's control records. The size is computed first,
+ * so a batch needs one allocation and one write pass, followed by the checksum.
  */
 import { assert } from "../base/assert.ts";
 import type { Epoch, Offset, TimestampMs } from "../base/ids.ts";
@@ -18,11 +18,11 @@ const MAGIC = 2;
 const TRANSACTIONAL_BIT = 1 << 4;
 const CONTROL_BIT = 1 << 5;
 
-/** What a batch says besides its records. The defaults are what a producer without idempotence sends. */
+/** Batch header fields. The defaults match a non-idempotent producer. */
 export interface BuildBatchOptions {
-  /** The timestamp of records that name none. */
+  /** The timestamp for records that have none. */
   readonly nowMs: TimestampMs;
-  /** Default 0; the broker stamps the real one at the append. */
+  /** Defaults to 0. The broker assigns the real offset on append. */
   readonly baseOffset?: Offset;
   /** Default −1: none. */
   readonly leaderEpoch?: Epoch;
@@ -35,23 +35,23 @@ export interface BuildBatchOptions {
   readonly isTransactional?: boolean;
   /** A control batch has exactly one record. */
   readonly isControl?: boolean;
-  /** Where a large batch gets its memory. Its lease is then held once for the batch and once for the caller. */
+  /** The pool for large batches. A pooled buffer starts with two references: the batch's and the caller's. */
   readonly buffers?: BufferPool | undefined;
 }
 
-/** Records that one batch after another holds, or which record is too large for any. */
-export type BatchCut =
+/** The records of each batch, or the index of a record that is too large for any batch. */
+export type BatchSplit =
   | { readonly batches: readonly (readonly RecordInput[])[] }
   | { readonly tooLargeRecordIndex: number; readonly batchBytes: number };
 
 /**
- * One uncompressed batch of `records`, at least one and at most `LIMITS.batchRecordsMax`. Key, value and header bytes are
- * copied. Timestamps must be safe integers; a header name's lone surrogates turn into U+FFFD.
+ * Builds one uncompressed batch of 1 to `LIMITS.batchRecordsMax` records, copying keys, values and headers. Timestamps
+ * must be safe integers. Lone surrogates in header names become U+FFFD.
  */
 export function buildRecordBatch(records: readonly RecordInput[], options: BuildBatchOptions): RecordBatch {
   assert(
     records.length > 0 && records.length <= LIMITS.batchRecordsMax,
-    () => `A batch of ${records.length} records, not 1 to ${LIMITS.batchRecordsMax}`,
+    () => `A batch must have 1 to ${LIMITS.batchRecordsMax} records, got ${records.length}`,
   );
   const baseTimestamp = records[0]!.timestamp ?? options.nowMs;
   let sizeBytes = BATCH_HEADER_BYTES;
@@ -69,22 +69,22 @@ export function buildRecordBatch(records: readonly RecordInput[], options: Build
     if (timestamp > maxTimestamp) maxTimestamp = timestamp;
     at = writeRecord(bytes, at, record, index, timestamp - baseTimestamp);
   }
-  assert(at === sizeBytes, () => `A batch of ${at} bytes was computed to have ${sizeBytes}`);
+  assert(at === sizeBytes, () => `Wrote a batch of ${at} bytes, expected ${sizeBytes}`);
   writeHeader(bytes, options, records.length, baseTimestamp, maxTimestamp);
   const batch = new RecordBatch(bytes);
-  batch.setRefCount(pooled?.lease ?? null);
+  batch.setRefCount(pooled?.refCount ?? null);
   return batch;
 }
 
 /**
- * Cuts `records` into runs, in order, each of which fits into a batch of at most `batchBytesMax` bytes with its header:
- * as few as a greedy cut gives. Exact: `buildRecordBatch` with the same `nowMs` makes batches of the computed sizes. A
- * record that fits into no batch is named by its index, with the size of the batch that it would need.
+ * Greedily splits `records`, in order, into batches of at most `batchBytesMax` bytes including the header. The sizes
+ * are exact if `buildRecordBatch` is called with the same `nowMs`. If a record fits in no batch, returns its index and
+ * the batch size that it would need.
  */
 export function cutIntoBatches(
   records: readonly RecordInput[],
   options: { readonly batchBytesMax: number; readonly nowMs: TimestampMs },
-): BatchCut {
+): BatchSplit {
   const starts: number[] = [];
   let batchBytes = Infinity;
   let baseTimestamp = 0;
@@ -107,13 +107,13 @@ export function cutIntoBatches(
   return { batches: starts.map((from, index) => records.slice(from, starts[index + 1])) };
 }
 
-/** Bytes of one record inside a batch, its own length field included. */
+/** The encoded size of a record, including its length field. */
 export function recordBytes(record: RecordInput, offsetDelta: number, timestampDelta: number): number {
   const body = recordBodyBytes(record, offsetDelta, timestampDelta);
   return varintBytes(body) + body;
 }
 
-/** Bytes of one record after its length field. */
+/** The encoded size of a record, excluding its length field. */
 function recordBodyBytes(record: RecordInput, offsetDelta: number, timestampDelta: number): number {
   const { key, value, headers } = record;
   let bytes = 1 + varlongBytes(timestampDelta) + varintBytes(offsetDelta) + varintBytes(headers.length);
@@ -136,7 +136,7 @@ function writeRecord(
   timestampDelta: number,
 ): number {
   let at = writeVarint(into, start, recordBodyBytes(record, offsetDelta, timestampDelta));
-  into[at++] = 0; // The record's attributes: Kafka has given them no meaning yet.
+  into[at++] = 0; // Record attributes, currently unused by Kafka.
   at = writeVarlong(into, at, timestampDelta);
   at = writeVarint(into, at, offsetDelta);
   at = writeNullableBytes(into, at, record.key);

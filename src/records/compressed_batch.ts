@@ -6,24 +6,24 @@ import { BATCH_HEADER_BYTES, BATCH_LENGTH_END, RecordBatch } from "./record_batc
 
 const CRC_START = 21;
 const CODEC_MASK = 7;
-/** The codecs' numbers in a batch's attributes. */
+/** Codec ids in the batch attributes. */
 const CODEC_NUMBERS: Readonly<Record<Codec, number>> = { gzip: 1, snappy: 2, lz4: 3, zstd: 4 };
 
-/** The same records in one compressed block, with the same header but for codec, length and checksum. */
+/** Returns a compressed copy of the batch. Only the codec, length and checksum change in the header. */
 export async function compressBatch(
   batch: RecordBatch,
   codec: Codec,
   compression: Compression,
   level?: number,
 ): Promise<RecordBatch> {
-  assert(batch.codec === "none", "Only a plain batch can be compressed");
+  assert(batch.codec === "none", "The batch is already compressed");
   const block = await compression.compress(codec, batch.payload, level);
   return withPayload(batch, block, CODEC_NUMBERS[codec]);
 }
 
 /**
- * The records' plain bytes. Fails with `corrupt_batch` when the block is damaged or its codec unknown, and with
- * `too_large` when it would pass `outputBytesMax`.
+ * Returns the uncompressed record bytes. Fails with `corrupt_batch` if the block is corrupt or its codec is unknown,
+ * and with `too_large` if the output would exceed `outputBytesMax`.
  */
 export async function decompressRecords(
   batch: RecordBatch,
@@ -35,7 +35,7 @@ export async function decompressRecords(
   return await compression.decompress(codec, batch.payload, outputBytesMax);
 }
 
-/** As `decompressRecords`, at once; null where the records may take more than `outputBytesMax`. */
+/** Synchronous `decompressRecords`. Returns null if the output may exceed `outputBytesMax`. */
 export function decompressRecordsSync(
   batch: RecordBatch,
   compression: Compression,
@@ -47,11 +47,13 @@ export function decompressRecordsSync(
 
 function knownCodec(batch: RecordBatch): Codec | "none" {
   const codec = batch.codec;
-  if (codec === null) throw new SentinelError("corrupt_batch", `Codec ${batch.attributes & CODEC_MASK} is unknown`);
+  if (codec === null) {
+    throw new SentinelError("corrupt_batch", `Unknown compression codec ${batch.attributes & CODEC_MASK}`);
+  }
   return codec;
 }
 
-/** The batch as it was before it was compressed; `plain` is what `decompressRecords` gave. */
+/** Returns the uncompressed equivalent of the batch. `plain` is the result of `decompressRecords`. */
 export function decompressedBatch(batch: RecordBatch, plain: Uint8Array): RecordBatch {
   return withPayload(batch, plain, 0);
 }

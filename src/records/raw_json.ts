@@ -1,7 +1,7 @@
 /**
- * The texts of JSON values as they were sent. `JSON.parse` changes what it reads: `1.0` becomes 1, large integers and long
- * fractions are rounded, of equal names only the last is left, and names that are numbers come first. A record's value
- * must keep all that, so its bytes are cut out of the document, without the white space between tokens.
+ * Extracts the raw source of JSON values. `JSON.parse` is lossy: `1.0` becomes 1, large integers and long fractions are
+ * rounded, duplicate keys collapse to the last one, and numeric keys move to the front. A record's value must preserve
+ * all of that, so its bytes are sliced from the document, with only the whitespace between tokens removed.
  */
 
 const QUOTE = 0x22;
@@ -13,38 +13,40 @@ const LETTER_U = 0x75;
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 
-/** Where a document has its records' values. */
-export interface TextPlace {
-  /** The document is a list, or has one as its member `records`, or is one record. */
+/** Where the record values are in a document. */
+export interface ValueLocation {
+  /**
+   * `list`: the document is an array of records. `member`: its `records` field is. `document`: it is a single record.
+   */
   readonly records: "list" | "member" | "document";
-  /** A record's value is its member `value`, or the record itself is the value. */
+  /** `member`: the value is the record's `value` field. `record`: the entire record is the value. */
   readonly value: "member" | "record";
 }
 
-/** The compact text of the value in a document that is one record; null where it has none. */
+/** Returns the compact JSON of a single record's `value` field, or null if there is none. */
 export function findRawValue(record: Uint8Array): Uint8Array | null {
-  return memberValue(new TextReader(record));
+  return readValueField(new JsonScanner(record));
 }
 
 /**
- * The compact text of each record's value, null for a record that has none. The document must be one that `JSON.parse`
- * takes and that has its records at `place`: nothing is checked here. One pass, without recursion.
+ * Returns the compact JSON of each record's value, or null for a record without one. Does no validation: the document
+ * must be valid JSON with its records at `location`. Uses one pass and no recursion.
  */
-export function findValueTexts(document: Uint8Array, place: TextPlace): readonly (Uint8Array | null)[] {
-  const reader = new TextReader(document);
-  const readRecord = (): Uint8Array | null => place.value === "record" ? reader.takeValue() : memberValue(reader);
-  if (place.records === "document") return [readRecord()];
-  if (place.records === "list") return readList(reader, readRecord);
+export function findRawValues(document: Uint8Array, location: ValueLocation): readonly (Uint8Array | null)[] {
+  const reader = new JsonScanner(document);
+  const readRecord = (): Uint8Array | null => location.value === "record" ? reader.takeValue() : readValueField(reader);
+  if (location.records === "document") return [readRecord()];
+  if (location.records === "list") return readList(reader, readRecord);
   let texts: readonly (Uint8Array | null)[] = [];
-  readMembers(reader, (name) => {
-    // Of equal names the last counts, as for the parser.
+  readFields(reader, (name) => {
+    // The last duplicate key wins, as in `JSON.parse`.
     if (name === "records" && reader.next() === OPEN_BRACKET) texts = readList(reader, readRecord);
     else reader.skipValue();
   });
   return texts;
 }
 
-function readList(reader: TextReader, readRecord: () => Uint8Array | null): readonly (Uint8Array | null)[] {
+function readList(reader: JsonScanner, readRecord: () => Uint8Array | null): readonly (Uint8Array | null)[] {
   const texts: (Uint8Array | null)[] = [];
   reader.next();
   reader.at += 1;
@@ -56,21 +58,21 @@ function readList(reader: TextReader, readRecord: () => Uint8Array | null): read
   return texts;
 }
 
-function memberValue(reader: TextReader): Uint8Array | null {
+function readValueField(reader: JsonScanner): Uint8Array | null {
   let text: Uint8Array | null = null;
   if (reader.next() !== OPEN_BRACE) {
     reader.skipValue();
     return null;
   }
-  readMembers(reader, (name) => {
+  readFields(reader, (name) => {
     if (name === "value") text = reader.takeValue();
     else reader.skipValue();
   });
   return text;
 }
 
-/** Calls `readValue` at the value of each member, which must go past it. */
-function readMembers(reader: TextReader, readValue: (name: string | null) => void): void {
+/** Calls `readValue` at the value of each field. The callback must consume the value. */
+function readFields(reader: JsonScanner, readValue: (name: string | null) => void): void {
   reader.next();
   reader.at += 1;
   while (reader.next() !== CLOSE_BRACE && !reader.isAtEnd) {
@@ -85,10 +87,10 @@ function readMembers(reader: TextReader, readValue: (name: string | null) => voi
   reader.at += 1;
 }
 
-class TextReader {
+class JsonScanner {
   at = 0;
   readonly #bytes: Uint8Array;
-  /** Whether the last value has white space between its tokens. */
+  /** Whether the last skipped value contained whitespace between tokens. */
   #hasSpace = false;
 
   constructor(bytes: Uint8Array) {
@@ -99,13 +101,13 @@ class TextReader {
     return this.at >= this.#bytes.length;
   }
 
-  /** Goes past white space, and gives the byte behind it. */
+  /** Skips whitespace and returns the next byte without consuming it. */
   next(): number {
     while (this.at < this.#bytes.length && this.#bytes[this.at]! <= 0x20) this.at += 1;
     return this.#bytes[this.at] ?? 0;
   }
 
-  /** A member's name when it is one that is looked for; null for the others. */
+  /** Consumes a field name. Returns null, without decoding it, if it cannot be `value` or `records`. */
   takeName(): string | null {
     const start = this.at;
     const isEscaped = this.#skipString();
@@ -113,7 +115,7 @@ class TextReader {
     if (!isEscaped && length !== "value".length && length !== "records".length) return null;
     let name = "";
     for (let at = start; at < this.at; at++) name += String.fromCharCode(this.#bytes[at]!);
-    // An escaped name may be any. Bytes above 127 come out wrong, but are in none that is looked for.
+    // An escaped name could be anything. Non-ASCII bytes are decoded incorrectly, but neither target name has any.
     return isEscaped ? String(JSON.parse(name)) : name.slice(1, -1);
   }
 
@@ -148,7 +150,7 @@ class TextReader {
     }
   }
 
-  /** From one quote to behind the other. Says whether anything in between is escaped. */
+  /** Skips a string, including both quotes. Returns whether it contains an escape. */
   #skipString(): boolean {
     const bytes = this.#bytes;
     let isEscaped = false;
@@ -178,13 +180,13 @@ function withoutSpace(text: Uint8Array): Uint8Array {
     if (byte === QUOTE) isInString = !isInString;
     if (!isInString && byte <= 0x20) continue;
     compact[length++] = byte;
-    // What is escaped ends no string.
+    // An escaped character never terminates the string.
     if (byte === BACKSLASH) compact[length++] = text[++at]!;
   }
   return compact.subarray(0, length);
 }
 
-/** Whether an escape in a JSON text names half of a surrogate pair without the other: no UTF-8 can say that. */
+/** Whether the JSON contains an escaped lone surrogate, which UTF-8 cannot encode. */
 export function hasLoneSurrogate(text: Uint8Array): boolean {
   let at = text.indexOf(BACKSLASH);
   while (at !== -1) {
@@ -200,7 +202,7 @@ export function hasLoneSurrogate(text: Uint8Array): boolean {
   return false;
 }
 
-/** The number in `\uXXXX` at `at`, or null where no such escape is. */
+/** Returns the code unit of the `\uXXXX` escape at `at`, or null if there is none. */
 function escapedUnit(text: Uint8Array, at: number): number | null {
   if (text[at] !== BACKSLASH || text[at + 1] !== LETTER_U) return null;
   return Number.parseInt(String.fromCharCode(...text.subarray(at + 2, at + 6)), 16);

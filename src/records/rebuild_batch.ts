@@ -1,6 +1,6 @@
 /**
- * Batches that compaction writes in place of others: with fewer records, or with none. What a batch stands for stays: its
- * base offset, its last offset, its producer and sequence numbers, its epoch (Kafka's MemoryRecords.filterTo).
+ * Builds the batches that compaction writes, with some or all records removed. Like Kafka's MemoryRecords.filterTo, it
+ * preserves the base offset, last offset, producer id, sequence numbers and epoch.
  */
 import type { Epoch, Offset, ProducerId, TimestampMs } from "../base/ids.ts";
 import { crc32c } from "../bytes/crc32c.ts";
@@ -14,20 +14,23 @@ const MAGIC = 2;
 const CODEC_MASK = 7;
 const DELETE_HORIZON_BIT = 1 << 6;
 const TIMESTAMP_NONE = -1;
-/** What another base timestamp can add to a record: its delta and its length grow. */
+/** The most that a record can grow when the base timestamp changes, through its delta and length fields. */
 const RECORD_GROWTH_BYTES_MAX = 14;
 
-/** What a rebuilt batch says of its records. */
+/** The new contents of a rebuilt batch. */
 export interface RebuiltContent {
-  /** As `batch.codec` has it. */
+  /** Compressed according to `batch.codec`. */
   readonly payload: Uint8Array;
   readonly recordCount: number;
   readonly maxTimestamp: TimestampMs;
-  /** Set now, with deltas that count from it; left out: the base timestamp and the mark stay as they are. */
+  /**
+   * Sets the delete horizon, which becomes the base for timestamp deltas. If omitted, the base timestamp and the delete
+   * horizon flag are unchanged.
+   */
   readonly deleteHorizonMs?: TimestampMs;
 }
 
-/** The batch with other records. */
+/** Returns a copy of the batch with its records replaced. */
 export function rebuiltBatch(batch: RecordBatch, content: RebuiltContent): RecordBatch {
   const bytes = new Uint8Array(BATCH_HEADER_BYTES + content.payload.length);
   bytes.set(batch.bytes.subarray(0, BATCH_HEADER_BYTES));
@@ -44,7 +47,7 @@ export function rebuiltBatch(batch: RecordBatch, content: RebuiltContent): Recor
   return new RecordBatch(bytes);
 }
 
-/** The batch without any record, as Kafka writes it: what its header says of offsets and producer lives on. */
+/** Returns a copy of the batch with no records. As in Kafka, the header retains the offsets and producer state. */
 export function emptyBatch(batch: RecordBatch): RecordBatch {
   const bytes = batch.bytes.slice(0, BATCH_HEADER_BYTES);
   const view = new DataView(bytes.buffer);
@@ -56,16 +59,16 @@ export function emptyBatch(batch: RecordBatch): RecordBatch {
   return new RecordBatch(bytes);
 }
 
-/** What a batch without records tells of a producer. */
+/** The producer state carried by an empty batch. */
 export interface BatchProducer {
   readonly producerId: ProducerId;
   readonly epoch: number;
   readonly firstSequence: number;
 }
 
-/** A batch without records, for offsets of which nothing is left. */
+/** Builds an empty batch that covers a range of offsets with no remaining records. */
 export function gapBatch(
-  place: { readonly baseOffset: Offset; readonly endOffset: Offset; readonly leaderEpoch: Epoch },
+  range: { readonly baseOffset: Offset; readonly endOffset: Offset; readonly leaderEpoch: Epoch },
   maxTimestamp: TimestampMs,
   producer: BatchProducer | null = null,
 ): RecordBatch {
@@ -73,7 +76,7 @@ export function gapBatch(
   const view = new DataView(bytes.buffer);
   view.setInt32(8, BATCH_HEADER_BYTES - BATCH_LENGTH_END);
   view.setInt8(16, MAGIC);
-  view.setInt32(23, place.endOffset - place.baseOffset - 1);
+  view.setInt32(23, range.endOffset - range.baseOffset - 1);
   putInt64(bytes, 27, TIMESTAMP_NONE);
   putInt64(bytes, 35, maxTimestamp);
   view.setBigInt64(43, producer?.producerId ?? -1n);
@@ -81,17 +84,17 @@ export function gapBatch(
   view.setInt32(53, producer?.firstSequence ?? -1);
   view.setUint32(17, crc32c(bytes, CRC_START));
   const batch = new RecordBatch(bytes);
-  batch.stamp(place.baseOffset, place.leaderEpoch);
+  batch.stamp(range.baseOffset, range.leaderEpoch);
   return batch;
 }
 
-/** Copies records one after another, with deltas from another base timestamp if there is one. */
+/** Copies records into a new buffer. If a base timestamp is given, their timestamp deltas are recomputed against it. */
 export class RecordCopier {
   readonly #into: Uint8Array;
   readonly #baseTimestamp: TimestampMs | null;
   #at = 0;
 
-  /** `recordsBytes`: of the records that will come, as they are. */
+  /** `recordsBytes` is the current total size of the records to be copied. */
   constructor(recordsBytes: number, recordCount: number, baseTimestamp: TimestampMs | null) {
     const growthBytes = baseTimestamp === null ? 0 : recordCount * RECORD_GROWTH_BYTES_MAX;
     this.#into = new Uint8Array(recordsBytes + growthBytes);
@@ -102,7 +105,7 @@ export class RecordCopier {
     return this.#into.subarray(0, this.#at);
   }
 
-  /** The record that the cursor stands at. */
+  /** Copies the cursor's current record. */
   copy(cursor: RecordCursor): void {
     if (this.#baseTimestamp === null) {
       this.#into.set(cursor.bytes.subarray(cursor.start, cursor.end), this.#at);

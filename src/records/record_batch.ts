@@ -1,6 +1,6 @@
 /**
- * A Kafka record batch, version 2: the one unit on disk, on the wire and between nodes (KIP-98; protocol
- * notes §5.1). Bytes are kept as they came; the broker reads and stamps the header and never builds record objects.
+ * A Kafka record batch, version 2 (KIP-98): the unit of data on disk, on the wire and between nodes. The broker keeps
+ * the bytes as received. It reads and updates the header without decoding records into objects.
  *
  * Layout (big-endian):
  *
@@ -25,14 +25,14 @@ import type { RefCount } from "../bytes/ref_count.ts";
 import { bigInt64At, byteAt, int16At, int32At, int64At, putInt16, putInt32, putInt64 } from "../bytes/big_endian.ts";
 import type { Codec } from "../platform/compression.ts";
 
-/** Bytes of the header; also of the smallest batch. */
+/** The header size, which is also the size of an empty batch. */
 export const BATCH_HEADER_BYTES = 61;
-/** Bytes before the part that `batchLength` counts. */
+/** The number of leading bytes that `batchLength` does not count. */
 export const BATCH_LENGTH_END = 12;
 const CRC_START = 21;
 const MAGIC = 2;
 
-/** Codecs by their number in the attributes; 5–7 are invalid. */
+/** Codecs indexed by their id in the attributes. Ids 5–7 are invalid. */
 const CODECS: readonly (Codec | "none")[] = ["none", "gzip", "snappy", "lz4", "zstd"];
 
 const TIMESTAMP_TYPE_BIT = 1 << 3;
@@ -40,20 +40,20 @@ const TRANSACTIONAL_BIT = 1 << 4;
 const CONTROL_BIT = 1 << 5;
 const DELETE_HORIZON_BIT = 1 << 6;
 
-/** Why bytes are not a batch. `short`: they may be the start of one. */
-export type BatchFault =
-  | { readonly fault: "short"; readonly detail: string }
-  | { readonly fault: "length" | "magic" | "checksum" | "offset"; readonly detail: string };
+/** Why bytes are not a valid batch. `short` means that they could be an incomplete batch. */
+export type BatchParseError =
+  | { readonly reason: "short"; readonly detail: string }
+  | { readonly reason: "length" | "magic" | "checksum" | "offset"; readonly detail: string };
 
 /**
- * One whole batch over `bytes`, which hold nothing else. The getters trust the header's size only; `parseRecordBatch`
- * makes a batch from bytes that are not trusted.
+ * A view of exactly one complete batch. The getters assume only that the header is complete. Use `parseRecordBatch` for
+ * untrusted bytes.
  */
 export class RecordBatch {
   readonly bytes: Uint8Array;
-  #lease: RefCount | null = null;
+  #refCount: RefCount | null = null;
 
-  /** `bytes`: exactly one batch, whose length field agrees. */
+  /** `bytes` must be exactly one batch, with a matching length field. */
   constructor(bytes: Uint8Array) {
     this.bytes = bytes;
   }
@@ -63,21 +63,21 @@ export class RecordBatch {
   }
 
   /**
-   * The lease of the memory that `bytes` lie in, when it is to be used again. One hold of it is the batch's own, and goes
-   * to the log that it is appended to, which releases it when it is written. A log that knows nothing of leases never
-   * does, so that the memory stays as it is.
+   * The reference count of the buffer that contains `bytes`, or null if the buffer is not reusable. The batch owns one
+   * reference. On append it passes to the log, which releases it after the write. A log that does not support reference
+   * counting never releases it, so the buffer is never reused.
    */
-  get lease(): RefCount | null {
-    return this.#lease;
+  get refCount(): RefCount | null {
+    return this.#refCount;
   }
 
-  /** Its bytes lie in memory that is used again after the last release. Before it is handed to anybody. */
-  setRefCount(lease: RefCount | null): void {
-    lease?.hold();
-    this.#lease = lease;
+  /** Marks `bytes` as reusable memory and adds the batch's reference. Call it before sharing the batch. */
+  setRefCount(refCount: RefCount | null): void {
+    refCount?.hold();
+    this.#refCount = refCount;
   }
 
-  /** NaN-free only for offsets below 2^53; `parseRecordBatch` refuses others. */
+  /** Exact only below 2^53. `parseRecordBatch` rejects larger offsets. */
   get baseOffset(): Offset {
     return int64At(this.bytes, 0);
   }
@@ -107,7 +107,7 @@ export class RecordBatch {
     return int16At(this.bytes, 21);
   }
 
-  /** Null for the numbers 5–7, which no codec has. */
+  /** Null for the unassigned codec ids 5–7. */
   get codec(): Codec | "none" | null {
     return CODECS[this.attributes & 7] ?? null;
   }
@@ -134,7 +134,7 @@ export class RecordBatch {
     return this.recordCount > 0 && !this.isRaftControl;
   }
 
-  /** When its tombstones may go (KIP-534), or null: the base timestamp says it then. */
+  /** When the batch's tombstones may be removed (KIP-534), or null if unset. Stored in the base timestamp field. */
   get deleteHorizonMs(): TimestampMs | null {
     return (this.attributes & DELETE_HORIZON_BIT) === 0 ? null : this.baseTimestamp;
   }
@@ -151,12 +151,12 @@ export class RecordBatch {
     return int64At(this.bytes, 35);
   }
 
-  /** May be beyond 2^53 in bytes that were not validated, hence a BigInt; −1n is none. */
+  /** A BigInt, because it may exceed 2^53 in an unvalidated batch. −1n means none. */
   get producerId(): bigint {
     return bigInt64At(this.bytes, 43);
   }
 
-  /** Whether an idempotent or transactional producer sent it; cheaper than the id. */
+  /** Whether an idempotent or transactional producer sent the batch. Cheaper than reading `producerId`. */
   get hasProducerId(): boolean {
     return int32At(this.bytes, 43) >= 0;
   }
@@ -173,23 +173,22 @@ export class RecordBatch {
     return int32At(this.bytes, 57);
   }
 
-  /** The records' bytes, plain or compressed. */
+  /** The encoded records, which may be compressed. */
   get payload(): Uint8Array {
     return this.bytes.subarray(BATCH_HEADER_BYTES);
   }
 
-  /** Whether the checksum agrees with the content. */
   hasValidCrc(): boolean {
     return crc32c(this.bytes, CRC_START) === this.crc;
   }
 
-  /** Writes what the broker assigns. Neither field is under the checksum, so nothing else changes. */
+  /** Sets the broker-assigned fields. The checksum covers neither, so it stays valid. */
   stamp(baseOffset: Offset, leaderEpoch: Epoch): void {
     putInt64(this.bytes, 0, baseOffset);
     putInt32(this.bytes, 12, leaderEpoch);
   }
 
-  /** Sets the largest timestamp, and for `message.timestamp.type=LogAppendTime` its kind; the checksum follows. */
+  /** Sets the maximum timestamp and the timestamp type, then recomputes the checksum. */
   stampMaxTimestamp(maxTimestamp: TimestampMs, logAppendTime: boolean): void {
     putInt64(this.bytes, 35, maxTimestamp);
     const attributes = this.attributes;
@@ -199,45 +198,46 @@ export class RecordBatch {
 }
 
 /**
- * The batch that starts at `at`, as a view, or why there is none. Checks length, magic and that offsets stay below
- * 2^53, and with `verifyCrc` the checksum; the records inside are `validateRecords`'s work. Allocates nothing that
- * depends on the bytes.
+ * Returns a view of the batch that starts at `at`, or an error. Checks the length, the magic byte, that offsets are
+ * below 2^53 and, with `verifyCrc`, the checksum. `RecordValidator` checks the records. No allocation depends on the
+ * input.
  *
- * `batchBytesMax` bounds the length field: a larger one is a fault even when that many bytes follow.
+ * A batch larger than `batchBytesMax` is an error even if all its bytes are present.
  */
 export function parseRecordBatch(
   bytes: Uint8Array,
   at: number,
   options: { readonly verifyCrc: boolean; readonly batchBytesMax: number },
-): RecordBatch | BatchFault {
+): RecordBatch | BatchParseError {
   const left = bytes.length - at;
-  if (left < BATCH_LENGTH_END) return { fault: "short", detail: `${left} bytes are no batch header` };
+  if (left < BATCH_LENGTH_END) return { reason: "short", detail: `${left} bytes are too few for a batch header` };
   const batchLength = int32At(bytes, at + 8);
   if (batchLength < BATCH_HEADER_BYTES - BATCH_LENGTH_END) {
-    return { fault: "length", detail: `batch length ${batchLength} is below 49` };
+    return { reason: "length", detail: `batch length ${batchLength} is below the minimum of 49` };
   }
   const sizeBytes = batchLength + BATCH_LENGTH_END;
   if (sizeBytes > options.batchBytesMax) {
-    return { fault: "length", detail: `batch of ${sizeBytes} bytes is above the limit of ${options.batchBytesMax}` };
+    return { reason: "length", detail: `batch of ${sizeBytes} bytes is above the limit of ${options.batchBytesMax}` };
   }
   if (left > 16 && bytes[at + 16] !== MAGIC) {
-    return { fault: "magic", detail: `magic ${bytes[at + 16]} is not ${MAGIC}` };
+    return { reason: "magic", detail: `unsupported magic ${bytes[at + 16]}, expected ${MAGIC}` };
   }
-  if (sizeBytes > left) return { fault: "short", detail: `${left} of ${sizeBytes} bytes of a batch` };
+  if (sizeBytes > left) return { reason: "short", detail: `incomplete batch: ${left} of ${sizeBytes} bytes` };
   const batch = new RecordBatch(sizeBytes === bytes.length ? bytes : bytes.subarray(at, at + sizeBytes));
   const baseOffset = batch.baseOffset;
   const lastOffsetDelta = batch.lastOffsetDelta;
   if (!(baseOffset >= 0 && lastOffsetDelta >= 0 && baseOffset + lastOffsetDelta < Number.MAX_SAFE_INTEGER)) {
-    return { fault: "offset", detail: `offsets ${baseOffset} + ${lastOffsetDelta} are out of range` };
+    return { reason: "offset", detail: `offsets ${baseOffset} + ${lastOffsetDelta} are out of range` };
   }
   if (options.verifyCrc && !batch.hasValidCrc()) {
-    return { fault: "checksum", detail: `checksum ${hex(crc32c(batch.bytes, CRC_START))} is not ${hex(batch.crc)}` };
+    const detail = `checksum mismatch: computed ${hex(crc32c(batch.bytes, CRC_START))}, stored ${hex(batch.crc)}`;
+    return { reason: "checksum", detail };
   }
   return batch;
 }
 
-/** Whether `parseRecordBatch` found a fault. */
-export function isBatchFault(parsed: RecordBatch | BatchFault): parsed is BatchFault {
+/** Whether `parseRecordBatch` returned an error. */
+export function isBatchParseError(parsed: RecordBatch | BatchParseError): parsed is BatchParseError {
   return !(parsed instanceof RecordBatch);
 }
 

@@ -1,46 +1,49 @@
-/** The record form (record_form.ts) in CBOR: what `decodeCbor` gives, and what `encodeCbor` takes. */
+/** The record encoding (record_encoding.ts) in CBOR, as returned by `decodeCbor` and accepted by `encodeCbor`. */
 import type { FieldError } from "../base/errors.ts";
 import type { Offset, PartitionId, TimestampMs } from "../base/ids.ts";
 import type { StoredRecord } from "./record.ts";
-import { type DecodedRecord, fieldFault, formMembers, formRecord, isFieldFault, textBytes } from "./record_fields.ts";
+import { asObject, assembleRecord, type DecodedRecord, fieldError, isFieldError, textBytes } from "./record_fields.ts";
 
-/** A record on its way out. A type and not an interface, so that it counts as an object with any text for a key. */
+/** A record in a response. Declared as a type alias, because an interface is not assignable to an index signature. */
 export type CborRecord = {
   partition?: PartitionId;
   offset: Offset;
   timestamp: TimestampMs;
-  /** Left out when the record has none. */
+  /** Omitted if the record has no key. */
   key?: Uint8Array;
-  /** Null: a tombstone. */
+  /** Null for a tombstone. */
   value: Uint8Array | null;
   headers: readonly (readonly [name: string, value: Uint8Array | null])[];
 };
 
-/** The record in a decoded CBOR value at `pointer` of its body, or its first fault. Byte strings stay views. */
+/**
+ * Converts the decoded CBOR value at `pointer` in the body to a record, or returns the first error. Byte strings are
+ * not copied.
+ */
 export function recordFromCbor(value: unknown, pointer: string): DecodedRecord | FieldError {
-  const members = formMembers(value);
-  if (members === null) return fieldFault(pointer, "A record is a map");
-  const key = members["key"] === undefined ? null : bytesFromCbor(members["key"], `${pointer}/key`);
-  if (isFieldFault(key)) return key;
-  if (members["value"] === undefined) return fieldFault(pointer, "A record needs a value; null is a tombstone");
-  const valueBytes = bytesFromCbor(members["value"], `${pointer}/value`);
-  if (isFieldFault(valueBytes)) return valueBytes;
-  return formRecord(members, pointer, { key, value: valueBytes, headerValue: bytesFromCbor });
+  const fields = asObject(value);
+  if (fields === null) return fieldError(pointer, "A record must be a map");
+  const key = fields["key"] === undefined ? null : bytesFromCbor(fields["key"], `${pointer}/key`);
+  if (isFieldError(key)) return key;
+  if (fields["value"] === undefined) return fieldError(pointer, "A record must have a value; use null for a tombstone");
+  const valueBytes = bytesFromCbor(fields["value"], `${pointer}/value`);
+  if (isFieldError(valueBytes)) return valueBytes;
+  return assembleRecord(fields, pointer, { key, value: valueBytes, headerValue: bytesFromCbor });
 }
 
-/** The form of a stored record; `partition` only where the answer is about several. */
+/** Converts a stored record for a response. Pass `partition` only if the response covers several partitions. */
 export function recordToCbor(record: StoredRecord, partition?: PartitionId): CborRecord {
   const { offset, timestamp, key, value } = record;
   const headers = record.headers.map((header) => [header.key, header.value] as const);
-  const form: CborRecord = partition === undefined
+  const encoded: CborRecord = partition === undefined
     ? { offset, timestamp, value, headers }
     : { partition, offset, timestamp, value, headers };
-  if (key !== null) form.key = key;
-  return form;
+  if (key !== null) encoded.key = key;
+  return encoded;
 }
 
 function bytesFromCbor(value: unknown, pointer: string): Uint8Array | null | FieldError {
   if (value === null || value instanceof Uint8Array) return value;
   if (typeof value === "string") return textBytes(value, pointer);
-  return fieldFault(pointer, "Neither a byte string nor a text string nor null");
+  return fieldError(pointer, "Expected a byte string, a text string or null");
 }

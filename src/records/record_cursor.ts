@@ -1,38 +1,38 @@
 import type { Offset, TimestampMs } from "../base/ids.ts";
 import { ByteReader } from "../bytes/byte_reader.ts";
 import { BATCH_HEADER_BYTES, type RecordBatch } from "./record_batch.ts";
-import { makeRecordFront, readRecordFront, skipRecordBody, walkPlainRecord } from "./walk_records.ts";
+import { createRecordPrefix, readRecordPrefix, skipRecordBody, walkPlainRecord } from "./walk_records.ts";
 
 /**
- * Goes over the records of a batch one by one without making objects of them: where each lies, and what decides whether
- * compaction keeps it. Total: any bytes give records or a fault.
+ * Iterates over the records of a batch without allocating objects. It exposes each record's position and the fields
+ * that compaction needs. Malformed input sets `error` instead of throwing.
  */
 export class RecordCursor {
-  /** The records' bytes: the batch's own, or its opened ones. */
+  /** The batch's bytes or, for a compressed batch, its decompressed records. */
   readonly bytes: Uint8Array;
-  /** The record that `next` has moved to: bytes [start, end), its length field included. */
+  /** The current record is bytes [start, end), including its length field. */
   start = 0;
   end = 0;
-  /** Where the key lies, or would; value and headers follow it up to `end`. */
+  /** The position of the key, even if it is null. The value and headers follow it, up to `end`. */
   keyStart = 0;
-  /** −1: the record has no key. */
+  /** −1 if the record has no key. */
   keyBytes = -1;
   offset: Offset = -1;
   offsetDelta = -1;
   timestamp: TimestampMs = -1;
   isTombstone = false;
-  /** What was wrong, or null. */
-  fault: string | null = null;
+  /** The first error, or null. */
+  error: string | null = null;
   readonly #baseOffset: Offset;
   readonly #lastOffsetDelta: number;
   readonly #baseTimestamp: TimestampMs;
   readonly #reader: ByteReader;
-  readonly #front = makeRecordFront();
+  readonly #prefix = createRecordPrefix();
   readonly #recordCount: number;
   readonly #fixedTimestamp: TimestampMs | null;
   #index = 0;
 
-  /** `plain`: the opened records of a compressed batch, null for another. */
+  /** `plain` is the decompressed records of a compressed batch, or null for an uncompressed batch. */
   constructor(batch: RecordBatch, plain: Uint8Array | null) {
     this.#baseOffset = batch.baseOffset;
     this.#lastOffsetDelta = batch.lastOffsetDelta;
@@ -43,41 +43,41 @@ export class RecordCursor {
     this.#fixedTimestamp = batch.hasLogAppendTime ? batch.maxTimestamp : null;
   }
 
-  /** Moves to the next record; false behind the last one, or at a fault. */
+  /** Advances to the next record. Returns false after the last record or on error. */
   next(): boolean {
     const reader = this.#reader;
-    if (this.fault !== null) return false;
+    if (this.error !== null) return false;
     if (this.#index >= this.#recordCount) {
       reader.finish();
-      this.fault = reader.fault;
+      this.error = reader.error;
       return false;
     }
-    const front = this.#front;
+    const prefix = this.#prefix;
     this.start = reader.at;
-    if (walkPlainRecord(this.bytes, reader.at, reader.end, front)) reader.at = front.end;
+    if (walkPlainRecord(this.bytes, reader.at, reader.end, prefix)) reader.at = prefix.end;
     else {
-      readRecordFront(reader, front);
-      skipRecordBody(reader, front);
+      readRecordPrefix(reader, prefix);
+      skipRecordBody(reader, prefix);
     }
-    if (reader.fault !== null) return this.#fail(reader.fault);
-    this.keyBytes = front.keyBytes;
-    this.keyStart = front.keyStart;
-    this.isTombstone = front.isTombstone;
-    if (front.offsetDelta <= this.offsetDelta || front.offsetDelta > this.#lastOffsetDelta) {
-      return this.#fail(`the offset delta ${front.offsetDelta}`);
+    if (reader.error !== null) return this.#fail(reader.error);
+    this.keyBytes = prefix.keyBytes;
+    this.keyStart = prefix.keyStart;
+    this.isTombstone = prefix.isTombstone;
+    if (prefix.offsetDelta <= this.offsetDelta || prefix.offsetDelta > this.#lastOffsetDelta) {
+      return this.#fail(`invalid offset delta ${prefix.offsetDelta}`);
     }
-    const timestamp = this.#fixedTimestamp ?? this.#baseTimestamp + front.timestampDelta;
-    if (!Number.isSafeInteger(timestamp)) return this.#fail(`the timestamp ${timestamp}`);
-    this.end = front.end;
-    this.offsetDelta = front.offsetDelta;
-    this.offset = this.#baseOffset + front.offsetDelta;
+    const timestamp = this.#fixedTimestamp ?? this.#baseTimestamp + prefix.timestampDelta;
+    if (!Number.isSafeInteger(timestamp)) return this.#fail(`invalid timestamp ${timestamp}`);
+    this.end = prefix.end;
+    this.offsetDelta = prefix.offsetDelta;
+    this.offset = this.#baseOffset + prefix.offsetDelta;
     this.timestamp = timestamp;
     this.#index += 1;
     return true;
   }
 
-  #fail(fault: string): false {
-    this.fault = `record ${this.#index}: ${fault}`;
+  #fail(error: string): false {
+    this.error = `record ${this.#index}: ${error}`;
     return false;
   }
 }

@@ -1,15 +1,14 @@
 /**
- * Records as the HTTP API and native frames show them. In and out, this is the only place that translates.
+ * The record encoding of the HTTP API and native frames. All conversions in either direction are done here.
  *
  *   { key?, value, headers?: [[name, value], …], timestamp?, partition? }
  *
- * A null key is the same as none; a null value is a tombstone. Header pairs keep order and duplicates, and a header's
- * value may be null, in JSON and in CBOR, as Kafka allows it. Members that are not named here are ignored, so that what
- * was read can be sent again.
+ * A null key is the same as no key, and a null value is a tombstone. Headers keep their order and duplicates. As in
+ * Kafka, a header value may be null. Unknown fields are ignored, so a consumed record can be produced again unchanged.
  *
- * JSON: a text stands for its UTF-8 bytes; other bytes go into `keyB64`, `valueB64` and `{"b64": …}` for a header. CBOR:
- * a byte string stands for itself and a text string for its UTF-8 bytes; out go byte strings only.
+ * In JSON, a string represents its UTF-8 bytes. Other bytes use `keyB64`, `valueB64`, or `{"b64": …}` for a header
+ * value. In CBOR, input may be a byte string or a text string (its UTF-8 bytes), and output is always a byte string.
  */
-export { type DecodedRecord, isFieldFault } from "./record_fields.ts";
+export { type DecodedRecord, isFieldError } from "./record_fields.ts";
 export { type CborRecord, recordFromCbor, recordToCbor } from "./record_cbor.ts";
 export { type JsonHeaderValue, type JsonRecord, recordFromJson, recordToJson } from "./record_json.ts";

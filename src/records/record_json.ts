@@ -1,4 +1,4 @@
-/** The record form (record_form.ts) in JSON: what `JSON.parse` gives, and what `JSON.stringify` takes. */
+/** The record encoding (record_encoding.ts) in JSON, as returned by `JSON.parse` and accepted by `JSON.stringify`. */
 import { assert } from "../base/assert.ts";
 import type { FieldError } from "../base/errors.ts";
 import type { Offset, PartitionId, TimestampMs } from "../base/ids.ts";
@@ -6,109 +6,112 @@ import { decodeBase64, encodeBase64 } from "../bytes/base64.ts";
 import { decodeUtf8 } from "../bytes/utf8.ts";
 import { hasLoneSurrogate } from "./raw_json.ts";
 import type { StoredRecord } from "./record.ts";
-import { type DecodedRecord, fieldFault, formMembers, formRecord, isFieldFault, textBytes } from "./record_fields.ts";
+import { asObject, assembleRecord, type DecodedRecord, fieldError, isFieldError, textBytes } from "./record_fields.ts";
 
-/** A header's value on its way out. */
+/** A header value in a response. */
 export type JsonHeaderValue = string | null | { readonly b64: string };
 
-/** A record on its way out. A key that the record does not have is left out; a null value is a tombstone. */
+/** A record in a response. A missing key is omitted, and a null value is a tombstone. */
 export interface JsonRecord {
   partition?: PartitionId;
   offset: Offset;
   timestamp: TimestampMs;
   key?: string;
-  /** In place of `key` where the bytes are not UTF-8. */
+  /** Replaces `key` if the bytes are not valid UTF-8. */
   keyB64?: string;
   value?: string | null;
-  /** In place of `value` where the bytes are not UTF-8. */
+  /** Replaces `value` if the bytes are not valid UTF-8. */
   valueB64?: string;
   headers: readonly (readonly [name: string, value: JsonHeaderValue])[];
 }
 
 /**
- * The record in a parsed JSON value at `pointer` of its body, or its first fault.
+ * Converts the parsed JSON value at `pointer` in the body to a record, or returns the first error.
  *
- * A value that is an object, a list, a number or a boolean is stored as its JSON text: `valueText` gives it, as it was
- * sent, without the white space between tokens (json_texts.ts).
+ * A record value that is an object, array, number or boolean is stored as JSON. `valueText` returns that JSON as it was
+ * sent, without the whitespace between tokens (raw_json.ts).
  */
 export function recordFromJson(
   value: unknown,
   pointer: string,
   valueText: () => Uint8Array | null,
 ): DecodedRecord | FieldError {
-  const members = formMembers(value);
-  if (members === null) return fieldFault(pointer, "A record is an object");
-  const key = readKey(members, pointer);
-  if (isFieldFault(key)) return key;
-  const valueBytes = readValue(members, pointer, valueText);
-  if (isFieldFault(valueBytes)) return valueBytes;
-  return formRecord(members, pointer, { key, value: valueBytes, headerValue: headerFromJson });
+  const fields = asObject(value);
+  if (fields === null) return fieldError(pointer, "A record must be an object");
+  const key = readKey(fields, pointer);
+  if (isFieldError(key)) return key;
+  const valueBytes = readValue(fields, pointer, valueText);
+  if (isFieldError(valueBytes)) return valueBytes;
+  return assembleRecord(fields, pointer, { key, value: valueBytes, headerValue: headerFromJson });
 }
 
-/** The form of a stored record; `partition` only where the answer is about several. */
+/** Converts a stored record for a response. Pass `partition` only if the response covers several partitions. */
 export function recordToJson(record: StoredRecord, partition?: PartitionId): JsonRecord {
   const { offset, timestamp, key, value } = record;
-  const form: JsonRecord = partition === undefined
+  const encoded: JsonRecord = partition === undefined
     ? { offset, timestamp, headers: [] }
     : { partition, offset, timestamp, headers: [] };
   if (key !== null) {
     const text = decodeUtf8(key);
-    if (text === null) form.keyB64 = encodeBase64(key);
-    else form.key = text;
+    if (text === null) encoded.keyB64 = encodeBase64(key);
+    else encoded.key = text;
   }
   const text = value === null ? null : decodeUtf8(value);
-  if (value !== null && text === null) form.valueB64 = encodeBase64(value);
-  else form.value = text;
+  if (value !== null && text === null) encoded.valueB64 = encodeBase64(value);
+  else encoded.value = text;
   if (record.headers.length > 0) {
-    form.headers = record.headers.map((header) => [header.key, headerToJson(header.value)] as const);
+    encoded.headers = record.headers.map((header) => [header.key, headerToJson(header.value)] as const);
   }
-  return form;
+  return encoded;
 }
 
-function readKey(members: Readonly<Record<string, unknown>>, pointer: string): Uint8Array | null | FieldError {
-  const { key, keyB64 } = members;
+function readKey(fields: Readonly<Record<string, unknown>>, pointer: string): Uint8Array | null | FieldError {
+  const { key, keyB64 } = fields;
   if (keyB64 !== undefined) {
-    if (key !== undefined) return fieldFault(pointer, "Both key and keyB64");
+    if (key !== undefined) return fieldError(pointer, "Specify either key or keyB64, not both");
     return bytesFromBase64(keyB64, `${pointer}/keyB64`);
   }
   if (key === undefined || key === null) return null;
   if (typeof key !== "string") {
-    return fieldFault(`${pointer}/key`, "A key is a text or null; for other bytes use keyB64");
+    return fieldError(`${pointer}/key`, "The key must be a string or null; use keyB64 for binary data");
   }
   return textBytes(key, `${pointer}/key`);
 }
 
 function readValue(
-  members: Readonly<Record<string, unknown>>,
+  fields: Readonly<Record<string, unknown>>,
   pointer: string,
   valueText: () => Uint8Array | null,
 ): Uint8Array | null | FieldError {
-  const { value, valueB64 } = members;
+  const { value, valueB64 } = fields;
   if (valueB64 !== undefined) {
-    if (value !== undefined) return fieldFault(pointer, "Both value and valueB64");
+    if (value !== undefined) return fieldError(pointer, "Specify either value or valueB64, not both");
     return bytesFromBase64(valueB64, `${pointer}/valueB64`);
   }
-  if (value === undefined) return fieldFault(pointer, "Neither value nor valueB64; a null value is a tombstone");
+  if (value === undefined) return fieldError(pointer, "Missing value or valueB64; use a null value for a tombstone");
   if (value === null) return null;
   if (typeof value === "string") return textBytes(value, `${pointer}/value`);
   const text = valueText();
-  assert(text !== null, "A value that was parsed has a text");
+  assert(text !== null, "The raw JSON of a parsed value is missing");
   if (!hasLoneSurrogate(text)) return text;
-  // Of equal names the parser keeps one, and the surrogate may be in another: then the value as a whole is named.
-  const place = loneSurrogatePointer(value) ?? "";
-  return fieldFault(`${pointer}/value${place}`, "A text in it has a lone surrogate, which UTF-8 cannot say");
+  // The surrogate may be under a duplicate key that the parser dropped. The error then points to the entire value.
+  const subpointer = loneSurrogatePointer(value) ?? "";
+  return fieldError(
+    `${pointer}/value${subpointer}`,
+    "A string in the value contains a lone surrogate, which UTF-8 cannot encode",
+  );
 }
 
 function bytesFromBase64(text: unknown, pointer: string): Uint8Array | FieldError {
-  if (typeof text !== "string") return fieldFault(pointer, "Base64 is a text");
-  return decodeBase64(text) ?? fieldFault(pointer, "The text is not base64");
+  if (typeof text !== "string") return fieldError(pointer, "Expected a base64 string");
+  return decodeBase64(text) ?? fieldError(pointer, "Invalid base64");
 }
 
 function headerFromJson(value: unknown, pointer: string): Uint8Array | null | FieldError {
   if (value === null) return null;
   if (typeof value === "string") return textBytes(value, pointer);
-  const b64 = formMembers(value)?.["b64"];
-  if (b64 === undefined) return fieldFault(pointer, 'A header\'s value is a text, {"b64": …} or null');
+  const b64 = asObject(value)?.["b64"];
+  if (b64 === undefined) return fieldError(pointer, 'A header value must be a string, {"b64": …} or null');
   return bytesFromBase64(b64, `${pointer}/b64`);
 }
 
@@ -117,19 +120,19 @@ function headerToJson(value: Uint8Array | null): JsonHeaderValue {
   return decodeUtf8(value) ?? { b64: encodeBase64(value) };
 }
 
-/** Where the parsed `value` has a lone surrogate, as a pointer relative to it; null when it has none. */
+/** Returns a pointer, relative to `value`, to its first lone surrogate, or null if there is none. */
 function loneSurrogatePointer(value: unknown): string | null {
   if (typeof value === "string") return value.isWellFormed() ? null : "";
   if (typeof value !== "object" || value === null) return null;
-  for (const [name, member] of Object.entries(value)) {
+  for (const [name, child] of Object.entries(value)) {
     if (!name.isWellFormed()) return "";
-    const pointer = loneSurrogatePointer(member);
+    const pointer = loneSurrogatePointer(child);
     if (pointer !== null) return `/${escapePointer(name)}${pointer}`;
   }
   return null;
 }
 
-/** A member's name inside a JSON pointer (RFC 6901 §3). */
+/** Escapes a field name for a JSON pointer (RFC 6901 §3). */
 function escapePointer(name: string): string {
   return name.replaceAll("~", "~0").replaceAll("/", "~1");
 }

@@ -1,13 +1,13 @@
 /**
- * What a broker checks of a batch that a producer sent (Kafka's LogValidator). Where Kafka rebuilds
- * a batch whose offset deltas are not 0 … n−1, we refuse it: no known client sends such a one.
+ * Validates produced batches, like Kafka's LogValidator. One difference: Kafka rebuilds a batch whose offset deltas are
+ * not 0 … n−1, and Sentinel rejects it. No known client sends such a batch.
  */
 import type { ErrorCode } from "../base/errors.ts";
 import type { TimestampMs } from "../base/ids.ts";
 import { LIMITS } from "../base/limits.ts";
 import { ByteReader } from "../bytes/byte_reader.ts";
 import { BATCH_HEADER_BYTES, type RecordBatch } from "./record_batch.ts";
-import { makeRecordFront, readRecordFront, skipRecordBody, walkPlainRecord } from "./walk_records.ts";
+import { createRecordPrefix, readRecordPrefix, skipRecordBody, walkPlainRecord } from "./walk_records.ts";
 
 const TIMESTAMP_NONE: TimestampMs = -1;
 /**
@@ -16,55 +16,54 @@ const TIMESTAMP_NONE: TimestampMs = -1;
  */
 export const TIMESTAMP_MAX: TimestampMs = 8_640_000_000_000_000;
 const DELETE_HORIZON_BIT = 1 << 6;
-/** A record has seven bytes at least: six one-byte fields behind its length. */
+/** A record is at least seven bytes: its length and six one-byte fields. */
 const RECORD_BYTES_MIN = 7;
 
 export interface ValidateBatchOptions {
   readonly nowMs: TimestampMs;
-  /** `message.timestamp.type`. With LogAppendTime the producer's timestamps do not matter and are not checked. */
+  /** `message.timestamp.type`. With LogAppendTime, the producer's timestamps are not checked. */
   readonly timestampType: "CreateTime" | "LogAppendTime";
-  /** `max.message.bytes`, the batch's header included. */
+  /** `max.message.bytes`, including the batch header. */
   readonly batchBytesMax: number;
   /** `message.timestamp.after.max.ms`: how far ahead of `nowMs` a record may be. */
   readonly timestampAfterMsMax: number;
-  /** `message.timestamp.before.max.ms`: how far behind; Kafka's default is Infinity here. */
+  /** `message.timestamp.before.max.ms`: how far before `nowMs` a record may be. Infinity for Kafka's default. */
   readonly timestampBeforeMsMax: number;
-  /** Compacted topics take no record without a key. */
+  /** True for compacted topics, which reject records without a key. */
   readonly requireKeys: boolean;
-  /** `topic-partition`, which Kafka's answer to a record without a key names. */
+  /** `topic-partition`, for Kafka's error message about a record without a key. */
   readonly partitionName?: string;
 }
 
-/** A batch that may be appended. */
+/** A batch that passed validation. */
 export interface ProducedBatch {
   readonly batch: RecordBatch;
   /**
-   * The largest timestamp of its records. Some clients write another one into the header (kafkajs, older versions of
-   * Sarama): where the two differ, stamp this one.
+   * The largest record timestamp. Some clients (kafkajs, older Sarama versions) write a different value in the header,
+   * in which case the caller must replace it with this one.
    */
   readonly maxTimestamp: TimestampMs;
 }
 
-/** A record that may not be appended, in a batch whose other records may. */
+/** An invalid record in a batch whose other records may be valid. */
 export interface RecordError {
   readonly index: number;
   readonly detail: string;
 }
 
-/** Why a batch may not be appended. */
+/** Why a batch was rejected. */
 export interface BatchValidationError {
   readonly code: ErrorCode;
   readonly detail: string;
   /**
-   * The records at fault, by which clients tell the good ones apart; at most `LIMITS.recordErrorsMax`. None where the
-   * whole batch is wrong.
+   * The invalid records, at most `LIMITS.recordErrorsMax`. Clients use the list to identify the valid ones. Empty if
+   * the batch as a whole is invalid.
    */
   readonly records: readonly RecordError[];
 }
 
-/** Whether a batch may not be appended. */
-export function isBatchRefusal(answer: ProducedBatch | BatchValidationError): answer is BatchValidationError {
-  return "code" in answer;
+export function isBatchValidationError(result: ProducedBatch | BatchValidationError): result is BatchValidationError {
+  return "code" in result;
 }
 
 function invalid(detail: string): BatchValidationError {
@@ -72,58 +71,59 @@ function invalid(detail: string): BatchValidationError {
 }
 
 /**
- * What can be refused without opening the batch; null: nothing. In the order in which Kafka looks, so that a batch with
- * two faults gets Kafka's answer. The header's timestamps are not checked here: that needs the records.
+ * Validates the header without decompressing the batch, and returns null if it is valid. The checks run in Kafka's
+ * order, so a batch with several problems gets the same error. Timestamps are checked later, with the records.
  */
-export function refuseHeader(batch: RecordBatch, options: ValidateBatchOptions): BatchValidationError | null {
-  if (batch.baseOffset !== 0) return invalid(`The base offset is ${batch.baseOffset}, not 0`);
+export function validateBatchHeader(batch: RecordBatch, options: ValidateBatchOptions): BatchValidationError | null {
+  if (batch.baseOffset !== 0) return invalid(`The base offset must be 0, got ${batch.baseOffset}`);
   if (batch.sizeBytes > options.batchBytesMax) {
-    const detail = `The batch has ${batch.sizeBytes} bytes; max.message.bytes is ${options.batchBytesMax}`;
+    const detail = `The batch of ${batch.sizeBytes} bytes exceeds max.message.bytes (${options.batchBytesMax})`;
     return { code: "too_large", detail, records: [] };
   }
   const recordCount = batch.recordCount;
-  if (recordCount <= 0) return invalid(`The record count is ${recordCount}`);
+  if (recordCount <= 0) return invalid(`Invalid record count ${recordCount}`);
   if (recordCount !== batch.lastOffsetDelta + 1) {
-    return invalid(`The record count is ${recordCount}, the last offset delta ${batch.lastOffsetDelta}`);
+    return invalid(`The record count ${recordCount} does not match the last offset delta ${batch.lastOffsetDelta}`);
   }
-  if (batch.isControl) return invalid("A control batch comes from the broker only");
+  if (batch.isControl) return invalid("Clients are not allowed to write control batches");
   const hasProducer = batch.hasProducerId;
   if (hasProducer && batch.baseSequence < 0) {
-    return invalid(`Producer ${batch.producerId} sent the base sequence ${batch.baseSequence}`);
+    return invalid(`Producer ${batch.producerId} sent an invalid base sequence ${batch.baseSequence}`);
   }
   if (hasProducer && batch.producerEpoch < 0) {
-    return invalid(`Producer ${batch.producerId} sent the epoch ${batch.producerEpoch}`);
+    return invalid(`Producer ${batch.producerId} sent an invalid epoch ${batch.producerEpoch}`);
   }
-  if (batch.isTransactional && !hasProducer) return invalid("A transactional batch has no producer id");
-  if ((batch.attributes & DELETE_HORIZON_BIT) !== 0) return invalid("Only the broker sets a delete horizon");
-  if (batch.codec === null) return invalid(`Codec ${batch.attributes & 7} is unknown`);
+  if (batch.isTransactional && !hasProducer) return invalid("A transactional batch must have a producer id");
+  if ((batch.attributes & DELETE_HORIZON_BIT) !== 0) return invalid("Clients are not allowed to set a delete horizon");
+  if (batch.codec === null) return invalid(`Unknown compression codec ${batch.attributes & 7}`);
   if (options.timestampType === "CreateTime" && batch.hasLogAppendTime) {
-    return { code: "invalid_timestamp", detail: "The batch says LogAppendTime, the topic CreateTime", records: [] };
+    const detail = "The batch has timestamp type LogAppendTime, but the topic uses CreateTime";
+    return { code: "invalid_timestamp", detail, records: [] };
   }
   return null;
 }
 
 /**
- * Walks the records of a batch and allocates nothing for one that is as it should be. In steps, since a compressed batch
- * may hold millions of records.
+ * Validates the records of a batch, without allocating if they are valid. It works incrementally, because a compressed
+ * batch may contain millions of records.
  */
 export class RecordValidator {
   readonly #batch: RecordBatch;
   readonly #options: ValidateBatchOptions;
   readonly #reader: ByteReader;
-  readonly #refused: RecordError[] = [];
+  readonly #recordErrors: RecordError[] = [];
   #hasBadTimestamp = false;
   #index = 0;
   #maxTimestamp = -Infinity;
 
-  /** `plain`: the opened records of a compressed batch, null for another. */
+  /** `plain` is the decompressed records of a compressed batch, or null for an uncompressed batch. */
   constructor(batch: RecordBatch, plain: Uint8Array | null, options: ValidateBatchOptions) {
     this.#batch = batch;
     this.#options = options;
     this.#reader = plain === null ? new ByteReader(batch.bytes, BATCH_HEADER_BYTES) : new ByteReader(plain);
   }
 
-  /** Checks up to `recordsMax` more records. Null: there are more. */
+  /** Validates up to `recordsMax` more records. Returns null if records remain. */
   next(recordsMax: number): ProducedBatch | BatchValidationError | null {
     const { recordCount, baseTimestamp } = this.#batch;
     const { timestampType, nowMs, timestampAfterMsMax, timestampBeforeMsMax, requireKeys } = this.#options;
@@ -142,25 +142,25 @@ export class RecordValidator {
     const newest = Math.min(nowMs + timestampAfterMsMax, TIMESTAMP_MAX);
     const oldest = Math.max(0, nowMs - timestampBeforeMsMax);
     const until = Math.min(recordCount, this.#index + recordsMax);
-    const front = makeRecordFront();
+    const prefix = createRecordPrefix();
     let maxTimestamp = this.#maxTimestamp;
     for (let index = this.#index; index < until; index++) {
-      if (walkPlainRecord(bytes, reader.at, end, front)) {
-        reader.at = front.end;
+      if (walkPlainRecord(bytes, reader.at, end, prefix)) {
+        reader.at = prefix.end;
       } else {
-        readRecordFront(reader, front);
-        skipRecordBody(reader, front);
-        if (reader.fault !== null) return invalid(`Record ${index}: ${reader.fault}`);
+        readRecordPrefix(reader, prefix);
+        skipRecordBody(reader, prefix);
+        if (reader.error !== null) return invalid(`Record ${index}: ${reader.error}`);
       }
-      if (front.offsetDelta !== index) {
-        return invalid(`The offset delta of record ${index} is ${front.offsetDelta}, not ${index}`);
+      if (prefix.offsetDelta !== index) {
+        return invalid(`The offset delta of record ${index} is ${prefix.offsetDelta}, not ${index}`);
       }
-      const timestamp = baseTimestamp + front.timestampDelta;
+      const timestamp = baseTimestamp + prefix.timestampDelta;
       if (timestamp > maxTimestamp) maxTimestamp = timestamp;
-      if (front.keyBytes === -1 && requireKeys) {
-        this.#refuseKey(index);
+      if (prefix.keyBytes === -1 && requireKeys) {
+        this.#rejectMissingKey(index);
       } else if (checkTimestamps && timestamp !== TIMESTAMP_NONE && !(timestamp >= oldest && timestamp <= newest)) {
-        this.#refuseTimestamp(index, timestamp, oldest, newest);
+        this.#rejectTimestamp(index, timestamp, oldest, newest);
       }
     }
     this.#index = until;
@@ -171,27 +171,27 @@ export class RecordValidator {
   #end(): ProducedBatch | BatchValidationError {
     const reader = this.#reader;
     reader.finish();
-    if (reader.fault !== null) return invalid(reader.fault);
-    if (this.#refused.length === 0) return { batch: this.#batch, maxTimestamp: this.#maxTimestamp };
+    if (reader.error !== null) return invalid(reader.error);
+    if (this.#recordErrors.length === 0) return { batch: this.#batch, maxTimestamp: this.#maxTimestamp };
     return {
       code: this.#hasBadTimestamp ? "invalid_timestamp" : "invalid_record",
-      detail: this.#refused[0]!.detail,
-      records: this.#refused,
+      detail: this.#recordErrors[0]!.detail,
+      records: this.#recordErrors,
     };
   }
 
-  #refuseKey(index: number): void {
+  #rejectMissingKey(index: number): void {
     const where = this.#options.partitionName === undefined ? "" : ` in topic partition ${this.#options.partitionName}`;
-    this.#refuse(index, `Compacted topic cannot accept message without key${where}`);
+    this.#reject(index, `Compacted topic cannot accept message without key${where}`);
   }
 
-  #refuseTimestamp(index: number, timestamp: TimestampMs, oldest: TimestampMs, newest: TimestampMs): void {
+  #rejectTimestamp(index: number, timestamp: TimestampMs, oldest: TimestampMs, newest: TimestampMs): void {
     this.#hasBadTimestamp = true;
     const range = `The timestamp should be within [${oldest}, ${newest}]`;
-    this.#refuse(index, `Timestamp ${timestamp} of message with offset ${index} is out of range. ${range}`);
+    this.#reject(index, `Timestamp ${timestamp} of message with offset ${index} is out of range. ${range}`);
   }
 
-  #refuse(index: number, detail: string): void {
-    if (this.#refused.length < LIMITS.recordErrorsMax) this.#refused.push({ index, detail });
+  #reject(index: number, detail: string): void {
+    if (this.#recordErrors.length < LIMITS.recordErrorsMax) this.#recordErrors.push({ index, detail });
   }
 }

@@ -1,6 +1,7 @@
 /**
- * SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802, RFC 7677), both sides, as Kafka speaks them: no channel binding, passwords as
- * their UTF-8 bytes. The password never travels; a thief of the stored keys cannot sign in with them.
+ * Client and server for SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802, RFC 7677). As in Kafka, there is no channel binding
+ * and passwords are used as their UTF-8 bytes. The password is never sent, and the stored keys alone are not enough to
+ * authenticate.
  */
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256, sha512 } from "@noble/hashes/sha2.js";
@@ -14,7 +15,7 @@ const HASHES = { "SCRAM-SHA-256": sha256, "SCRAM-SHA-512": sha512 } as const;
 export type ScramMechanism = keyof typeof HASHES;
 export const SCRAM_MECHANISMS = Object.keys(HASHES) as readonly ScramMechanism[];
 
-/** What a broker keeps in place of a password. */
+/** The keys that the broker stores instead of a password. */
 export interface ScramKeys {
   readonly storedKey: Uint8Array;
   readonly serverKey: Uint8Array;
@@ -23,7 +24,7 @@ export interface ScramKeys {
 export interface ScramCredential {
   readonly salt: Uint8Array;
   readonly iterations: number;
-  /** Of each password that is taken; none: all are refused. */
+  /** One entry per accepted password. If the list is empty, authentication always fails. */
   readonly keys: readonly ScramKeys[];
 }
 
@@ -48,58 +49,62 @@ export function scramKeys(mechanism: ScramMechanism, saltedPassword: Uint8Array)
   };
 }
 
-/** `n,,` or `n,a=NAME,`, then `n=NAME,r=NONCE` and extensions, which are passed over. Mandatory ones begin with `m=`. */
+/**
+ * `n,,` or `n,a=NAME,`, then `n=NAME,r=NONCE` and optional extensions, which are ignored. A mandatory extension (`m=`)
+ * does not match.
+ */
 const CLIENT_FIRST = /^([ny],(?:a=([^,]*))?,)(n=([^,]*),r=([\x21-\x2b\x2d-\x7e]{1,256})(?:,.*)?)$/;
 const SERVER_FIRST = /^r=([\x21-\x2b\x2d-\x7e]+),s=([A-Za-z0-9+/=]+),i=([1-9][0-9]{0,9})$/;
 
-/** The broker's answer to a message of the client. */
-export interface ScramAnswer {
+/** The broker's response to one client message. */
+export interface ScramResponse {
   readonly reply: Uint8Array;
-  /** The user that has proved to know the password; null: another message must follow. */
+  /** The authenticated user, or null if the exchange needs another message. */
   readonly user: string | null;
 }
 
-/** One sign-in on the broker's side. */
+/** The server side of one SCRAM exchange. */
 export class ScramServer {
   readonly #mechanism: ScramMechanism;
   readonly #nonce: string;
   readonly #credentialOf: (user: string) => ScramCredential;
-  #begun: { user: string; credential: ScramCredential; finalStarts: string[]; firstMessages: string } | null = null;
+  #exchange: { user: string; credential: ScramCredential; finalStarts: string[]; firstMessages: string } | null = null;
 
-  /** `nonce`: visible ASCII without a comma, new for each sign-in. */
+  /** `nonce` must be printable ASCII without commas, and unique to this exchange. */
   constructor(mechanism: ScramMechanism, nonce: string, credentialOf: (user: string) => ScramCredential) {
     this.#mechanism = mechanism;
     this.#nonce = nonce;
     this.#credentialOf = credentialOf;
   }
 
-  /** Null: the message is none of SCRAM's, or the password is wrong. The sign-in is over then. */
-  take(message: Uint8Array): ScramAnswer | null {
+  /** Processes a client message. Returns null if it is malformed or the password is wrong, which ends the exchange. */
+  evaluate(message: Uint8Array): ScramResponse | null {
     const text = decodeUtf8(message);
     if (text === null) return null;
-    return this.#begun === null ? this.#takeFirst(text) : this.#takeFinal(text);
+    return this.#exchange === null ? this.#evaluateFirst(text) : this.#evaluateFinal(text);
   }
 
-  #takeFirst(text: string): ScramAnswer | null {
+  #evaluateFirst(text: string): ScramResponse | null {
     const match = CLIENT_FIRST.exec(text);
     const user = match === null ? null : readName(match[4]!);
     if (match === null || user === null) return null;
     const [, header = "", onBehalfOf = "", bare, , clientNonce] = match;
-    // No user may act for another.
+    // Impersonation is not supported: the authorization id must be the user.
     if (onBehalfOf !== "" && readName(onBehalfOf) !== user) return null;
     const credential = this.#credentialOf(user);
     const nonce = clientNonce + this.#nonce;
     const reply = `r=${nonce},s=${encodeBase64(credential.salt)},i=${credential.iterations}`;
-    // Older librdkafka (2.0 in Debian 12) repeats its own nonce before the whole one. The proof covers ours all the same.
+    // Older librdkafka versions (2.0 in Debian 12) repeat the client nonce before the combined nonce. The proof still
+    // covers the server nonce.
     const finalStarts = [nonce, clientNonce + nonce].map((each) =>
       `c=${encodeBase64(encoder.encode(header))},r=${each}`
     );
-    this.#begun = { user, credential, finalStarts, firstMessages: `${bare},${reply}` };
+    this.#exchange = { user, credential, finalStarts, firstMessages: `${bare},${reply}` };
     return { reply: encoder.encode(reply), user: null };
   }
 
-  #takeFinal(text: string): ScramAnswer | null {
-    const { user, credential, finalStarts, firstMessages } = this.#begun!;
+  #evaluateFinal(text: string): ScramResponse | null {
+    const { user, credential, finalStarts, firstMessages } = this.#exchange!;
     const withoutProof = finalStarts.find((start) => text.startsWith(`${start},p=`));
     const proof = withoutProof === undefined ? null : decodeBase64(text.slice(`${withoutProof},p=`.length));
     const hash = HASHES[this.#mechanism];
@@ -114,7 +119,7 @@ export class ScramServer {
   }
 }
 
-/** One sign-in on the client's side. */
+/** The client side of one SCRAM exchange. */
 export class ScramClient {
   readonly #mechanism: ScramMechanism;
   readonly #password: string;
@@ -140,7 +145,7 @@ export class ScramClient {
     return encoder.encode(`n,,${this.#bare}`);
   }
 
-  /** The proof; null: the broker's message is none that a broker may send. */
+  /** Returns the client-final message with the proof, or null if the server-first message is invalid. */
   async final(serverFirst: Uint8Array): Promise<Uint8Array | null> {
     const text = decodeUtf8(serverFirst);
     const match = text === null ? null : SERVER_FIRST.exec(text);
@@ -148,10 +153,10 @@ export class ScramClient {
     const [, nonce = "", saltText = "", iterationsText] = match;
     const salt = decodeBase64(saltText);
     const iterations = Number(iterationsText);
-    const isNew = nonce.startsWith(this.#nonce) && nonce.length > this.#nonce.length;
-    // Few rounds would let the broker guess the password, many would hold this program up.
-    const isFair = iterations >= LIMITS.scramIterationsMin && iterations <= LIMITS.scramIterationsMax;
-    if (salt === null || !isNew || !isFair) return null;
+    const isNonceValid = nonce.startsWith(this.#nonce) && nonce.length > this.#nonce.length;
+    // Too few iterations would let the broker brute-force the password, and too many would stall this client.
+    const areIterationsValid = iterations >= LIMITS.scramIterationsMin && iterations <= LIMITS.scramIterationsMax;
+    if (salt === null || !isNonceValid || !areIterationsValid) return null;
     const hash = HASHES[this.#mechanism];
     const salted = await saltPassword(this.#pbkdf2, this.#mechanism, this.#password, salt, iterations);
     const clientKey = hmac(hash, salted, encoder.encode("Client Key"));
@@ -162,23 +167,23 @@ export class ScramClient {
     return encoder.encode(`${withoutProof},p=${encodeBase64(proof)}`);
   }
 
-  /** Whether the broker has proved that it knows the user's keys too. */
-  isAnsweredBy(serverFinal: Uint8Array): boolean {
+  /** Verifies the server signature, which proves that the broker knows the user's keys. */
+  verifyServerFinal(serverFinal: Uint8Array): boolean {
     return this.#signature !== null && decodeUtf8(serverFinal) === `v=${this.#signature}`;
   }
 }
 
-/** A name as SCRAM writes it, where `=2C` is a comma and `=3D` an equals sign; null: it is none. */
-function readName(written: string): string | null {
-  if (written === "" || /=(?!2C|3D)/.test(written)) return null;
-  return written.replaceAll("=2C", ",").replaceAll("=3D", "=");
+/** Unescapes a SCRAM name, in which `=2C` is a comma and `=3D` an equals sign. Returns null if the name is invalid. */
+function readName(escaped: string): string | null {
+  if (escaped === "" || /=(?!2C|3D)/.test(escaped)) return null;
+  return escaped.replaceAll("=2C", ",").replaceAll("=3D", "=");
 }
 
 function xor(left: Uint8Array, right: Uint8Array): Uint8Array {
   return left.map((byte, at) => byte ^ right[at]!);
 }
 
-/** Whether both are the same. Takes as long wherever they differ, so that its time tells nothing of a secret. */
+/** Constant-time comparison: the running time does not reveal where the inputs differ. */
 export function equalBytes(left: Uint8Array, right: Uint8Array): boolean {
   if (left.length !== right.length) return false;
   let difference = 0;

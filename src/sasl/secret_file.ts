@@ -1,7 +1,7 @@
 /**
- * The secret file: whoever has it is the operator. `sentinel secret` makes one, with 256 random bits, so that nobody can
- * guess it; a text that somebody thought of is refused by its checksum. It may have two lines while the secret is being
- * changed: the first is used, both are taken.
+ * The secret file, which grants administrator access. `sentinel secret` generates a secret with 256 random bits. Its
+ * checksum rejects hand-written, guessable strings. During rotation the file may have two lines: the first is used and
+ * both are accepted.
  */
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 } from "@noble/hashes/sha2.js";
@@ -14,11 +14,11 @@ const SECRET_BYTES = 32;
 const CHECKSUM_BYTES = 4;
 const LINES_MAX = 2;
 
-/** The user that the secret stands for. */
+/** The user that the secret authenticates. */
 export const ADMIN = "admin";
 
-/** One line of a secret file. */
-export function makeSecret(random: Random): string {
+/** Generates one line of a secret file. */
+export function generateSecret(random: Random): string {
   const bytes = new Uint8Array(SECRET_BYTES + CHECKSUM_BYTES);
   random.fill(bytes.subarray(0, SECRET_BYTES));
   new DataView(bytes.buffer).setUint32(SECRET_BYTES, crc32(bytes.subarray(0, SECRET_BYTES)));
@@ -26,46 +26,48 @@ export function makeSecret(random: Random): string {
 }
 
 /**
- * The administrator's password for each secret in the text of a file, the one to use first; or what is wrong, in words that
- * do not quote the text. The password does not reveal the secret.
+ * Derives the administrator's password from each secret in the file, active secret first. A password does not reveal
+ * its secret, and an error never quotes the file.
  */
-export function adminPasswords(text: string): readonly string[] | SecretFault {
-  const secrets = secretsOf(text);
-  return "fault" in secrets ? secrets : secrets.map((secret) => encodeBase64Url(derived(secret, "User:admin")));
+export function adminPasswords(text: string): readonly string[] | SecretFileError {
+  const secrets = parseSecrets(text);
+  return "error" in secrets ? secrets : secrets.map((secret) => encodeBase64Url(deriveKey(secret, "User:admin")));
 }
 
-/** In the same way, from what the nodes of a cluster make their certificates. */
-export function clusterSecrets(text: string): readonly Uint8Array[] | SecretFault {
-  const secrets = secretsOf(text);
-  return "fault" in secrets ? secrets : secrets.map((secret) => derived(secret, "cluster"));
+/** Like `adminPasswords`, but derives the key material for the cluster's TLS certificates. */
+export function clusterSecrets(text: string): readonly Uint8Array[] | SecretFileError {
+  const secrets = parseSecrets(text);
+  return "error" in secrets ? secrets : secrets.map((secret) => deriveKey(secret, "cluster"));
 }
 
-/** In the same way, the private keys of Ed25519 that sign copies of the metadata. */
-export function metadataKeys(text: string): readonly Uint8Array[] | SecretFault {
-  const secrets = secretsOf(text);
-  return "fault" in secrets ? secrets : secrets.map((secret) => derived(secret, "metadata"));
+/** Like `adminPasswords`, but derives the Ed25519 private keys that sign metadata pushes. */
+export function metadataKeys(text: string): readonly Uint8Array[] | SecretFileError {
+  const secrets = parseSecrets(text);
+  return "error" in secrets ? secrets : secrets.map((secret) => deriveKey(secret, "metadata"));
 }
 
-/** What is wrong with a secret file. */
-export interface SecretFault {
-  readonly fault: string;
+/** Why a secret file is invalid. The message is meant to follow the file's name. */
+export interface SecretFileError {
+  readonly error: string;
 }
 
-function derived(secret: Uint8Array, purpose: string): Uint8Array {
+function deriveKey(secret: Uint8Array, purpose: string): Uint8Array {
   return hmac(sha256, secret, new TextEncoder().encode(purpose));
 }
 
-function secretsOf(text: string): readonly Uint8Array[] | SecretFault {
+function parseSecrets(text: string): readonly Uint8Array[] | SecretFileError {
   const lines = text.split("\n").map((line) => line.trim()).filter((line) => line !== "");
-  if (lines.length === 0) return { fault: "is empty" };
-  if (lines.length > LINES_MAX) return { fault: `has ${lines.length} lines, and ${LINES_MAX} are the most` };
-  const secrets = lines.map(secretOf);
+  if (lines.length === 0) return { error: "is empty" };
+  if (lines.length > LINES_MAX) return { error: `has ${lines.length} lines, but at most ${LINES_MAX} are allowed` };
+  const secrets = lines.map(parseSecret);
   const wrong = secrets.indexOf(null);
-  if (wrong >= 0) return { fault: `has no secret in line ${wrong + 1}; sentinel secret > FILE makes one` };
+  if (wrong >= 0) {
+    return { error: `has no valid secret on line ${wrong + 1}; generate one with sentinel secret > FILE` };
+  }
   return secrets as readonly Uint8Array[];
 }
 
-function secretOf(line: string): Uint8Array | null {
+function parseSecret(line: string): Uint8Array | null {
   const bytes = line.startsWith(PREFIX) ? decodeBase64Url(line.slice(PREFIX.length)) : null;
   if (bytes === null || bytes.length !== SECRET_BYTES + CHECKSUM_BYTES) return null;
   const secret = bytes.subarray(0, SECRET_BYTES);

@@ -1,26 +1,26 @@
 import { defaultOf, EMPTY_LIST, scalarBytesMin, structBytesMin } from "./defaults.ts";
 import type { ElementType, Field, Fields } from "./field.ts";
-import { methodName, wireFormOf } from "./method_name.ts";
+import { methodName, wireEncodingOf } from "./method_name.ts";
 import type { SchemaReader } from "./schema_reader.ts";
 import { hasVersion } from "./versions.ts";
 
 export type ReadFunction = (reader: SchemaReader) => unknown;
 
 /**
- * Turns a declaration into the function that reads one version of it. The function is made from source text, so that it
- * is what a person would write by hand, object literals with constant names and all: closures over field names cost
- * three times as much. The text holds nothing but what the declarations say.
+ * Compiles a reader for one version of a schema. It generates source code with constant property names, as in a
+ * hand-written parser, because closures over field names are three times slower. The source is derived only from the
+ * schema declarations, never from input.
  */
 export function compileReader(fields: Fields, version: number, isFlexible: boolean): ReadFunction {
   const source = new ReaderSource(version, isFlexible);
   const root = source.structFunction(fields);
-  const make = new Function("constants", "EMPTY_LIST", `"use strict";\n${source.text}return ${root};`);
-  return make(source.constants, EMPTY_LIST) as ReadFunction;
+  const factory = new Function("constants", "EMPTY_LIST", `"use strict";\n${source.text}return ${root};`);
+  return factory(source.constants, EMPTY_LIST) as ReadFunction;
 }
 
 class ReaderSource {
   text = "";
-  /** Values that the text refers to by their index. */
+  /** Values that the generated source references by index. */
   readonly constants: unknown[] = [];
   readonly #version: number;
   readonly #isFlexible: boolean;
@@ -34,12 +34,12 @@ class ReaderSource {
   /** Adds the function that reads a struct, and returns its name. */
   structFunction(fields: Fields): string {
     const lines: string[] = [];
-    const members: string[] = [];
+    const properties: string[] = [];
     const tagged: string[] = [];
     let index = 0;
     for (const [name, field] of Object.entries(fields)) {
       const local = `f${index++}`;
-      members.push(`${JSON.stringify(name)}: ${local}`);
+      properties.push(`${JSON.stringify(name)}: ${local}`);
       if (!hasVersion(field.versions, this.#version)) {
         lines.push(`const ${local} = ${this.#defaultExpression(field)};`);
       } else if (field.options.tag === undefined) {
@@ -50,15 +50,15 @@ class ReaderSource {
       }
     }
     if (this.#isFlexible) lines.push(...taggedSection(tagged));
-    return this.#addFunction("struct", [...lines, `return { ${members.join(", ")} };`]);
+    return this.#addFunction("struct", [...lines, `return { ${properties.join(", ")} };`]);
   }
 
   #readExpression(field: Field): string {
-    const form = wireFormOf(field, this.#version, this.#isFlexible);
-    if (field.isArray) return `${this.#arrayFunction(field, form.isCompact, form.isNullable)}(r)`;
-    if (typeof field.element === "string") return `r.${methodName(field.element, form)}()`;
+    const encoding = wireEncodingOf(field, this.#version, this.#isFlexible);
+    if (field.isArray) return `${this.#arrayFunction(field, encoding.isCompact, encoding.isNullable)}(r)`;
+    if (typeof field.element === "string") return `r.${methodName(field.element, encoding)}()`;
     const read = `${this.structFunction(field.element)}(r)`;
-    return form.isNullable ? `(r.isPresent() ? ${read} : null)` : read;
+    return encoding.isNullable ? `(r.isPresent() ? ${read} : null)` : read;
   }
 
   #arrayFunction(field: Field, isCompact: boolean, isNullable: boolean): string {
@@ -73,8 +73,8 @@ class ReaderSource {
       ...(isNullable ? ["if (n < 0) return null;"] : []),
       "if (n === 0) return EMPTY_LIST;",
       "const items = [];",
-      // After a fault every read gives nothing: the count must not go on making items of that.
-      `for (let i = 0; i < n && r.fault === null; i++) items.push(${this.#elementExpression(element)});`,
+      // After an error, reads return empty values, so stop creating items.
+      `for (let i = 0; i < n && r.error === null; i++) items.push(${this.#elementExpression(element)});`,
       "return items;",
     ]);
   }
@@ -98,8 +98,8 @@ class ReaderSource {
     return `constants[${this.constants.push(value) - 1}]`;
   }
 
-  #addFunction(what: string, lines: readonly string[]): string {
-    const name = `${what}${this.#functionCount++}`;
+  #addFunction(prefix: string, lines: readonly string[]): string {
+    const name = `${prefix}${this.#functionCount++}`;
     this.text += `function ${name}(r) {\n  ${lines.join("\n  ")}\n}\n`;
     return name;
   }
@@ -112,7 +112,7 @@ function taggedSection(cases: readonly string[]): string[] {
     "const tagCount = r.unsignedVarint();",
     "if (tagCount !== 0) {",
     "  let tag = -1;",
-    "  for (let left = r.checkCount(tagCount, 2); left > 0 && r.fault === null; left--) {",
+    "  for (let left = r.checkCount(tagCount, 2); left > 0 && r.error === null; left--) {",
     "    tag = r.nextTag(tag);",
     "    const size = r.checkCount(r.unsignedVarint(), 1);",
     "    const end = r.at + size;",

@@ -1,22 +1,22 @@
 import { defaultOf, isDefault } from "./defaults.ts";
 import type { ElementType, Field, Fields } from "./field.ts";
-import { methodName, wireFormOf } from "./method_name.ts";
+import { methodName, wireEncodingOf } from "./method_name.ts";
 import type { SchemaWriter } from "./schema_writer.ts";
 import { hasVersion } from "./versions.ts";
 
 export type WriteFunction = (writer: SchemaWriter, value: unknown) => void;
 
-/** Turns a declaration into the function that writes one version of it; made like `compileReader`'s. */
+/** Compiles a writer for one version of a schema, in the same way as `compileReader`. */
 export function compileWriter(fields: Fields, version: number, isFlexible: boolean): WriteFunction {
   const source = new WriterSource(version, isFlexible);
   const root = source.structFunction(fields);
-  const make = new Function("constants", "fields", "isDefault", `"use strict";\n${source.text}return ${root};`);
-  return make(source.constants, source.fields, isDefault) as WriteFunction;
+  const factory = new Function("constants", "fields", "isDefault", `"use strict";\n${source.text}return ${root};`);
+  return factory(source.constants, source.fields, isDefault) as WriteFunction;
 }
 
 class WriterSource {
   text = "";
-  /** Default values and fields that the text refers to by their index. */
+  /** Default values and fields that the generated source references by index. */
   readonly constants: unknown[] = [];
   readonly fields: Field[] = [];
   readonly #version: number;
@@ -36,7 +36,7 @@ class WriterSource {
       const value = `v[${JSON.stringify(name)}]`;
       if (!hasVersion(field.versions, this.#version)) {
         if (field.options.ignorable !== true) {
-          lines.push(`if (!${this.#isDefault(field, value)}) w.refuse(${JSON.stringify(name)});`);
+          lines.push(`if (!${this.#isDefault(field, value)}) w.failUnsupportedField(${JSON.stringify(name)});`);
         }
       } else if (field.options.tag !== undefined) {
         tagged.push({ tag: field.options.tag, name, field });
@@ -67,15 +67,15 @@ class WriterSource {
   }
 
   #writeStatement(field: Field, value: string): string {
-    const form = wireFormOf(field, this.#version, this.#isFlexible);
+    const encoding = wireEncodingOf(field, this.#version, this.#isFlexible);
     if (field.isArray) {
-      const items = `${this.#arrayFunction(field.element, form.isCompact)}(w, ${value});`;
-      if (!form.isNullable) return items;
-      return `if (${value} === null) ${form.isCompact ? "w.uint8(0)" : "w.int32(-1)"}; else ${items}`;
+      const items = `${this.#arrayFunction(field.element, encoding.isCompact)}(w, ${value});`;
+      if (!encoding.isNullable) return items;
+      return `if (${value} === null) ${encoding.isCompact ? "w.uint8(0)" : "w.int32(-1)"}; else ${items}`;
     }
-    if (typeof field.element === "string") return `w.${methodName(field.element, form)}(${value});`;
+    if (typeof field.element === "string") return `w.${methodName(field.element, encoding)}(${value});`;
     const write = `${this.structFunction(field.element)}(w, ${value});`;
-    if (!form.isNullable) return write;
+    if (!encoding.isNullable) return write;
     return `if (${value} === null) w.int8(-1); else { w.int8(1); ${write} }`;
   }
 
@@ -89,7 +89,9 @@ class WriterSource {
     ]);
   }
 
-  /** An expression: whether a value is the field's default. Most defaults are compared where they stand. */
+  /**
+   * Returns an expression that tests whether a value is the field's default. Primitive defaults are compared inline.
+   */
   #isDefault(field: Field, value: string): string {
     const expected = defaultOf(field);
     if (expected === null || typeof expected !== "object") {
@@ -104,14 +106,14 @@ class WriterSource {
     return `constants[${this.constants.push(value) - 1}]`;
   }
 
-  #addFunction(what: string, lines: readonly string[]): string {
-    const name = `${what}${this.#functionCount++}`;
+  #addFunction(prefix: string, lines: readonly string[]): string {
+    const name = `${prefix}${this.#functionCount++}`;
     this.text += `function ${name}(w, v) {\n  ${lines.join("\n  ")}\n}\n`;
     return name;
   }
 }
 
-/** A variable that no word of the language is. */
+/** Returns a variable name that cannot collide with a reserved word. */
 function local(name: string): string {
   return `_${name}`;
 }

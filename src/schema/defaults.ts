@@ -2,7 +2,7 @@ import { UUID_NONE } from "./schema_reader.ts";
 import type { Field, Fields, ScalarType } from "./field.ts";
 import { hasVersion } from "./versions.ts";
 
-/** One for all: it is frozen, and most messages have some empty list. */
+/** Shared and frozen, because most messages contain an empty list. */
 export const EMPTY_LIST: readonly never[] = Object.freeze([]);
 export const EMPTY_BYTES = new Uint8Array(0);
 
@@ -21,7 +21,6 @@ const ZEROES: Readonly<Record<ScalarType, unknown>> = {
   records: EMPTY_BYTES,
 };
 
-/** The default value of a field. */
 export function defaultOf(field: Field): unknown {
   const { options, element, isArray } = field;
   if (options.default !== undefined) return options.default;
@@ -33,18 +32,18 @@ function defaultsOf(fields: Fields): Record<string, unknown> {
   return Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, defaultOf(field)]));
 }
 
-/** Whether a value says nothing more than the field's default. */
+/** Whether a value is absent or equivalent to the field's default. */
 export function isDefault(field: Field, value: unknown): boolean {
   const expected = defaultOf(field);
   if (value === undefined || value === expected) return true;
   if (value === null || expected === null) return false;
   if (field.isArray || value instanceof Uint8Array) return (value as { readonly length: number }).length === 0;
   if (typeof field.element === "string") return false;
-  const members = value as Record<string, unknown>;
-  return Object.entries(field.element).every(([name, member]) => isDefault(member, members[name]));
+  const properties = value as Record<string, unknown>;
+  return Object.entries(field.element).every(([name, nested]) => isDefault(nested, properties[name]));
 }
 
-/** Bytes that a value of this field takes at least in this version: counts are checked against it. */
+/** The minimum encoded size of the field in this version, used to validate array counts. */
 export function sizeBytesMin(field: Field, version: number, isFlexible: boolean): number {
   const compact = isFlexible && field.options.flexible !== "none";
   if (field.isArray) return compact ? 1 : 4;

@@ -1,11 +1,11 @@
 /**
- * The language in which Kafka's messages and record schemas are declared: each field once, with the versions that have
- * it (Kafka's `clients/src/main/resources/common/message/README.md`). The types of the values follow from the
+ * A DSL for declaring Kafka message and record schemas. Each field is declared once, with the versions that include it
+ * (see Kafka's `clients/src/main/resources/common/message/README.md`). TypeScript types are inferred from the
  * declaration.
  *
- * An int64 is a `number`: exact within ±2^53, the nearest double beyond. Offsets, timestamps, sizes, producer ids and
- * epochs all lie within; the one larger number there is, the default 2^63 − 1 of a follower's high watermark, is never
- * written. A uuid is its text of 22 characters. Bytes are views into what was read.
+ * An int64 is a `number`: exact within ±2^53 and rounded beyond. Offsets, timestamps, sizes, producer ids and epochs
+ * are all in that range. The only larger value, the default 2^63 − 1 of a follower's high watermark, is never written.
+ * A uuid is its 22-character string. Bytes are views into the input.
  */
 
 export type ScalarType =
@@ -37,7 +37,7 @@ interface ScalarValues {
   records: Uint8Array;
 }
 
-/** What a writer takes: record batches may be many slices, which it passes on without a copy. */
+/** Writer input. Record batches may be a list of slices, which the writer emits without copying. */
 interface ScalarInputs extends Omit<ScalarValues, "records"> {
   records: Uint8Array | readonly Uint8Array[];
 }
@@ -45,13 +45,15 @@ interface ScalarInputs extends Omit<ScalarValues, "records"> {
 export interface FieldOptions {
   /** Versions in which the field may be null. */
   readonly nullable?: string;
-  /** What a version without the field, or a writer that was given none, has. Zero, empty or false if not said. */
+  /** The value for versions without the field, and when a writer is given none. Defaults to zero, empty or false. */
   readonly default?: string | number | boolean | null;
-  /** The number of a tagged field; such a field is written only when it is not the default. */
+  /** The tag of a tagged field. A tagged field is written only if it differs from its default. */
   readonly tag?: number;
-  /** Whether a version without the field may drop a value. If not, a value other than the default is our bug. */
+  /**
+   * Whether versions without the field may silently drop its value. Otherwise, writing a non-default value is a bug.
+   */
   readonly ignorable?: true;
-  /** `none`: not compact in flexible versions either. */
+  /** `none` keeps the non-compact encoding even in flexible versions. */
   readonly flexible?: "none";
 }
 
@@ -84,7 +86,9 @@ type FieldInput<F> = F extends Field<infer E, infer IsArray, infer O>
   ? OrNull<IsArray extends true ? readonly ElementInput<E>[] : ElementInput<E>, O>
   : never;
 
-/** Fields that a writer may leave out: those with a default of their own, tagged, nullable or ignorable ones. */
+/**
+ * Fields that may be omitted when writing: those that have an explicit default or are tagged, nullable or ignorable.
+ */
 type OptionalNames<F extends Fields> = {
   [Name in keyof F]: F[Name]["options"] extends
     | { readonly default: string | number | boolean | null }
@@ -94,10 +98,10 @@ type OptionalNames<F extends Fields> = {
     : never;
 }[keyof F];
 
-/** What a reader gives: every field, in every version. */
+/** Reader output. Every field is present, regardless of the version. */
 export type StructValue<F extends Fields> = { readonly [Name in keyof F]: FieldValue<F[Name]> };
 
-/** What a writer takes. */
+/** Writer input. */
 export type StructInput<F extends Fields> =
   & { readonly [Name in Exclude<keyof F, OptionalNames<F>>]: FieldInput<F[Name]> }
   & { readonly [Name in OptionalNames<F>]?: FieldInput<F[Name]> | undefined };
@@ -126,7 +130,7 @@ export const uuid = scalar("uuid");
 export const bytes = scalar("bytes");
 export const records = scalar("records");
 
-/** Fields of their own inside a message. */
+/** A nested struct. */
 export function struct<const F extends Fields, const O extends FieldOptions = NoOptions>(
   versions: string,
   fields: F,
@@ -135,7 +139,7 @@ export function struct<const F extends Fields, const O extends FieldOptions = No
   return { element: fields, isArray: false, versions, options: options ?? {} as O };
 }
 
-/** Any number of scalars, or of structs with these fields. */
+/** An array of scalars or structs. */
 export function array<const E extends ElementType, const O extends FieldOptions = NoOptions>(
   versions: string,
   element: E,

@@ -7,47 +7,33 @@ import { SchemaReader } from "./schema_reader.ts";
 import { SchemaWriter } from "./schema_writer.ts";
 import { hasVersion, parseVersions, type VersionRange } from "./versions.ts";
 
-/**
- * Why bytes are not what the schema says.
- *
- * - The functions for a version are made from source text when it is first used (`new Function`, nothing but what the
- *   declarations say goes in): they are what a person would write, and as fast (`kafka-codec` in the benchmarks).
- *   Closures over field names cost about three times as much, since every object then gets its members one by one.
- * - A test holds each declaration against a digest of Kafka's own definition; `tools/kafka_schemas.ts FOLDER` makes
- *   the digests, and an interop suite compares with the definitions in Kafka's jars.
- * - Counts and lengths are held against the bytes that are left before anything is allocated, and a message has at
- *   most a million array items: an item of one byte is an object of dozens. Bytes after a message are ignored, and text
- *   that is not UTF-8 gets U+FFFD, as in Kafka.
- * - An int64 is a `number`, exact within 2^53. Byte strings are views when read and slices when written: a fetched
- *   batch is not copied between the log and the socket.
- * - One request of a connection is in work at a time, as in Kafka: clients rely on the order. Produces are the
- *   exception: they are appended in order, wait for their sync together, and are answered in order.
- * - A refused batch names all records at fault, up to a limit, with Kafka's texts: by this list clients tell the good
- *   ones apart. A compressed batch that cannot be opened is 87 (INVALID_RECORD), where Kafka answers −1.
- * - Where Kafka closes the connection (API or version that is not served, a body that cannot be read, a failed produce
- *   with acks 0) so do we, behind the answers to what came before.
- * - Fetch sessions (KIP-227) belong to the broker, not to a connection, and are bounded in number and partitions.
- *   Where there is no room, session 0: the client asks in full each time, which is always right. A partition that
- *   brought records is read last the next time; one whose answer was an error is told anew.
- */
-export interface SchemaFault {
-  readonly fault: string;
+/** Why the input does not match the schema. */
+export interface SchemaError {
+  readonly error: string;
 }
 
-export function isSchemaFault(read: object): read is SchemaFault {
-  return "fault" in read;
+export function isSchemaError(read: object): read is SchemaError {
+  return "error" in read;
 }
 
 export interface SchemaVersions {
-  /** As Kafka writes them: `4-18`. */
+  /** In Kafka's notation, such as `4-18`. */
   readonly versions: string;
   /** Versions with compact lengths and tagged fields: `12+` or `none`. */
   readonly flexible: string;
 }
 
 /**
- * A message, or the key or value of a record in an internal topic, in all its versions. The functions for a version are
- * made when it is first used.
+ * All versions of a Kafka message, or of the key or value of a record in an internal topic.
+ *
+ * - The reader and writer for a version are generated on first use (see `compileReader`). They are as fast as
+ *   hand-written code (`kafka-codec` in the benchmarks).
+ * - A test compares each declaration with a digest of Kafka's definition. `tools/kafka_schemas.ts FOLDER` generates the
+ *   digests, and an interop suite compares them with the definitions in Kafka's jars.
+ * - Counts and lengths are checked against the remaining input before any allocation, and a message may have at most
+ *   `LIMITS.schemaItemsMax` array items. As in Kafka, trailing bytes are ignored and invalid UTF-8 becomes U+FFFD.
+ * - An int64 is a `number`, exact within ±2^53. Byte strings are read as views and written as slices, so a fetched
+ *   batch is not copied between the log and the socket.
  */
 export class MessageSchema<const F extends Fields = Fields> implements AnySchema {
   readonly name: string;
@@ -59,7 +45,7 @@ export class MessageSchema<const F extends Fields = Fields> implements AnySchema
 
   constructor(name: string, declared: SchemaVersions, fields: F) {
     const versions = parseVersions(declared.versions);
-    assert(versions !== null, `${name} has no version`);
+    assert(versions !== null, `${name} declares no versions`);
     this.name = name;
     this.fields = fields;
     this.declared = declared;
@@ -74,23 +60,25 @@ export class MessageSchema<const F extends Fields = Fields> implements AnySchema
     return hasVersion(this.declared.flexible, version);
   }
 
-  /** Reads where `reader` stands; a fault is kept there, and the value is then of no use. */
+  /**
+   * Reads from the reader's current position. If `reader.error` is set afterward, the returned value is meaningless.
+   */
   read(reader: SchemaReader, version: number): StructValue<F> {
     const read = this.#readers[version] ??= this.#compileReader(version);
     return read(reader) as StructValue<F>;
   }
 
-  /** Fields that the version does not have are left out; see `FieldOptions.ignorable`. */
+  /** Omits fields that the version does not include. See `FieldOptions.ignorable`. */
   write(writer: SchemaWriter, value: StructInput<F>, version: number): void {
     const write = this.#writers[version] ??= this.#compileWriter(version);
     write(writer, value);
   }
 
-  /** Reads the whole of `bytes`. Bytes after the value are ignored, as in Kafka. */
-  decode(bytes: Uint8Array, version: number): StructValue<F> | SchemaFault {
+  /** Decodes a value from the start of `bytes`. As in Kafka, trailing bytes are ignored. */
+  decode(bytes: Uint8Array, version: number): StructValue<F> | SchemaError {
     const reader = new SchemaReader(bytes);
     const value = this.read(reader, version);
-    return reader.fault === null ? value : { fault: `${this.name} v${version}: ${reader.fault}` };
+    return reader.error === null ? value : { error: `${this.name} v${version}: ${reader.error}` };
   }
 
   encode(value: StructInput<F>, version: number): Uint8Array {
@@ -99,7 +87,7 @@ export class MessageSchema<const F extends Fields = Fields> implements AnySchema
     return concatBytes(writer.finish());
   }
 
-  /** With the int16 version before it: the form of keys and values in internal topics. */
+  /** Encodes with an int16 version prefix, the format of keys and values in internal topics. */
   encodeVersioned(value: StructInput<F>, version: number): Uint8Array {
     const writer = new SchemaWriter();
     writer.int16(version);
@@ -107,13 +95,13 @@ export class MessageSchema<const F extends Fields = Fields> implements AnySchema
     return concatBytes(writer.finish());
   }
 
-  /** The counterpart of `encodeVersioned`; a version that the schema does not have is a fault. */
-  decodeVersioned(bytes: Uint8Array): StructValue<F> | SchemaFault {
+  /** The inverse of `encodeVersioned`. An unknown version is an error. */
+  decodeVersioned(bytes: Uint8Array): StructValue<F> | SchemaError {
     const reader = new SchemaReader(bytes);
     const version = reader.int16();
-    if (reader.fault === null && !this.hasVersion(version)) return { fault: `${this.name} has no version ${version}` };
-    const value = reader.fault === null ? this.read(reader, version) : null;
-    return value === null || reader.fault !== null ? { fault: `${this.name}: ${reader.fault}` } : value;
+    if (reader.error === null && !this.hasVersion(version)) return { error: `${this.name} has no version ${version}` };
+    const value = reader.error === null ? this.read(reader, version) : null;
+    return value === null || reader.error !== null ? { error: `${this.name}: ${reader.error}` } : value;
   }
 
   #compileReader(version: number): ReadFunction {
@@ -131,7 +119,7 @@ export class MessageSchema<const F extends Fields = Fields> implements AnySchema
   }
 }
 
-/** A schema whose fields are not known where it is used. */
+/** A schema whose field types are not statically known. */
 export interface AnySchema {
   readonly name: string;
   readonly fields: Fields;
@@ -140,11 +128,11 @@ export interface AnySchema {
   hasVersion(version: number): boolean;
   isFlexible(version: number): boolean;
   read(reader: SchemaReader, version: number): object;
-  /** `value` must be what this schema's own writer takes. */
+  /** `value` must be valid input for this schema. */
   write(writer: SchemaWriter, value: never, version: number): void;
 }
 
-/** What a reader of this schema gives. */
+/** The decoded type of a schema. */
 export type MessageValue<S> = S extends MessageSchema<infer F> ? StructValue<F> : never;
-/** What a writer of this schema takes. */
+/** The input type of a schema's writer. */
 export type MessageInput<S> = S extends MessageSchema<infer F> ? StructInput<F> : never;

@@ -1,21 +1,21 @@
 import type { Field, ScalarType } from "./field.ts";
 import { hasVersion } from "./versions.ts";
 
-/** How a field of one version looks on the wire. */
-export interface WireForm {
+/** How a field is encoded in a given version. */
+export interface WireEncoding {
   readonly isCompact: boolean;
   readonly isNullable: boolean;
 }
 
-export function wireFormOf(field: Field, version: number, isFlexible: boolean): WireForm {
+export function wireEncodingOf(field: Field, version: number, isFlexible: boolean): WireEncoding {
   return {
     isCompact: isFlexible && field.options.flexible !== "none",
     isNullable: hasVersion(field.options.nullable, version),
   };
 }
 
-/** The method of `SchemaReader` and of `SchemaWriter` for a scalar. */
-export function methodName(type: ScalarType, { isCompact, isNullable }: WireForm): string {
+/** Returns the name of the `SchemaReader` and `SchemaWriter` method for a scalar type. */
+export function methodName(type: ScalarType, { isCompact, isNullable }: WireEncoding): string {
   if (type !== "string" && type !== "bytes" && type !== "records") return type;
   const base = type === "string" ? "String" : "Data";
   const name = `${isCompact ? "compact" : ""}${isNullable ? "Nullable" : ""}${base}`;

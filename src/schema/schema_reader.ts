@@ -3,15 +3,15 @@ import { LIMITS } from "../base/limits.ts";
 import { ByteReader } from "../bytes/byte_reader.ts";
 import { decodeUtf8, decodeUtf8Leniently } from "../bytes/utf8.ts";
 
-/** The uuid that means "none": 16 zero bytes. */
+/** The zero uuid, which means "none". */
 export const UUID_NONE = "AAAAAAAAAAAAAAAAAAAAAA";
 
 /**
- * Reads the types of Kafka's messages (protocol §2) from bytes that are not trusted. Like `ByteReader` it never throws
- * and keeps the first fault. `compact…` are the forms of flexible versions: a length plus one, where zero is null.
+ * Reads Kafka protocol types from untrusted bytes. Like `ByteReader`, it never throws and records the first error. The
+ * `compact…` methods read the encodings of flexible versions: the length plus one, with zero meaning null.
  */
 export class SchemaReader extends ByteReader {
-  /** Array items that a message may still have: each becomes an object, which is larger than its bytes. */
+  /** The remaining array item budget of the message. Each item becomes an object that is larger than its encoding. */
   #itemsLeft: number = LIMITS.schemaItemsMax;
 
   bool(): boolean {
@@ -60,7 +60,9 @@ export class SchemaReader extends ByteReader {
     return length === 0 ? null : this.take(length - 1);
   }
 
-  /** The number of an array's items, each of at least `itemBytesMin` bytes; −1 for null. 0 after a fault. */
+  /**
+   * Reads the length of an array whose items have at least `itemBytesMin` bytes. Returns −1 for null and 0 on error.
+   */
   nullableCount(itemBytesMin: number): number {
     const count = this.int32();
     return count === -1 ? -1 : this.#checkItems(count, itemBytesMin);
@@ -72,7 +74,7 @@ export class SchemaReader extends ByteReader {
 
   compactNullableCount(itemBytesMin: number): number {
     const count = this.unsignedVarint();
-    if (count === 0) return this.fault === null ? -1 : 0;
+    if (count === 0) return this.error === null ? -1 : 0;
     return this.#checkItems(count - 1, itemBytesMin);
   }
 
@@ -80,41 +82,41 @@ export class SchemaReader extends ByteReader {
     return this.#checkItems(this.unsignedVarint() - 1, itemBytesMin);
   }
 
-  /** Whether a nullable struct is there. */
+  /** Reads the presence marker of a nullable struct. */
   isPresent(): boolean {
     const mark = this.int8();
-    if (mark !== 1 && mark !== -1) this.fail(`A mark of ${mark} before a struct`);
+    if (mark !== 1 && mark !== -1) this.fail(`Invalid struct presence marker ${mark}`);
     return mark === 1;
   }
 
-  /** Jumps over the tagged fields of a struct of which none is known. */
+  /** Skips the tagged fields of a struct that has no known tags. */
   skipTaggedFields(): void {
     const count = this.unsignedVarint();
     if (count === 0) return;
     let last = -1;
-    for (let left = this.checkCount(count, 2); left > 0 && this.fault === null; left -= 1) {
+    for (let left = this.checkCount(count, 2); left > 0 && this.error === null; left -= 1) {
       last = this.nextTag(last);
       this.skip(this.unsignedVarint());
     }
   }
 
-  /** The number of a tagged field, which must be above the one before. */
+  /** Reads the next tag, which must be greater than the previous one. */
   nextTag(last: number): number {
     const tag = this.unsignedVarint();
-    if (tag <= last) this.fail(`The tag ${tag} follows ${last}`);
+    if (tag <= last) this.fail(`Tag ${tag} is out of order after tag ${last}`);
     return tag;
   }
 
-  /** States that a tagged field took exactly the bytes that it claimed. */
+  /** Checks that a tagged field used exactly its declared size. */
   checkTagEnd(endAt: number): void {
-    if (this.at !== endAt) this.fail(`A tagged field ends at ${this.at}, not at ${endAt}`);
+    if (this.at !== endAt) this.fail(`Tagged field ends at ${this.at} instead of ${endAt}`);
   }
 
-  /** Bytes that are not UTF-8 become U+FFFD, as in Kafka: a client whose id is in Latin-1 works there. */
+  /** As in Kafka, invalid UTF-8 becomes U+FFFD, so that a client with a Latin-1 client id still works. */
   #text(length: number): string {
     const at = this.at;
     this.skip(length);
-    if (this.fault !== null) return "";
+    if (this.error !== null) return "";
     const end = at + length;
     return decodeUtf8(this.bytes, at, end) ?? decodeUtf8Leniently(this.bytes.subarray(at, end));
   }
@@ -122,7 +124,7 @@ export class SchemaReader extends ByteReader {
   #checkItems(count: number, itemBytesMin: number): number {
     const checked = this.checkCount(count, itemBytesMin);
     if (checked > this.#itemsLeft) {
-      this.fail(`${checked} items are more than the ${this.#itemsLeft} that are left`);
+      this.fail(`${checked} array items exceed the message's remaining limit of ${this.#itemsLeft}`);
       return 0;
     }
     this.#itemsLeft -= checked;

@@ -4,20 +4,20 @@ import { ByteWriter } from "../bytes/byte_writer.ts";
 import { utf8Bytes } from "../bytes/utf8.ts";
 
 const STRING_BYTES_MAX = 32_767;
-/** Byte strings below this are copied: one more slice in a write costs more than that. */
+/** Shorter byte strings are copied, which is cheaper than an additional slice in the write. */
 const SLICE_BYTES_MIN = 512;
 
 /**
- * Writes the types of Kafka's messages (protocol §2). Long byte strings are not copied: the result is a list of slices,
- * of which some are the caller's own.
+ * Writes Kafka protocol types. Long byte strings are not copied: the result is a list of slices, some of which
+ * reference the caller's buffers.
  */
 export class SchemaWriter extends ByteWriter {
   readonly #slices: Uint8Array[] = [];
-  /** Where in the written bytes each of `#slices` belongs. */
+  /** For each of `#slices`, the position in the written bytes at which it is inserted. */
   readonly #sliceAt: number[] = [];
   #sliceBytes = 0;
 
-  /** Bytes of all slices together. */
+  /** Total encoded size, including the slices. */
   get sizeBytes(): number {
     return this.at + this.#sliceBytes;
   }
@@ -28,13 +28,13 @@ export class SchemaWriter extends ByteWriter {
 
   uuid(value: string): void {
     const raw = parseUuid(value);
-    assert(raw !== null, () => `"${value}" is no uuid`);
+    assert(raw !== null, () => `"${value}" is not a valid uuid`);
     this.bytes(raw);
   }
 
   string(value: string): void {
     const sizeBytes = utf8Bytes(value);
-    assert(sizeBytes <= STRING_BYTES_MAX, () => `A string of ${sizeBytes} bytes does not fit into Kafka's int16`);
+    assert(sizeBytes <= STRING_BYTES_MAX, () => `String of ${sizeBytes} bytes exceeds the int16 length prefix`);
     this.int16(sizeBytes);
     this.text(value, sizeBytes);
   }
@@ -83,7 +83,7 @@ export class SchemaWriter extends ByteWriter {
     this.unsignedVarint(value + 1);
   }
 
-  /** The value of a tagged field, its size before it. Such values are small: they are copied. */
+  /** Writes a tag, the value's size and the value. Tagged values are small, so they are copied. */
   taggedField(tag: number, write: (writer: SchemaWriter) => void): void {
     const inner = new SchemaWriter(64);
     write(inner);
@@ -92,12 +92,12 @@ export class SchemaWriter extends ByteWriter {
     for (const slice of inner.finish()) this.bytes(slice);
   }
 
-  /** A value that the version cannot carry and that may not be dropped: our bug. */
-  refuse(name: string): never {
-    assert(false, `The field ${name} is not the default, and this version does not have it`);
+  /** Called for a non-default, non-ignorable field that this version cannot encode, which is a bug in the caller. */
+  failUnsupportedField(name: string): never {
+    assert(false, `Field ${name} has a non-default value but does not exist in this version`);
   }
 
-  /** Everything that was written, in order. The writer is not used any more. */
+  /** Returns the output as ordered slices. The writer must not be used afterward. */
   finish(): Uint8Array[] {
     const written = this.written;
     if (this.#slices.length === 0) return [written];

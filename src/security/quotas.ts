@@ -209,7 +209,7 @@ export class Quotas {
   /** All for whom there is no room share one. */
   #meterOf({ key, meter: own }: Limit): Meter {
     const nowMs = this.#clock.monotonicMs();
-    const name = this.#meters.has(own) || this.#hasRoom(nowMs) ? own : key;
+    const name = this.#meters.has(own) || this.#hasCapacity(nowMs) ? own : key;
     const meter = this.#meters.get(name) ?? { paidMs: nowMs, version: this.#version };
     this.#meters.set(name, meter);
     // Use under the old quotas causes no pause.
@@ -220,7 +220,7 @@ export class Quotas {
   }
 
   /** Forgets those who have used nothing lately, at most once a second. */
-  #hasRoom(nowMs: number): boolean {
+  #hasCapacity(nowMs: number): boolean {
     if (this.#meters.size < LIMITS.quotaMetersMax) return true;
     if (nowMs - this.#sweptMs < 1_000) return false;
     this.#sweptMs = nowMs;

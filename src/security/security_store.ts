@@ -160,7 +160,7 @@ export class SecurityStore implements SecurityApi {
 
   /** What the ACLs say of a user who calls from this address. */
   rulesOf(user: string, address: string): readonly (AclRule | Acl)[] {
-    if (!this.#table.usersNeedAcls) return RULES_WITHOUT_ACLS;
+    if (!this.#table.aclsEnforced) return RULES_WITHOUT_ACLS;
     return [...this.#table.aclsOf(principalOf(user)), ...this.#table.aclsOf(EVERY_USER)].filter(({ host }) =>
       host === ANY_NAME || ipAddress(host) === address
     );
@@ -248,15 +248,15 @@ export class SecurityStore implements SecurityApi {
   acls(filter: AclFilter): AclListing {
     if (!this.#options.asks) throw asksNobody();
     const acls = [...this.#table.acls()].filter((acl) => matchesFilter(filter, acl));
-    return { acls, usersNeedAcls: this.#table.usersNeedAcls };
+    return { acls, aclsEnforced: this.#table.aclsEnforced };
   }
 
   createAcls(acls: readonly Acl[]): Promise<void> {
     return this.#change(async () => {
       const added = acls.filter((acl) => !this.#table.hasAcl(acl));
-      this.#assertRoomFor(added);
+      this.#ensureCapacityFor(added);
       if (added.length === 0) return;
-      const isFirst = !this.#table.usersNeedAcls;
+      const isFirst = !this.#table.aclsEnforced;
       await this.#append(...added.map(aclRecord));
       if (isFirst) this.#options.onFirstAcl?.();
     });
@@ -291,8 +291,8 @@ export class SecurityStore implements SecurityApi {
     });
   }
 
-  #assertRoomFor(acls: readonly Acl[]): void {
-    const { aclsMax, aclsOfUserMax } = LIMITS;
+  #ensureCapacityFor(acls: readonly Acl[]): void {
+    const { aclsMax, aclsPerUserMax } = LIMITS;
     if (this.#table.aclCount + acls.length > aclsMax) {
       throw new SentinelError("overloaded", `There would be more than ${aclsMax} ACLs, which is the limit`);
     }
@@ -300,8 +300,8 @@ export class SecurityStore implements SecurityApi {
     for (const { principal } of acls) {
       const count = (counts.get(principal) ?? this.#table.aclCountOf(principal)) + 1;
       counts.set(principal, count);
-      if (count <= aclsOfUserMax) continue;
-      const detail = `${principal} would have more than ${aclsOfUserMax} ACLs, which is the limit; use prefixed ones`;
+      if (count <= aclsPerUserMax) continue;
+      const detail = `${principal} would have more than ${aclsPerUserMax} ACLs, which is the limit; use prefixed ones`;
       throw new SentinelError("overloaded", detail);
     }
   }

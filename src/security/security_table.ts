@@ -91,7 +91,7 @@ export class SecurityTable {
   readonly #acls = new Map<string, Map<string, Acl>>();
   #aclCount = 0;
   #aclVersion = 0;
-  #usersNeedAcls = false;
+  #aclsEnforced = false;
 
   get tokens(): ReadonlyMap<string, TokenEntry> {
     return this.#tokens;
@@ -111,8 +111,8 @@ export class SecurityTable {
   }
 
   /** Whether there has ever been an ACL: to take the last one back must not give everybody more. */
-  get usersNeedAcls(): boolean {
-    return this.#usersNeedAcls;
+  get aclsEnforced(): boolean {
+    return this.#aclsEnforced;
   }
 
   /** Users come in the order of their first ACL. */
@@ -146,7 +146,7 @@ export class SecurityTable {
         this.#acls.clear();
         this.#aclCount = 0;
         this.#aclVersion += 1;
-        this.#usersNeedAcls = false;
+        this.#aclsEnforced = false;
         return false;
       case "token":
         this.#applyToken(record);
@@ -165,7 +165,7 @@ export class SecurityTable {
   /** Everything that is, as records. */
   snapshot(): MetadataRecord[] {
     const acls = [...this.acls()].map(aclRecord);
-    if (acls.length === 0 && this.#usersNeedAcls) acls.push(NO_ACL_IS_LEFT);
+    if (acls.length === 0 && this.#aclsEnforced) acls.push(NO_ACL_IS_LEFT);
     return [...[...this.#users.values()].map(userRecord), ...acls, ...[...this.#tokens.values()].map(tokenRecord)];
   }
 
@@ -182,7 +182,7 @@ export class SecurityTable {
   }
 
   #applyAcl({ removed, principal: named, host, permission, operation, resource, pattern, name }: MetadataRecord): void {
-    this.#usersNeedAcls = true;
+    this.#aclsEnforced = true;
     this.#aclVersion += 1;
     const principal = String(named);
     const said = { principal, host, permission, operation, resource, pattern, name };

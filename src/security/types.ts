@@ -41,7 +41,7 @@ export interface SaltedPassword {
 export interface AclListing {
   readonly acls: readonly Acl[];
   /** Whether users may do only what ACLs allow. So it is since the first one was made, also when none is left. */
-  readonly usersNeedAcls: boolean;
+  readonly aclsEnforced: boolean;
 }
 
 export interface SecurityApi {

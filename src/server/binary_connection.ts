@@ -182,8 +182,8 @@ export class BinaryConnection {
   }
 
   /** Closes the connection if a timeout has expired. The listener calls this periodically. */
-  checkTime(nowMonotonicMs: number): void {
-    if (this.#grpc !== null) return this.#grpc.checkTime(nowMonotonicMs);
+  checkTimeouts(nowMonotonicMs: number): void {
+    if (this.#grpc !== null) return this.#grpc.checkTimeouts(nowMonotonicMs);
     const { connectionIdleMsMax, frameReadMsMax, authMsMax } = this.#limits;
     const writeStallMsMax = this.#share.isWanted
       ? this.#limits.responseStallMsMax

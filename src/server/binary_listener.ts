@@ -106,7 +106,7 @@ export class BinaryListener {
   #scheduleCheck(): void {
     this.#cancelCheck = this.#options.clock.after(CHECK_TIME_MS, () => {
       const nowMs = this.#options.clock.monotonicMs();
-      for (const connection of [...this.#connections.keys()]) connection.checkTime(nowMs);
+      for (const connection of [...this.#connections.keys()]) connection.checkTimeouts(nowMs);
       this.#scheduleCheck();
     });
   }

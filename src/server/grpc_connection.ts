@@ -54,7 +54,7 @@ export class GrpcConnection {
           get isFull() {
             return options.share.isFull;
           },
-          answers: options.share.responses,
+          responses: options.share.responses,
           hold: (requestBytes, responseBytes) => {
             this.#requestBytes = requestBytes;
             this.#responseBytes = responseBytes;
@@ -80,7 +80,7 @@ export class GrpcConnection {
         this.#isPinged = false;
         this.#session.receive(chunk);
         this.#connection.recycle(chunk);
-        if (this.#session.isStranger) this.#limitUnauthenticated();
+        if (this.#session.isUnauthenticated) this.#limitUnauthenticated();
         this.#write();
         while (this.#session.unsentBytes > LIMITS.http2UnsentBytesMax && !this.#isClosed) {
           await new Promise<void>((resolve) => this.#resumeReading = resolve);
@@ -108,7 +108,7 @@ export class GrpcConnection {
   }
 
   /** Enforces the timeouts and pings an idle peer. */
-  checkTime(nowMs: number): void {
+  checkTimeouts(nowMs: number): void {
     const { connectionWriteStallMsMax, connectionIdleMsMax, frameReadMsMax, responseStallMsMax } = LIMITS;
     const idleMs = nowMs - this.#lastReadMs;
     const stalledMs = nowMs - this.#lastWrittenMs;
@@ -127,7 +127,7 @@ export class GrpcConnection {
         this.#isPinged = true;
         this.#session.ping();
       }
-      this.#session.checkTime(nowMs);
+      this.#session.checkTimeouts(nowMs);
     }
   }
 

@@ -16,7 +16,7 @@ export async function readSecretFile<Value extends object>(
     const bytes = new Uint8Array(FILE_BYTES_MAX);
     const length = await file.readAt(0, bytes);
     const value = read(new TextDecoder().decode(bytes.subarray(0, length)));
-    if ("fault" in value) throw new SentinelError("invalid_config", `The secret file ${path} ${value.error}`);
+    if ("error" in value) throw new SentinelError("invalid_config", `The secret file ${path} ${value.error}`);
     return value as Value;
   } finally {
     await file.close();

@@ -52,8 +52,10 @@ export class CatalogSync {
     if (catalog === null) {
       if (settings.restore) throw refusal(`has no ${CATALOG_KEY}: there is nothing to restore`);
       const needy = entries.find(isInBucket);
-      if (needy !== undefined && !settings.bucketIsNew) {
-        throw refusal(`is empty, and ${needy.name} has its past in a bucket. If that one is lost, add --bucket-is-new`);
+      if (needy !== undefined && !settings.bucketReinitialize) {
+        throw refusal(
+          `is empty, and ${needy.name} has its past in a bucket. If that one is lost, add --bucket-reinitialize`,
+        );
       }
       return await document.swap({ clusterId, isRestoring: false, metadataOffset: 0, topics: [], groups: [] });
     }

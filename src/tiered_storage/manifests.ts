@@ -11,7 +11,7 @@
  */
 import { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
-import { type Epoch, makeUuid, type Offset, parseUuid, type PartitionId } from "../base/ids.ts";
+import { type Epoch, type Offset, parseUuid, type PartitionId, randomUuid } from "../base/ids.ts";
 import { crc32c } from "../bytes/crc32c.ts";
 import type { ObjectStore } from "../platform/object_store.ts";
 import type { Random } from "../platform/random.ts";
@@ -90,7 +90,7 @@ export function folderOf(topicId: string, partition: PartitionId): string {
 }
 
 export function newNonce(random: Random): string {
-  return makeUuid((into) => random.fill(into));
+  return randomUuid((into) => random.fill(into));
 }
 
 export function emptyManifest(clusterId: string, epoch: Epoch): Manifest {

@@ -328,8 +328,8 @@ export class RemotePartition implements RemoteLog {
       return { baseOffset, endOffset, sizeBytes: Math.floor(sizeBytes * share), newest };
     });
     const point = await retentionPoint({
-      ...{ settings: retention, segments, startOffset: manifest.startOffset, upTo, met: new Map() },
-      newestOf: async ({ newest }) => newest,
+      ...{ settings: retention, segments, startOffset: manifest.startOffset, upTo, seen: new Map() },
+      maxTimestampOf: async ({ newest }) => newest,
       batchAt: async () => undefined,
     }, log.clock.nowMs());
     // Raft control batches after the last deleted record stay, so that a consumer positioned there is still in range.

@@ -116,19 +116,19 @@ export async function uploadSegment(
   try {
     const whole = { from: 0, to: sizeBytes, expectedOffset: baseOffset, epochMin: -1, contiguous };
     const end = await scanSegment(file, whole, (batch) => {
-      walked.noteAppended(batch, settings.indexIntervalBytes);
+      walked.recordAppended(batch, settings.indexIntervalBytes);
       lastBatchCrc = batch.crc;
       raftBatches.append(batch);
       return null;
     });
-    const fault = end.fault ?? (end.nextOffset === endOffset ? null : `it does not end at offset ${endOffset}`);
+    const fault = end.error ?? (end.nextOffset === endOffset ? null : `it does not end at offset ${endOffset}`);
     if (fault !== null) throw corruption(logPath, end.position, fault);
     await bucket.put(`${folder}${name}.log`, file, sizeBytes);
   } finally {
     await file.close();
   }
   const { indexes, maxTimestamp, maxTimestampOffset } = walked;
-  indexes.noteEnd({ timestamp: maxTimestamp, lastOffset: maxTimestampOffset });
+  indexes.appendFinalTimeEntry({ timestamp: maxTimestamp, lastOffset: maxTimestampOffset });
   const put = async (kind: string, bytes: Uint8Array): Promise<number> => {
     await bucket.put(`${folder}${name}.${kind}`, sourceOf(bytes), bytes.length);
     return crc32c(bytes);

@@ -51,7 +51,7 @@ export class TieredStorage implements BucketHooks {
   #isProbed = false;
   /** The bucket is this cluster's. Nothing is written before. */
   #isClaimed = false;
-  #sweepMs: number;
+  #gcIntervalMs: number;
   #reportedMs = -Infinity;
   /** When somebody last waited in vain. */
   #lateMs = -Infinity;
@@ -69,7 +69,7 @@ export class TieredStorage implements BucketHooks {
     this.#cache = new RangeCache({ bucket, disk, path: `${data}/${CACHE_FILE}`, bytesMax, blockBytes, onDownloaded });
     this.segments = new RemoteSegments(bucket, this.#cache);
     this.#catalog = new CatalogSync(this);
-    this.#sweepMs = clock.monotonicMs();
+    this.#gcIntervalMs = clock.monotonicMs();
   }
 
   get broker(): Broker {
@@ -121,8 +121,8 @@ export class TieredStorage implements BucketHooks {
         const error = asSentinelError(thrown);
         const { isRestoring } = this.#catalog;
         failures += 1;
-        const goesOn = hasUsedIt || (isRestoring && this.#isProbed) || failures < BUCKET_LIMITS.firstTriesMax;
-        if (!this.#isClosed && !(error.row.retryable && goesOn)) throw error;
+        const goesOn = hasUsedIt || (isRestoring && this.#isProbed) || failures < BUCKET_LIMITS.startupAttemptsMax;
+        if (!this.#isClosed && !(error.definition.retryable && goesOn)) throw error;
         const waits = isRestoring || !hasUsedIt;
         this.report(waits ? "The start waits" : "The broker starts without its bucket", error);
         if (!waits) break;
@@ -202,9 +202,9 @@ export class TieredStorage implements BucketHooks {
     if (!this.#isClaimed) return this.#run("claim", "The bucket is not in use", () => this.#claim());
     if (!this.isController) return;
     if (this.#catalog.isDue) this.#run("catalog", "Topics and offsets are not saved", () => this.#catalog.save());
-    if (nowMs < this.#sweepMs) return;
+    if (nowMs < this.#gcIntervalMs) return;
     this.#run("sweep", "Old objects are not removed", () => {
-      this.#sweepMs = nowMs + BUCKET_LIMITS.sweepMs;
+      this.#gcIntervalMs = nowMs + BUCKET_LIMITS.gcIntervalMs;
       return deleteOrphanedObjects(this, () => this.#catalog.liveTopics());
     });
   }

@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { makeBatch, makeBatchOfSize, textValue } from "../../bench/payloads.ts";
 import { LIMITS } from "../../src/base/limits.ts";
-import { isBatchFault, parseRecordBatch } from "../../src/records/record_batch.ts";
+import { isBatchParseError, parseRecordBatch } from "../../src/records/record_batch.ts";
 
 test("makeBatchOfSize() gives a good batch of exactly that size", () => {
   for (const sizeBytes of [4_000, 64_000, 1_000_000]) {
     const batch = makeBatchOfSize(sizeBytes);
     assert.equal(batch.sizeBytes, sizeBytes);
     const options = { verifyCrc: true, batchBytesMax: LIMITS.batchBytesMax };
-    assert.ok(!isBatchFault(parseRecordBatch(batch.bytes, 0, options)));
+    assert.ok(!isBatchParseError(parseRecordBatch(batch.bytes, 0, options)));
   }
 });
 

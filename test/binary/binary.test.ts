@@ -1,4 +1,4 @@
-/** `dist/sentinel`: the compiled program does what the one from source does, and needs nothing beside it. */
+/** Verifies that the compiled `dist/sentinel` behaves like the source and is self-contained. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { copyFile, writeFile } from "node:fs/promises";
@@ -13,20 +13,20 @@ import { deepTest } from "../test_size.ts";
 
 const kind = "binary";
 
-deepTest("the compiled program does the quick start", () => runScript("quick_start", kind));
-deepTest("the compiled program survives restarts", () => runScript("restart", kind));
-deepTest("the compiled program refuses what is wrong", () => runScript("refusals", kind));
+deepTest("compiled binary runs the quick start", () => runScript("quick_start", kind));
+deepTest("compiled binary keeps data across restarts", () => runScript("restart", kind));
+deepTest("compiled binary rejects invalid input", () => runScript("errors", kind));
 
-test("the compiled program names its version, and helps", async () => {
+test("compiled binary prints its version and help", async () => {
   const version = await sentinel(["--version"], { kind });
   assert.equal(version.code, 0);
   assert.match(version.out, new RegExp(`^sentinel ${packageJson.version.replaceAll(".", "\\.")} \\(bun [\\d.]+\\)\n$`));
   const help = await sentinel(["--help"], { kind });
   assert.equal(help.code, 0);
-  assert.match(help.out, /^Sentinel CLI - Distributed Log Streaming\n\nUsage:\n {2}sentinel <command> \[options\]\n/);
+  assert.match(help.out, /^Sentinel is a Kafka-compatible .*\n\nUsage:\n {2}sentinel <command> \[flags\]\n/);
 });
 
-test("the compiled program serves HTTP, and stops", async () => {
+test("compiled binary serves HTTP and shuts down", async () => {
   await using directory = await makeTemporaryDirectory();
   await using broker = await startBroker({ kind, dataPath: directory.path });
   const produced = await fetch(`${broker.http}/v1/topics/orders/records`, {
@@ -41,11 +41,11 @@ test("the compiled program serves HTTP, and stops", async () => {
   assert.deepEqual(await broker.stop(), { code: 0, signal: null });
 });
 
-test("the compiled program runs alone, and reads no file of the directory it is started in", async () => {
+test("compiled binary is self-contained and ignores files in the working directory", async () => {
   await using directory = await makeTemporaryDirectory();
   const alone = join(directory.path, "sentinel");
   await copyFile(binaryPath(), alone);
-  // Each would stop it or change what it does if it were read.
+  // Each of these files would break the program or change its behavior if it were read.
   await writeFile(join(directory.path, "bunfig.toml"), 'preload = ["./gone.ts"]\n');
   await writeFile(join(directory.path, ".env"), "SENTINEL_TOPIC=from-the-file\n");
   await writeFile(join(directory.path, "package.json"), "{");
@@ -53,5 +53,5 @@ test("the compiled program runs alone, and reads no file of the directory it is 
   const child = spawn(alone, ["produce", "-message", "x"], { cwd: directory.path, env: {} });
   const errors = gather(child.stderr);
   assert.deepEqual(await ended(child, "produce"), { code: 2, signal: null });
-  assert.equal(errors(), "Error: -topic is required\n");
+  assert.equal(errors(), "Error: a topic is required, as the first argument or with --topic\n");
 });

@@ -1,6 +1,6 @@
 /**
- * One data directory under all three programs in turn: what Bun wrote, Deno and the compiled program read, and each the
- * others', after clean stops and after kills. Here and not in `processes/`, since once is enough.
+ * Verifies that Bun, Deno and the compiled binary can read each other's data directories after clean shutdowns and
+ * kills. These tests are not in `processes/` because they need to run only once, not once per runtime.
  */
 import assert from "node:assert/strict";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
@@ -18,7 +18,7 @@ for (const ending of ["stop", "kill -9"] as const) {
   deepTest(`Bun, Deno and the compiled program read each other's files after ${ending}`, async () => {
     await using directory = await makeTemporaryDirectory();
     const ledger = new Ledger();
-    // 7 of 3 kinds: each comes after each of the others.
+    // In this sequence, each of the three kinds directly follows each of the others.
     const order = [0, 1, 0, 2, 1, 2, 0].map((place) => KINDS[place]!);
     const turns = Array.from({ length: Math.ceil(ROUNDS / 2) }, () => order).flat();
     for (const [turn, kind] of turns.entries()) {
@@ -30,19 +30,19 @@ for (const ending of ["stop", "kill -9"] as const) {
       if (ending === "stop") assert.deepEqual(await broker.stop(), { code: 0, signal: null }, broker.errors);
       else await broker.kill();
       await load.ended;
-      if (ending === "stop") await assertWhole(KINDS[(turn + 1) % KINDS.length]!, directory.path);
+      if (ending === "stop") await assertIntact(KINDS[(turn + 1) % KINDS.length]!, directory.path);
     }
     await using broker = await startBroker({ kind: "deno", dataPath: directory.path });
     await compareTopics(broker, ledger, LOAD_TOPICS);
   });
 }
 
-async function assertWhole(kind: ProgramKind, path: string): Promise<void> {
+async function assertIntact(kind: ProgramKind, path: string): Promise<void> {
   const verified = await sentinel(["log", "verify", path], { kind });
   assert.equal(verified.code, 0, verified.out);
 }
 
-deepTest("each program refuses a data directory that another one holds", async () => {
+deepTest("every runtime rejects a data directory that another one has locked", async () => {
   await using directory = await makeTemporaryDirectory();
   for (const kind of KINDS) {
     await using broker = await startBroker({ kind, dataPath: directory.path });
@@ -56,7 +56,7 @@ deepTest("each program refuses a data directory that another one holds", async (
   }
 });
 
-deepTest("a command of each program speaks with a broker of each", async () => {
+deepTest("the CLI of every runtime works with the broker of every runtime", async () => {
   for (const brokerKind of KINDS) {
     await using broker = await startBroker({ kind: brokerKind });
     for (const [index, kind] of KINDS.entries()) {

@@ -88,7 +88,7 @@ export function valuesOf(fetched: FetchedPartition): string[] {
   if (fetched.error !== undefined) throw fetched.error;
   return fetched.batches.flatMap((batch) => {
     const records = readRecords(batch, { from: fetched.offset });
-    if (!Array.isArray(records)) throw new Error(records.fault);
+    if (!Array.isArray(records)) throw new Error(records.error);
     return records.map((record) => (record.value === null ? "null" : decoder.decode(record.value)));
   });
 }

@@ -42,7 +42,7 @@ class SwitchedRule implements CommitPolicy {
     this.#log.commitTo(this.#log.durableOffset);
   }
 
-  onWriteRefused(): void {
+  onWriteRejected(): void {
     this.#log.truncateFrom(this.#log.writtenOffset);
   }
 

@@ -91,8 +91,8 @@ test("partitions that were not made to their end are no damage, and are removed 
       heal();
     }
     const findings = await findingsIn(disk);
-    deepEqual(findings.filter((finding) => finding.startsWith("damage")), [], lacking);
-    equal(findings.filter((finding) => finding.includes("was not made to its end")).length, 2, findings.join());
+    deepEqual(findings.filter((finding) => finding.startsWith("corruption")), [], lacking);
+    equal(findings.filter((finding) => finding.includes("creation was interrupted")).length, 2, findings.join());
     await using again = await openBroker(IN_DIRECTORIES, disk);
     deepEqual(again.report.setAside, []);
     deepEqual((await disk.list("/data")).filter((name) => name.startsWith("orders")), []);
@@ -107,8 +107,8 @@ test("a partition that has records and no partition.metadata is damage", async (
     await produce(opened.broker, "orders", "value");
   }
   await disk.remove("/data/orders-0/partition.metadata");
-  deepEqual((await findingsIn(disk)).filter((finding) => finding.startsWith("damage")), [
-    "damage /data/orders-0/partition.metadata: the file is missing or not readable",
+  deepEqual((await findingsIn(disk)).filter((finding) => finding.startsWith("corruption")), [
+    "corruption /data/orders-0/partition.metadata: the file is missing or corrupt",
   ]);
 });
 

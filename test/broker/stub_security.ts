@@ -7,7 +7,7 @@ const disabled = (): Promise<never> => Promise.reject(new SentinelError("securit
 
 export const NO_ACCESS: SecurityApi = {
   allowed: (operations) => operations,
-  acls: () => ({ acls: [], usersNeedAcls: false }),
+  acls: () => ({ acls: [], aclsEnforced: false }),
   createAcls: disabled,
   deleteAcls: disabled,
   createToken: disabled,

@@ -1,6 +1,6 @@
 import { equal, notEqual, ok } from "node:assert/strict";
 import { test } from "node:test";
-import { BufferPool, SPOILED } from "../../src/bytes/buffer_pool.ts";
+import { BufferPool, POISON_BYTE } from "../../src/bytes/buffer_pool.ts";
 
 const KIB = 1024;
 
@@ -10,7 +10,7 @@ test("a pool gives a buffer again when its lease has ended, and not before", () 
   ok(first.bytes.length >= 100 * KIB);
   const second = pool.take(100 * KIB, 100 * KIB)!;
   notEqual(second.bytes, first.bytes);
-  first.lease.release();
+  first.refCount.release();
   equal(pool.take(120 * KIB, 120 * KIB)!.bytes, first.bytes);
 });
 
@@ -20,7 +20,7 @@ test("a pool makes a buffer for what has come, and gives a free one for what is 
   equal(small.bytes.length, 64 * KIB);
   const large = pool.take(1_000 * KIB, 1_000 * KIB)!;
   equal(large.bytes.length, 1_088 * KIB);
-  large.lease.release();
+  large.refCount.release();
   equal(pool.take(50 * KIB, 1_000 * KIB)!.bytes, large.bytes);
 });
 
@@ -33,16 +33,16 @@ test("a pool has nothing for frames that are very small or larger than its large
 test("a pool's free buffers are bounded", () => {
   const pool = new BufferPool({ freeBytesMax: 300 * KIB });
   const taken = Array.from({ length: 4 }, () => pool.take(128 * KIB, 128 * KIB)!);
-  for (const { lease } of taken) lease.release();
+  for (const { refCount: lease } of taken) lease.release();
   equal(pool.freeBytes, 256 * KIB);
   pool.take(128 * KIB, 128 * KIB);
   equal(pool.freeBytes, 128 * KIB);
 });
 
 test("a pool that spoils overwrites what comes back", () => {
-  const pool = new BufferPool({ spoils: true });
-  const { bytes, lease } = pool.take(64 * KIB, 64 * KIB)!;
+  const pool = new BufferPool({ poisons: true });
+  const { bytes, refCount: lease } = pool.take(64 * KIB, 64 * KIB)!;
   bytes.fill(1);
   lease.release();
-  ok(bytes.every((byte) => byte === SPOILED));
+  ok(bytes.every((byte) => byte === POISON_BYTE));
 });

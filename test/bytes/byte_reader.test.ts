@@ -52,7 +52,7 @@ test("varint() round-trips every int32 edge in the bytes of the definition", () 
     const reader = new ByteReader(writer.written);
     assert.equal(reader.varint(), value);
     reader.finish();
-    assert.equal(reader.fault, null);
+    assert.equal(reader.error, null);
   }
 });
 
@@ -71,7 +71,7 @@ test("varlong() reads 64-bit values as the nearest double", () => {
   for (const value of [2n ** 63n - 1n, -(2n ** 63n), 2n ** 60n, -(2n ** 60n) - 1n]) {
     const reader = new ByteReader(Uint8Array.from(slowVarlong(value)));
     assert.equal(reader.varlong(), Number(value));
-    assert.equal(reader.fault, null);
+    assert.equal(reader.error, null);
   }
 });
 
@@ -100,7 +100,7 @@ test("ByteReader refuses varints that are cut off or too long", () => {
   for (const [kind, bytes] of faults) {
     const reader = new ByteReader(Uint8Array.from(bytes));
     assert.equal(reader[kind](), 0);
-    assert.notEqual(reader.fault, null, `${kind} ${bytes}`);
+    assert.notEqual(reader.error, null, `${kind} ${bytes}`);
     assert.equal(reader.at, 0);
   }
   assert.equal(new ByteReader(Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0x0f)).unsignedVarint(), 2 ** 32 - 1);
@@ -134,14 +134,14 @@ test("ByteWriter grows and ByteReader reads back every kind", () => {
   assert.deepEqual(reader.take(3), Uint8Array.of(1, 2, 3));
   assert.equal(reader.text(2), "é");
   reader.finish();
-  assert.equal(reader.fault, null);
+  assert.equal(reader.error, null);
 });
 
 test("ByteReader keeps its first fault and then gives zeros without moving", () => {
   const reader = new ByteReader(Uint8Array.of(1, 2, 3));
   assert.equal(reader.uint8(), 1);
   assert.equal(reader.int32(), 0);
-  const fault = reader.fault;
+  const fault = reader.error;
   assert.match(fault ?? "", /4 bytes do not fit into 2 at byte 1/);
   assert.equal(reader.uint8(), 0);
   assert.equal(reader.varint(), 0);
@@ -149,7 +149,7 @@ test("ByteReader keeps its first fault and then gives zeros without moving", () 
   assert.equal(reader.take(1).length, 0);
   assert.equal(reader.left, 0);
   reader.fail("Another");
-  assert.equal(reader.fault, fault);
+  assert.equal(reader.error, fault);
   assert.equal(reader.at, 1);
 });
 
@@ -160,11 +160,11 @@ test("ByteReader stays in its range and takes views", () => {
   assert.equal(view.buffer, bytes.buffer);
   assert.deepEqual(view, Uint8Array.of(1, 2));
   reader.uint8();
-  assert.notEqual(reader.fault, null);
+  assert.notEqual(reader.error, null);
   assert.equal(new ByteReader(bytes, 0, 100).end, 4);
   const negative = new ByteReader(bytes);
   negative.take(-1);
-  assert.match(negative.fault ?? "", /length of -1/);
+  assert.match(negative.error ?? "", /length of -1/);
 });
 
 test("checkCount() lets no count through that the bytes cannot hold", () => {
@@ -174,7 +174,7 @@ test("checkCount() lets no count through that the bytes cannot hold", () => {
   for (const [count, itemBytes] of [[4, 1], [2, 2], [-1, 1], [2 ** 31 - 1, 1]] as const) {
     const reader = new ByteReader(three);
     assert.equal(reader.checkCount(count, itemBytes), 0);
-    assert.notEqual(reader.fault, null);
+    assert.notEqual(reader.error, null);
   }
 });
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { crc32 } from "../../src/bytes/crc32.ts";
 import { crc32c, crc32cByTables } from "../../src/bytes/crc32c.ts";
-import { FOLDING_DISTANCES, makeFold } from "../../src/bytes/crc32c_folding.ts";
+import { createFold, FOLDING_DISTANCES } from "../../src/bytes/crc32c_folding.ts";
 import { SeededRandom } from "../seeded_random.ts";
 
 const CHECK = new TextEncoder().encode("123456789");
@@ -91,7 +91,7 @@ test("the distances of the folding are those of multiples of the polynomial", ()
 });
 
 test("both runtimes have the WebAssembly that the folding needs", () => {
-  assert.notEqual(makeFold(), null);
+  assert.notEqual(createFold(), null);
 });
 
 test("crc32() has the check value, agrees with the definition and goes on from a prefix", () => {

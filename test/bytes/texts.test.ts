@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { decodeBase64, encodeBase64, encodeBase64Url, encodeWithoutMethod } from "../../src/bytes/base64.ts";
+import { decodeBase64, encodeBase64, encodeBase64Fallback, encodeBase64Url } from "../../src/bytes/base64.ts";
 import { concatBytes } from "../../src/bytes/concat.ts";
 import { decodeHex, encodeHex } from "./hex.ts";
 import {
@@ -74,14 +74,14 @@ test("base64 is the same where the runtime has no encoder", () => {
     [[0xde, 0xad, 0xbe, 0xef], "3q2+7w==", "3q2-7w"],
   ];
   for (const [bytes, standard, url] of texts) {
-    assert.equal(encodeWithoutMethod(Uint8Array.from(bytes), "base64"), standard);
-    assert.equal(encodeWithoutMethod(Uint8Array.from(bytes), "base64url"), url);
+    assert.equal(encodeBase64Fallback(Uint8Array.from(bytes), "base64"), standard);
+    assert.equal(encodeBase64Fallback(Uint8Array.from(bytes), "base64url"), url);
   }
   const bytes = Uint8Array.from({ length: 1_000 }, (_, at) => Math.imul(at, 2654435761) >>> 24);
   for (let length = 0; length <= bytes.length; length++) {
     const part = bytes.subarray(0, length);
-    assert.equal(encodeWithoutMethod(part, "base64"), encodeBase64(part));
-    assert.equal(encodeWithoutMethod(part, "base64url"), encodeBase64Url(part));
+    assert.equal(encodeBase64Fallback(part, "base64"), encodeBase64(part));
+    assert.equal(encodeBase64Fallback(part, "base64url"), encodeBase64Url(part));
   }
 });
 

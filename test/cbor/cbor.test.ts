@@ -4,7 +4,7 @@ import { decode as decodeWithCborg, encode as encodeWithCborg } from "cborg";
 import { Decoder as CborX } from "cbor-x";
 import { LIMITS } from "../../src/base/limits.ts";
 import { decodeHex, encodeHex } from "../bytes/hex.ts";
-import { type CborValue, decodeCbor, isCborFault } from "../../src/cbor/decode_cbor.ts";
+import { type CborValue, decodeCbor, isCborError } from "../../src/cbor/decode_cbor.ts";
 import { type CborInput, encodeCbor } from "../../src/cbor/encode_cbor.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { bySize } from "../test_size.ts";
@@ -15,13 +15,13 @@ const DEPTH = { depthMax: 64 };
 
 function decodeHexText(hex: string, options: { depthMax: number; itemsMax?: number } = DEPTH): CborValue {
   const answer = decodeCbor(decodeHex(hex)!, options);
-  if (isCborFault(answer)) throw new Error(answer.fault);
+  if (isCborError(answer)) throw new Error(answer.error);
   return answer.value;
 }
 
-function faultOf(hex: string, options: { depthMax: number; itemsMax?: number } = DEPTH): string | null {
+function errorOf(hex: string, options: { depthMax: number; itemsMax?: number } = DEPTH): string | null {
   const answer = decodeCbor(decodeHex(hex)!, options);
-  return isCborFault(answer) ? answer.fault : null;
+  return isCborError(answer) ? answer.error : null;
 }
 
 /** A value by chance: every kind, integers at the edges of their widths. */
@@ -121,7 +121,7 @@ test("decodeCbor() takes indefinite lengths, which other encoders send", () => {
       "81ff",
     ]
   ) {
-    assert.notEqual(faultOf(hex), null, hex);
+    assert.notEqual(errorOf(hex), null, hex);
   }
 });
 
@@ -162,7 +162,7 @@ test("decodeCbor() refuses what has no one meaning for us", () => {
     ["1903", /ends early/],
     ["fb00", /ends early/],
   ];
-  for (const [hex, fault] of refused) assert.match(faultOf(hex) ?? "none", fault, hex);
+  for (const [hex, fault] of refused) assert.match(errorOf(hex) ?? "none", fault, hex);
 });
 
 test("decodeCbor() takes integers up to 2^53 - 1 of both signs", () => {
@@ -178,18 +178,18 @@ test("decodeCbor() cannot be made to change a prototype", () => {
 
 test("decodeCbor() has limits for depth and items: below, at and above", () => {
   const nested = (depth: number) => "81".repeat(depth) + "00";
-  assert.equal(faultOf(nested(63)), null);
-  assert.equal(faultOf(nested(64)), null);
-  assert.match(faultOf(nested(65)) ?? "", /too deep/);
-  assert.match(faultOf("a16161".repeat(65) + "00") ?? "", /too deep/);
-  assert.match(faultOf("9f".repeat(1_000_000)) ?? "", /too deep/);
-  assert.equal(faultOf("00", { depthMax: 0 }), null);
-  assert.match(faultOf("80", { depthMax: 0 }) ?? "", /too deep/);
-  assert.equal(faultOf("83f6f6f6", { depthMax: 64, itemsMax: 4 }), null);
-  assert.match(faultOf("83f6f6f6", { depthMax: 64, itemsMax: 3 }) ?? "", /too many/);
-  assert.equal(faultOf("a16161f6", { depthMax: 64, itemsMax: 3 }), null);
-  assert.match(faultOf("a16161f6", { depthMax: 64, itemsMax: 2 }) ?? "", /too many/);
-  assert.match(faultOf(`5f${"40".repeat(100)}ff`, { depthMax: 64, itemsMax: 50 }) ?? "", /too many/);
+  assert.equal(errorOf(nested(63)), null);
+  assert.equal(errorOf(nested(64)), null);
+  assert.match(errorOf(nested(65)) ?? "", /too deep/);
+  assert.match(errorOf("a16161".repeat(65) + "00") ?? "", /too deep/);
+  assert.match(errorOf("9f".repeat(1_000_000)) ?? "", /too deep/);
+  assert.equal(errorOf("00", { depthMax: 0 }), null);
+  assert.match(errorOf("80", { depthMax: 0 }) ?? "", /too deep/);
+  assert.equal(errorOf("83f6f6f6", { depthMax: 64, itemsMax: 4 }), null);
+  assert.match(errorOf("83f6f6f6", { depthMax: 64, itemsMax: 3 }) ?? "", /too many/);
+  assert.equal(errorOf("a16161f6", { depthMax: 64, itemsMax: 3 }), null);
+  assert.match(errorOf("a16161f6", { depthMax: 64, itemsMax: 2 }) ?? "", /too many/);
+  assert.match(errorOf(`5f${"40".repeat(100)}ff`, { depthMax: 64, itemsMax: 50 }) ?? "", /too many/);
   assert.throws(() => decodeCbor(Uint8Array.of(0), { depthMax: 65 }), { name: "AssertionError" });
   assert.equal(LIMITS.bodyDepthMax, 64);
 });
@@ -197,7 +197,7 @@ test("decodeCbor() has limits for depth and items: below, at and above", () => {
 test("decodeCbor() gives byte strings as plain views into the input", () => {
   const input = encodeCbor({ value: Uint8Array.of(1, 2, 3) });
   const answer = decodeCbor(input, DEPTH);
-  assert.ok(!isCborFault(answer));
+  assert.ok(!isCborError(answer));
   const value = (answer.value as { value: Uint8Array }).value;
   assert.equal(value.constructor, Uint8Array);
   assert.equal(value.buffer, input.buffer);
@@ -208,7 +208,7 @@ test("decodeCbor() does not take bytes for a short text that it has seen, unless
   const seen = "64c3a9c3a9";
   for (let first = 0; first < 256; first += 3) {
     for (const bytes of [[0xe9, 0xe9], [first, 0xe9], [0xe9, first]]) {
-      assert.match(faultOf(`82${seen}62${encodeHex(Uint8Array.from(bytes))}`) ?? "", /UTF-8/);
+      assert.match(errorOf(`82${seen}62${encodeHex(Uint8Array.from(bytes))}`) ?? "", /UTF-8/);
     }
   }
   const random = new SeededRandom(31);
@@ -245,7 +245,7 @@ test(`decodeCbor() answers for ${ROUNDS} damaged inputs, and never takes what cb
   for (let round = 0; round < ROUNDS; round++) {
     const bytes = random.mutate(random.pick(inputs));
     const answer = decodeCbor(bytes, DEPTH);
-    if (isCborFault(answer)) continue;
+    if (isCborError(answer)) continue;
     read++;
     // What we accept, a second library reads as the same value (it has no strings of indefinite length).
     if (round % 10 === 0 && !bytes.includes(0x5f) && !bytes.includes(0x7f)) {

@@ -8,7 +8,7 @@ import { FakeTerminal, type FakeTerminalOptions } from "./fake_terminal.ts";
 
 export const platform = currentPlatform();
 
-/** Parts for commands that need none of them. */
+/** Stub `CliParts` for commands that do not use them. */
 export const noParts: CliParts = {
   startServer: () => Promise.reject(new Error("not used")),
   logTools: {
@@ -23,7 +23,7 @@ export interface CliResult {
   readonly errors: string;
 }
 
-/** One run from arguments to exit code. */
+/** Runs the CLI to completion and captures its output. */
 export async function cli(
   args: readonly string[],
   options: FakeTerminalOptions = {},
@@ -42,7 +42,7 @@ export async function openBroker(broker: FakeBroker = new FakeBroker()) {
     address: { host: "127.0.0.1", port: 0 },
     openNativeSession: () => new NativeSession({ broker, clock, compression, brokerName: "sentinel/test", nodeId: 1 }),
     openKafkaSession: () => {
-      throw new Error("A native client sent a frame of Kafka's");
+      throw new Error("The native client sent a Kafka frame");
     },
     log: () => {},
   });
@@ -50,9 +50,9 @@ export async function openBroker(broker: FakeBroker = new FakeBroker()) {
   return {
     broker,
     address,
-    /** A command with `-broker`. */
+    /** Runs a command against this broker. */
     run: (args: readonly string[], options?: FakeTerminalOptions) => cli([...args, "-broker", address], options),
-    /** A command that goes on until it is stopped. */
+    /** Starts a command against this broker without waiting for it to exit. */
     start: (args: readonly string[], options?: FakeTerminalOptions) => {
       const terminal = new FakeTerminal([...args, "-broker", address], options);
       return { terminal, code: runCli(platform, terminal, noParts) };

@@ -22,57 +22,57 @@ function fill(broker: FakeBroker, topic: string, values: readonly string[], part
   broker.append(topic, partition, buildRecordBatch(records, { nowMs: 1_000 }));
 }
 
-test("sentinel without arguments prints usage and ends with 2, help ends with 0", async () => {
+test("sentinel prints usage and exits with 2 without arguments, and with 0 for help", async () => {
   const bare = await cli([]);
   equal(bare.code, 2);
-  match(bare.out, /^Sentinel CLI - Distributed Log Streaming\n\nUsage:\n {2}sentinel <command> \[options\]\n/);
-  match(bare.out, /\n {2}produce {5}Send messages to a topic\n {2}consume {5}Read messages from a topic\n/);
-  match(bare.out, /\n {2}topics {6}List or manage topics\n/);
+  match(bare.out, /^Sentinel is a Kafka-compatible .*\n\nUsage:\n {2}sentinel <command> \[flags\]\n/);
+  match(bare.out, /\n {2}produce {5}Produce records to a topic\n {2}consume {5}Consume records from a topic\n/);
+  match(bare.out, /\n {2}topics {6}Manage topics\n/);
   match(bare.out, /\n {2}help {8}Show this help\n/);
-  match(bare.out, /\n {2}sentinel produce -topic events -message "Hello, World!"\n/);
+  match(bare.out, /\n {2}sentinel produce events --message "Hello, World!"\n/);
   for (const word of ["help", "-h", "--help", "-help"]) deepEqual(await cli([word]), { ...bare, code: 0 });
 });
 
-test("sentinel refuses unknown commands, actions and flags", async () => {
+test("sentinel rejects unknown commands, subcommands and flags", async () => {
   const unknown = await cli(["frobnicate"]);
-  deepEqual([unknown.code, unknown.errors], [2, "Unknown command: frobnicate\n"]);
-  match(unknown.out, /Usage:/);
-  deepEqual(await cli(["cluster", "found"]), { code: 2, out: "", errors: "Error: unknown action found\n" });
+  deepEqual([unknown.code, unknown.errors], [
+    2,
+    'Error: unknown command "frobnicate"\nRun "sentinel --help" for usage.\n',
+  ]);
+  equal(unknown.out, "");
+  deepEqual(await cli(["cluster", "found"]), { code: 2, out: "", errors: 'Error: unknown command "cluster found"\n' });
   const token = await cli(["consume", "-topic", "t", "-token", "x"]);
   equal(token.code, 2);
-  // Other users of the machine see a program's arguments: a token is in a file.
-  match(token.errors, /^Unknown flag: -token\nUsage of consume:\n/);
+  // There is no `--token` flag, because other users of the host can see the arguments of a process.
+  match(token.errors, /^Error: unknown flag --token\nRun "sentinel consume --help" for usage\.\n$/);
 });
 
-test("sentinel --version names version and runtime, and the version is package.json's", async () => {
+test("sentinel --version prints the version from package.json and the runtime", async () => {
   const { version } = (await import("../../package.json", { with: { type: "json" } })).default;
   const { code, out } = await cli(["--version"]);
   equal(code, 0);
   ok(out.startsWith(`sentinel ${version} (`), out);
 });
 
-test("produce and consume need a topic", async () => {
+test("produce and consume require a topic", async () => {
   for (const command of ["produce", "consume"]) {
-    deepEqual(await cli([command]), { code: 2, out: "", errors: "Error: -topic is required\n" });
+    deepEqual(await cli([command]), {
+      code: 2,
+      out: "",
+      errors: "Error: a topic is required, as the first argument or with --topic\n",
+    });
   }
 });
 
-test("topics and groups list their actions in -help, and take no argument that they do not use", async () => {
-  match((await cli(["topics", "-help"])).out, /\n {2}sentinel topics create TOPIC {2,}with -partitions/);
-  match((await cli(["groups", "-help"])).out, /\n {2}sentinel groups reset GROUP {2,}with -topic and -to/);
+test("topics and groups list their subcommands in help and reject extra arguments", async () => {
+  match((await cli(["topics", "-help"])).out, /\n {2}create TOPIC {2,}Create a topic/);
+  match((await cli(["groups", "-help"])).out, /\n {2}reset GROUP {2,}Reset the committed offsets/);
   for (const command of ["topics", "groups"]) {
     deepEqual(await cli([command, "list", "more"]), { code: 2, out: "", errors: "Error: unexpected argument more\n" });
   }
 });
 
-test("produce -help lists its flags and ends with 0", async () => {
-  const { code, out } = await cli(["produce", "-help"]);
-  equal(code, 0);
-  match(out, /^Usage of produce:\n/);
-  match(out, /-broker HOST:PORT +the broker's address \(default localhost:9092\)/);
-});
-
-test("the quick start works: produce without -partition, then consume", async () => {
+test("produce and consume run the quick start without --partition", async () => {
   const { run, close } = await openBroker(new FakeBroker({ partitions: 3 }));
   deepEqual(await run(["produce", "-topic", "events", "-message", "Hello, World!"]), {
     code: 0,
@@ -90,7 +90,7 @@ test("the quick start works: produce without -partition, then consume", async ()
   await close();
 });
 
-test("produce -count sends numbered records in one request", async () => {
+test("produce --count sends numbered records in one request", async () => {
   const { run, broker, close } = await openBroker();
   const { out } = await run(["produce", "-topic", "orders", "-message", "order", "-count", "100", "-partition", "0"]);
   equal(out, "✓ Produced 100 record(s) to orders (offset: 0)\n");
@@ -115,12 +115,12 @@ test("produce sends key and headers, consume prints the key", async () => {
   await close();
 });
 
-test("wrong counts are refused, errors end with 1", async () => {
+test("client commands exit with 2 for an invalid count and with 1 for an unknown topic", async () => {
   const { run, close } = await openBroker(new FakeBroker({ autoCreate: false }));
   for (const count of ["-1", "0"]) {
     const { code, errors } = await run(["produce", "-topic", "t", "-message", "m", "-count", count]);
     equal(code, 2);
-    match(errors, new RegExp(`^-count: ${count} is below 1\n`));
+    match(errors, new RegExp(`^Error: --count: ${count} is below the minimum of 1\n`));
   }
   deepEqual(await run(["produce", "-topic", "x", "-message", "m"]), {
     code: 1,
@@ -141,7 +141,7 @@ test("wrong counts are refused, errors end with 1", async () => {
   await close();
 });
 
-test("client commands end with 1 when nobody listens", async () => {
+test("client commands exit with 1 when the broker is unreachable", async () => {
   const { address, close } = await openBroker();
   await close();
   const cases = [
@@ -156,7 +156,7 @@ test("client commands end with 1 when nobody listens", async () => {
   }
 });
 
-test("produce splits stdin at LF, keeps CR and a last line without LF, wherever chunks end", async () => {
+test("produce splits stdin at LF across chunks, and keeps CR and an unterminated last line", async () => {
   const { run, broker, close } = await openBroker();
   const result = await run(["produce", "-topic", "t"], { stdin: ["on", "e\r\n\ntw", "", "o\nlast"] });
   equal(result.out, "✓ Produced 4 record(s) to t (offset: 0)\n");
@@ -165,13 +165,13 @@ test("produce splits stdin at LF, keeps CR and a last line without LF, wherever 
   await close();
 });
 
-test("produce keeps the order of 100,000 lines and cuts them into requests", async () => {
+test("produce preserves the order of 100,000 lines and batches them into requests", async () => {
   const { run, broker, close } = await openBroker();
   const lines = Array.from({ length: 100_000 }, (_, index) => `line ${index} ${"x".repeat(index % 50)}`);
-  const whole = bytes(lines.join("\n") + "\n");
+  const input = bytes(lines.join("\n") + "\n");
   const chunks = Array.from(
-    { length: Math.ceil(whole.length / 65_536) },
-    (_, at) => whole.subarray(at * 65_536, (at + 1) * 65_536),
+    { length: Math.ceil(input.length / 65_536) },
+    (_, at) => input.subarray(at * 65_536, (at + 1) * 65_536),
   );
   equal(
     (await run(["produce", "-topic", "t"], { stdin: chunks })).out,
@@ -204,7 +204,7 @@ test("produce does not wait for a slow source to fill a request", async () => {
   await close();
 });
 
-test("produce that is stopped sends what it has read, but no half a line", async () => {
+test("produce sends only complete lines when interrupted", async () => {
   const { start, broker, close } = await openBroker();
   async function* source() {
     yield bytes("first\nsecond\nthi");
@@ -217,7 +217,7 @@ test("produce that is stopped sends what it has read, but no half a line", async
   await close();
 });
 
-test("produce cuts batches at the topic's own max.message.bytes", async () => {
+test("produce limits batches to the topic's max.message.bytes", async () => {
   const { run, broker, close } = await openBroker();
   await broker.createTopic("t", { config: { "max.message.bytes": "1000" } });
   await run(["produce", "-topic", "t"], { stdin: [`${"x".repeat(100)}\n`.repeat(50)] });
@@ -230,7 +230,7 @@ test("produce cuts batches at the topic's own max.message.bytes", async () => {
   await close();
 });
 
-test("produce --json takes records as the HTTP API has them, and names a bad line", async () => {
+test("produce --json accepts HTTP API records and reports the number of an invalid line", async () => {
   const { run, broker, close } = await openBroker(new FakeBroker({ partitions: 2 }));
   const lines = [
     '{"key":"k","value":{"a":1},"headers":[["h","x"]],"timestamp":7,"partition":1}',
@@ -244,11 +244,11 @@ test("produce --json takes records as the HTTP API has them, and names a bad lin
   equal((await run(["produce", "-topic", "blank", "-json", "-partition", "0"], { stdin: [text] })).code, 0);
   deepEqual(stored(broker, "blank").map((one) => textOf(one.value)), ["a", "b"]);
   const third = await run(["produce", "-topic", "blank", "-json"], { stdin: ["\n\n\ufeff{}\n"] });
-  match(third.errors, /line 3: it is not JSON/);
+  match(third.errors, /line 3: invalid JSON/);
   const cases: [string, RegExp][] = [
-    ["{", /line 2: it is not JSON/],
+    ["{", /line 2: invalid JSON/],
     ['{"key":1}', /line 2: /],
-    ["[".repeat(100_000), /line 2: it nests deeper than 64/],
+    ["[".repeat(100_000), /line 2: JSON is nested deeper than 64 levels/],
   ];
   for (const [bad, expected] of cases) {
     const { code, errors } = await run(["produce", "-topic", "t", "-json"], { stdin: [`{"value":"a"}\n${bad}\n`] });
@@ -259,7 +259,7 @@ test("produce --json takes records as the HTTP API has them, and names a bad lin
   await close();
 });
 
-test("produce sends nothing after a failure and says how much was acknowledged", async () => {
+test("produce sends nothing more after a failure", async () => {
   const { run, broker, close } = await openBroker();
   const { code, errors } = await run(["produce", "-topic", "t", "-partition", "7"], { stdin: ["a\nb\n"] });
   deepEqual([code, errors], [1, "Failed to produce: unknown_partition: partition 7 does not exist\n"]);
@@ -267,14 +267,14 @@ test("produce sends nothing after a failure and says how much was acknowledged",
   await close();
 });
 
-test("produce -acks is what the broker is asked for", async () => {
+test("produce passes --acks to the broker", async () => {
   const { run, broker, close } = await openBroker();
   for (const acks of ["all", "leader", "none"]) await run(["produce", "-topic", "t", "-message", "m", "-acks", acks]);
   deepEqual(broker.produceCalls.map((call) => call.acks), ["all", "leader", "none"]);
   await close();
 });
 
-test("consume prints the seed's lines and stops at 100 messages", async () => {
+test("consume prints one line per record and stops at 100 by default", async () => {
   const { run, broker, close } = await openBroker();
   fill(broker, "orders", Array.from({ length: 150 }, (_, index) => `order:${index}`));
   const { out } = await run(["consume", "-topic", "orders"]);
@@ -292,7 +292,7 @@ test("consume prints the seed's lines and stops at 100 messages", async () => {
   await close();
 });
 
-test("consume -offset latest reads from the end", async () => {
+test("consume --offset latest starts at the end", async () => {
   const { run, broker, close } = await openBroker();
   fill(broker, "t", ["a", "b"]);
   deepEqual(
@@ -302,7 +302,7 @@ test("consume -offset latest reads from the end", async () => {
   await close();
 });
 
-test("consume -offset @MS begins at a time", async () => {
+test("consume --offset @MS starts at a timestamp", async () => {
   const { run, broker, close } = await openBroker();
   for (const timestamp of [100, 200]) {
     const record = { key: null, value: bytes(`at ${timestamp}`), headers: [], timestamp };
@@ -313,7 +313,7 @@ test("consume -offset @MS begins at a time", async () => {
   await close();
 });
 
-test("consume refuses offsets that are none, and fails at one outside the partition", async () => {
+test("consume rejects malformed offsets and fails for an offset out of range", async () => {
   const { run, broker, close } = await openBroker();
   fill(broker, "t", ["a"]);
   for (const offset of ["-1", "first", "1e3", "", "@", "99999999999999999"]) {
@@ -326,7 +326,7 @@ test("consume refuses offsets that are none, and fails at one outside the partit
   await close();
 });
 
-test("consume --json prints records as the HTTP API has them, --raw the bytes alone", async () => {
+test("consume --json prints HTTP API records and --raw prints only the values", async () => {
   const { run, start, broker, close } = await openBroker();
   const record = { key: bytes("k"), value: new Uint8Array([0, 255]), headers: [{ key: "h", value: bytes("x") }] };
   broker.append("t", 0, buildRecordBatch([record, { key: null, value: null, headers: [] }], { nowMs: 5 }));
@@ -352,7 +352,7 @@ test("consume reads all partitions, one after another", async () => {
   await close();
 });
 
-test("consume ends at the end that the log had when it began", async () => {
+test("consume stops at the end offset that the log had at startup", async () => {
   const { run, broker, close } = await openBroker();
   fill(broker, "t", ["a", "b"]);
   const fetch = broker.fetch.bind(broker);
@@ -364,7 +364,7 @@ test("consume ends at the end that the log had when it began", async () => {
   await close();
 });
 
-test("consume --follow shows what comes, on every partition, until it is stopped", async () => {
+test("consume --follow prints new records of every partition until interrupted", async () => {
   const { start, broker, close } = await openBroker();
   await broker.createTopic("t", { partitions: 2 });
   fill(broker, "t", ["old"], 0);
@@ -381,7 +381,7 @@ test("consume --follow shows what comes, on every partition, until it is stopped
   await close();
 });
 
-test("consume --follow ends when it has enough, though another partition waits", async () => {
+test("consume --follow exits at --max-messages while another partition is still polling", async () => {
   const { start, broker, close } = await openBroker();
   await broker.createTopic("t", { partitions: 2 });
   const { terminal, code } = start(["consume", "-topic", "t", "-follow", "-max-messages", "1"]);
@@ -393,11 +393,11 @@ test("consume --follow ends when it has enough, though another partition waits",
   await close();
 });
 
-test("consume ends when the reader of its pipe is gone", async () => {
+test("consume exits when its output pipe is closed", async () => {
   const { start, broker, close } = await openBroker();
   fill(broker, "t", new Array(50_000).fill("x".repeat(50)));
   const { terminal, code } = start(["consume", "-topic", "t", "-raw", "-follow"]);
-  terminal.isReaderGone = true;
+  terminal.isPipeClosed = true;
   equal(await code, 0);
   await close();
 });
@@ -441,7 +441,7 @@ test("topics prints brokers, lists, describes, creates, alters and deletes", asy
   await close();
 });
 
-test("the server's variables do not alter a topic", async () => {
+test("topics alter ignores the server's environment variables", async () => {
   const { run, broker, close } = await openBroker();
   await broker.createTopic("t", { partitions: 1 });
   const environment = { SENTINEL_PARTITIONS: "3", SENTINEL_CONFIG: "broker.json" };
@@ -460,13 +460,13 @@ test("bench measures produce, consume and end-to-end", async () => {
   equal(stored(broker, "bench").length, 2_500);
   match((await run(["bench", "consume"])).out, /^consumed 2500 records in /);
   match((await run(["bench", "consume", "-records", "10"])).out, /^consumed 10 records in /);
-  match((await run(["bench", "end-to-end", "-records", "20"])).out, /^passed on 20 records in /);
+  match((await run(["bench", "end-to-end", "-records", "20"])).out, /^delivered 20 records in /);
   equal((await run(["bench", "frob"])).code, 2);
   equal((await run(["bench"])).code, 2);
   await close();
 });
 
-test("get prints the newest record of a key, as a line, as JSON or raw", async () => {
+test("get prints the latest record for a key as a line, as JSON or raw", async () => {
   const { run, broker, close } = await openBroker();
   broker.lookUp = ({ key }) => ({
     topicId: "id",
@@ -496,34 +496,34 @@ test("get prints the newest record of a key, as a line, as JSON or raw", async (
   await close();
 });
 
-test("get of a key that is not there ends with 1 and says up to where that is true", async () => {
+test("get exits with 1 for a missing key and reports the high watermark", async () => {
   const { run, broker, close } = await openBroker();
   broker.lookUp = () => ({ topicId: "id", partition: 1, highWatermark: 9, record: null });
   deepEqual(await run(["get", "-topic", "t", "-key", "k"]), {
     code: 1,
     out: "",
-    errors: "key_not_found: there is no record with this key in t-1 up to offset 9\n",
+    errors: "key_not_found: no record with this key in t-1 up to offset 9\n",
   });
   broker.lookUp = () => {
     throw new SentinelError("topic_not_compacted", "The topic t has no compact in its cleanup.policy");
   };
-  const refused = await run(["get", "t", "k"]);
-  deepEqual([refused.code, refused.errors], [
+  const rejected = await run(["get", "t", "k"]);
+  deepEqual([rejected.code, rejected.errors], [
     1,
     "Failed to get: topic_not_compacted: The topic t has no compact in its cleanup.policy\n",
   ]);
   await close();
 });
 
-test("get refuses what it cannot mean", async () => {
+test("get rejects invalid arguments", async () => {
   const wrong: [readonly string[], RegExp][] = [
-    [["get"], /^Error: -topic is required\n$/],
-    [["get", "t"], /^Error: -key is required\n$/],
+    [["get"], /^Error: a topic is required, as the first argument or with --topic\n$/],
+    [["get", "t"], /^Error: a key is required, as an argument or with --key\n$/],
     [["get", "t", "k", "more"], /^Error: unexpected argument more\n$/],
-    [["get", "t", "k", "-json", "-raw"], /^Error: -json and -raw exclude each other\n$/],
-    [["get", "t", "+A", "-key-encoding", "base64url"], /^Error: -key \+A is not base64url\n$/],
-    [["get", "t", "k", "-key-encoding", "hex"], /^-key-encoding: hex is not one of text, base64url\n/],
-    [["get", "t", "k", "-partition", "-1"], /^-partition: -1 is below 0\n/],
+    [["get", "t", "k", "-json", "-raw"], /^Error: --json and --raw cannot be used together\n$/],
+    [["get", "t", "+A", "-key-encoding", "base64url"], /^Error: key \+A is not valid base64url\n$/],
+    [["get", "t", "k", "-key-encoding", "hex"], /^Error: --key-encoding: hex is not one of text, base64url\n/],
+    [["get", "t", "k", "-partition", "-1"], /^Error: --partition: -1 is below the minimum of 0\n/],
   ];
   for (const [args, message] of wrong) {
     const { code, errors } = await cli(args);

@@ -11,7 +11,7 @@ import { openBroker } from "./cli_run.ts";
 
 const SAMPLE_DATA = fileURLToPath(new URL("../../examples", import.meta.url));
 
-test("parseCsv() reads quotes, commas and line ends inside fields, and short rows", () => {
+test("parseCsv() handles quotes, commas and line breaks in fields, and short rows", () => {
   const rows = parseCsv('\ufeffa,b,c\r\n1,"x, ""y""\nz",3\n\n4\n5,,7,8\n"open');
   deepEqual(rows.map((row) => [...row]), [
     [["a", "1"], ["b", 'x, "y"\nz'], ["c", "3"]],
@@ -23,7 +23,7 @@ test("parseCsv() reads quotes, commas and line ends inside fields, and short row
   deepEqual(parseCsv("a,b\n"), []);
 });
 
-test("parseCsv() is total: 20,000 texts of its own characters", () => {
+test("parseCsv() never throws on 20,000 random inputs", () => {
   let state = 99;
   const random = (below: number) => (state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0) % below;
   const alphabet = ['"', ",", "\n", "\r", "a", '""', "é"];
@@ -35,7 +35,7 @@ test("parseCsv() is total: 20,000 texts of its own characters", () => {
   }
 });
 
-test("pickFiles() takes first, middle and last, each once", () => {
+test("pickFiles() picks the first, middle and last file without duplicates", () => {
   deepEqual(pickFiles(["a"]), ["a"]);
   deepEqual(pickFiles(["a", "b"]), ["a", "b"]);
   deepEqual(pickFiles(["a", "b", "c"]), ["a", "b", "c"]);
@@ -60,7 +60,7 @@ test("toPrediction() gives the columns readable names", () => {
   for (const dly of ["true", "False", "", "1"]) equal(toPrediction(new Map([["dly", dly]]), 0).delay, false);
 });
 
-test("isoTime() writes milliseconds since 1970", () => {
+test("isoTime() formats Unix milliseconds as ISO 8601", () => {
   equal(isoTime(1_738_310_709_123), "2025-01-31T08:05:09.123Z");
 });
 
@@ -79,7 +79,7 @@ test("demo sends valid JSON, ten rows, over one connection", async () => {
   match(out, /\n {2}\[ {2}1\] Route {2}22 → Market Hall\n/);
   match(out, /\n {2}\[ 10\] Route /);
   match(out, /\nCOMPLETE: Sent 10 records in \d+\.\d\ds\nRate: \d+\.\d msg\/sec\n/);
-  match(out, /\nTo consume these messages:\n {2}sentinel consume -topic bus-predictions -from-beginning\n$/);
+  match(out, /\nTo consume these messages:\n {2}sentinel consume bus-predictions --from-beginning\n$/);
   const batches = broker.topics.get("bus-predictions")!.partitions[0]!.batches;
   const values = batches.flatMap((batch) => readRecords(batch) as StoredRecord[])
     .map((record) => JSON.parse(new TextDecoder().decode(record.value!)));
@@ -99,7 +99,7 @@ test("demo sends valid JSON, ten rows, over one connection", async () => {
   await close();
 });
 
-test("demo replays two files once each, and takes more rows of them", async () => {
+test("demo replays each of two files once", async () => {
   await using directory = await makeTemporaryDirectory();
   for (const name of ["predictions_1.csv", "predictions_2.csv"]) {
     await writeFile(`${directory.path}/${name}`, `rt,stpnm\n${name},x\n`);
@@ -115,7 +115,7 @@ test("demo replays two files once each, and takes more rows of them", async () =
   await close();
 });
 
-test("demo says where it looked when there is nothing", async () => {
+test("demo reports the expected path when it finds no files", async () => {
   const { run, close } = await openBroker();
   await using directory = await makeTemporaryDirectory();
   for (const path of [directory.path, `${directory.path}/missing`]) {

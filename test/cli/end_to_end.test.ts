@@ -1,4 +1,4 @@
-/** The commands against a whole broker that the CLI itself has started. */
+/** Runs the client commands against a real broker that `serve` started. */
 import { deepEqual, equal, match, ok, rejects } from "node:assert/strict";
 import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { get } from "node:https";
@@ -15,10 +15,10 @@ import { FakeTerminal, type FakeTerminalOptions } from "./fake_terminal.ts";
 
 const SAMPLE_DATA = fileURLToPath(new URL("../../examples", import.meta.url));
 const parts = serverCommands(memoryDisk, startAnyNode);
-/** Where a restart elects new leaders, each begins with a batch of its own. */
+/** In a cluster, each leader elected after a restart appends a control batch, so offsets are not predictable. */
 const LATER = IS_CLUSTER ? "\\d+" : null;
 
-/** A broker on free ports, and commands that go to it. */
+/** Starts a broker on free ports and returns a function that runs commands against it. */
 async function start(args: readonly string[]) {
   await using directory = await makeTemporaryDirectory();
   const readyFile = `${directory.path}/ready.json`;
@@ -38,7 +38,7 @@ async function start(args: readonly string[]) {
   };
 }
 
-test("the quick start: serve, produce, consume, topics", async () => {
+test("serve, produce, consume and topics run the quick start", async () => {
   const { run, stop } = await start(["-memory"]);
   equal(
     (await run(["produce", "-topic", "events", "-message", "Hello, World!"])).out,
@@ -62,16 +62,16 @@ test("the quick start: serve, produce, consume, topics", async () => {
   await stop();
 });
 
-test("ACLs are added, listed and removed, and wrong input is refused", async () => {
+test("acls adds, lists and removes ACLs and rejects invalid input", async () => {
   await using directory = await makeTemporaryDirectory();
   const secretFile = `${directory.path}/secret`;
   await writeFile(secretFile, (await cli(["secret"])).out, { mode: 0o600 });
   const { run, stop } = await start(["-memory", "-secret-file", secretFile]);
   const acls = (...args: readonly string[]) => run(["acls", ...args, "-secret-file", secretFile]);
-  match((await acls("list")).out, /^ACLs:\n {2}none yet: users may do everything but/);
+  match((await acls("list")).out, /^ACLs:\n {2}none \(ACLs are not enforced/);
   const first = await acls("add", "app", "-read", "orders*", "-group", "report");
   equal(first.out, "✓ app: read topic orders*\n✓ app: read group report\n");
-  match(first.errors, /first ACL: from now on users may do only what ACLs allow/);
+  match(first.errors, /ACLs are now enforced: users can do only what an ACL allows/);
   const denied = ["-rule", "deny read topic orders-eu", "-rule", "describe cluster", "-from", "10.0.0.1"];
   equal((await acls("add", "*", ...denied)).errors, "");
   const all = "ACLs:\n  app: read topic orders*\n  app: read group report\n" +
@@ -79,7 +79,7 @@ test("ACLs are added, listed and removed, and wrong input is refused", async () 
   equal((await acls()).out, all);
   equal((await acls("list", "app")).out.split("\n").length, 4);
   equal((await acls("remove", "app", "-group", "report")).out, "✓ Removed: app: read group report\n");
-  equal((await acls("remove", "app", "-group", "report")).out, "There was no such ACL\n");
+  equal((await acls("remove", "app", "-group", "report")).out, "No matching ACLs found\n");
   equal((await acls("remove", "*")).out.split("\n").length, 3);
   equal((await acls("remove", "app")).out, "✓ Removed: app: read topic orders*\n");
   equal((await acls("list")).out, "ACLs:\n");
@@ -90,7 +90,7 @@ test("ACLs are added, listed and removed, and wrong input is refused", async () 
   await stop();
 });
 
-test("quotas: set, list and remove, with what is typed wrong", async () => {
+test("quotas sets, lists and removes quotas and rejects invalid input", async () => {
   const { run, stop } = await start(["-memory"]);
   const quotas = async (...args: readonly string[]) => {
     const { code, out, errors } = await run(["quotas", ...args]);
@@ -105,24 +105,24 @@ test("quotas: set, list and remove, with what is typed wrong", async () => {
   );
   equal(await quotas("set", "-client-id", "*", ...rates.slice(0, 2)), "✓ each client id: producer_byte_rate=1000\n");
   equal(await quotas("set", "app", "-producer-byte-rate", "5"), "✓ user app: producer_byte_rate=5\n");
-  equal(await quotas("remove", "-client-id", "*"), "✓ No quota any more: each client id\n");
+  equal(await quotas("remove", "-client-id", "*"), "✓ Removed the quota for each client id\n");
   const left = "Quotas:\n  user app: producer_byte_rate=5, consumer_byte_rate=2000\n" +
     "  each user, client id web: request_percentage=12.5\n";
   equal(await quotas("list"), left);
-  equal(await quotas("remove", "app"), "✓ No quota any more: user app\n");
+  equal(await quotas("remove", "app"), "✓ Removed the quota for user app\n");
   equal(
     await quotas("set", "app"),
-    "2 Error: quotas set needs a limit: -producer-byte-rate, -consumer-byte-rate or -request-percentage",
+    "2 Error: quotas set requires a limit: --producer-byte-rate, --consumer-byte-rate or --request-percentage",
   );
-  equal(await quotas("set", ...rates), "2 Error: quotas set needs a user or -client-id");
-  equal(await quotas("fly"), "2 Error: unknown action fly");
+  equal(await quotas("set", ...rates), "2 Error: quotas set requires a user or --client-id");
+  equal(await quotas("fly"), '2 Error: unknown command "quotas fly"');
   equal(await quotas("list", "app"), "2 Error: unexpected argument app");
-  match(await quotas("set", "app", "-producer-byte-rate", "0"), /^2 .*0 is below 1/);
+  match(await quotas("set", "app", "-producer-byte-rate", "0"), /^2 .*0 is below the minimum of 1/);
   match(await quotas("set", "app", "-request-percentage", "x"), /^2 /);
   await stop();
 });
 
-test("with a certificate both ports speak TLS, and commands that trust it get through", async () => {
+test("serve --tls-cert enables TLS on both ports for clients that trust the certificate", async () => {
   const files = ["-tls-cert", certificatePath("server.pem"), "-tls-key", certificatePath("server.key")];
   const { http, run, stop } = await start(["-memory", ...files]);
   const trusting = ["-tls-ca", certificatePath("ca.pem")];
@@ -130,10 +130,13 @@ test("with a certificate both ports speak TLS, and commands that trust it get th
   match((await run(["consume", "-topic", "t", ...trusting])).out, /value=secret/);
   const plain = await run(["topics"]);
   equal(plain.code, 1);
-  match(plain.errors, /ended the connection at the first request; if it speaks TLS, give -tls or -tls-ca/);
+  match(plain.errors, /closed the connection on the first request\. If the broker uses TLS, add --tls or --tls-ca/);
   const strange = await run(["topics", "-tls-ca", certificatePath("second-ca.pem")]);
   match(strange.errors, /^Failed to fetch metadata: tls_failed: /);
   match(http, /^https:/);
+  // The URL scheme enables TLS, and the Kafka port is looked up at the HTTPS port.
+  equal((await cli(["topics", "list", "--broker", http, ...trusting])).code, 0);
+  match((await cli(["topics", "list", "--broker", `tls://${new URL(http).host}`])).errors, /tls_failed/);
   const health = ["health", "-http", new URL(http).host];
   equal((await cli([...health, ...trusting])).out, "ready\n");
   equal((await cli(health)).code, 1);
@@ -143,32 +146,35 @@ test("with a certificate both ports speak TLS, and commands that trust it get th
   await stop();
 });
 
-test("with authorities for clients, only those with a certificate get in", async () => {
+test("serve --tls-client-ca accepts only clients with a certificate", async () => {
   const server = ["-tls-cert", certificatePath("server.pem"), "-tls-key", certificatePath("server.key")];
   const { http, run, stop } = await start(["-memory", ...server, "-tls-client-ca", certificatePath("ca.pem")]);
   const trusting = ["-tls-ca", certificatePath("ca.pem")];
   const own = ["-tls-cert", certificatePath("client.pem"), "-tls-key", certificatePath("client.key")];
   equal((await run(["topics", "-list", ...trusting, ...own])).code, 0);
   equal((await run(["topics", "-list", ...trusting])).code, 1);
-  match((await run(["topics", ...trusting, ...own.slice(0, 2)])).errors, /-tls-cert and -tls-key go together/);
+  match(
+    (await run(["topics", ...trusting, ...own.slice(0, 2)])).errors,
+    /--tls-cert and --tls-key must be used together/,
+  );
   await rejects(getEncrypted(`${http}/livez`));
   const client = { cert: certificateText("client.pem"), key: certificateText("client.key") };
   equal((await getEncrypted(`${http}/livez`, client)).status, 200);
   await stop();
 });
 
-/** `fetch` takes no authorities on all runtimes. */
+/** Uses `node:https` because `fetch` does not accept custom CAs on every runtime. */
 function getEncrypted(url: string, client: { cert?: string; key?: string } = {}) {
   return new Promise<{ status: number | undefined; body: string }>((resolve, reject) => {
-    get(url, { ca: certificateText("ca.pem"), agent: false, ...client }, (answer) => {
+    get(url, { ca: certificateText("ca.pem"), agent: false, ...client }, (response) => {
       let body = "";
-      answer.on("data", (chunk) => body += chunk);
-      answer.on("end", () => resolve({ status: answer.statusCode, body }));
+      response.on("data", (chunk) => body += chunk);
+      response.on("end", () => resolve({ status: response.statusCode, body }));
     }).on("error", reject);
   });
 }
 
-test("a topic is made with settings that tools copy from Kafka, from the command line and over HTTP", async () => {
+test("topics create and the HTTP API accept common Kafka topic configs", async () => {
   const { http, run, stop } = await start(["-memory"]);
   const config = { "flush.messages": "1", "min.insync.replicas": "2", "unclean.leader.election.enable": "true" };
   const flags = Object.entries(config).flatMap(([name, value]) => ["--config", `${name}=${value}`]);
@@ -180,14 +186,14 @@ test("a topic is made with settings that tools copy from Kafka, from the command
       body: JSON.stringify({ config }),
     });
   for (const [topic, status] of [["orders", 200], ["payments", 201]] as const) {
-    const answer = await put(topic);
-    equal(answer.status, status);
-    deepEqual((await answer.json()).config, config);
+    const response = await put(topic);
+    equal(response.status, status);
+    deepEqual((await response.json()).config, config);
   }
   await stop();
 });
 
-test("get answers a key's newest value, also after a restart, and 1 where there is none", async () => {
+test("get returns the latest value of a key after a restart, and exits with 1 for a missing key", async () => {
   await using directory = await makeTemporaryDirectory();
   const data = `${directory.path}/data`;
   const first = await start(["-data", data]);
@@ -204,7 +210,7 @@ test("get answers a key's newest value, also after a restart, and 1 where there 
   deepEqual([none.code, none.out], [1, ""]);
   match(
     none.errors,
-    new RegExp(`^key_not_found: there is no record with this key in users-\\d up to offset ${LATER ?? 2}\n$`),
+    new RegExp(`^key_not_found: no record with this key in users-\\d up to offset ${LATER ?? 2}\n$`),
   );
   await second.run(["topics", "create", "events"]);
   match(
@@ -214,7 +220,7 @@ test("get answers a key's newest value, also after a restart, and 1 where there 
   await second.stop();
 });
 
-test("records are there after a restart, and offsets go on", async () => {
+test("serve keeps records and continues offsets after a restart", async () => {
   await using directory = await makeTemporaryDirectory();
   const data = `${directory.path}/data`;
   const first = await start(["-data", data]);
@@ -237,7 +243,7 @@ test("records are there after a restart, and offsets go on", async () => {
   match(restarted.out, recovered);
 });
 
-test("a failed produce leaves no topic behind", async () => {
+test("produce does not create the topic when it fails", async () => {
   const { run, stop } = await start(["-memory"]);
   const { code, errors } = await run(["produce", "-topic", "t", "-partition", "7", "-message", "m"]);
   equal(code, 1);
@@ -246,7 +252,7 @@ test("a failed produce leaves no topic behind", async () => {
   await stop();
 });
 
-test("produce names a line that is too large, and the line to go on from; nothing behind it is stored", async () => {
+test("produce reports an oversized line and the line to resume from, and stores no later line", async () => {
   const { run, stop } = await start(["-memory", "-partitions", "3"]);
   const long = "x".repeat(1_100_000);
   const lines = (count: number) => Array.from({ length: count }, (_, index) => `{"value":"${index}"}\n`).join("");
@@ -256,14 +262,14 @@ test("produce names a line that is too large, and the line to go on from; nothin
     const { code, out, errors } = await run(["produce", "-topic", topic, ...flags], { stdin: [input] });
     deepEqual([code, out], [1, ""]);
     match(errors, /^Failed to produce: too_large: line 2001: .*1048588/);
-    match(errors, / \(after 2000 acknowledged record\(s\); go on from line 2001\)\n$/);
+    match(errors, / \(after 2000 acknowledged record\(s\); resume from line 2001\)\n$/);
     const stored = (await run(["consume", "-topic", topic, "-raw"])).out.split("\n").length - 1;
     equal(stored, 2_000, topic);
   }
   await stop();
 });
 
-test("produce -json names the line whose partition does not exist, and stores the lines before it", async () => {
+test("produce --json reports the line with an unknown partition and stores the earlier lines", async () => {
   const { run, stop } = await start(["-memory", "-partitions", "3"]);
   const lines = [0, 2, 1, 2, 3, 0].map((partition, index) => `{"partition":${partition},"value":"${index}"}\n`);
   for (const before of [0, 4]) {
@@ -274,7 +280,7 @@ test("produce -json names the line whose partition does not exist, and stores th
   await stop();
 });
 
-test("serve -auto-create false and -partitions do what they say", async () => {
+test("serve applies --auto-create false and --partitions", async () => {
   const closed = await start(["-memory", "-auto-create", "false"]);
   match((await closed.run(["produce", "-topic", "t", "-message", "m"])).errors, /^Failed to produce: unknown_topic: /);
   await closed.stop();
@@ -285,7 +291,7 @@ test("serve -auto-create false and -partitions do what they say", async () => {
   await wide.stop();
 });
 
-test("demo against a whole broker", async () => {
+test("demo produces to a real broker", async () => {
   const { run, stop } = await start(["-memory"]);
   equal((await run(["demo", "-data", SAMPLE_DATA, "-topic", "bus"])).code, 0);
   const { out } = await run(["consume", "-topic", "bus", "-raw"]);
@@ -293,7 +299,7 @@ test("demo against a whole broker", async () => {
   await stop();
 });
 
-test("serve says that the data directory is in use, or the port", async () => {
+test("serve reports a data directory or port that is in use", async () => {
   await using directory = await makeTemporaryDirectory();
   const data = `${directory.path}/data`;
   await mkdir(data);

@@ -1,4 +1,4 @@
-/** A terminal whose streams are the test's. */
+/** An in-memory `Terminal` for tests. */
 import type { Cancel } from "../../src/platform/clock.ts";
 import type { Terminal } from "../../src/platform/terminal.ts";
 
@@ -21,8 +21,8 @@ export class FakeTerminal implements Terminal {
   readonly #errors: Uint8Array[] = [];
   readonly #stops: Set<(signal: "SIGINT" | "SIGTERM") => void> = new Set();
   readonly #watchers: Set<() => void> = new Set();
-  /** The reader of standard output has gone. */
-  isReaderGone = false;
+  /** Set to simulate a closed pipe on standard output. */
+  isPipeClosed = false;
   exitedNow: number | null = null;
 
   constructor(args: readonly string[], options: FakeTerminalOptions = {}) {
@@ -34,7 +34,7 @@ export class FakeTerminal implements Terminal {
     this.#stdin = Array.isArray(stdin) ? chunksOf(stdin) : stdin as AsyncIterable<Uint8Array>;
   }
 
-  /** What was printed, as text. */
+  /** Standard output so far, as text. */
   get out(): string {
     return new TextDecoder().decode(this.outBytes);
   }
@@ -52,7 +52,7 @@ export class FakeTerminal implements Terminal {
   }
 
   writeOut(bytes: Uint8Array): Promise<boolean> {
-    if (this.isReaderGone) return Promise.resolve(false);
+    if (this.isPipeClosed) return Promise.resolve(false);
     this.#out.push(bytes.slice());
     for (const watcher of [...this.#watchers]) watcher();
     return Promise.resolve(true);
@@ -73,12 +73,12 @@ export class FakeTerminal implements Terminal {
     return undefined as never;
   }
 
-  /** The user presses Ctrl-C. */
+  /** Simulates Ctrl-C. */
   interrupt(): void {
     for (const stop of [...this.#stops]) stop("SIGINT");
   }
 
-  /** Done when the output has `text`. */
+  /** Resolves when standard output contains `text`. */
   async untilOut(text: string): Promise<void> {
     while (!this.out.includes(text)) {
       await new Promise<void>((resolve) => {

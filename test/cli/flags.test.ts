@@ -7,9 +7,9 @@ import {
   flag,
   integer,
   nameOf,
-  notBuilt,
+  notImplemented,
   readArguments,
-  settleFlags,
+  resolveFlags,
   text,
   textList,
   trueOrFalse,
@@ -24,8 +24,8 @@ const schema = z.object({
   header: flag(textList(), { valueName: "K=V", isList: true, help: "a header" }),
   acks: flag(choice(["all", "none"]).default("all"), { valueName: "WHO", help: "all or none" }),
   data: flag(text().optional(), { valueName: "DIR", environment: "SENTINEL_DEMO_DATA_DIR", help: "a directory" }),
-  tlsCert: notBuilt("FILE"),
-  insecure: notBuilt(),
+  tlsCert: notImplemented("FILE"),
+  insecure: notImplemented(),
 });
 
 function settle(
@@ -35,22 +35,22 @@ function settle(
 ) {
   const given = readArguments(schema, args);
   if (given.kind !== "given") return given;
-  return settleFlags(schema, given, { environment: new Map(Object.entries(environment)), config });
+  return resolveFlags(schema, given, { environment: new Map(Object.entries(environment)), config });
 }
 
 function values(...given: Parameters<typeof settle>): Record<string, unknown> {
-  const answer = settle(...given);
-  equal(answer.kind, "values", JSON.stringify(answer));
-  return (answer as { values: Record<string, unknown> }).values;
+  const result = settle(...given);
+  equal(result.kind, "values", JSON.stringify(result));
+  return (result as { values: Record<string, unknown> }).values;
 }
 
-function fault(...given: Parameters<typeof settle>): string {
-  const answer = settle(...given);
-  equal(answer.kind, "fault", JSON.stringify(answer));
-  return (answer as { message: string }).message;
+function errorOf(...given: Parameters<typeof settle>): string {
+  const result = settle(...given);
+  equal(result.kind, "error", JSON.stringify(result));
+  return (result as { message: string }).message;
 }
 
-test("readArguments() takes one dash or two, and a value after = or a space", () => {
+test("readArguments() accepts one or two dashes, and a value after = or a space", () => {
   for (const args of [["-topic", "t"], ["--topic", "t"], ["-topic=t"], ["--topic=t"]]) {
     equal(values(args)["topic"], "t");
   }
@@ -61,7 +61,7 @@ test("readArguments() takes one dash or two, and a value after = or a space", ()
   equal(values(["-from-beginning=false"])["fromBeginning"], false);
 });
 
-test("readArguments() takes a value that begins with a dash, is empty, or has = in it", () => {
+test("readArguments() accepts a value that starts with a dash, is empty, or contains =", () => {
   equal(values(["-partition", "-1"])["partition"], -1);
   equal(values(["-topic", "--x"])["topic"], "--x");
   equal(values(["-topic="])["topic"], "");
@@ -69,36 +69,36 @@ test("readArguments() takes a value that begins with a dash, is empty, or has = 
   equal(values(["-topic=a=b\nc"])["topic"], "a=b\nc");
 });
 
-test("readArguments() keeps other arguments, and all of them after --", () => {
+test("readArguments() collects positionals, including everything after --", () => {
   const given = readArguments(schema, ["create", "-topic", "t", "name", "-", "--", "-topic", "x"]);
   deepEqual(given.kind === "given" && given.positionals, ["create", "name", "-", "-topic", "x"]);
 });
 
-test("readArguments() lets the last of two values win, and gathers those of a list", () => {
+test("readArguments() uses the last value of a repeated flag and collects all values of a list flag", () => {
   equal(values(["-topic", "a", "-topic", "b"])["topic"], "b");
   deepEqual(values(["-header", "a=1", "--header=b=2"])["header"], ["a=1", "b=2"]);
   deepEqual(values([])["header"], []);
 });
 
-test("readArguments() refuses flags that it does not know, and values that are missing", () => {
+test("readArguments() rejects unknown flags and missing values", () => {
   for (const name of ["x", "httpPort", "Topic", "tls_cert", "__proto__", "constructor", ""]) {
-    equal(fault([`--${name}=1`]), `Unknown flag: -${name}`);
+    equal(errorOf([`--${name}=1`]), `unknown flag --${name}`);
   }
-  equal(fault(["-topic"]), "-topic needs a value");
+  equal(errorOf(["-topic"]), "--topic requires a value");
 });
 
-test("readArguments() asks for help in each of its spellings", () => {
+test("readArguments() recognizes every spelling of help", () => {
   for (const word of ["-h", "--h", "-help", "--help"]) equal(readArguments(schema, ["-topic", "t", word]).kind, "help");
 });
 
-test("a flag that is not built is refused by name, wherever it stands", () => {
-  equal(fault(["--tls-cert", "f"]), "-tls-cert is not built yet");
-  equal(fault(["--insecure"]), "-insecure is not built yet");
-  equal(fault([], { SENTINEL_TLS_CERT: "f" }), "SENTINEL_TLS_CERT is not built yet");
-  equal(fault([], {}, { "tls-cert": "f" }), "Setting tls-cert is not built yet");
+test("resolveFlags() rejects an unimplemented flag from any source", () => {
+  equal(errorOf(["--tls-cert", "f"]), "--tls-cert is not implemented");
+  equal(errorOf(["--insecure"]), "--insecure is not implemented");
+  equal(errorOf([], { SENTINEL_TLS_CERT: "f" }), "SENTINEL_TLS_CERT is not implemented");
+  equal(errorOf([], {}, { "tls-cert": "f" }), "setting tls-cert is not implemented");
 });
 
-test("settleFlags() prefers flag over environment over configuration file over default", () => {
+test("resolveFlags() prefers flag over environment over configuration file over default", () => {
   const environment = { SENTINEL_HTTP_PORT: "2" };
   const config = { "http-port": 3 };
   equal(values(["-http-port", "1"], environment, config)["httpPort"], 1);
@@ -110,36 +110,36 @@ test("settleFlags() prefers flag over environment over configuration file over d
   equal(values([], { SENTINEL_UNKNOWN: "x" })["topic"], "");
 });
 
-test("settleFlags() refuses unknown settings and values of another type in the configuration file", () => {
-  match(fault([], {}, { port: 1 }), /Unknown setting in the configuration file: port/);
-  match(fault([], {}, { httpPort: 1 }), /Unknown setting in the configuration file: httpPort/);
-  equal(fault([], {}, { topic: 7 }), "-topic: 7 is not text");
-  equal(fault([], {}, { "http-port": [] }), "-http-port: [] is not an integer");
+test("resolveFlags() rejects unknown settings and wrong types in the configuration file", () => {
+  match(errorOf([], {}, { port: 1 }), /unknown setting in the configuration file: port/);
+  match(errorOf([], {}, { httpPort: 1 }), /unknown setting in the configuration file: httpPort/);
+  equal(errorOf([], {}, { topic: 7 }), "--topic: 7 is not a string");
+  equal(errorOf([], {}, { "http-port": [] }), "--http-port: [] is not an integer");
   equal(values([], {}, { "from-beginning": true })["fromBeginning"], true);
 });
 
-test("settleFlags() takes integers at their bounds and refuses what is outside or no integer", () => {
+test("resolveFlags() accepts integers at their limits and rejects other values", () => {
   for (const good of ["0", "1", "65534", "65535"]) equal(values(["-http-port", good])["httpPort"], Number(good));
-  equal(fault(["-http-port", "-1"]), "-http-port: -1 is below 0");
-  equal(fault(["-http-port", "65536"]), "-http-port: 65536 is above 65535");
+  equal(errorOf(["-http-port", "-1"]), "--http-port: -1 is below the minimum of 0");
+  equal(errorOf(["-http-port", "65536"]), "--http-port: 65536 is above the maximum of 65535");
   for (const bad of ["", "1e3", "+5", " 5", "0x10", "1.5", "NaN", "99999999999999999"]) {
-    equal(fault(["-http-port", bad]), `-http-port: ${bad} is not an integer`);
+    equal(errorOf(["-http-port", bad]), `--http-port: ${bad} is not an integer`);
   }
 });
 
-test("settleFlags() refuses words that are no choice", () => {
-  equal(fault(["-acks", "some"]), "-acks: some is not one of all, none");
-  equal(fault(["-from-beginning=maybe"]), "-from-beginning: maybe is neither true nor false");
+test("resolveFlags() rejects invalid choices and booleans", () => {
+  equal(errorOf(["-acks", "some"]), "--acks: some is not one of all, none");
+  equal(errorOf(["-from-beginning=maybe"]), "--from-beginning: maybe is neither true nor false");
 });
 
-test("describeFlags() lists what is built, with defaults", () => {
+test("describeFlags() lists implemented flags with their defaults", () => {
   const lines = describeFlags(schema);
-  match(lines, /^ {2}-http-port PORT +the HTTP port \(default 8080\)$/m);
-  match(lines, /^ {2}-from-beginning +from the start$/m);
+  match(lines, /^ {2}--http-port PORT +the HTTP port \(default 8080\)$/m);
+  match(lines, /^ {2}--from-beginning +from the start$/m);
   equal(lines.includes("tls"), false);
 });
 
-test("nameOf() and variableOf() spell a flag's key", () => {
+test("nameOf() and variableOf() convert a key to its flag and variable name", () => {
   equal(nameOf("shutdownTimeoutMs"), "shutdown-timeout-ms");
   equal(variableOf("shutdownTimeoutMs"), "SENTINEL_SHUTDOWN_TIMEOUT_MS");
 });

@@ -1,4 +1,4 @@
-/** `groups` and `consume -group` against a whole broker. */
+/** Tests `groups` and `consume --group` against a real broker. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -15,7 +15,7 @@ async function open() {
   return { broker, run, [Symbol.asyncDispose]: () => broker.stop() };
 }
 
-test("consume -group goes on where the group has committed", async () => {
+test("consume --group resumes from the committed offsets", async () => {
   await using opened = await open();
   const { run } = opened;
   await run("produce", "-topic", "t", "-message", "m", "-count", "5", "-partition", "0");
@@ -35,7 +35,7 @@ test("consume -group goes on where the group has committed", async () => {
   assert.deepEqual([other.code, other.out], [0, ""]);
 });
 
-test("groups list, describe, reset and delete", async () => {
+test("groups lists, describes, resets and deletes groups", async () => {
   await using opened = await open();
   const { run } = opened;
   assert.equal((await run("groups", "list")).out, "Groups:\n");
@@ -71,22 +71,25 @@ test("groups list, describe, reset and delete", async () => {
   ]);
 });
 
-test("groups and consume -group refuse what cannot be meant", async () => {
+test("groups and consume --group reject invalid arguments", async () => {
   for (
     const [args, message] of [
-      [["groups", "invent"], "Error: unknown action invent"],
-      [["groups", "describe"], "Error: groups describe needs a group"],
-      [["groups", "reset", "g", "-to", "latest"], "Error: groups reset needs -topic"],
-      [["groups", "reset", "g", "-topic", "t"], "Error: groups reset needs -to: a number, earliest, latest or @MS"],
+      [["groups", "invent"], 'Error: unknown command "groups invent"'],
+      [["groups", "describe"], "Error: groups describe requires a group"],
+      [["groups", "reset", "g", "-to", "latest"], "Error: groups reset requires --topic"],
+      [
+        ["groups", "reset", "g", "-topic", "t"],
+        "Error: groups reset requires --to: expected a number, earliest, latest or @MS",
+      ],
       [
         ["groups", "reset", "g", "-topic", "t", "-to", "x"],
-        "Error: -to x is none of these: a number, earliest, latest or @MS",
+        "Error: invalid --to x: expected a number, earliest, latest or @MS",
       ],
       [["groups", "delete", "g", "h"], "Error: unexpected argument h"],
-      [["consume", "-topic", "t", "-group", ""], "Error: -group is empty"],
+      [["consume", "-topic", "t", "-group", ""], "Error: --group must not be empty"],
       [
         ["consume", "-topic", "t", "-group", "g", "-partition", "1"],
-        "Error: -group and -partition exclude each other: the group gives out the partitions",
+        "Error: --group and --partition cannot be used together: the group assigns partitions",
       ],
     ] as const
   ) {
@@ -94,7 +97,7 @@ test("groups and consume -group refuse what cannot be meant", async () => {
   }
 });
 
-test("consume -group of a topic that is not there fails, and makes none", async () => {
+test("consume --group fails for an unknown topic and does not create it", async () => {
   await using opened = await open();
   const { code, errors } = await opened.run("consume", "-topic", "nothing", "-group", "g");
   assert.equal(code, 1);
@@ -102,7 +105,7 @@ test("consume -group of a topic that is not there fails, and makes none", async 
   assert.equal((await opened.run("topics", "list")).out, "Topics:\n");
 });
 
-test("a member that is stopped commits what it has printed and leaves", async () => {
+test("consume --group commits printed records and leaves the group when interrupted", async () => {
   await using opened = await open();
   const { broker, run } = opened;
   await run("produce", "-topic", "t", "-message", "m", "-count", "3", "-partition", "0");
@@ -125,7 +128,7 @@ test("a member that is stopped commits what it has printed and leaves", async ()
   assert.match(out, /^Group g \(Empty, generation 2\)\n.*\nt {6}0 {10}3 {15}3 /);
 });
 
-test("consume -group commits nothing that was written to a pipe without a reader", async () => {
+test("consume --group does not commit records written to a closed pipe", async () => {
   await using opened = await open();
   const { broker, run } = opened;
   await run("topics", "create", "t", "-partitions", "1");
@@ -142,14 +145,14 @@ test("consume -group commits nothing that was written to a pipe without a reader
       broker.kafka,
     ]);
     const code = runCli(currentPlatform({ memory: true }), terminal, noParts);
-    terminal.isReaderGone = true;
+    terminal.isPipeClosed = true;
     await run("produce", "-topic", "t", "-message", "m");
     assert.deepEqual([await code, terminal.errors], [0, ""]);
   }
   assert.equal((await run("consume", "-topic", "t", "-group", "g", "-raw")).out, "m\nm\nm\n");
 });
 
-test("consume -follow reads partitions that are added, from their beginning, also as a member of a group", async () => {
+test("consume --follow reads added partitions from the beginning, with and without a group", async () => {
   await using opened = await open();
   const { broker, run } = opened;
   await run("topics", "create", "t", "-partitions", "1");
@@ -170,7 +173,7 @@ test("consume -follow reads partitions that are added, from their beginning, als
   }
 });
 
-test("two members of one group share the partitions, and one takes over from the other", async () => {
+test("consume --group shares partitions between two members and rebalances when one leaves", async () => {
   await using opened = await open();
   const { run } = opened;
   await run("topics", "create", "t", "-partitions", "2");

@@ -4,7 +4,7 @@ import { startTestBroker } from "../server/any_node.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { cli } from "./cli_run.ts";
 
-test("health ends with 0 while the broker takes work, and with 1 when nobody answers", async () => {
+test("health exits with 0 for a ready broker and with 1 for an unreachable one", async () => {
   const broker = await startTestBroker(currentPlatform({ memory: true }), {});
   const { host } = new URL(broker.http);
   const ready = await cli(["health", "-http", host]);
@@ -15,7 +15,7 @@ test("health ends with 0 while the broker takes work, and with 1 when nobody ans
   assert.match(gone.errors, /^The broker is not ready: connection_refused: /);
 });
 
-test("health refuses an invalid address", async () => {
-  const refused = await cli(["health", "-http", "a b"]);
-  assert.deepEqual([refused.code, refused.errors], [2, "Error: -http a b is not host:port\n"]);
+test("health rejects an invalid address", async () => {
+  const rejected = await cli(["health", "-http", "a b"]);
+  assert.deepEqual([rejected.code, rejected.errors], [2, "Error: invalid --http a b: expected HOST:PORT\n"]);
 });

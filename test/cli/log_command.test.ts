@@ -6,19 +6,19 @@ import type { CliParts } from "../../src/cli/main.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { cli, noParts } from "./cli_run.ts";
 
-/** Tools that tell these lines; `isWhole` is what they find in the end. */
-function parts(lines: readonly string[], end: { isWhole?: boolean; error?: SentinelError } = {}): CliParts {
-  const { isWhole = true, error } = end;
-  const tell = (onLine: (line: string) => void): Promise<void> => {
+/** Fake log tools that report `lines` and then return the result in `end`. */
+function parts(lines: readonly string[], end: { isIntact?: boolean; error?: SentinelError } = {}): CliParts {
+  const { isIntact = true, error } = end;
+  const report = (onLine: (line: string) => void): Promise<void> => {
     for (const line of lines) onLine(line);
     return error === undefined ? Promise.resolve() : Promise.reject(error);
   };
   return {
     ...noParts,
     logTools: {
-      dumpSegment: (_disk, _path, onLine) => tell(onLine).then(() => isWhole),
+      dumpSegment: (_disk, _path, onLine) => report(onLine).then(() => isIntact),
       verifyDataDirectory: (_disk, _path, options) =>
-        tell(options.onFinding).then(() => ({ isWhole, summary: "so much" })),
+        report(options.onFinding).then(() => ({ isIntact, summary: "so much" })),
     },
   };
 }
@@ -30,7 +30,7 @@ test("log dump prints the lines of a segment", async () => {
   deepEqual(await cli(["log", "dump", path], {}, parts(["a", "b"])), { code: 0, out: "a\nb\n", errors: "" });
   const many = Array.from({ length: 50_000 }, (_, index) => `line ${index}`);
   equal((await cli(["log", "dump", path], {}, parts(many))).out, `${many.join("\n")}\n`);
-  deepEqual(await cli(["log", "dump", path], {}, parts(["a"], { isWhole: false })), {
+  deepEqual(await cli(["log", "dump", path], {}, parts(["a"], { isIntact: false })), {
     code: 1,
     out: "a\n",
     errors: "",
@@ -43,18 +43,18 @@ test("log dump prints the lines of a segment", async () => {
   deepEqual(failed, { code: 1, out: "a\n", errors: "Failed to dump: storage_error: broken\n" });
 });
 
-test("log verify ends with 1 when something is damaged", async () => {
+test("log verify exits with 1 on corruption", async () => {
   await using directory = await makeTemporaryDirectory();
-  const run = (isWhole: boolean) => cli(["log", "verify", directory.path], {}, parts(["note: x"], { isWhole }));
+  const run = (isIntact: boolean) => cli(["log", "verify", directory.path], {}, parts(["note: x"], { isIntact }));
   deepEqual(await run(true), { code: 0, out: "note: x\nso much\n", errors: "" });
   deepEqual(await run(false), { code: 1, out: "note: x\nso much\n", errors: "" });
 });
 
-test("log refuses paths that are not there, and other words", async () => {
+test("log rejects missing paths and unknown subcommands", async () => {
   for (const args of [["log"], ["log", "dump"], ["log", "frob", "x"], ["log", "dump", "a", "b"]]) {
     const { code, errors } = await cli(args);
     equal(code, 2);
-    match(errors, /^Usage:\n {2}sentinel log dump <segment file>/);
+    match(errors, /\nUsage:\n {2}sentinel log <command> PATH\n/);
   }
   await using directory = await makeTemporaryDirectory();
   equal((await cli(["log", "dump", directory.path])).code, 2);

@@ -6,10 +6,10 @@ import { createLogger } from "../../src/cli/logger.ts";
 import { platform } from "./cli_run.ts";
 import { FakeTerminal } from "./fake_terminal.ts";
 
-/** Standard error whose disk may be full, or whose reader may be slow. */
+/** A terminal whose standard error can be slow or on a full disk. */
 class FailingTerminal extends FakeTerminal {
   isFull = false;
-  /** Writes wait for it. */
+  /** Writes block until this resolves. */
   gate: Promise<void> = Promise.resolve();
 
   override async writeError(bytes: Uint8Array): Promise<boolean> {
@@ -23,7 +23,7 @@ function messages(terminal: FakeTerminal): string[] {
   return terminal.errors.trimEnd().split("\n").map((line) => line.replace(/^\S+ /, ""));
 }
 
-test("createLogger() loses lines that cannot be written, goes on, and tells how many when it can", async () => {
+test("createLogger() drops lines that cannot be written and reports the count after recovering", async () => {
   const terminal = new FailingTerminal([]);
   const log = createLogger(terminal, platform.clock, "text");
   terminal.isFull = true;
@@ -37,27 +37,27 @@ test("createLogger() loses lines that cannot be written, goes on, and tells how 
   await turn();
   log("info", "four");
   await turn();
-  assert.deepEqual(messages(terminal), ["[INFO] three", "[WARN] 2 lines of the log were lost", "[INFO] four"]);
+  assert.deepEqual(messages(terminal), ["[INFO] three", "[WARN] Dropped 2 log lines", "[INFO] four"]);
 });
 
-test("createLogger() keeps at most 1,000 lines for a slow reader, and tells how many it lost", async () => {
+test("createLogger() queues at most 1,000 lines for a slow reader and reports how many it dropped", async () => {
   const terminal = new FailingTerminal([]);
   let openGate = (): void => {};
   terminal.gate = new Promise((resolve) => {
     openGate = resolve;
   });
   const log = createLogger(terminal, platform.clock, "text");
-  // The first is being written; a thousand wait.
+  // The first line is being written while 1,000 more are queued.
   for (let line = 0; line < 1_005; line++) log("info", `line ${line}`);
   openGate();
   await turn();
-  const told = messages(terminal);
-  assert.equal(told.length, 1_002);
-  assert.equal(told[1_000], "[INFO] line 1000");
-  assert.equal(told[1_001], "[WARN] 4 lines of the log were lost");
+  const logged = messages(terminal);
+  assert.equal(logged.length, 1_002);
+  assert.equal(logged[1_000], "[INFO] line 1000");
+  assert.equal(logged[1_001], "[WARN] Dropped 4 log lines");
 });
 
-test("a log's event is one line of plain text, whatever names are in it", async () => {
+test("createLogger() writes each event as one line without control characters", async () => {
   for (const format of ["text", "json"] as const) {
     const terminal = new FailingTerminal([]);
     const log = createLogger(terminal, platform.clock, format);

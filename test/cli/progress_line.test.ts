@@ -16,11 +16,11 @@ async function count(stderrIsTerminal: boolean): Promise<string> {
   return terminal.errors;
 }
 
-test("ProgressLine shows one line on a terminal, not more often than people can read, and takes it away", async () => {
+test("ProgressLine throttles its updates on a terminal and erases the line at the end", async () => {
   equal(await count(true), "\r200 records (400/s)\x1b[K\r\x1b[K");
 });
 
-test("ProgressLine tells the share that is done and the time that is left", async () => {
+test("ProgressLine shows the completed percentage and the remaining time", async () => {
   const terminal = new FakeTerminal([], { stderrIsTerminal: true });
   const clock = new ManualClock();
   const progress = new ProgressLine(terminal, clock, "records");
@@ -36,6 +36,6 @@ test("ProgressLine tells the share that is done and the time that is left", asyn
   ]);
 });
 
-test("ProgressLine stays quiet in a pipe", async () => {
+test("ProgressLine prints nothing to a pipe", async () => {
   equal(await count(false), "");
 });

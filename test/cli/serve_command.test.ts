@@ -11,7 +11,7 @@ import { FakeTerminal, type FakeTerminalOptions } from "./fake_terminal.ts";
 
 const ADDRESSES = { binary: "127.0.0.1:9092", http: "http://127.0.0.1:8080" };
 
-function tellAll(hooks: StartHooks): void {
+function reportProgress(hooks: StartHooks): void {
   hooks.dataDirectoryReady();
   hooks.loadingSegments();
   hooks.recovered({ segments: 3, highestOffset: 10_432 });
@@ -28,9 +28,10 @@ function serve(args: readonly string[], options: ServeOptions = {}) {
   const startServer: StartServer = (_platform, settings, hooks) => {
     seen.settings = settings;
     seen.hooks = hooks;
-    tellAll(hooks);
+    reportProgress(hooks);
     return Promise.resolve({
       addresses: ADDRESSES,
+      dashboardUrl: "http://localhost:8080/",
       whenReady: () => options.whenReady ?? Promise.resolve(),
       stop: (timeoutMs) => {
         seen.stopMs = timeoutMs;
@@ -41,7 +42,7 @@ function serve(args: readonly string[], options: ServeOptions = {}) {
   return { terminal, seen, code: runCli(platform, terminal, { ...noParts, startServer }) };
 }
 
-test("a node that waits for the others is not ready, and can be stopped", async () => {
+test("serve does not report ready while waiting for peers, and can be interrupted", async () => {
   const { terminal, seen, code } = serve(["serve"], { whenReady: new Promise<void>(() => {}) });
   await terminal.untilOut("http: ");
   terminal.interrupt();
@@ -50,7 +51,7 @@ test("a node that waits for the others is not ready, and can be stopped", async 
   equal(seen.stopMs, 30_000);
 });
 
-test("serve prints the seeds' lines in their order, and stops at a signal", async () => {
+test("serve prints its startup lines in order and shuts down on a signal", async () => {
   const { terminal, seen, code } = serve(["serve"]);
   await terminal.untilOut("ready in");
   terminal.interrupt();
@@ -67,6 +68,7 @@ test("serve prints the seeds' lines in their order, and stops at a signal", asyn
 Sentinel server listening on port 9092
 binary: 127.0.0.1:9092
 http: http://127.0.0.1:8080
+Dashboard: http://localhost:8080/
 ready in N ms
 
 Shutting down...
@@ -76,7 +78,7 @@ Shutting down...
   equal(terminal.errors, "");
 });
 
-test("flags without a command mean serve", async () => {
+test("sentinel runs serve when given flags without a command", async () => {
   const { terminal, seen, code } = serve([
     "--port",
     "0",
@@ -95,7 +97,7 @@ test("flags without a command mean serve", async () => {
   ok(terminal.out.startsWith("Starting Sentinel server on port 0 (data: /tmp/x)\n"));
 });
 
-test("serve takes settings from environment and configuration file, flags first", async () => {
+test("serve reads settings from flags, then the environment, then the configuration file", async () => {
   await using directory = await makeTemporaryDirectory();
   const path = `${directory.path}/config.json`;
   await writeFile(path, JSON.stringify({ "http-port": 1, "partitions": 2, "durability": "os", "auto-create": false }));
@@ -109,15 +111,15 @@ test("serve takes settings from environment and configuration file, flags first"
   deepEqual([httpPort, partitions, durability, autoCreate], [3, 4, "os", false]);
 });
 
-test("serve refuses configuration files that are none", async () => {
+test("serve rejects invalid configuration files", async () => {
   await using directory = await makeTemporaryDirectory();
   const path = `${directory.path}/config.json`;
   const cases: [string, RegExp][] = [
-    ["{", /^-config: invalid_config: .* is not JSON\n/],
+    ["{", /^Error: --config: invalid_config: .* is not valid JSON\n/],
     ["[]", /is not a JSON object/],
-    ['{"prot":1}', /^Unknown setting in the configuration file: prot\n/],
-    ['{"port":"x"}', /^-port: x is not an integer\n/],
-    ['{"cluster":["x"]}', /^-cluster: \["x"\] is not text\n/],
+    ['{"prot":1}', /^Error: unknown setting in the configuration file: prot\n/],
+    ['{"port":"x"}', /^Error: --port: x is not an integer\n/],
+    ['{"cluster":["x"]}', /^Error: --cluster: \["x"\] is not a string\n/],
   ];
   for (const [content, expected] of cases) {
     await writeFile(path, content);
@@ -125,73 +127,72 @@ test("serve refuses configuration files that are none", async () => {
     equal(code, 2);
     match(errors, expected);
   }
-  match((await cli(["serve", "-config", `${path}.missing`])).errors, /^-config: not_found: /);
+  match((await cli(["serve", "-config", `${path}.missing`])).errors, /^Error: --config: not_found: /);
 });
 
-test("serve refuses what is unknown or out of range, with 2 and the flags", async () => {
+test("serve rejects unknown flags and invalid values with exit code 2", async () => {
   const cases: [string[], string][] = [
-    [["--grpc-port", "50051"], "Unknown flag: -grpc-port"],
-    [["--cluster", "h1,h2:0"], "-cluster: h2:0 is not host:port with a port from 1 to 65533"],
-    [["--cluster", "h1,h2:9093,h1:9092"], "-cluster: names h1:9092 twice"],
-    [["--cluster", "a,b,c,d,e,f,g,h,i,j"], "-cluster: has more than 9 nodes"],
+    [["--grpc-port", "50051"], "unknown flag --grpc-port"],
+    [["--cluster", "h1,h2:0"], "--cluster: h2:0 is not host:port with a port from 1 to 65533"],
+    [["--cluster", "h1,h2:9093,h1:9092"], "--cluster: h1:9092 is listed twice"],
+    [["--cluster", "a,b,c,d,e,f,g,h,i,j"], "--cluster: at most 9 nodes can be listed"],
     [
       ["--cluster", "localhost,h2"],
-      "-cluster: invalid_parameter: --cluster names localhost, which is another machine on each node: give the name " +
-      "that all nodes know",
+      "--cluster: localhost is a loopback address, but other nodes are remote. Use a name that all nodes can reach",
     ],
     [
       ["--cluster", "h1,h2,h3", "--insecure"],
-      "-cluster: invalid_parameter: Nodes on several machines know each other by a secret: make it once (sentinel secret " +
-      "> FILE), copy the file to each machine, and give --secret-file FILE",
+      "--cluster: Nodes on different hosts authenticate each other with a shared secret. " +
+      'Create it once with "sentinel secret > FILE", copy the file to every host, and pass --secret-file FILE',
     ],
     [
       ["--cluster", "localhost", "--port", "0"],
-      "-cluster: invalid_parameter: A node of a cluster needs a --port that the others know, not any free one",
+      "--cluster: A cluster node needs a fixed --port so that its peers can reach it; 0 is not allowed",
     ],
-    [["--tls-cert", "f"], "invalid_parameter: --tls-key is missing: a certificate and its key go together"],
-    [["--tls-key=f"], "invalid_parameter: --tls-cert is missing: a certificate and its key go together"],
-    [["--storage-engine", "btree"], "-storage-engine: btree is not one of log, lsm"],
-    [["--insecure=maybe"], "-insecure: maybe is neither true nor false"],
-    [["--prot", "1"], "Unknown flag: -prot"],
-    [["--port", "65536"], "-port: 65536 is above 65535"],
-    [["--port"], "-port needs a value"],
-    [["--durability", "never"], "-durability: never is not one of fsync, interval, os"],
-    [["--log-format", "xml"], "-log-format: xml is not one of text, json"],
-    [["--advertise", "a b"], "-advertise: a b is not host:port"],
+    [["--tls-cert", "f"], "--tls-key is missing: TLS requires both a certificate and its key"],
+    [["--tls-key=f"], "--tls-cert is missing: TLS requires both a certificate and its key"],
+    [["--storage-engine", "btree"], "--storage-engine: btree is not one of log, lsm"],
+    [["--insecure=maybe"], "--insecure: maybe is neither true nor false"],
+    [["--prot", "1"], "unknown flag --prot"],
+    [["--port", "65536"], "--port: 65536 is above the maximum of 65535"],
+    [["--port"], "--port requires a value"],
+    [["--durability", "never"], "--durability: never is not one of fsync, interval, os"],
+    [["--log-format", "xml"], "--log-format: xml is not one of text, json"],
+    [["--advertise", "a b"], "--advertise: a b is not host:port"],
     [
       ["--host", "::", "--insecure"],
-      "-host: invalid_parameter: Clients would be told to connect to ::, which is no address to connect to: " +
-      "say the one by which they reach this broker, as in --advertise broker.example:9092",
+      "--host: Cannot advertise the wildcard address :: to clients. " +
+      "Specify an address they can reach, as in --advertise broker.example:9092",
     ],
     [
       ["--advertise", "0.0.0.0:9093"],
-      "-advertise: invalid_parameter: 0.0.0.0 is no address to connect to: " +
-      "say the one by which clients reach this broker, as in --advertise broker.example:9093",
+      "--advertise: Cannot advertise the wildcard address 0.0.0.0 to clients. " +
+      "Specify an address they can reach, as in --advertise broker.example:9093",
     ],
     [
       ["--cors-origin", "https://a.example", "--cors-origin", "b.example"],
-      '-cors-origin: "b.example" is not a web origin: write https://app.example, without a slash at the end, or *',
+      '--cors-origin: "b.example" is not a web origin: write https://app.example, without a slash at the end, or *',
     ],
-    [["--http-name", "https://log.example"], '-http-name: "https://log.example" is not HOST or HOST:PORT'],
-    [["--http-idle-timeout-ms", "250001"], "-http-idle-timeout-ms: 250001 is above 250000"],
-    [["--data", ""], "-data: is empty"],
-    [["serve", "now"], "Unexpected argument: now"],
+    [["--http-name", "https://log.example"], '--http-name: "https://log.example" is not HOST or HOST:PORT'],
+    [["--http-idle-timeout-ms", "250001"], "--http-idle-timeout-ms: 250001 is above the maximum of 250000"],
+    [["--data", ""], "--data: must not be empty"],
+    [["serve", "now"], "unexpected argument now"],
   ];
   for (const [args, expected] of cases) {
     const { code, out, errors } = await cli(args);
     deepEqual([code, out], [2, ""], args.join(" "));
-    ok(errors.startsWith(`${expected}\nUsage of serve:\n`), errors);
+    equal(errors, `Error: ${expected}\nRun "sentinel serve --help" for usage.\n`);
   }
   const help = await cli(["serve", "-h"]);
   equal(help.code, 0);
-  match(help.out, /-shutdown-timeout-ms MS +.*\(default 30000\)/);
+  match(help.out, /--shutdown-timeout-ms MS +[^(]*\(default 30000\)/);
 });
 
-test("serve listens on a host that others reach only when it is told to", async () => {
+test("serve listens on a public address without authentication only with --insecure", async () => {
   for (const host of ["0.0.0.0", "::", "example.com"]) {
     const { code, errors } = await cli(["serve", "-host", host]);
     equal(code, 2);
-    match(errors, /^-host: invalid_parameter: The host .* --insecure/);
+    match(errors, /^Error: --host: \S+ is reachable from other hosts.* --insecure/);
   }
   const { terminal, seen, code } = serve(["serve", "-host", "0.0.0.0", "-insecure", "-advertise", "a.example:9092"]);
   await terminal.untilOut("ready in");
@@ -200,7 +201,7 @@ test("serve listens on a host that others reach only when it is told to", async 
   equal(seen.settings!.host, "0.0.0.0");
 });
 
-test("serve listens on every address when the cluster has other machines, unless it is told otherwise", async () => {
+test("serve listens on 0.0.0.0 by default when the cluster has remote nodes", async () => {
   const several = ["serve", "--cluster", "h1,h2:9192,h3", "--secret-file", "secret"];
   const cases: [string[], string][] = [
     [several, "0.0.0.0"],
@@ -217,9 +218,9 @@ test("serve listens on every address when the cluster has other machines, unless
   }
 });
 
-test("a stop ends a node that still waits for others, without a word of failure", async () => {
-  const start: StartServer = async (_platform, _settings, { stopAsked }) => {
-    await stopAsked;
+test("serve exits cleanly when interrupted while waiting for peers", async () => {
+  const start: StartServer = async (_platform, _settings, { shutdownRequested }) => {
+    await shutdownRequested;
     throw new SentinelError("shutting_down", "The node was stopped while it waited for others");
   };
   const terminal = new FakeTerminal(["serve", "--cluster", "localhost"]);
@@ -229,13 +230,13 @@ test("a stop ends a node that still waits for others, without a word of failure"
   deepEqual([await code, terminal.errors], [0, ""]);
 });
 
-test("serve says what failed, in the seeds' words, and ends with 1", async () => {
+test("serve reports startup failures and exits with 1", async () => {
   const failing = (hasRecovered: boolean, error: Error): StartServer => (_platform, _settings, hooks) => {
-    if (hasRecovered) tellAll(hooks);
+    if (hasRecovered) reportProgress(hooks);
     return Promise.reject(error);
   };
-  const inUse = new PlatformError("address_in_use", "listen on", "127.0.0.1:9092");
-  const listening = await cli(["serve"], {}, { ...noParts, startServer: failing(true, inUse) });
+  const groupNotEmptyError = new PlatformError("address_in_use", "listen on", "127.0.0.1:9092");
+  const listening = await cli(["serve"], {}, { ...noParts, startServer: failing(true, groupNotEmptyError) });
   deepEqual([listening.code, listening.errors], [
     1,
     "Server error: failed to listen: address_in_use: Cannot listen on 127.0.0.1:9092: address in use\n",
@@ -248,7 +249,7 @@ test("serve says what failed, in the seeds' words, and ends with 1", async () =>
   ]);
 });
 
-test("serve writes the ready file whole, once everything listens", async () => {
+test("serve writes the ready file once the broker is ready", async () => {
   await using directory = await makeTemporaryDirectory();
   const path = `${directory.path}/ready.json`;
   await writeFile(path, "old");
@@ -259,20 +260,20 @@ test("serve writes the ready file whole, once everything listens", async () => {
   await code;
 });
 
-test("an old ready file is gone while a broker starts", async () => {
+test("serve removes a stale ready file before starting", async () => {
   await using directory = await makeTemporaryDirectory();
   const path = `${directory.path}/ready.json`;
   await writeFile(path, "old");
-  let isThere = true;
+  let exists = true;
   const startServer: StartServer = async () => {
-    isThere = await stat(path).then(() => true, () => false);
+    exists = await stat(path).then(() => true, () => false);
     throw new PlatformError("io", "open", "x");
   };
   await cli(["serve", "-ready-file", path], {}, { ...noParts, startServer });
-  equal(isThere, false);
+  equal(exists, false);
 });
 
-test("a second signal ends the process at once", async () => {
+test("serve exits immediately on a second signal", async () => {
   let finish = () => {};
   const stopped = new Promise<void>((resolve) => finish = resolve);
   const { terminal, code } = serve(["serve"], { stop: () => stopped });
@@ -286,7 +287,7 @@ test("a second signal ends the process at once", async () => {
   await code;
 });
 
-test("serve logs to stderr, in text or in JSON, one line an event", async () => {
+test("serve logs one line per event to stderr, as text or JSON", async () => {
   for (const format of ["text", "json"]) {
     const { terminal, seen, code } = serve(["serve", "-log-format", format]);
     await terminal.untilOut("ready in");
@@ -303,7 +304,7 @@ test("serve logs to stderr, in text or in JSON, one line an event", async () => 
   }
 });
 
-test("serve closes the storage though standard output cannot be written", async () => {
+test("serve closes storage even if standard output cannot be written", async () => {
   const { terminal, seen, code } = serve(["serve"]);
   await terminal.untilOut("ready in");
   terminal.writeOut = () => Promise.reject(new PlatformError("no_space", "write to", "standard output"));
@@ -312,7 +313,7 @@ test("serve closes the storage though standard output cannot be written", async 
   equal(seen.stopMs, 30_000);
 });
 
-test("serve stops what it has started when the ready file cannot be written", async () => {
+test("serve shuts down when the ready file cannot be written", async () => {
   await using directory = await makeTemporaryDirectory();
   const { terminal, seen, code } = serve(["serve", "-ready-file", `${directory.path}/missing/ready.json`]);
   equal(await code, 1);

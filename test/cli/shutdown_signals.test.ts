@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { ShutdownSignals } from "../../src/cli/shutdown_signals.ts";
 import { FakeTerminal } from "./fake_terminal.ts";
 
-test("process 1 of a container ends at a signal that no command has taken over", () => {
+test("ShutdownSignals exits PID 1 on a signal that no command handles", () => {
   const container = new FakeTerminal([], { processId: 1 });
   const stops = new ShutdownSignals(container);
   const signals: string[] = [];
@@ -15,7 +15,7 @@ test("process 1 of a container ends at a signal that no command has taken over",
   deepEqual([signals, container.exitedNow], [["SIGINT"], 130]);
 });
 
-test("any other process keeps the system's own end", () => {
+test("ShutdownSignals leaves the default signal action in place for other processes", () => {
   const terminal = new FakeTerminal([]);
   const stops = new ShutdownSignals(terminal);
   terminal.interrupt();
@@ -24,5 +24,5 @@ test("any other process keeps the system's own end", () => {
   terminal.interrupt();
   equal(terminal.exitedNow, null);
   terminal.interrupt();
-  equal(terminal.exitedNow, 1, "a second signal ends a command that has taken over");
+  equal(terminal.exitedNow, 1, "a second signal must exit a command that handles signals");
 });

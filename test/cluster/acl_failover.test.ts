@@ -30,7 +30,7 @@ async function change(cluster: TestCluster, random: SeededRandom, ask: (access: 
       await ask(random.pick(cluster.brokers).routed.access);
       return;
     } catch (thrown) {
-      ok(thrown instanceof SentinelError && thrown.row.retryable, String(thrown));
+      ok(thrown instanceof SentinelError && thrown.definition.retryable, String(thrown));
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
   }

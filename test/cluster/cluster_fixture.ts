@@ -128,8 +128,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** Looks again and again; a test that waits for ever ends by its own limit. */
-  async until(isSo: () => boolean): Promise<void> {
-    while (!isSo()) await new Promise((resolve) => setTimeout(resolve, 5));
+  async until(condition: () => boolean): Promise<void> {
+    while (!condition()) await new Promise((resolve) => setTimeout(resolve, 5));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -19,7 +19,7 @@ async function onAnyNode<Result>(cluster: TestCluster, run: (broker: Broker) => 
     try {
       return await run(cluster.brokers[attempt % cluster.brokers.length]!);
     } catch (thrown) {
-      if (!(thrown instanceof SentinelError) || !thrown.row.retryable) throw thrown;
+      if (!(thrown instanceof SentinelError) || !thrown.definition.retryable) throw thrown;
     }
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
@@ -51,8 +51,8 @@ async function problemsAt(broker: Broker): Promise<string[]> {
   return (await broker.placement.status()).troubles.map(({ topic, node, detail }) => `${topic} ${node}: ${detail}`);
 }
 
-async function untilProblems(broker: Broker, isSo: (problems: string[]) => boolean): Promise<void> {
-  while (!isSo(await problemsAt(broker))) await new Promise((resolve) => setTimeout(resolve, 5));
+async function untilProblems(broker: Broker, condition: (problems: string[]) => boolean): Promise<void> {
+  while (!condition(await problemsAt(broker))) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
 const quarantined = async (disk: Disk) => (await disk.list("/data")).filter((name) => name.endsWith("-stray"));

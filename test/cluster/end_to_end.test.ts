@@ -17,7 +17,7 @@ async function produceAnywhere(cluster: TestCluster, topic: string, value: strin
         await produce(broker, topic, value, 0);
         return broker;
       } catch (thrown) {
-        if (!(thrown instanceof SentinelError) || !thrown.row.retryable) throw thrown;
+        if (!(thrown instanceof SentinelError) || !thrown.definition.retryable) throw thrown;
       }
     }
     await new Promise((resolve) => setTimeout(resolve, 5));

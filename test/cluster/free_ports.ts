@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { createServer } from "node:net";
-import { PEER_PORT_DISTANCE } from "../../src/base/address.ts";
+import { PEER_PORT_OFFSET } from "../../src/base/address.ts";
 import type { Listener, Network } from "../../src/platform/network.ts";
 
 /** Below the ports that the system gives to outgoing connections: one of those could take a port before its node starts. */
@@ -17,7 +17,7 @@ export async function freeClusterPorts(network: Network, count: number): Promise
     const listeners: Listener[] = [];
     try {
       await once(createServer().listen(port + BLOCK_PORTS - 1, "127.0.0.1").unref(), "listening");
-      for (const each of [port, port + PEER_PORT_DISTANCE]) {
+      for (const each of [port, port + PEER_PORT_OFFSET]) {
         listeners.push(await network.listen({ host: "127.0.0.1", port: each }, (connection) => connection.close()));
       }
       ports.push(port);

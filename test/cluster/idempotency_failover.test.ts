@@ -30,7 +30,7 @@ async function sendUntilStored(
         if (answer.outcomes.every(({ ok }) => ok)) return answer;
       } catch (thrown) {
         if (!(thrown instanceof SentinelError)) throw thrown;
-        assert.ok(thrown.row.retryable || thrown.code === "request_in_flight", thrown.message);
+        assert.ok(thrown.definition.retryable || thrown.code === "request_in_flight", thrown.message);
       }
     }
     await sleep(5);

@@ -11,10 +11,10 @@ export class MemoryPeers {
   /** The connections of one node. */
   of(node: NodeId): Peers {
     return {
-      hasRoom: (to) => this.#events.has(to),
+      hasCapacity: (to) => this.#events.has(to),
       send: (to, frame) => void this.#deliver(node, to, joined(frame)),
       call: (to, request) => this.#call(node, to, request.slice()),
-      isUp: (other) => other === node || (this.#events.has(other) && !this.#isCut(other, node)),
+      isUp: (other) => other === node || (this.#events.has(other) && !this.#isPartitioned(other, node)),
     };
   }
 
@@ -48,17 +48,17 @@ export class MemoryPeers {
     this.#cut.clear();
   }
 
-  #isCut(from: NodeId, to: NodeId): boolean {
+  #isPartitioned(from: NodeId, to: NodeId): boolean {
     return this.#cut.has(`${from}>${to}`);
   }
 
   async #deliver(from: NodeId, to: NodeId, frame: Uint8Array): Promise<void> {
     await nextTurn();
-    if (this.#events.has(from) && !this.#isCut(from, to)) this.#events.get(to)?.onFrame(from, frame);
+    if (this.#events.has(from) && !this.#isPartitioned(from, to)) this.#events.get(to)?.onFrame(from, frame);
   }
 
   #call(from: NodeId, to: NodeId, request: Uint8Array): PendingCall {
-    const events = this.#isCut(from, to) ? undefined : this.#events.get(to);
+    const events = this.#isPartitioned(from, to) ? undefined : this.#events.get(to);
     if (events === undefined) {
       return { result: Promise.reject(new RpcError(`Node ${to} cannot be reached`, false)), cancel: () => {} };
     }
@@ -66,7 +66,7 @@ export class MemoryPeers {
     const answer = async (): Promise<Uint8Array> => {
       await nextTurn();
       const bytes = await pending.result;
-      if (this.#events.get(to) === events && !this.#isCut(to, from)) return bytes.slice();
+      if (this.#events.get(to) === events && !this.#isPartitioned(to, from)) return bytes.slice();
       throw new RpcError(`Node ${to} has ended before it answered`, true);
     };
     return { result: answer(), cancel: pending.cancel };

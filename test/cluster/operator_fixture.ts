@@ -83,8 +83,8 @@ export class OperatedWorld extends PeerWorld {
 
   /** Waits until nothing moves, and the topic's first partition is on these nodes. */
   async placed(node: OperatedNode, topic: string, nodes: string): Promise<void> {
-    const isSo = (): boolean => node.broker.placement.moves().length === 0 && replicasOf(node, topic) === nodes;
-    await this.until(isSo, `${topic} on ${nodes}`);
+    const condition = (): boolean => node.broker.placement.moves().length === 0 && replicasOf(node, topic) === nodes;
+    await this.until(condition, `${topic} on ${nodes}`);
   }
 
   async remove({ broker }: OperatedNode, id: number): Promise<void> {

@@ -24,7 +24,7 @@ async function send(cluster: TestCluster, topic: string, value: string): Promise
     try {
       return void await produce(await leaderOf(cluster, topic), topic, value, 0);
     } catch (thrown) {
-      if (!(thrown instanceof SentinelError) || !thrown.row.retryable) throw thrown;
+      if (!(thrown instanceof SentinelError) || !thrown.definition.retryable) throw thrown;
       await sleep(5);
     }
   }
@@ -35,7 +35,7 @@ async function read(cluster: TestCluster, topic: string): Promise<readonly strin
     try {
       return await values(await leaderOf(cluster, topic), topic);
     } catch (thrown) {
-      if (!(thrown instanceof SentinelError) || !thrown.row.retryable) throw thrown;
+      if (!(thrown instanceof SentinelError) || !thrown.definition.retryable) throw thrown;
       await sleep(5);
     }
   }

@@ -22,8 +22,8 @@ async function run(nodes: ThreeNodes, random: SeededRandom): Promise<void> {
     else if (draw < 63) nodes.cut(random.pick([1, 2, 3]));
     else if (draw < 70) nodes.heal();
     else if (draw < 75) nodes.trim();
-    else if (draw < 80 && nodes.isWhole) await nodes.lose();
-    else if (draw < 88 && nodes.isWhole) await nodes.move();
+    else if (draw < 80 && nodes.isHealthy) await nodes.lose();
+    else if (draw < 88 && nodes.isHealthy) await nodes.move();
     await nodes.pass(random.pick([1, 10, 50, 50, 400]));
   }
   await nodes.settle();
@@ -90,17 +90,17 @@ for (const engine of ENGINES) {
   test(`${engine.name}: a replica that lost its disk is made again from the others, and votes again`, async () => {
     const nodes = new ThreeNodes(engine, new SeededRandom(4));
     await nodes.start();
-    while (!nodes.isWhole) await nodes.pass(50, true);
+    while (!nodes.isHealthy) await nodes.pass(50, true);
     for (let count = 0; count < 30; count += 1) {
       nodes.append();
       await nodes.pass(10, true);
     }
     nodes.trim();
-    while (!nodes.isWhole) await nodes.pass(50, true);
+    while (!nodes.isHealthy) await nodes.pass(50, true);
     const first = nodes.leader!;
     await nodes.lose(first);
     assert.equal(nodes.hasCaughtUp(first), false);
-    while (!nodes.isWhole) await nodes.pass(50, true);
+    while (!nodes.isHealthy) await nodes.pass(50, true);
     // With one of the others gone, too, nothing can be acknowledged without it.
     nodes.crash([1, 2, 3].find((node) => node !== first)!, "lost");
     const { length } = nodes.acknowledged;
@@ -119,7 +119,7 @@ test("a replica that stood alone becomes one of three while it is written to", a
     nodes.append();
     await nodes.pass(10, true);
   }
-  while (!nodes.isWhole) await nodes.pass(50, true);
+  while (!nodes.isHealthy) await nodes.pass(50, true);
   assert.ok(nodes.acknowledged.length > 20, `${nodes.acknowledged.length} of 30 were acknowledged`);
   nodes.crash(1, "lost");
   await nodes.settle();

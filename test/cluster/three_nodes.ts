@@ -101,7 +101,7 @@ export class ThreeNodes {
   }
 
   /** Whether those that should have replicas are the voters, and all of them run and have everything. */
-  get isWhole(): boolean {
+  get isHealthy(): boolean {
     const leader = this.#running.get(this.leader ?? 0);
     const members = leader?.replica.members;
     if (leader === undefined || members?.isCommitted !== true || members.voters.length !== 3) return false;
@@ -159,15 +159,15 @@ export class ThreeNodes {
   }
 
   async startNode(node: NodeId): Promise<void> {
-    const isNew = !this.#disks.has(node);
+    const isNonceValid = !this.#disks.has(node);
     const disk = this.#disks.get(node) ?? new FaultyDisk();
     const votes = this.#votes.get(node) ?? new Votes(this.#random);
     this.#disks.set(node, disk);
     this.#votes.set(node, votes);
     const { clock } = this;
-    const { log } = await this.#engine.open(disk, this.#settings, { clock, isNew, commits: false });
+    const { log } = await this.#engine.open(disk, this.#settings, { clock, isNonceValid, commits: false });
     const peers = {
-      hasRoom: () => true,
+      hasCapacity: () => true,
       send: (to: NodeId, slices: readonly Uint8Array[]) => {
         const bytes = Uint8Array.from(slices.flatMap((slice) => [...slice]));
         if (this.#running.has(node)) this.#flight.push({ from: node, to, bytes });
@@ -283,7 +283,7 @@ export class ThreeNodes {
     const isEqual = (): boolean => {
       const logs = this.#members.map((node) => this.logOf(node));
       const end = logs[0]!.endOffset;
-      return this.isWhole && logs.every((log) => log.committedOffset === end && log.endOffset === end);
+      return this.isHealthy && logs.every((log) => log.committedOffset === end && log.endOffset === end);
     };
     // A leader with an empty log has nothing that would cut what others have behind it.
     while (this.leader === null) await this.pass(50, true);

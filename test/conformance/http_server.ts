@@ -454,11 +454,11 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     assert.equal(fresh.text, "");
   });
 
-  let inWork = 0;
+  let inFlight = 0;
   const oneAtATime: Handler = async () => {
-    inWork++;
+    inFlight++;
     await new Promise((resolve) => setImmediate(resolve));
-    return new Response(`one of ${inWork--}`);
+    return new Response(`one of ${inFlight--}`);
   };
   scenario("what a peer sends ahead is answered in turn, one at a time", oneAtATime, async (connect) => {
     const client = connect();

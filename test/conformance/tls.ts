@@ -171,7 +171,7 @@ export function describeTls(name: string, { network, tls }: { network: Network; 
       certificate: `Bag Attributes\n  x: - y\n${files.certificate.trimEnd()}`,
       key: `${files.certificate}${files.key}`,
     };
-    assert.ok(tls.serverIdentity({ ...files, ...wordy }).endsMs > 0);
-    assert.equal(new Date(tls.serverIdentity(files).endsMs).toISOString(), "9999-12-31T23:59:59.000Z");
+    assert.ok(tls.serverIdentity({ ...files, ...wordy }).expiresMs > 0);
+    assert.equal(new Date(tls.serverIdentity(files).expiresMs).toISOString(), "9999-12-31T23:59:59.000Z");
   });
 }

@@ -4,7 +4,7 @@ import { cp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { SentinelError } from "../../src/base/errors.ts";
 import { LIMITS } from "../../src/base/limits.ts";
-import { isBatchFault, parseRecordBatch } from "../../src/records/record_batch.ts";
+import { isBatchParseError, parseRecordBatch } from "../../src/records/record_batch.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { BrokerProcess, startBroker } from "../processes/broker_process.ts";
 import { Ledger } from "../processes/ledger.ts";
@@ -57,7 +57,7 @@ async function listFiles(path: string): Promise<{ readonly segments: string[]; r
 function batchPositionOf(bytes: Uint8Array, byte: number): number {
   for (let at = 0; at < bytes.length;) {
     const batch = parseRecordBatch(bytes, at, { verifyCrc: true, batchBytesMax: LIMITS.batchBytesMax });
-    assert.ok(!isBatchFault(batch), "The directory is damaged before the first flip");
+    assert.ok(!isBatchParseError(batch), "The directory is damaged before the first flip");
     if (byte < at + batch.sizeBytes) return at;
     at += batch.sizeBytes;
   }
@@ -112,8 +112,8 @@ async function readAll(broker: BrokerProcess, ledger: Ledger, what: string): Pro
         served.records += 1;
       }
       if (page.records.length > 0) continue;
-      const isWhole = ledger.acknowledgedAt(topic, partition, offset) === undefined;
-      assert.ok(isWhole, `${what}: ${topic}-${partition} ends at ${offset} and says nothing of what is lost`);
+      const isComplete = ledger.acknowledgedAt(topic, partition, offset) === undefined;
+      assert.ok(isComplete, `${what}: ${topic}-${partition} ends at ${offset} and says nothing of what is lost`);
       break;
     }
   }

@@ -49,7 +49,7 @@ export class Writer {
       return null;
     } catch (thrown) {
       if (!(thrown instanceof SentinelError)) throw thrown;
-      if (!mayBeStored) this.#ledger.refused(values);
+      if (!mayBeStored) this.#ledger.rejected(values);
       return thrown.code;
     }
   }

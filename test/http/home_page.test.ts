@@ -65,7 +65,7 @@ test("GET / gives a summary to programs, in JSON and in CBOR", async () => {
   const expected = {
     http: "http://localhost:8080",
     kafka: "127.0.0.1:9092",
-    topics: [{ name: "orders", partitions: 2, records: 1, end: 1, faulty: 0, underReplicated: 0 }],
+    topics: [{ name: "orders", partitions: 2, records: 1, end: 1, unhealthy: 0, underReplicated: 0 }],
     topicCount: 1,
   };
   const any = await (await call("/", { headers: { accept: "*/*" } })).json();

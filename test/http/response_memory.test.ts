@@ -28,20 +28,24 @@ function memory(bytesMax: number, shared = { leftBytes: Infinity, changes: 0 }) 
 
 test("large answers get half of what is left of one half, ordinary ones all that is left, everybody a little", () => {
   const answers = memory(16 * MIB);
-  assert.deepEqual([answers.take(50 * MIB), answers.take(50 * MIB), answers.take(50 * MIB)], [4 * MIB, 2 * MIB, MIB]);
+  assert.deepEqual([answers.handleFrame(50 * MIB), answers.handleFrame(50 * MIB), answers.handleFrame(50 * MIB)], [
+    4 * MIB,
+    2 * MIB,
+    MIB,
+  ]);
   let ordinary = 0;
-  while (answers.take(50 * MIB) === MIB) ordinary += 1;
+  while (answers.handleFrame(50 * MIB) === MIB) ordinary += 1;
   assert.equal(ordinary, 9);
-  assert.equal(answers.take(50 * MIB), 32 * KIB);
-  assert.equal(answers.take(10), 10);
+  assert.equal(answers.handleFrame(50 * MIB), 32 * KIB);
+  assert.equal(answers.handleFrame(10), 10);
   answers.giveBack(answers.heldBytes);
-  assert.equal(answers.take(50 * MIB), 4 * MIB);
+  assert.equal(answers.handleFrame(50 * MIB), 4 * MIB);
 });
 
 test("answers count in the memory that listeners share, and shrink when others fill it", () => {
   const shared = { leftBytes: 100 * KIB, changes: 0 };
   const answers = memory(16 * MIB, shared);
-  assert.equal(answers.take(MIB), 100 * KIB);
+  assert.equal(answers.handleFrame(MIB), 100 * KIB);
   answers.hold(5);
   assert.equal(shared.changes, 100 * KIB + 5);
   answers.giveBack(100 * KIB);
@@ -50,21 +54,24 @@ test("answers count in the memory that listeners share, and shrink when others f
 
 test("a record above the ordinary size has half of the room, and never the last of it", () => {
   const answers = memory(16 * MIB);
-  answers.assertRoomFor(8 * MIB);
-  assert.throws(() => answers.assertRoomFor(8 * MIB + 1), /other callers have not taken 0 bytes .* limit is 16777216/);
+  answers.ensureCapacityFor(8 * MIB);
+  assert.throws(
+    () => answers.ensureCapacityFor(8 * MIB + 1),
+    /other callers have not taken 0 bytes .* limit is 16777216/,
+  );
   answers.hold(15 * MIB);
-  answers.assertRoomFor(MIB);
-  assert.throws(() => answers.assertRoomFor(MIB + 1), { code: "overloaded" });
+  answers.ensureCapacityFor(MIB);
+  assert.throws(() => answers.ensureCapacityFor(MIB + 1), { code: "overloaded" });
   answers.hold(MIB);
-  answers.assertRoomFor(32 * KIB);
-  assert.throws(() => answers.assertRoomFor(32 * KIB + 1), { code: "overloaded" });
+  answers.ensureCapacityFor(32 * KIB);
+  assert.throws(() => answers.ensureCapacityFor(32 * KIB + 1), { code: "overloaded" });
 });
 
 test("while 16 MiB are being read, the next large read waits its turn and gets an ordinary size", async () => {
   const answers = memory(128 * MIB);
-  answers.take(16 * MIB - 1);
+  answers.handleFrame(16 * MIB - 1);
   assert.equal(answers.awaitRoom(50 * MIB), null);
-  answers.take(1);
+  answers.handleFrame(1);
   assert.equal(answers.awaitRoom(50 * MIB, () => true), null);
   assert.equal(await answers.awaitRoom(50 * MIB)!.result, MIB);
 });

@@ -122,11 +122,11 @@ test("httpSearchMsMax: a search that takes long answers with how far it came", a
     await opened.broker.createTopic("orders", { partitions: 20 });
     for (let partition = 0; partition < 20; partition++) append(opened, partition, { text: "a" });
     const { before, searched: { records } } = await opened.json(`${SEARCH}?text=nothing`);
-    return { isWhole: before === undefined, records };
+    return { isComplete: before === undefined, records };
   };
-  assert.deepEqual(await searched(1_000), { isWhole: true, records: 20 });
+  assert.deepEqual(await searched(1_000), { isComplete: true, records: 20 });
   const cut = await searched(10);
-  assert.equal(cut.isWhole, false);
+  assert.equal(cut.isComplete, false);
   assert.ok(cut.records > 0 && cut.records < 20, `${cut.records} records`);
 });
 

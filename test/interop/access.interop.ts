@@ -8,7 +8,7 @@ import process from "node:process";
 import { aclSchema } from "../../src/base/acl_rule.ts";
 import { parseAddress } from "../../src/base/address.ts";
 import { connectNative, type NativeClient } from "../../src/client/native/native_client.ts";
-import { adminPasswords, makeSecret } from "../../src/sasl/secret_file.ts";
+import { adminPasswords, generateSecret } from "../../src/sasl/secret_file.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { startBroker } from "../clients/broker_process.mjs";
@@ -25,8 +25,8 @@ const COUNT = 900;
 const BATCH_BYTES_MAX = 200_000;
 const QUOTA_MS_MIN = ((COUNT * VALUE_BYTES - 10 * RATE - BATCH_BYTES_MAX) / RATE) * 1_000;
 
-function assert(isSo: boolean, otherwise: string): void {
-  if (!isSo) throw new Error(otherwise);
+function assert(condition: boolean, otherwise: string): void {
+  if (!condition) throw new Error(otherwise);
 }
 
 async function checkClient(
@@ -75,7 +75,7 @@ const wanted = process.env["SENTINEL_INTEROP_CLIENTS"]?.split(",") ?? Object.key
 try {
   const cache = cacheDirectory();
   await using directory = await makeTemporaryDirectory();
-  const secret = makeSecret(platform.random);
+  const secret = generateSecret(platform.random);
   const secretFile = join(directory.path, "secret");
   writeFileSync(secretFile, secret, { mode: 0o600 });
   const runtime = process.env["SENTINEL_INTEROP_RUNTIME"] ?? "bun";

@@ -31,7 +31,7 @@ const IMAGE_ENVIRONMENT = Object.fromEntries(
     .map((pair) => pair.split("=")),
 );
 
-function makeRoot(cache) {
+function createRoot(cache) {
   if (!existsSync(BINARY)) install("npm", ["run", "compile"], { cwd: ROOT });
   const root = join(cache, "bare-root");
   for (const folder of ["data", "etc", "proc", "dev"]) mkdirSync(join(root, folder), { recursive: true });
@@ -103,7 +103,7 @@ function serve(holder, root, environment, children) {
  */
 export async function withContainers(cache, work) {
   install("unshare", ["--net", "--mount", "sh", "-c", "ip link add hub type bridge && ip link add type veth"]);
-  const root = makeRoot(cache);
+  const root = createRoot(cache);
   const secret = execFileSync(BINARY, ["secret"]);
   const volumes = mkdtempSync(join(tmpdir(), "sentinel-volumes-"));
   const addresses = new Map([["localhost", "127.0.0.1"]]);

@@ -90,10 +90,10 @@ async function untilRefreshed(page: Page): Promise<void> {
 }
 
 /** Presses the tabulator until the focus is where it should come to. */
-async function tabTo(page: Page, isThere: string): Promise<void> {
+async function tabTo(page: Page, isFocused: string): Promise<void> {
   await page.run("document.querySelector('h1').focus()");
-  for (let tabs = 0; !await page.run(isThere); tabs++) {
-    if (tabs > 30) throw new Error(`the keyboard does not lead to ${isThere}`);
+  for (let tabs = 0; !await page.run(isFocused); tabs++) {
+    if (tabs > 30) throw new Error(`the keyboard does not lead to ${isFocused}`);
     await page.press("Tab");
   }
 }

@@ -116,7 +116,10 @@ async function compare(runner: ToolRunner, kafka: Side, ours: Side): Promise<num
 }
 
 /** A secret file, and what Kafka's tools need to sign in with it. */
-function makeSecret(directory: string, runtime: string): { readonly secretFile: string; readonly configFile: string } {
+function generateSecret(
+  directory: string,
+  runtime: string,
+): { readonly secretFile: string; readonly configFile: string } {
   const [program, ...first] = commandLine(runtime) as [string, ...string[]];
   const sentinel = (...args: string[]): string => {
     const run = spawnSync(program, [...first, ...args], { encoding: "utf8" });
@@ -142,7 +145,7 @@ async function main(): Promise<number> {
   try {
     const runner = new ToolRunner(compileToolRunner(cache, kafkaClassPath(cache)));
     await using kafka = await startKafka(cache, AUTHORIZER);
-    const { secretFile, configFile } = makeSecret(directory.path, runtime);
+    const { secretFile, configFile } = generateSecret(directory.path, runtime);
     const broker = await startBroker(runtime, {
       dataPath: join(directory.path, "data"),
       args: ["--secret-file", secretFile],

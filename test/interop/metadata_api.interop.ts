@@ -91,7 +91,7 @@ async function untilRight({ cluster, apps, token }: Parts): Promise<void> {
       }));
       return wanted.every(isUp) && told.every((each) => each === wanted.join());
     },
-    () => `the right leaders\n${cluster.lastWords()}`,
+    () => `the right leaders\n${cluster.recentOutput()}`,
     HANG_MS_MAX,
   );
 }

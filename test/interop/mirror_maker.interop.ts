@@ -166,8 +166,8 @@ async function move(run: ClientRun, source: Kafka, target: Kafka): Promise<void>
   const each = Array.from({ length: PARTITIONS }, () => RECORDS / PARTITIONS);
   await check(run, "produce", `${RECORDS} records in their partitions`, async () => {
     let found: number[] = [];
-    const isThere = async () => String(found = await endOffsets(target, TOPIC)) === String(each);
-    await until(isThere, () => `the partitions end at ${found}`, WAIT_MS_MAX);
+    const isMirrored = async () => String(found = await endOffsets(target, TOPIC)) === String(each);
+    await until(isMirrored, () => `the partitions end at ${found}`, WAIT_MS_MAX);
   });
   await check(run, "produce", "what was committed in a transaction, and nothing that was taken back", async () => {
     let found: number[] = [];
@@ -184,8 +184,8 @@ async function move(run: ClientRun, source: Kafka, target: Kafka): Promise<void>
   });
   await check(run, "group", "a group that had read everything is at the end here too", async () => {
     let found: number[] = [];
-    const isThere = async () => String(found = await committed(target)) === String(each);
-    await until(isThere, () => `it is at ${found}, in Kafka at ${each}`, WAIT_MS_MAX);
+    const isMirrored = async () => String(found = await committed(target)) === String(each);
+    await until(isMirrored, () => `it is at ${found}, in Kafka at ${each}`, WAIT_MS_MAX);
     equal(await committed(source), each, "what the group has in Kafka");
   });
 }

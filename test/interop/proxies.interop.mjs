@@ -194,11 +194,11 @@ async function checkProxy(name, url, runtime) {
     await post(url, `${topic}/records`, { value: "first" });
     const poll = fetch(`${url}${topic}/records?from=latest&wait=20`).then((response) => response.json());
     // Until it waits, a record may be written too early for it; then the next one is for it.
-    let isAnswered = false;
+    let hasResponded = false;
     const { records } = await Promise.race([
-      poll.finally(() => isAnswered = true),
+      poll.finally(() => hasResponded = true),
       (async () => {
-        for (let count = 0; !isAnswered && count < 100; count++) {
+        for (let count = 0; !hasResponded && count < 100; count++) {
           await post(url, `${topic}/records`, { value: "next" });
           await new Promise((resolve) => setTimeout(resolve, 100));
         }

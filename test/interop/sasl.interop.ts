@@ -9,7 +9,7 @@ import process from "node:process";
 import { aclSchema } from "../../src/base/acl_rule.ts";
 import { parseAddress } from "../../src/base/address.ts";
 import { connectNative } from "../../src/client/native/native_client.ts";
-import { adminPasswords, makeSecret } from "../../src/sasl/secret_file.ts";
+import { adminPasswords, generateSecret } from "../../src/sasl/secret_file.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { certificatePath, certificateText, CLIENT_NAME, clientTls } from "../certificates/certificates.ts";
@@ -32,7 +32,7 @@ const WAYS = [
 const platform = currentPlatform();
 await using directory = await makeTemporaryDirectory();
 const [secretFile, identityFile] = [join(directory.path, "secret"), join(directory.path, "client.pem")];
-const secret = makeSecret(platform.random);
+const secret = generateSecret(platform.random);
 writeFileSync(secretFile, secret, { mode: 0o600 });
 writeFileSync(identityFile, certificateText("client.key") + certificateText("client.pem"));
 

@@ -32,8 +32,8 @@ const CONFIG = { "local.retention.bytes": "0", "max.message.bytes": "10000000" }
 const readers = { ...READERS };
 const { network, random } = currentPlatform();
 
-async function until(what: string, isSo: () => unknown): Promise<void> {
-  for (const endMs = Date.now() + HANG_MS_MAX; !await isSo(); await pause(50)) assert.ok(Date.now() < endMs, what);
+async function until(what: string, condition: () => unknown): Promise<void> {
+  for (const endMs = Date.now() + HANG_MS_MAX; !await condition(); await pause(50)) assert.ok(Date.now() < endMs, what);
 }
 
 /** What is refused for now, and has not happened, is asked again. */

@@ -16,8 +16,8 @@ const SETTINGS = { retentionCheckMs: 1_000 };
 const DAY_MS = 30_000;
 
 test("a cluster with a limit of 300 producers accepts 30 new producers every day", { todo: true }, async () => {
-  const { producerIdExpirationMs, producerSilentMsMin, brokerProducersMax } = LIMITS;
-  Object.assign(LIMITS, { producerIdExpirationMs: 20_000, producerSilentMsMin: 1_000, brokerProducersMax: 300 });
+  const { producerIdExpirationMs, producerIdleMsMin, brokerProducersMax } = LIMITS;
+  Object.assign(LIMITS, { producerIdExpirationMs: 20_000, producerIdleMsMin: 1_000, brokerProducersMax: 300 });
   try {
     const world = new OperatedWorld();
     const nodes: OperatedNode[] = Object.values(await world.found(HOSTS, SETTINGS)).slice(1);
@@ -47,6 +47,6 @@ test("a cluster with a limit of 300 producers accepts 30 new producers every day
     await runDay("a day later");
     deepEqual(rejections, []);
   } finally {
-    Object.assign(LIMITS, { producerIdExpirationMs, producerSilentMsMin, brokerProducersMax });
+    Object.assign(LIMITS, { producerIdExpirationMs, producerIdleMsMin, brokerProducersMax });
   }
 });

@@ -9,7 +9,7 @@ import { LocalReplica } from "../../src/cluster/local_replica.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { TopicTable } from "../../src/metadata/topic_table.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
-import { createLogger, newLog } from "../storage/log_fixture.ts";
+import { newLog, openLog } from "../storage/log_fixture.ts";
 
 function metadataPartition(log: PartitionLog): LocalReplica {
   const clock = new ManualClock();
@@ -36,7 +36,7 @@ deepTest("a snapshot of many topics with long settings can be read again", async
   await metadata.snapshot(topics);
   await metadata.close();
   let records = 0;
-  const { log } = await createLogger(disk, METADATA_LOG_SETTINGS);
+  const { log } = await openLog(disk, METADATA_LOG_SETTINGS);
   await new MetadataLog(metadataPartition(log), new ManualClock()).follow((some) => void (records += some.length));
   assert.equal(records, 60_001);
 });
@@ -71,7 +71,7 @@ deepTest("a kill in each part of a snapshot of very many topics, and in the trim
   assert.ok(parts >= 3 && kills.length > parts, `${parts} parts`);
   for (const found of kills) {
     const table = new TopicTable();
-    const { log } = await createLogger(found, METADATA_LOG_SETTINGS);
+    const { log } = await openLog(found, METADATA_LOG_SETTINGS);
     const again = new MetadataLog(metadataPartition(log), new ManualClock());
     await again.follow((records) => records.forEach((record) => table.apply(record)));
     assert.equal(table.size, count - 1);

@@ -143,16 +143,16 @@ test("an answer with as many lags as it may have looks at no more, and says how 
   const groups: GroupsApi = {
     ...NO_GROUPS,
     *ownLags() {
-      for (let partition = 0; partition < 3 * LIMITS.metricsLagRowsMax; partition += 1) {
+      for (let partition = 0; partition < 3 * LIMITS.metricsLagSeriesMax; partition += 1) {
         asked += 1;
         yield { ...lag, partition };
       }
     },
-    ownPositions: 3 * LIMITS.metricsLagRowsMax,
+    ownPositions: 3 * LIMITS.metricsLagSeriesMax,
     lagsMs: async (lags) => lags.map(() => 0),
   };
   const { rows, left } = await readGroupLags(Object.assign(broker, { groups }));
-  assert.equal(rows.length, LIMITS.metricsLagRowsMax);
-  assert.equal(left, 2 * LIMITS.metricsLagRowsMax);
-  assert.equal(asked, LIMITS.metricsLagRowsMax + 1);
+  assert.equal(rows.length, LIMITS.metricsLagSeriesMax);
+  assert.equal(left, 2 * LIMITS.metricsLagSeriesMax);
+  assert.equal(asked, LIMITS.metricsLagSeriesMax + 1);
 });

@@ -61,7 +61,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("a compacted segment's gaps taken as they are", "test/storage/compaction/compaction.test.ts", [
     "src/storage/segments/check_segment.ts",
-    `const isAsCompacted = compacted !== null && summary.isOf(compacted);`,
-    `const isAsCompacted = true;`,
+    `const matchesCheckpoint = compacted !== null && summary.matches(compacted);`,
+    `const matchesCheckpoint = true;`,
   ]),
 ];

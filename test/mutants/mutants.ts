@@ -53,15 +53,15 @@ export const MUTANTS: readonly Mutant[] = [
   ]),
   mutant("index trusted without a check", "roll", [
     READER,
-    `if (indexedOffset !== null && (isFault ||`,
-    `if (indexedOffset === -2 && (isFault ||`,
+    `if (indexedOffset !== null && (isInvalid ||`,
+    `if (indexedOffset === -2 && (isInvalid ||`,
   ]),
-  mutant("time index trusted without a check", "roll produce clean_stop", [
+  mutant("time index trusted without a check", "roll produce clean_shutdown", [
     READER,
-    `isThere = batch.lastOffset === lastOffset && batch.maxTimestamp === maxTimestamp;`,
-    `isThere = true;`,
+    `exists = batch.lastOffset === lastOffset && batch.maxTimestamp === maxTimestamp;`,
+    `exists = true;`,
   ]),
-  mutant("corruption taken for a torn tail", "clean_stop roll", [
+  mutant("corruption taken for a torn tail", "clean_shutdown roll", [
     RECOVERY,
     `if (end.fault !== null && end.position < trusted.bytes) throw corruption`,
     `if (end.fault !== null && end.position < 0) throw corruption`,
@@ -71,7 +71,7 @@ export const MUTANTS: readonly Mutant[] = [
     `if (end.fault !== null && end.position < trusted.bytes) throw corruption`,
     `if (end.fault !== null) throw corruption`,
   ]),
-  mutant("checksum not verified on read", "roll clean_stop", [
+  mutant("checksum not verified on read", "roll clean_shutdown", [
     READER,
     `{ verifyCrc: true,`,
     `{ verifyCrc: false,`,
@@ -87,9 +87,9 @@ export const MUTANTS: readonly Mutant[] = [
     `await active.file.writeAt(active.sizeBytes, group.map((batch) => batch.bytes))
       .catch((thrown) => { if (thrown.code !== "no_space") throw thrown; });`,
   ]),
-  mutant("a run's id not stored before its first write", "clean_stop", [
+  mutant("a run's id not stored before its first write", "clean_shutdown", [
     "src/storage/node_state.ts",
-    `      state.#setRun();\n      await file.store(0);\n`,
+    `      state.#setBootId();\n      await file.store(0);\n`,
     ``,
   ]),
   mutant("epoch checkpoint not stored before the recovery point", "truncate", [
@@ -114,7 +114,7 @@ export const MUTANTS: readonly Mutant[] = [
   ]),
   mutant("a truncation does not lower what the running write proves", "truncate", [
     LOG,
-    `    this.#writeProves = Math.min(this.#writeProves, offset);\n`,
+    `    this.#writeCovers = Math.min(this.#writeCovers, offset);\n`,
     ``,
   ]),
   mutant("truncation not synced", "truncate", [FILES, `await target.file.sync();`, ``]),
@@ -156,7 +156,7 @@ export const MUTANTS: readonly Mutant[] = [
     `else if (this.#trimmed.length > 0 || !this.#trusted.clean) await`,
     `else if (!this.#trusted.clean) await`,
   ]),
-  mutant("holes among trimmed segments taken for damage", "trim", [RECOVERY, `    this.#setTrimmedApart();\n`, ``]),
+  mutant("holes among trimmed segments taken for damage", "trim", [RECOVERY, `    this.#excludeTrimmed();\n`, ``]),
   mutant("metadata record before the directories", "topic_create", [
     CONTROLLER,
     `if (!isAlone) return await`,
@@ -202,9 +202,9 @@ export const MUTANTS: readonly Mutant[] = [
     `if (endOffset <= this.#log.committedOffset) return Promise.resolve();`,
     `if (endOffset > 0) return Promise.resolve();`,
   ]),
-  mutant("producers not taken back with a cut", "idempotent_cut_back", [
+  mutant("producers not taken back with a cut", "idempotent_rollback", [
     LOG,
-    `    this.producers.cutBackTo(offset);\n`,
+    `    this.producers.rollBackTo(offset);\n`,
     ``,
   ]),
   mutant("only the last batch of a producer is remembered", "idempotent_produce", [

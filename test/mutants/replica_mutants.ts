@@ -93,8 +93,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("a leader takes back what its disk refuses", "replicas", [
     DRIVER,
-    "onWriteRefused(): void {",
-    `onWriteRefused(): void {
+    "onWriteRejected(): void {",
+    `onWriteRejected(): void {
       const { writtenOffset, committedOffset } = this.#log;
       if (this.isLeader && writtenOffset >= committedOffset) this.#log.truncateFrom(writtenOffset);`,
   ]),

@@ -31,7 +31,7 @@ function openKeeper() {
   const keeper = new ReassignmentReconciler({ topics, view, clock, settings: LIMITS, finish: async () => {} });
   keeper.start();
   const pass = (ms: number): string[] => {
-    for (let passedMs = 0; passedMs < ms; passedMs += LIMITS.membersCheckMs) clock.advance(LIMITS.membersCheckMs);
+    for (let passedMs = 0; passedMs < ms; passedMs += LIMITS.membershipCheckMs) clock.advance(LIMITS.membershipCheckMs);
     return handed.splice(0);
   };
   return { keeper, gone, pass };
@@ -42,12 +42,12 @@ test("a node gets back what it should lead when it has been there for a while, s
   gone.add(3);
   assert.deepEqual(pass(LIMITS.preferredLeaderMs), []);
   const first = Array.from({ length: LIMITS.leaderTransfersConcurrentMax }, (_, at) => `${at} to 2`);
-  assert.deepEqual(pass(LIMITS.membersCheckMs), first);
-  assert.deepEqual(pass(LIMITS.membersCheckMs), [`${PARTITIONS - 1} to 2`]);
+  assert.deepEqual(pass(LIMITS.membershipCheckMs), first);
+  assert.deepEqual(pass(LIMITS.membershipCheckMs), [`${PARTITIONS - 1} to 2`]);
   assert.deepEqual(pass(LIMITS.preferredLeaderMs), []);
   gone.delete(3);
   assert.deepEqual(pass(LIMITS.preferredLeaderMs), []);
-  assert.deepEqual(pass(LIMITS.membersCheckMs), [`${PARTITIONS} to 3`]);
+  assert.deepEqual(pass(LIMITS.membershipCheckMs), [`${PARTITIONS} to 3`]);
   keeper.stop();
 });
 
@@ -56,9 +56,9 @@ test("the time of a node that was gone for a moment begins anew", () => {
   gone.add(3);
   pass(LIMITS.preferredLeaderMs);
   gone.add(2);
-  assert.deepEqual(pass(LIMITS.membersCheckMs), []);
+  assert.deepEqual(pass(LIMITS.membershipCheckMs), []);
   gone.delete(2);
   assert.deepEqual(pass(LIMITS.preferredLeaderMs), []);
-  assert.equal(pass(LIMITS.membersCheckMs).length, LIMITS.leaderTransfersConcurrentMax);
+  assert.equal(pass(LIMITS.membershipCheckMs).length, LIMITS.leaderTransfersConcurrentMax);
   keeper.stop();
 });

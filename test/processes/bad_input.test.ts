@@ -1,4 +1,4 @@
-/** Peers that send what no client would: the process lives, says so or cuts them, and goes on serving the others. */
+/** Verifies that malformed input does not crash the broker process or affect other clients. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { once } from "node:events";
@@ -13,7 +13,7 @@ import { addressOf, type BrokerProcess, startBroker } from "./broker_process.ts"
 
 const PEERS = bySize(50, 2_000, 10_000);
 
-test("random bytes, huge lengths and damaged frames on the binary port end no process", async () => {
+test("binary port survives random bytes, huge lengths and corrupt frames", async () => {
   await using broker = await startBroker();
   const random = new SeededRandom(4);
   const fetchFrame = joined(encodeFrame(MESSAGE_TYPES.fetch, 1, writePayload({ topic: "t", partition: 0, offset: 0 })));
@@ -22,13 +22,13 @@ test("random bytes, huge lengths and damaged frames on the binary port end no pr
   );
   const inputs: (() => Uint8Array)[] = [
     () => random.bytes(random.below(300)),
-    // A length of 4 GiB, of nothing, and of more than a frame may have, with something behind it.
+    // Invalid frame lengths, followed by more data: 4 GiB, shorter than a header, and above the limit.
     () => Uint8Array.from([0xff, 0xff, 0xff, 0xff, ...random.bytes(50)]),
     () => Uint8Array.from([0, 0, 0, random.below(6), ...random.bytes(50)]),
     () => Uint8Array.from([0x06, 0x40, 0, 7, 0x53, 0x02]),
-    // A length that is allowed, and an end long before it.
+    // A valid length, but the connection closes long before the frame is complete.
     () => Uint8Array.from([0x06, 0x00, 0, 0, 0x53, 0x02, 0, 0, 0, 1, 0xa1]),
-    // Kafka's ApiVersions, which is not spoken yet, and TLS's hello.
+    // A Kafka ApiVersions request and a TLS ClientHello.
     () => Uint8Array.from([0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0, 0]),
     () => Uint8Array.from([0x16, 0x03, 0x01, 0x02, 0x00, ...random.bytes(500)]),
     () => random.mutate(fetchFrame),
@@ -40,7 +40,7 @@ test("random bytes, huge lengths and damaged frames on the binary port end no pr
   await assertServes(broker);
 });
 
-deepTest("garbage, half requests and odd ones on the HTTP port end no process", async () => {
+deepTest("HTTP port survives garbage, truncated requests and malformed requests", async () => {
   await using broker = await startBroker();
   const random = new SeededRandom(5);
   const records = "/v1/topics/t/records";
@@ -70,12 +70,12 @@ deepTest("garbage, half requests and odd ones on the HTTP port end no process", 
   await assertServes(broker);
 });
 
-test("peers that drip or stay silent hold nobody else up", async () => {
+test("broker serves other clients while slow clients hold partial requests", async () => {
   await using broker = await startBroker();
   const dripping: Socket[] = [];
   for (let peer = 0; peer < 100; peer++) {
     const binary = await open(broker.binary);
-    // The first bytes of a frame of 96 MiB: no memory for it before it comes.
+    // The start of a 96 MiB frame. The broker must not allocate its memory before the data arrives.
     binary.write(Uint8Array.from([0x06, 0, 0, 0, 0x53]));
     const headers = await open(broker.http);
     headers.write("GET /livez HTTP/1.1\r\nHost: loc");
@@ -88,7 +88,7 @@ test("peers that drip or stay silent hold nobody else up", async () => {
   assert.deepEqual(await broker.stop(), { code: 0, signal: null });
 });
 
-/** Both faces answer, what is written is read, and the log of the broker has no bug of ours in it. */
+/** Asserts that a record produced natively can be read over HTTP, and that the broker logged no error. */
 async function assertServes(broker: BrokerProcess): Promise<void> {
   assert.equal(broker.hasExited, false, broker.errors);
   const client = await broker.connect();
@@ -101,17 +101,17 @@ async function assertServes(broker: BrokerProcess): Promise<void> {
   assert.doesNotMatch(broker.errors, /\[ERROR\]/);
 }
 
-/** Sends, waits for the first answer or the end, but not for long: much of it deserves none. */
+/** Sends `bytes` and waits briefly for a response or a close, since many inputs get neither. */
 async function sendAndLeave(address: string, bytes: Uint8Array | string): Promise<void> {
   const socket = await open(address);
-  const answered = Promise.race([once(socket, "data"), once(socket, "close")]).catch(() => {});
+  const responded = Promise.race([once(socket, "data"), once(socket, "close")]).catch(() => {});
   socket.end(bytes);
   const timer = new AbortController();
   const isEnough = new Promise<void>((resolve) => {
     const timeout = setTimeout(resolve, 20);
     timer.signal.addEventListener("abort", () => clearTimeout(timeout));
   });
-  await Promise.race([answered, isEnough]);
+  await Promise.race([responded, isEnough]);
   timer.abort();
   socket.destroy();
 }

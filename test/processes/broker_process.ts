@@ -1,4 +1,4 @@
-/** One broker in a process of its own: started, watched, stopped or killed. */
+/** Starts, observes, stops and kills a broker in a child process. */
 import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { readFile, rm } from "node:fs/promises";
@@ -24,7 +24,7 @@ const READY_POLL_MS = 5;
 export interface BrokerOptions extends Omit<SpawnOptions, "stdio"> {
   readonly kind?: ProgramKind;
   readonly subcommand?: "serve" | "restore";
-  /** The data directory; none: in memory. */
+  /** The data directory. Without it, the broker runs with `--memory`. */
   readonly dataPath?: string;
   readonly args?: readonly string[];
 }
@@ -38,12 +38,12 @@ export class BrokerProcess implements AsyncDisposable {
   readonly exited: Promise<Ending>;
   #hasExited = false;
   #readyFile: string;
-  /** `host:port`, known when it is ready. */
+  /** `host:port`, set once the broker is ready. */
   binary = "";
-  /** `http://host:port`, known when it is ready. */
+  /** `http://host:port`, set once the broker is ready. */
   http = "";
 
-  /** Only starts it. `ready` waits for it; `startBroker` does both. */
+  /** Spawns the process without waiting. Call `ready` to wait, or use `startBroker`. */
   constructor({ kind = ownKind, subcommand = "serve", dataPath, args = [], ...spawned }: BrokerOptions) {
     brokersStarted += 1;
     this.#readyFile = join(tmpdir(), `sentinel-ready-${process.pid}-${brokersStarted}.json`);
@@ -55,7 +55,7 @@ export class BrokerProcess implements AsyncDisposable {
     );
     this.#out = gather(this.#child.stdout);
     this.#errors = gather(this.#child.stderr);
-    // It lives as long as the test wants; only a stop has a deadline.
+    // The process can run indefinitely. Only `stop` has a deadline.
     this.exited = ended(this.#child, "serve", 2 ** 30).then(async (ending) => {
       this.#hasExited = true;
       await rm(this.#readyFile, { force: true });
@@ -79,7 +79,7 @@ export class BrokerProcess implements AsyncDisposable {
     return this.#child.pid!;
   }
 
-  /** Waits until it listens. Fails with what it said when it ends before. */
+  /** Waits for the ready file. Throws with the process output if it exits or times out first. */
   async ready(): Promise<this> {
     for (let waitedMs = 0; waitedMs < HANG_MS_MAX; waitedMs += READY_POLL_MS) {
       const found = await readFile(this.#readyFile, "utf8").catch(() => null);
@@ -97,13 +97,13 @@ export class BrokerProcess implements AsyncDisposable {
     throw new Error(`The broker is not ready after ${HANG_MS_MAX} ms: ${this.out}${this.errors}`);
   }
 
-  /** Resolves when it says something more on standard output, or ends. */
+  /** Resolves on the next standard output, or when the process exits. */
   async nextOutput(): Promise<void> {
     await Promise.race([once(this.#child.stdout!, "data"), this.exited]);
   }
 
   signal(name: "SIGTERM" | "SIGINT" | "SIGKILL" | "SIGSTOP" | "SIGCONT"): void {
-    // Not by `child.kill`: Deno then reports that signal as the end's cause, whatever the process made of it.
+    // Avoids `child.kill`, after which Deno reports the signal as the cause of exit even if the process handled it.
     if (!this.#hasExited) process.kill(this.pid, name);
   }
 
@@ -113,7 +113,7 @@ export class BrokerProcess implements AsyncDisposable {
     await this.exited;
   }
 
-  /** SIGTERM, or only the wait after a signal that was sent. Fails, and kills, when it does not end in time. */
+  /** Sends SIGTERM unless `signalSent`, and waits for the exit. On timeout, kills the process and throws. */
   async stop({ signalSent = false }: { readonly signalSent?: boolean } = {}): Promise<Ending> {
     if (!signalSent) this.signal("SIGTERM");
     const timer = new AbortController();
@@ -127,7 +127,7 @@ export class BrokerProcess implements AsyncDisposable {
     return ending;
   }
 
-  /** A native connection, the caller's to close. */
+  /** Opens a native connection that the caller must close. */
   connect(): Promise<NativeClient> {
     const { network, clock } = currentPlatform();
     return connectNative(network, clock, addressOf(this.binary));

@@ -1,11 +1,11 @@
-/** The seeds' commands as their users type them: `scripts/` has what is typed and what must come. */
+/** Runs the CLI sessions in `scripts/`, which list commands and their expected output. */
 import { deepTest } from "../test_size.ts";
 import { runScript } from "./script_run.ts";
 import { ownKind } from "./sentinel_command.ts";
 
-deepTest("the quick start", () => runScript("quick_start", ownKind));
-deepTest("a restart keeps the broker's data", () => runScript("restart", ownKind));
+deepTest("CLI script: quick start", () => runScript("quick_start", ownKind));
+deepTest("CLI script: data survives a restart", () => runScript("restart", ownKind));
 deepTest(
-  "what is refused, with which words and exit code",
-  () => runScript("refusals", ownKind),
+  "CLI script: error messages and exit codes",
+  () => runScript("errors", ownKind),
 );

@@ -1,4 +1,4 @@
-/** Three nodes as an operator starts them, and a Kafka client that finds its way by itself. */
+/** Tests a three-process cluster with a real Kafka client. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
@@ -11,10 +11,10 @@ const TOPIC = "orders";
 const PARTITIONS = 3;
 const POLL_MS = 20;
 
-/** Clients look for the new leader again and again; the test's own limit ends one that never finds it. */
+/** Retry practically forever. The test timeout catches a client that never finds the new leader. */
 const RETRY = { initialRetryTime: 20, maxRetryTime: 200, retries: 1_000 };
 
-test("a producer goes on when a leader is killed, and when the next one is after the first came back", async () => {
+test("cluster keeps accepting records through two consecutive leader kills", async () => {
   await using directory = await makeTemporaryDirectory();
   await using cluster = await ClusterProcesses.start({ kinds: [ownKind, ownKind, ownKind], dataPath: directory.path });
   const kafka = new kafkajs.Kafka({
@@ -48,19 +48,19 @@ test("a producer goes on when a leader is killed, and when the next one is after
 
   await sendAll("one");
   const first = await leaderOf(0);
-  const whole = await status(first);
-  assert.equal(whole.code, 0, whole.out + whole.errors);
-  assert.match(whole.out, /^Cluster \S+, controller \d\n(.*\n){4}All replicas of \d+ partitions are there\n$/);
+  const intact = await status(first);
+  assert.equal(intact.code, 0, intact.out + intact.errors);
+  assert.match(intact.out, /^Cluster \S+, controller \d\n(.*\n){4}All \d+ partitions are fully replicated\n$/);
   await first.process.kill();
   await sendAll("two");
-  const lacking = await status(await leaderOf(0));
-  assert.equal(lacking.code, 1, lacking.out + lacking.errors);
+  const degraded = await status(await leaderOf(0));
+  assert.equal(degraded.code, 1, degraded.out + degraded.errors);
   assert.match(
-    lacking.out,
-    new RegExp(`127.0.0.1:${first.port} .* down for \\d+ s\n(.*\n)*(\\d+) of \\2 partitions lack replicas`),
+    degraded.out,
+    new RegExp(`127.0.0.1:${first.port} .* down for \\d+ s\n(.*\n)*(\\d+) of \\2 partitions are under-replicated`),
   );
   await first.start();
-  // Now the first one is needed for a majority.
+  // The restarted node is now required for a quorum.
   const second = await leaderOf(0);
   await second.process.kill();
   await sendAll("three");
@@ -69,8 +69,8 @@ test("a producer goes on when a leader is killed, and when the next one is after
     const { records } = await client.fetch({ topic: TOPIC, partition, offset: "earliest" });
     client.close();
     const values = records.map(({ value }) => new TextDecoder().decode(value!));
-    // A producer that is not idempotent may have sent what a killed leader had taken.
-    assert.deepEqual([...new Set(values)], ["one", "two", "three"], cluster.lastWords());
+    // A non-idempotent producer can resend a record that the killed leader had already stored.
+    assert.deepEqual([...new Set(values)], ["one", "two", "three"], cluster.recentOutput());
   }
   await producer.disconnect();
   await admin.disconnect();

@@ -1,11 +1,14 @@
-/** Fear: a node that starts after a crash lets in who was barred, or turns away for good who is welcome. */
+/**
+ * Verifies that a node that restarts after a crash neither accepts revoked credentials nor permanently rejects valid
+ * ones.
+ */
 import { equal, rejects } from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connectNative, type NativeClientOptions } from "../../src/client/native/native_client.ts";
 import { saslAuthenticateApi } from "../../src/protocols/kafka/wire/messages/sasl_authenticate.ts";
 import { saslHandshakeApi } from "../../src/protocols/kafka/wire/messages/sasl_handshake.ts";
-import { adminPasswords, makeSecret } from "../../src/sasl/secret_file.ts";
+import { adminPasswords, generateSecret } from "../../src/sasl/secret_file.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { KafkaConnection } from "../server/kafka_connection.ts";
@@ -23,9 +26,9 @@ async function statusOf(url: string, token: string): Promise<number> {
   return response.status;
 }
 
-deepTest("a node that starts alone judges no credentials but the administrator's, and clients try again", async () => {
+deepTest("node without a quorum authenticates only the administrator and makes other clients retry", async () => {
   await using folder = await makeTemporaryDirectory();
-  const secret = makeSecret(platform.random);
+  const secret = generateSecret(platform.random);
   const args = ["--secret-file", join(folder.path, "secret")];
   writeFileSync(args[1]!, secret, { mode: 0o600 });
   await using cluster = await ClusterProcesses.start({ kinds: Array(3).fill(ownKind), dataPath: folder.path, args });
@@ -45,7 +48,7 @@ deepTest("a node that starts alone judges no credentials but the administrator's
   await Promise.all(cluster.nodes.map(({ process }) => process.kill()));
   const ready = node.start(["--http-port", new URL(http).port]);
   equal(await retried(() => statusOf(`${http}/livez`, kept.token)), 200);
-  const answered = lasting.hello("app");
+  const responded = lasting.hello("app");
   for (const { token } of [kept, revoked]) equal(await statusOf(`${http}/v1/topics`, token), 503);
   await rejects(connect("app", "password"), { code: "not_leader" });
   (await connectAdmin()).close();
@@ -54,7 +57,7 @@ deepTest("a node that starts alone judges no credentials but the administrator's
   equal(await kafka.ask(saslAuthenticateApi, 2, { authBytes: new TextEncoder().encode("\0app\0password") }), null);
   kafka.close();
 
-  await Promise.all([ready, cluster.nodes[1]!.start(), answered]);
+  await Promise.all([ready, cluster.nodes[1]!.start(), responded]);
   lasting.close();
   equal(await statusOf(`${http}/v1/topics`, kept.token), 200);
   equal(await statusOf(`${http}/v1/topics`, revoked.token), 401);

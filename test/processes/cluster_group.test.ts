@@ -1,13 +1,13 @@
-/** Readers with kafkajs; those with librdkafka are the interop suite `cluster_group`. */
+/** Uses kafkajs consumers. The interop suite `cluster_group` covers librdkafka. */
 import kafkajs from "kafkajs";
 import { deepTest } from "../test_size.ts";
 import { GROUP, killCoordinators, RETRY, SESSION_MS, TOPIC } from "./coordinator_kills.ts";
 
-/** kafkajs keeps to a coordinator that is gone until it has no retries left. Then it begins anew as another member. */
+/** kafkajs retries a dead coordinator until its retries run out, and only then rejoins as a new member. */
 const READER_RETRY = { ...RETRY, retries: 2 };
 
 deepTest(
-  "readers in a group miss nothing, and no position goes back, while their coordinators are killed",
+  "consumer group misses no records and never rewinds offsets while coordinators are killed",
   async () => {
     await killCoordinators(async (addresses, onRead) => {
       const kafka = new kafkajs.Kafka({ brokers: [...addresses], logLevel: kafkajs.logLevel.NOTHING });

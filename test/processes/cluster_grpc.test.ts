@@ -1,9 +1,9 @@
-/** gRPC at the nodes of a cluster that asks for credentials. */
+/** Tests gRPC against a cluster that requires authentication. */
 import { deepEqual, equal, rejects } from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connectNative } from "../../src/client/native/native_client.ts";
-import { adminPasswords, makeSecret } from "../../src/sasl/secret_file.ts";
+import { adminPasswords, generateSecret } from "../../src/sasl/secret_file.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
 import { callGrpc, METHODS } from "../protocols/grpc/grpc_client.ts";
@@ -37,10 +37,10 @@ async function tokenFor(operation: "read" | "write", address: string, secret: st
 }
 
 deepTest(
-  "every node serves every call with the same rights, and a stream outlives its partition's leader",
+  "gRPC enforces the same ACLs on every node, and a stream survives a leader failure",
   async () => {
     await using folder = await makeTemporaryDirectory();
-    const secret = makeSecret(platform.random);
+    const secret = generateSecret(platform.random);
     const args = ["--secret-file", join(folder.path, "secret")];
     writeFileSync(args[1]!, secret, { mode: 0o600 });
     await using cluster = await ClusterProcesses.start({ kinds: Array(3).fill(ownKind), dataPath: folder.path, args });

@@ -1,4 +1,4 @@
-/** The nodes of one cluster, each a process of its own on this machine. */
+/** Runs a cluster as separate local processes. */
 import { mkdtemp } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -12,15 +12,15 @@ import type { ProgramKind } from "./sentinel_command.ts";
 const LINES_SHOWN = 15;
 
 export interface ClusterProcessesOptions {
-  /** One node for each. */
+  /** The runtime of each node. */
   readonly kinds: readonly ProgramKind[];
-  /** Each node has a directory below it. */
+  /** The parent of the nodes' data directories. */
   readonly dataPath: string;
-  /** The ways between nodes can be cut; only on Linux. */
-  readonly canCut?: boolean;
-  /** More options, the same for each node. */
+  /** Route peer traffic through proxies that can partition the network. Linux only. */
+  readonly canPartition?: boolean;
+  /** Extra arguments for every node. */
   readonly args?: readonly string[];
-  /** What is special about each node. */
+  /** Per-node overrides. */
   readonly nodes?: readonly Partial<NodeOptions>[];
 }
 
@@ -30,11 +30,11 @@ export interface NodeOptions extends BrokerOptions {
   readonly args: readonly string[];
   readonly port: number;
   readonly host: string;
-  /** Null: it stands alone. */
+  /** The value of `--cluster`, or null for a standalone broker. */
   readonly cluster: string | null;
 }
 
-/** A node that can be ended and started again: the same directory and port. */
+/** A node that can be restarted with the same data directory and port. */
 export class NodeProcess {
   #options: NodeOptions;
   #process: BrokerProcess;
@@ -61,13 +61,13 @@ export class NodeProcess {
     return this.#process;
   }
 
-  /** Starts it again, maybe with more options for this time, and waits until it is ready. */
+  /** Restarts the node, with `more` arguments for this run only, and waits until it is ready. */
   async start(more: readonly string[] = []): Promise<void> {
     this.#process = this.#spawn(more);
     await this.#process.ready();
   }
 
-  /** Counts from the next start on. */
+  /** Changes the options for subsequent starts. */
   change(changes: Partial<NodeOptions>): this {
     this.#options = { ...this.#options, ...changes };
     return this;
@@ -91,10 +91,10 @@ export class ClusterProcesses implements AsyncDisposable {
 
   /** Starts all nodes, and waits until each is ready. */
   static async start(options: ClusterProcessesOptions): Promise<ClusterProcesses> {
-    const { kinds, dataPath, canCut = false, args = [] } = options;
+    const { kinds, dataPath, canPartition = false, args = [] } = options;
     const ports = await freeClusterPorts(currentPlatform().network, kinds.length);
     const nodes: NodeProcess[] = [];
-    const proxies = canCut ? new PeerProxies(() => nodes.map(({ process }) => process.pid)) : null;
+    const proxies = canPartition ? new PeerProxies(() => nodes.map(({ process }) => process.pid)) : null;
     const named = await proxies?.open(ports) ?? ports;
     const host = "127.0.0.1";
     const cluster = named.map((port, at) => `${options.nodes?.[at]?.host ?? host}:${port}`).join(",");
@@ -112,7 +112,7 @@ export class ClusterProcesses implements AsyncDisposable {
     }
   }
 
-  /** Starts an empty node like the first one, and waits until it is ready. */
+  /** Adds an empty node with the options of the first one, and waits until it is ready. */
   async add(): Promise<NodeProcess> {
     const { options } = this.nodes[0]!;
     const [port] = await freeClusterPorts(currentPlatform().network, 1) as [number];
@@ -124,9 +124,9 @@ export class ClusterProcesses implements AsyncDisposable {
     return node;
   }
 
-  /** What stands between the nodes, where ways can be cut. */
+  /** The proxies between the nodes. Requires `canTruncate`. */
   get proxies(): PeerProxies {
-    if (this.#proxies === null) throw new Error("This cluster was started without canCut");
+    if (this.#proxies === null) throw new Error("This cluster was started without canPartition");
     return this.#proxies;
   }
 
@@ -135,8 +135,8 @@ export class ClusterProcesses implements AsyncDisposable {
     return this.nodes.map(({ address }) => address);
   }
 
-  /** What the nodes wrote last, for a failure's text. */
-  lastWords(): string {
+  /** Returns the latest output of each node, for failure messages. */
+  recentOutput(): string {
     return this.nodes.map(({ port, process }) => {
       const lines = `${process.out}${process.errors}`.trimEnd().split("\n");
       return [`-- node at port ${port}`, ...lines.slice(-LINES_SHOWN)].join("\n");
@@ -149,7 +149,7 @@ export class ClusterProcesses implements AsyncDisposable {
   }
 }
 
-/** Tries until it works: news take their time, and on a busy machine there may be an election at any moment. */
+/** Retries `work` until it succeeds, because metadata propagates asynchronously and elections can happen under load. */
 export async function retried<Result>(work: () => Promise<Result>): Promise<Result> {
   for (const endMs = performance.now() + HANG_MS_MAX;; await pause(20)) {
     try {

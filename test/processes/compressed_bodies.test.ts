@@ -1,4 +1,4 @@
-/** Fear: many small compressed requests, each within its limit, open to more memory than the machine has. */
+/** Verifies that many small compressed requests, each within its limit, cannot exhaust memory when decompressed. */
 import { equal, ok } from "node:assert/strict";
 import { connect } from "node:net";
 import { gzipSync } from "node:zlib";
@@ -11,7 +11,7 @@ import { addressOf, startBroker } from "./broker_process.ts";
 const BODIES = 400;
 const OPENED_BYTES = 4_000_000;
 
-deepTest("compressed bodies that come together are not all open at once", async () => {
+deepTest("HTTP API does not decompress all concurrent request bodies at the same time", async () => {
   await using directory = await makeTemporaryDirectory();
   await using broker = await startBroker({ dataPath: directory.path });
   const headers = { "content-type": "application/cbor", "content-encoding": "gzip" };
@@ -20,9 +20,9 @@ deepTest("compressed bodies that come together are not all open at once", async 
   const grownBytes = await Promise.all(Array.from({ length: BODIES }, async () => {
     const socket = connect(addressOf(new URL(broker.http).host));
     socket.write(request);
-    const answer = await new Promise((resolve, reject) => socket.once("data", resolve).on("error", reject));
+    const response = await new Promise((resolve, reject) => socket.once("data", resolve).on("error", reject));
     socket.destroy();
-    equal(String(answer).split(" ")[1], "400");
+    equal(String(response).split(" ")[1], "400");
     return await residentBytes(broker.pid) - startBytes;
   }));
   const peakBytes = Math.max(...grownBytes);

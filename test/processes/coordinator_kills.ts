@@ -1,4 +1,4 @@
-/** A cluster whose readers share a group, and whose coordinators are killed one after another. */
+/** Kills the coordinators of a consumer group one after another while the group is consuming. */
 import assert from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
 import kafkajs from "kafkajs";
@@ -10,7 +10,7 @@ import { ownKind } from "./sentinel_command.ts";
 
 export const TOPIC = "orders";
 export const GROUP = "readers";
-/** So long the group waits for a member that is gone. */
+/** The session timeout of the group members. */
 export const SESSION_MS = 2_000;
 export const RETRY = { initialRetryTime: 20, maxRetryTime: 200, retries: 1_000 };
 const PARTITIONS = 2;
@@ -18,13 +18,13 @@ const KILLS = 2;
 const POLL_MS = 20;
 const ARGS = ["--group-min-session-timeout-ms", "100", "--group-initial-rebalance-delay-ms", "0"];
 
-/** Starts a member that reads `TOPIC` from its beginning in `GROUP`, and tells of what it reads. */
+/** Starts a member of `GROUP` that reads `TOPIC` from the beginning and reports each record. */
 export type StartReader = (
   addresses: readonly string[],
   onRead: (partition: number, value: string) => void,
 ) => Promise<AsyncDisposable>;
 
-/** Two readers miss nothing, and no position goes back, while one coordinator after another is killed and comes back. */
+/** Asserts that two consumers miss no records and that committed offsets never rewind while coordinators fail over. */
 export async function killCoordinators(startReader: StartReader): Promise<void> {
   await using directory = await makeTemporaryDirectory();
   const kinds = [ownKind, ownKind, ownKind];
@@ -34,7 +34,7 @@ export async function killCoordinators(startReader: StartReader): Promise<void> 
   await admin.createTopics({ topics: [{ topic: TOPIC, numPartitions: PARTITIONS, replicationFactor: 3 }] });
   const producer = kafka.producer({ createPartitioner: kafkajs.Partitioners.DefaultPartitioner });
   await producer.connect();
-  /** The values of each partition, in the order in which the readers got them first. */
+  /** The values of each partition, in order of first delivery. */
   const seen = Array.from({ length: PARTITIONS }, () => new Set<string>());
   const start = () => startReader(cluster.addresses, (partition, value) => seen[partition]!.add(value));
   await using _one = await start();
@@ -42,7 +42,7 @@ export async function killCoordinators(startReader: StartReader): Promise<void> 
 
   const sent: string[] = [];
   const committed = Array<number>(PARTITIONS).fill(-1);
-  /** A record into each partition, and the wait until all of them are read and committed. */
+  /** Produces one record per partition and waits until all are consumed and committed. */
   const round = async (value: string): Promise<void> => {
     sent.push(value);
     const messages = Array.from({ length: PARTITIONS }, (_, partition) => ({ partition, value }));
@@ -51,13 +51,13 @@ export async function killCoordinators(startReader: StartReader): Promise<void> 
       ends[partition] = Number(baseOffset) + 1;
     }
     while (committed.some((offset, partition) => offset < ends[partition]!)) {
-      for (const { partition, offset } of await positionsOf(admin)) {
+      for (const { partition, offset } of await committedOffsets(admin)) {
         assert.ok(Number(offset) >= committed[partition]!, `${partition} went back to ${offset} from ${committed}`);
         committed[partition] = Number(offset);
       }
       await pause(POLL_MS);
     }
-    for (const values of seen) assert.deepEqual([...values], sent, cluster.lastWords());
+    for (const values of seen) assert.deepEqual([...values], sent, cluster.recentOutput());
   };
 
   await round("first");
@@ -72,8 +72,8 @@ export async function killCoordinators(startReader: StartReader): Promise<void> 
   await admin.disconnect();
 }
 
-/** None while the coordinator moves or loads. kafkajs does not ask again by itself. */
-async function positionsOf(admin: kafkajs.Admin): Promise<readonly kafkajs.PartitionOffset[]> {
+/** Returns no offsets while the coordinator is moving or loading, because kafkajs does not retry this call. */
+async function committedOffsets(admin: kafkajs.Admin): Promise<readonly kafkajs.PartitionOffset[]> {
   try {
     return (await admin.fetchOffsets({ groupId: GROUP, topics: [TOPIC] }))[0]!.partitions;
   } catch (thrown) {

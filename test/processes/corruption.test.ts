@@ -1,4 +1,4 @@
-/** Damage on the disk: the partition goes offline by name, the others work, nothing damaged is served. */
+/** Verifies that on-disk corruption takes only the affected partition offline and is never served. */
 import assert from "node:assert/strict";
 import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -10,7 +10,7 @@ import { sentinel } from "./sentinel_command.ts";
 
 const SEGMENT = "00000000000000000000.log";
 
-deepTest("a partition that is damaged is offline and named, the others work; log verify finds the place", async () => {
+deepTest("broker takes only a corrupt partition offline, and log verify reports the position", async () => {
   await using directory = await makeTemporaryDirectory();
   const dataPath = join(directory.path, "data");
   {
@@ -23,22 +23,22 @@ deepTest("a partition that is damaged is offline and named, the others work; log
     }
     assert.equal((await broker.stop()).code, 0);
   }
-  const whole = await sentinel(["log", "verify", dataPath]);
-  assert.equal(whole.code, 0, whole.out);
+  const intact = await sentinel(["log", "verify", dataPath]);
+  assert.equal(intact.code, 0, intact.out);
   const segment = join(dataPath, "bad-0", SEGMENT);
   const bytes = await readFile(segment);
-  // Inside the third batch of five that are equally long.
+  // Inside the third of five equally sized batches.
   const place = Math.floor(bytes.length / 5 * 2.5);
   bytes[place] = bytes[place]! ^ 0x10;
   await writeFile(segment, bytes);
 
-  const damaged = await sentinel(["log", "verify", dataPath]);
-  assert.equal(damaged.code, 1);
-  assert.match(damaged.out, new RegExp(`bad-0/${SEGMENT} at ${bytes.length / 5 * 2}:`));
-  assert.match(damaged.out, /1 damaged$/m);
+  const corrupt = await sentinel(["log", "verify", dataPath]);
+  assert.equal(corrupt.code, 1);
+  assert.match(corrupt.out, new RegExp(`bad-0/${SEGMENT} at ${bytes.length / 5 * 2}:`));
+  assert.match(corrupt.out, /1 corrupt$/m);
   const dump = await sentinel(["log", "dump", segment]);
   assert.equal(dump.code, 1);
-  assert.match(dump.out, /offsets: 1-1 [^]*bytes are no batch/);
+  assert.match(dump.out, /offsets: 1-1 [^]*bytes are not a valid batch/);
 
   await using broker = await startBroker({ dataPath });
   assert.match(broker.errors, new RegExp(`offline.*bad-0/${SEGMENT}`));
@@ -47,20 +47,20 @@ deepTest("a partition that is damaged is offline and named, the others work; log
   const bad = await sentinel(["consume", "-topic", "bad", "-raw", "-broker", broker.binary]);
   assert.deepEqual([bad.code, bad.out], [1, ""]);
   assert.match(bad.errors, /storage_error: /);
-  const refused = await sentinel(["produce", "-topic", "bad", "-message", "x", "-broker", broker.binary]);
-  assert.equal(refused.code, 1);
-  assert.match(refused.errors, /storage_error: /);
+  const rejected = await sentinel(["produce", "-topic", "bad", "-message", "x", "-broker", broker.binary]);
+  assert.equal(rejected.code, 1);
+  assert.match(rejected.errors, /storage_error: /);
   const overHttp = await fetch(`${broker.http}/v1/topics/bad/partitions/0/records`);
   assert.equal(overHttp.status, 503);
   assert.equal((await overHttp.json()).code, "storage_error");
   const described = await sentinel(["topics", "describe", "bad", "-broker", broker.binary]);
   assert.match(described.out, /offline="/);
   assert.deepEqual(await broker.stop(), { code: 0, signal: null });
-  // Nobody has cut or mended it.
+  // The broker did not truncate or modify the corrupt segment.
   assert.deepEqual(await readFile(segment), bytes);
 });
 
-deepTest("damage of the node's tree is found by log verify, which names the table", async () => {
+deepTest("log verify reports a corrupt LSM table by name", async () => {
   await using directory = await makeTemporaryDirectory();
   const dataPath = join(directory.path, "data");
   {
@@ -70,32 +70,32 @@ deepTest("damage of the node's tree is found by log verify, which names the tabl
     await sentinel(["produce", "-topic", "t", "-message", "m", "-count", "20", "-broker", broker.binary]);
     assert.equal((await broker.stop()).code, 0);
   }
-  const whole = await sentinel(["log", "verify", dataPath]);
-  assert.equal(whole.code, 0, whole.out);
-  assert.match(whole.out, /a tree of 1 tables and 0 logs, .*nothing is damaged$/m);
+  const intact = await sentinel(["log", "verify", dataPath]);
+  assert.equal(intact.code, 0, intact.out);
+  assert.match(intact.out, /1 LSM tables, 0 WAL files, .*no corruption found$/m);
   const name = (await readdir(join(dataPath, "tree"))).find((each) => each.endsWith(".sst"))!;
   const table = join(dataPath, "tree", name);
   const bytes = await readFile(table);
   bytes[40] = bytes[40]! ^ 0x10;
   await writeFile(table, bytes);
-  const damaged = await sentinel(["log", "verify", dataPath]);
-  assert.equal(damaged.code, 1);
-  assert.match(damaged.out, new RegExp(`^corruption: .*tree/${name} at 0: the block's checksum is wrong$`, "m"));
-  assert.match(damaged.out, /1 damaged$/m);
+  const corrupt = await sentinel(["log", "verify", dataPath]);
+  assert.equal(corrupt.code, 1);
+  assert.match(corrupt.out, new RegExp(`^corruption: .*tree/${name} at 0: the block's checksum is wrong$`, "m"));
+  assert.match(corrupt.out, /1 corrupt$/m);
 });
 
-test("log verify refuses a directory that is no broker's, and leaves nothing in it", async () => {
+test("log verify rejects a directory that is not a data directory and leaves it unchanged", async () => {
   await using directory = await makeTemporaryDirectory();
   const { code, errors } = await sentinel(["log", "verify", directory.path]);
   assert.equal(code, 1);
   assert.match(
     errors,
-    /^Failed to verify: storage_error: [^\n]+ is no data directory of a broker: it has no __cluster_metadata-0\n$/,
+    /^Failed to verify: storage_error: [^\n]+ is not a broker data directory: __cluster_metadata-0 is missing\n$/,
   );
   assert.deepEqual(await readdir(directory.path), []);
 });
 
-deepTest("a torn tail after a kill is cut, and the good prefix served", async () => {
+deepTest("broker truncates a torn tail after a kill and serves the valid prefix", async () => {
   await using directory = await makeTemporaryDirectory();
   {
     await using broker = await startBroker({ dataPath: directory.path });
@@ -103,9 +103,9 @@ deepTest("a torn tail after a kill is cut, and the good prefix served", async ()
     await broker.kill();
   }
   const segment = join(directory.path, "t-0", SEGMENT);
-  const whole = await readFile(segment);
-  // What a crash leaves of the next batch: its first bytes, then zeros.
-  await writeFile(segment, new Uint8Array([...whole, ...whole.subarray(0, 40), ...new Uint8Array(100)]));
+  const intact = await readFile(segment);
+  // Simulate a torn write: the start of a batch followed by zeros.
+  await writeFile(segment, new Uint8Array([...intact, ...intact.subarray(0, 40), ...new Uint8Array(100)]));
   await using broker = await startBroker({ dataPath: directory.path });
   assert.match(broker.errors, /Truncated 140 bytes/);
   const read = await sentinel(["consume", "-topic", "t", "-raw", "-broker", broker.binary]);

@@ -1,4 +1,4 @@
-/** The seeds' demo, from its files to the consumer. */
+/** Tests the demo end to end, from CSV files to a consumer. */
 import assert from "node:assert/strict";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -12,13 +12,13 @@ const RULE = "=".repeat(60);
 const HEAD = "tmstmp,typ,stpnm,stpid,rt,rtdir,prdtm,dly,prdctdn";
 const TARGET = `State, Main & "Lake" Street with a long name`;
 
-deepTest("the demo sends valid JSON from distinct files, in the seeds' words", async () => {
+deepTest("demo produces valid JSON from distinct files and prints its progress", async () => {
   await using directory = await makeTemporaryDirectory();
   await using broker = await startBroker();
   const data = join(directory.path, "sample");
   const name = (file: number): string => `predictions_2026010${file}.csv`;
   await mkdir(data);
-  // Three rows a file: ten records need every file that is picked, and a file taken twice would show.
+  // With three rows per file, every picked file is used and a duplicate pick would be visible.
   for (let file = 1; file <= 2; file++) {
     const rows = [0, 1, 2].map((row) =>
       `20260101 10:0${row},A,"${TARGET.replaceAll('"', '""')}",${file}${row},${
@@ -53,7 +53,7 @@ deepTest("the demo sends valid JSON from distinct files, in the seeds' words", a
     RULE,
     "",
     "To consume these messages:",
-    "  sentinel consume -topic bus-predictions -from-beginning",
+    "  sentinel consume bus-predictions --from-beginning",
   ], demo.out + demo.errors);
   assert.deepEqual([demo.code, demo.errors], [0, ""]);
   const consumed = await sentinel(["consume", "-topic", "bus-predictions", "-raw", "-broker", broker.binary]);
@@ -72,7 +72,7 @@ deepTest("the demo sends valid JSON from distinct files, in the seeds' words", a
   assert.match(timestamp, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d/);
 });
 
-deepTest("the demo says where its files should be", async () => {
+deepTest("demo reports the expected path when it finds no files", async () => {
   await using directory = await makeTemporaryDirectory();
   const demo = await sentinel(["demo", "-data", directory.path]);
   assert.equal(demo.code, 1);

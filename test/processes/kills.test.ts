@@ -1,4 +1,4 @@
-/** `kill -9` under load: what was acknowledged is there, what was refused is not. */
+/** Verifies that after `kill -9` under load, acknowledged records are present and rejected ones are not. */
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
@@ -9,10 +9,10 @@ import { compareTopics, Ledger } from "./ledger.ts";
 import { LOAD_TOPICS, makeLoadTopics, startLoad } from "./load.ts";
 
 const KILLS = bySize(1, 5, 10);
-/** Records between two kills: enough for several rolls of the small segments in the release size. */
+/** Records between kills. At the release size this rolls the small segments several times. */
 const RECORDS_BETWEEN = bySize(100, 600, 4_000);
 
-test(`kill -9 under load, ${KILLS} times: every acknowledged record survives, nothing refused appears`, async () => {
+test(`broker keeps acknowledged records and stores no rejected ones through ${KILLS} kills under load`, async () => {
   await using directory = await makeTemporaryDirectory();
   const random = new SeededRandom(8);
   const ledger = new Ledger();
@@ -22,8 +22,8 @@ test(`kill -9 under load, ${KILLS} times: every acknowledged record survives, no
     else await compareTopics(broker, ledger, LOAD_TOPICS);
     const load = startLoad(broker, ledger, kill);
     await load.acknowledged(RECORDS_BETWEEN + random.below(RECORDS_BETWEEN));
-    // What was refused must not appear either, so there must be some of it.
-    while (ledger.refusedCount === 0) await load.acknowledged(1);
+    // Make sure that some records were rejected, so that their absence is checked too.
+    while (ledger.rejectedCount === 0) await load.acknowledged(1);
     await broker.kill();
     await load.ended;
   }
@@ -31,7 +31,7 @@ test(`kill -9 under load, ${KILLS} times: every acknowledged record survives, no
   await compareTopics(broker, ledger, LOAD_TOPICS);
 });
 
-deepTest("kill -9 during the start, again and again, loses nothing", async () => {
+deepTest("broker loses nothing when killed repeatedly during startup", async () => {
   await using directory = await makeTemporaryDirectory();
   const random = new SeededRandom(9);
   const ledger = new Ledger();

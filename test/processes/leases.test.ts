@@ -1,4 +1,4 @@
-/** A worker that has nothing but curl, and a broker that is killed under it. */
+/** Tests leases with a curl-based worker while the broker is killed. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
@@ -13,7 +13,7 @@ const run = promisify(execFile);
 // deno-lint-ignore no-explicit-any
 type Body = any;
 
-/** What the broker answers, or null when nobody was there. */
+/** Returns the response body, or null if the request failed. */
 async function curl(url: string, body: object): Promise<Body> {
   const json = ["-H", "content-type: application/json", "-d", JSON.stringify(body)];
   try {
@@ -24,12 +24,12 @@ async function curl(url: string, body: object): Promise<Body> {
   }
 }
 
-/** Long: a lease must not end because the machine is busy. */
+/** Long enough that a lease never expires on a busy host. */
 const LEASE_MS = 600_000;
 
 for (const mode of ["ordered", "share"]) {
   deepTest(
-    `curl takes records by lease (${mode}) while the broker is killed ${KILLS} times: each is done once`,
+    `leases (${mode}) deliver each record once to a curl worker through ${KILLS} broker kills`,
     async () => {
       await using directory = await makeTemporaryDirectory();
       let broker: BrokerProcess = await startBroker({ dataPath: directory.path });
@@ -45,14 +45,14 @@ for (const mode of ["ordered", "share"]) {
             for (const { offset } of given) {
               assert.ok(!done.has(offset), `record ${offset} comes again after it was done`);
             }
-            const answer = curl(`${broker.http}/v1/groups/curl/ack`, { acks: [{ lease }] });
+            const response = curl(`${broker.http}/v1/groups/curl/ack`, { acks: [{ lease }] });
             if (kills < KILLS && done.size >= (RECORDS * (kills + 1)) / (KILLS + 2)) {
               kills += 1;
               await broker.kill();
             }
-            if (await answer === null) {
+            if (await response === null) {
               broker = await startBroker({ dataPath: directory.path });
-              // The lease outlives the broker, and so does an acknowledgement whose answer was lost.
+              // The lease survives the restart, and so does an acknowledgment whose response was lost.
               const [again] = (await curl(`${broker.http}/v1/groups/curl/ack`, { acks: [{ lease }] })).results;
               assert.deepEqual(again, { ok: true });
             } else if (broker.hasExited) {

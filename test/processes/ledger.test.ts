@@ -1,4 +1,4 @@
-/** The ledger finds each kind of disagreement: else the tests that rest on it prove nothing. */
+/** Verifies that the ledger detects each kind of violation, since other tests depend on it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { currentPlatform } from "../adapters/current.ts";
@@ -17,7 +17,7 @@ function agreeing(): Ledger {
   return ledger;
 }
 
-test("compare() agrees with a true ledger, and finds what is lost, changed, reordered, refused, foreign or there twice", async () => {
+test("Ledger.compare() detects lost, changed, reordered, rejected, phantom and duplicate records", async () => {
   const platform = currentPlatform({ memory: true });
   await using broker = await startTestBroker(platform, { memory: true });
   const client = await connectNative(platform.network, platform.clock, addressOf(broker.kafka));
@@ -35,19 +35,19 @@ test("compare() agrees with a true ledger, and finds what is lost, changed, reor
     lost.compare(client, "t"),
     /^AssertionError.*: lost: .* offset 3: acknowledged was d .* there is nothing/,
   );
-  const refused = agreeing();
-  refused.refused(["b"]);
-  await assert.rejects(refused.compare(client, "t"), /refused: .*a record that was refused: b/);
+  const rejected = agreeing();
+  rejected.rejected(["b"]);
+  await assert.rejects(rejected.compare(client, "t"), /rejected: .*a record that was rejected: b/);
   const changed = new Ledger();
   changed.sending([...STORED, "x"]);
   changed.acknowledged("t", 0, 1, "x");
   await assert.rejects(changed.compare(client, "t"), /changed: .* offset 1: acknowledged was x .* there is b/);
-  await assert.rejects(new Ledger().compare(client, "t"), /phantom: .*a record that nobody sent: a/);
+  await assert.rejects(new Ledger().compare(client, "t"), /phantom: .*a record that was never sent: a/);
   const moved = new Ledger();
   moved.sending(STORED);
   moved.acknowledged("t", 0, 0, "b");
   await assert.rejects(moved.compare(client, "t"), /reordered: .* offset 0: acknowledged was b .* there is a/);
-  // Nothing was acknowledged, as with a request that a kill cut off: its own order must hold all the same.
+  // Order within a request must hold even if it was never acknowledged, as after a kill.
   const turned = new Ledger();
   turned.sending(["c", "b", "a"]);
   await assert.rejects(turned.compare(client, "t"), /reordered: t-0 has b .* behind what was sent after it/);

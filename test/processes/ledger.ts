@@ -1,4 +1,4 @@
-/** What producers were told, and whether the log agrees after whatever happened to the broker. */
+/** Records the outcome of every produce request and compares it with the log. */
 import assert from "node:assert/strict";
 import type { NativeClient } from "../../src/client/native/native_client.ts";
 import type { StoredRecord } from "../../src/records/record.ts";
@@ -11,12 +11,12 @@ interface SentPlace {
   readonly index: number;
 }
 
-/** Values are texts and never sent twice: each names one record. */
+/** Values must be unique strings, so that each identifies one record. */
 export class Ledger {
-  /** Where each stands in the order of sending; what one request held has numbers that follow each other. */
+  /** The request number of each sent value and its index within that request. */
   readonly #sent: Map<string, SentPlace> = new Map();
   #requestCount = 0;
-  readonly #refused: Set<string> = new Set();
+  readonly #rejected: Set<string> = new Set();
   /** By `topic-partition`, then offset. */
   readonly #acknowledged: Map<string, Map<number, string>> = new Map();
   #acknowledgedCount = 0;
@@ -26,11 +26,11 @@ export class Ledger {
     return this.#acknowledgedCount;
   }
 
-  get refusedCount(): number {
-    return this.#refused.size;
+  get rejectedCount(): number {
+    return this.#rejected.size;
   }
 
-  /** The values of one request, in their order. */
+  /** Records the values of one request, in order. */
   sending(values: readonly string[]): void {
     this.#requestCount += 1;
     for (const [index, value] of values.entries()) {
@@ -39,14 +39,14 @@ export class Ledger {
     }
   }
 
-  /** What was acknowledged at an offset; undefined: nothing. */
+  /** Returns the value acknowledged at an offset, or undefined. */
   acknowledgedAt(topic: string, partition: number, offset: number): string | undefined {
     return this.#acknowledged.get(`${topic}-${partition}`)?.get(offset);
   }
 
-  /** The broker said no: none of them may ever be seen. */
-  refused(values: readonly string[]): void {
-    for (const value of values) this.#refused.add(value);
+  /** Records that the broker rejected these values, so they must never appear. */
+  rejected(values: readonly string[]): void {
+    for (const value of values) this.#rejected.add(value);
   }
 
   acknowledged(topic: string, partition: number, offset: number, value: string): void {
@@ -59,7 +59,7 @@ export class Ledger {
     for (const watcher of [...this.#watchers]) watcher();
   }
 
-  /** Resolves when so many more records are acknowledged. */
+  /** Resolves after `count` more records are acknowledged. */
   async moreAcknowledged(count: number): Promise<void> {
     const goal = this.#acknowledgedCount + count;
     await new Promise<void>((resolve) => {
@@ -73,10 +73,10 @@ export class Ledger {
   }
 
   /**
-   * Reads all of a topic and compares: every acknowledged record at its offset with its bytes; offsets without a hole;
-   * what one request brought in its order; nothing that was refused, nothing twice, nothing that nobody sent. A failure
-   * begins with what it is: lost, changed, reordered, duplicate, refused or phantom. Returns the number of records.
-   * `mayBeOffline`: a partition that takes no more writes is read all the same.
+   * Reads an entire topic and returns its record count. Asserts that every acknowledged record is at its offset, that
+   * offsets have no gaps, that each request kept its order, and that no record is rejected, duplicated or unknown. A
+   * failure message starts with its kind: lost, changed, reordered, duplicate, rejected or phantom. `mayBeOffline` also
+   * allows partitions that no longer accept writes.
    */
   async compare(client: NativeClient, topic: string, { mayBeOffline = false } = {}): Promise<number> {
     const { partitions } = await client.describeTopic(topic);
@@ -93,15 +93,15 @@ export class Ledger {
           }, there is ${start(values[offset])}`,
         );
       }
-      /** By request, the last of its values that was seen in this partition. */
+      /** The index of the last value seen in this partition, by request. */
       const lastIndexes = new Map<number, number>();
       for (const value of values) {
         const place = this.#sent.get(value);
         if (place === undefined) {
-          assert.fail(`phantom: ${topic}-${partition} has a record that nobody sent: ${start(value)}`);
+          assert.fail(`phantom: ${topic}-${partition} has a record that was never sent: ${start(value)}`);
         }
-        if (this.#refused.has(value)) {
-          assert.fail(`refused: ${topic}-${partition} has a record that was refused: ${start(value)}`);
+        if (this.#rejected.has(value)) {
+          assert.fail(`rejected: ${topic}-${partition} has a record that was rejected: ${start(value)}`);
         }
         if (seen.has(value)) assert.fail(`duplicate: ${topic} has twice: ${start(value)}`);
         seen.add(value);
@@ -115,7 +115,7 @@ export class Ledger {
   }
 }
 
-/** All records of a partition. Fails when an offset is left out or comes twice. */
+/** Reads all records of a partition. Fails on a missing or duplicate offset. */
 export async function readPartition(client: NativeClient, topic: string, partition: number): Promise<StoredRecord[]> {
   const records: StoredRecord[] = [];
   while (true) {
@@ -143,7 +143,7 @@ function start(value: string | undefined): string {
   return value === undefined ? "nothing" : `${value.slice(0, 40)} (${value.length} characters)`;
 }
 
-/** Compares these topics of a broker; the number of records in all of them. */
+/** Compares these topics with the ledger and returns their total record count. */
 export async function compareTopics(
   broker: { connect(): Promise<NativeClient> },
   ledger: Ledger,

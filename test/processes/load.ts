@@ -1,11 +1,11 @@
-/** Producers of both faces that go on until their broker goes away, and note what they were told. */
+/** Native and HTTP producers that run until the broker stops and record every outcome in a ledger. */
 import { SentinelError } from "../../src/base/errors.ts";
 import type { ProduceReply } from "../../src/protocols/native/wire/replies.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import type { BrokerProcess } from "./broker_process.ts";
 import type { Ledger } from "./ledger.ts";
 
-/** Topics of the load: one of several partitions, one whose small segments roll while it is written. */
+/** One topic with several partitions, and one with small segments that roll under load. */
 export const LOAD_TOPICS = ["spread", "rolling"] as const;
 
 const NATIVE_PRODUCERS = 4;
@@ -13,15 +13,15 @@ const HTTP_PRODUCERS = 3;
 const BATCH_RECORDS_MAX = 40;
 const VALUE_CHARS_MAX = 1_500;
 const FILLING = "0123456789abcdefghijklmnopqrstuvwxyzäöü€".repeat(Math.ceil(VALUE_CHARS_MAX / 36));
-/** One request in so many is one that the broker must refuse. */
-const REFUSED_ONE_IN = 12;
+/** One in this many requests is invalid and must be rejected. */
+const REJECTED_ONE_IN = 12;
 
 let runsStarted = 0;
 
 export interface Load {
-  /** Resolves when every producer has met its broker's end. */
+  /** Resolves when all producers have exited. */
   readonly ended: Promise<void>;
-  /** Resolves when so many more records are acknowledged; fails when the producers end before. */
+  /** Resolves after `count` more records are acknowledged. Rejects if the producers exit first. */
   acknowledged(count: number): Promise<void>;
   stop(): void;
 }
@@ -33,7 +33,7 @@ export async function makeLoadTopics(broker: BrokerProcess): Promise<void> {
   client.close();
 }
 
-/** Starts all producers. They end when their connection does, or when `stop` is called. */
+/** Starts all producers. They exit when their connection closes or `stop` is called. */
 export function startLoad(broker: BrokerProcess, ledger: Ledger, seed: number): Load {
   runsStarted += 1;
   const state = { isStopped: false };
@@ -80,7 +80,7 @@ function nextValues(producer: Producer): string[] {
   return values;
 }
 
-/** Two batches under way, as a pipelining producer has them. */
+/** Keeps two batches in flight, like a pipelining producer. */
 async function produceNative(broker: BrokerProcess, producer: Producer): Promise<void> {
   const client = await broker.connect();
   const pipeline = async (): Promise<void> => {
@@ -88,7 +88,7 @@ async function produceNative(broker: BrokerProcess, producer: Producer): Promise
       const { random, ledger } = producer;
       const values = nextValues(producer);
       const topic = random.pick(LOAD_TOPICS);
-      const isBad = random.below(REFUSED_ONE_IN) === 0;
+      const isBad = random.below(REJECTED_ONE_IN) === 0;
       const partition = isBad ? 77 : topic === "rolling" ? 0 : random.below(3);
       const records = values.map((value) => ({ key: null, value: new TextEncoder().encode(value), headers: [] }));
       let reply: ProduceReply;
@@ -96,12 +96,12 @@ async function produceNative(broker: BrokerProcess, producer: Producer): Promise
         reply = await client.produce({ topic, partition }, records);
       } catch (thrown) {
         if (isBad && thrown instanceof SentinelError && thrown.code === "unknown_partition") {
-          ledger.refused(values);
+          ledger.rejected(values);
           continue;
         }
         return;
       }
-      if (isBad) throw new Error("A partition that does not exist took records");
+      if (isBad) throw new Error("A nonexistent partition accepted records");
       const { first, count } = reply.acks![0]!;
       if (count !== values.length) throw new Error(`${values.length} were sent, ${count} acknowledged`);
       values.forEach((value, index) => ledger.acknowledged(topic, partition, first + index, value));
@@ -116,8 +116,8 @@ async function produceHttp(broker: BrokerProcess, producer: Producer): Promise<v
   while (!producer.state.isStopped) {
     const values = nextValues(producer);
     const topic = random.pick(LOAD_TOPICS);
-    const isBad = random.below(REFUSED_ONE_IN) === 0;
-    // One bad record and none of the request may be stored; a record without a value is one.
+    const isBad = random.below(REJECTED_ONE_IN) === 0;
+    // A record without a value is invalid, and must cause the entire request to be rejected.
     const records: object[] = values.map((value) => ({ value }));
     if (isBad) records.push({});
     let status: number;
@@ -134,11 +134,11 @@ async function produceHttp(broker: BrokerProcess, producer: Producer): Promise<v
       return;
     }
     if (isBad && status === 422) {
-      ledger.refused(values);
+      ledger.rejected(values);
       continue;
     }
     if (status === 503) return;
-    if (isBad || status !== 200) throw new Error(`HTTP answered ${status}: ${JSON.stringify(body)}`);
+    if (isBad || status !== 200) throw new Error(`Unexpected HTTP status ${status}: ${JSON.stringify(body)}`);
     body.offsets!.forEach(([partition, offset], index) =>
       ledger.acknowledged(topic, partition, offset, values[index]!)
     );

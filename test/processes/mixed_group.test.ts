@@ -1,4 +1,4 @@
-/** One group, two protocols: `sentinel consume -group` and a Kafka consumer share a topic's partitions and its offsets. */
+/** Verifies that `sentinel consume --group` and a Kafka consumer can share one group's partitions and offsets. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { join } from "node:path";
@@ -39,7 +39,7 @@ class Member {
     this.#ended = ended(child, "a member", 2 ** 30);
   }
 
-  /** All whole lines so far. */
+  /** The records of all complete output lines so far. */
   get seen(): Seen[] {
     return this.#out().split("\n").slice(0, -1).map(this.#parse);
   }
@@ -48,7 +48,7 @@ class Member {
     return this.#errors();
   }
 
-  /** Asks it to commit and leave. */
+  /** Sends SIGTERM, so that the member commits and leaves. */
   async leave(): Promise<void> {
     process.kill(this.#child.pid!, "SIGTERM");
     await this.#ended;
@@ -74,10 +74,14 @@ function startKafka({ binary }: BrokerProcess): Member {
   });
 }
 
-/** Asks again until it is so: what is waited for happens in other processes. */
-async function until(what: string, isSo: () => boolean | Promise<boolean>, members: readonly Member[]): Promise<void> {
+/** Polls until the condition holds. Polling is necessary because the state is in other processes. */
+async function until(
+  what: string,
+  condition: () => boolean | Promise<boolean>,
+  members: readonly Member[],
+): Promise<void> {
   for (let waitedMs = 0; waitedMs < HANG_MS_MAX; waitedMs += POLL_MS) {
-    if (await isSo()) return;
+    if (await condition()) return;
     await pause(POLL_MS);
   }
   assert.fail(`${what}: not after ${HANG_MS_MAX} ms; ${members.map(({ errors }) => errors).join(" ")}`);
@@ -97,18 +101,18 @@ class Run {
     return member;
   }
 
-  /** The group has settled: so many members, each with its part of the partitions. */
+  /** Waits until the group is stable with `count` members and evenly assigned partitions. */
   async untilShared(count: number): Promise<void> {
     await until(`${count} members share`, async () => {
-      const isThere = (await this.client.groups.list()).some(({ group }) => group === GROUP);
-      if (!isThere) return false;
+      const exists = (await this.client.groups.list()).some(({ group }) => group === GROUP);
+      if (!exists) return false;
       const { state, members } = await this.client.groups.describe(GROUP);
       return state === "Stable" && members.length === count &&
         members.every(({ partitions }) => partitions.length === PARTITIONS / count);
     }, this.members);
   }
 
-  /** Records into every partition, and the wait until all that was ever produced was seen. */
+  /** Produces to every partition and waits until all records so far were consumed. */
   async round(): Promise<void> {
     for (let count = 0; count < RECORDS_A_ROUND; count++) {
       const number = this.#produced++;
@@ -122,7 +126,7 @@ class Run {
     return this.members.flatMap(({ seen }) => seen);
   }
 
-  /** Each record once, in whichever member. */
+  /** Asserts that each record was consumed exactly once across all members. */
   assertOnce(): void {
     const places = this.seen.map(({ partition, offset }) => `${partition}:${offset}`).sort();
     assert.deepEqual(places, [...new Set(places)], "a record was read twice");
@@ -132,45 +136,48 @@ class Run {
   }
 }
 
-deepTest("a native member and a Kafka member share partitions and offsets, and take over from each other", async () => {
-  await using broker = await startBroker({ args: ["--group-initial-rebalance-delay-ms", "0"] });
-  const client = await broker.connect();
-  await client.createTopic(TOPIC, { partitions: PARTITIONS });
-  const run = new Run(client);
+deepTest(
+  "consumer group shares partitions and offsets between a native and a Kafka member, and rebalances",
+  async () => {
+    await using broker = await startBroker({ args: ["--group-initial-rebalance-delay-ms", "0"] });
+    const client = await broker.connect();
+    await client.createTopic(TOPIC, { partitions: PARTITIONS });
+    const run = new Run(client);
 
-  await using native = run.join(startNative(broker));
-  await run.untilShared(1);
-  await run.round();
-  await using kafka = run.join(startKafka(broker));
-  await run.untilShared(2);
-  const before = native.seen.length;
-  await run.round();
-  assert.equal(native.seen.length - before, RECORDS_A_ROUND / 2, "each reads its half");
-  assert.equal(kafka.seen.length, RECORDS_A_ROUND / 2);
+    await using native = run.join(startNative(broker));
+    await run.untilShared(1);
+    await run.round();
+    await using kafka = run.join(startKafka(broker));
+    await run.untilShared(2);
+    const before = native.seen.length;
+    await run.round();
+    assert.equal(native.seen.length - before, RECORDS_A_ROUND / 2, "each reads its half");
+    assert.equal(kafka.seen.length, RECORDS_A_ROUND / 2);
 
-  // The native member goes: Kafka's has all, from where the native one stopped.
-  await native.leave();
-  await run.untilShared(1);
-  await run.round();
-  run.assertOnce();
-  assert.equal(kafka.seen.length, RECORDS_A_ROUND / 2 + RECORDS_A_ROUND);
+    // When the native member leaves, the Kafka member resumes its partitions from the committed offsets.
+    await native.leave();
+    await run.untilShared(1);
+    await run.round();
+    run.assertOnce();
+    assert.equal(kafka.seen.length, RECORDS_A_ROUND / 2 + RECORDS_A_ROUND);
 
-  // And the other way round.
-  await using again = run.join(startNative(broker));
-  await run.untilShared(2);
-  await run.round();
-  await kafka.leave();
-  await run.untilShared(1);
-  await run.round();
-  await again.leave();
-  run.assertOnce();
+    // Repeat with the roles reversed.
+    await using again = run.join(startNative(broker));
+    await run.untilShared(2);
+    await run.round();
+    await kafka.leave();
+    await run.untilShared(1);
+    await run.round();
+    await again.leave();
+    run.assertOnce();
 
-  const ends = Array.from(
-    { length: PARTITIONS },
-    (_, partition) => run.seen.filter((one) => one.partition === partition),
-  );
-  const offsets = await (await fetch(`${broker.http}/v1/groups/${GROUP}/offsets`)).json();
-  const committed = offsets.offsets.map((each: Record<string, unknown>) => [each["partition"], each["offset"]]);
-  assert.deepEqual(committed.sort(), ends.map(({ length }, partition) => [partition, length]));
-  client.close();
-});
+    const ends = Array.from(
+      { length: PARTITIONS },
+      (_, partition) => run.seen.filter((one) => one.partition === partition),
+    );
+    const offsets = await (await fetch(`${broker.http}/v1/groups/${GROUP}/offsets`)).json();
+    const committed = offsets.offsets.map((each: Record<string, unknown>) => [each["partition"], each["offset"]]);
+    assert.deepEqual(committed.sort(), ends.map(({ length }, partition) => [partition, length]));
+    client.close();
+  },
+);

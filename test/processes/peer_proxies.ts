@@ -1,15 +1,15 @@
 /**
- * Stands between the nodes of a cluster on this machine, and holds what one sends to another while that way is cut. As in
- * a network, what is held arrives when the way is mended, and before that nobody hears that a connection has ended.
+ * TCP proxies between the nodes of a local cluster that can partition the network. As in a real network, blocked data
+ * is delivered when the partition heals, and a closed connection is not noticed until then.
  */
 import { readdir, readFile, readlink } from "node:fs/promises";
 import { setTimeout as pause } from "node:timers/promises";
-import { PEER_PORT_DISTANCE } from "../../src/base/address.ts";
+import { PEER_PORT_OFFSET } from "../../src/base/address.ts";
 import type { Connection, Listener } from "../../src/platform/network.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { freeClusterPorts } from "../cluster/free_ports.ts";
 
-/** Tells the nodes' connections apart. Only Linux has it. */
+/** Used to map a connection to its process. Linux only. */
 export const TCP_TABLE = "/proc/net/tcp";
 const HOST = "127.0.0.1";
 
@@ -17,49 +17,49 @@ export class PeerProxies implements AsyncDisposable {
   readonly #listeners: Listener[] = [];
   readonly #connections = new Set<Connection>();
   readonly #pids: () => readonly number[];
-  /** The nodes that hear nothing of a node, by its place. */
+  /** For each node index, the nodes that cannot receive from it. */
   #cuts = new Map<number, ReadonlySet<number>>();
-  /** How late all is that a node sends or hears, by its place. */
+  /** The added latency of each node's traffic, by node index. */
   #delaysMs = new Map<number, number>();
-  #mended = Promise.withResolvers<void>();
+  #healed = Promise.withResolvers<void>();
 
-  /** `pids`: the process of each node now. */
+  /** `pids` returns the current process ID of each node. */
   constructor(pids: () => readonly number[]) {
     this.#pids = pids;
   }
 
-  /** Gives the ports that `--cluster` should name for nodes that listen on `ports`. */
+  /** Starts the proxies for nodes that listen on `ports`, and returns the ports to list in `--cluster`. */
   async open(ports: readonly number[]): Promise<readonly number[]> {
     const { network } = currentPlatform();
     const named = await freeClusterPorts(network, ports.length);
     for (const [node, port] of named.entries()) {
-      const target = ports[node]! + PEER_PORT_DISTANCE;
-      const address = { host: HOST, port: port + PEER_PORT_DISTANCE };
+      const target = ports[node]! + PEER_PORT_OFFSET;
+      const address = { host: HOST, port: port + PEER_PORT_OFFSET };
       this.#listeners.push(await network.listen(address, (dialer) => void this.#serve(dialer, node, target)));
     }
     return named;
   }
 
-  /** From now on nothing that `from` sends reaches `to`. Nodes by their places. */
+  /** Blocks all traffic from node index `from` to node index `to`. */
   cut(from: number, to: number): void {
     this.#cuts.set(from, new Set([...this.#cuts.get(from) ?? [], to]));
   }
 
-  /** From now on what this node sends and hears is so much later. */
+  /** Delays all traffic to and from this node. */
   delay(node: number, delayMs: number): void {
     this.#delaysMs.set(node, delayMs);
   }
 
-  /** Mends all ways. */
-  mend(): void {
+  /** Removes all partitions and delays. */
+  heal(): void {
     this.#cuts.clear();
     this.#delaysMs.clear();
-    this.#mended.resolve();
-    this.#mended = Promise.withResolvers<void>();
+    this.#healed.resolve();
+    this.#healed = Promise.withResolvers<void>();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.mend();
+    this.heal();
     for (const connection of this.#connections) connection.close({ abort: true });
     await Promise.all(this.#listeners.map((listener) => listener.close()));
   }
@@ -68,45 +68,45 @@ export class PeerProxies implements AsyncDisposable {
     this.#connections.add(dialer);
     try {
       const from = this.#pids().indexOf(await processAt(dialer.peer, this.#pids()));
-      await this.#whole(from, node);
+      await this.#waitUntilConnected(from, node);
       const target = await currentPlatform().network.connect({ host: HOST, port });
       this.#connections.add(target);
       await Promise.all([this.#carry(dialer, target, from, node), this.#carry(target, dialer, node, from)]);
       this.#connections.delete(target);
     } catch {
-      // The node is not there.
+      // The target node is down.
     }
     dialer.close({ abort: true });
     this.#connections.delete(dialer);
   }
 
-  /** What comes from one connection goes to the other, and so does its end. */
+  /** Forwards data and the final close from `source` to `sink`. */
   async #carry(source: Connection, sink: Connection, from: number, to: number): Promise<void> {
     let sent = Promise.resolve();
     try {
       for (let bytes = await source.read(); bytes !== null; bytes = await source.read()) {
-        await this.#whole(from, to);
+        await this.#waitUntilConnected(from, to);
         const delayMs = this.#delaysMs.get(from) ?? this.#delaysMs.get(to) ?? 0;
         const held = new Uint8Array(bytes);
         sent = Promise.all([sent, delayMs > 0 && pause(delayMs)]).then(() => sink.write([held]))
           .catch(() => source.close({ abort: true }));
-        // What is late holds up nothing behind it.
+        // A delay adds latency without reducing throughput.
         if (delayMs === 0) await sent;
       }
     } catch {
       // It was reset.
     }
     await sent;
-    await this.#whole(from, to);
+    await this.#waitUntilConnected(from, to);
     sink.close();
   }
 
-  async #whole(from: number, to: number): Promise<void> {
-    while (this.#cuts.get(from)?.has(to) === true) await this.#mended.promise;
+  async #waitUntilConnected(from: number, to: number): Promise<void> {
+    while (this.#cuts.get(from)?.has(to) === true) await this.#healed.promise;
   }
 }
 
-/** Which of the processes has the socket whose own address is `address`, as Linux tells it. */
+/** Finds the process that owns the socket with the local `address`, using `/proc`. */
 async function processAt(address: string, pids: readonly number[]): Promise<number> {
   const table = await readFile(TCP_TABLE, "utf8");
   const port = Number(address.slice(address.lastIndexOf(":") + 1)).toString(16).toUpperCase().padStart(4, "0");

@@ -1,4 +1,4 @@
-/** Commands in pipelines: a reader that has seen enough, input that comes slowly, an end by Ctrl-C. */
+/** Tests the CLI in shell pipelines: closed pipes, slow input and signals. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import process from "node:process";
@@ -8,10 +8,10 @@ import { deepTest } from "../test_size.ts";
 import { type BrokerProcess, startBroker } from "./broker_process.ts";
 import { ended, gather, ownKind, sentinel, shell, shellWord, spawnSentinel } from "./sentinel_command.ts";
 
-/** More than a pipe and the command's own buffer hold. */
+/** Enough records to overflow the pipe and the command's output buffer. */
 const COUNT = 60_000;
 
-deepTest("consume | head -1 ends quietly, also with -follow", async () => {
+deepTest("consume exits silently when piped to head -1, also with --follow", async () => {
   await using broker = await startBroker();
   await fill(broker, "t", COUNT);
   for (const flags of ["-raw", "-json", "-max-messages 1000000", "-raw -follow"]) {
@@ -24,7 +24,7 @@ deepTest("consume | head -1 ends quietly, also with -follow", async () => {
   }
 });
 
-test("consume -follow shows a record when it comes, and Ctrl-C ends it with its footer and 0", async () => {
+test("consume --follow prints records as they arrive, and exits with its footer and 0 on SIGINT", async () => {
   await using broker = await startBroker();
   await fill(broker, "t", 1);
   const consumer = spawnSentinel(ownKind, ["consume", "-topic", "t", "-follow", "-broker", broker.binary]);
@@ -38,7 +38,7 @@ test("consume -follow shows a record when it comes, and Ctrl-C ends it with its 
   assert.match(out(), /-{60}\nConsumed 2 message\(s\)\n$/);
 });
 
-deepTest("produce acknowledges a line before the next one is typed", async () => {
+deepTest("produce sends a line without waiting for the next one", async () => {
   await using broker = await startBroker();
   await fill(broker, "typed", 1);
   const producer = spawnSentinel(ownKind, ["produce", "-topic", "typed", "-broker", broker.binary], {
@@ -47,14 +47,14 @@ deepTest("produce acknowledges a line before the next one is typed", async () =>
   const out = gather(producer.stdout);
   const exited = ended(producer, "produce");
   producer.stdin!.write("first\n");
-  // This waits for ever when produce holds the line back.
+  // This hangs if produce buffers the line.
   await waitForRecords(broker, "typed");
   producer.stdin!.end("second");
   assert.deepEqual(await exited, { code: 0, signal: null });
   assert.equal(out(), "✓ Produced 2 record(s) to typed (offset: 1)\n");
 });
 
-deepTest("a broker that dies under produce -message is said, with what was acknowledged", async () => {
+deepTest("produce --message reports a broker failure and the acknowledged count", async () => {
   await using broker = await startBroker();
   const args = ["produce", "-topic", "t", "-message", "m", "-count", "1000000000", "-broker", broker.binary];
   const producer = spawnSentinel(ownKind, args);
@@ -65,17 +65,17 @@ deepTest("a broker that dies under produce -message is said, with what was ackno
   assert.equal((await exited).code, 1);
   assert.match(
     errors(),
-    /^Failed to produce: (connection_reset|closed): [^\n]+; the next ones may be stored, too\)\n$/,
+    /^Failed to produce: (connection_reset|closed): [^\n]+; later records may also have been stored\)\n$/,
   );
 });
 
-/** The same port again, as a service has it. */
+/** Kills the broker and restarts it on the same port. */
 async function restart(broker: BrokerProcess, dataPath: string): Promise<BrokerProcess> {
   await broker.kill();
   return await startBroker({ dataPath, args: ["--port", broker.binary.split(":").at(-1)!] });
 }
 
-deepTest("a piped produce and consume -follow go on when the broker was killed and started again", async () => {
+deepTest("produce and consume --follow continue after the broker is killed and restarted", async () => {
   await using directory = await makeTemporaryDirectory();
   await using first = await startBroker({ dataPath: directory.path });
   await sentinel(["topics", "create", "t", "-broker", first.binary]);
@@ -85,7 +85,7 @@ deepTest("a piped produce and consume -follow go on when the broker was killed a
   const producer = start("produce", "-topic", "t");
   const follower = start("consume", "-topic", "t", "-follow", "-raw");
   const member = start("consume", "-topic", "t", "-follow", "-raw", "-group", "g");
-  const endings = [producer, follower, member].map((each) => ended(each, "a command that goes on"));
+  const endings = [producer, follower, member].map((each) => ended(each, "a long-running command"));
   const errors = [producer, follower, member].map((each) => gather(each.stderr));
   const outs = [follower, member].map((each) => gather(each.stdout));
   const lines: string[] = [];
@@ -101,7 +101,7 @@ deepTest("a piped produce and consume -follow go on when the broker was killed a
   };
   await send(10);
   await untilRead();
-  // The broker dies while lines are on their way.
+  // Kill the broker while lines are in flight.
   await send(20_000);
   await using second = await restart(first, directory.path);
   await send(10);
@@ -111,31 +111,34 @@ deepTest("a piped produce and consume -follow go on when the broker was killed a
   for (const each of [follower, member]) process.kill(each.pid!, "SIGTERM");
   for (const ending of endings) assert.deepEqual(await ending, { code: 0, signal: null });
   for (const said of errors) {
-    assert.match(said(), /^The broker is gone \([^\n]+\); waiting until it is back\nThe broker is back; going on\n$/);
+    assert.match(said(), /^Lost the connection to the broker \([^\n]+\); reconnecting\nReconnected to the broker\n$/);
   }
   assert.deepEqual(outs[0]!().trimEnd().split("\n"), lines);
-  // A member may print again what it had not committed; here nobody else has taken its place.
+  // A member can reprint uncommitted records in general, but here no other member took over its partitions.
   assert.deepEqual(outs[1]!().trimEnd().split("\n"), lines);
   assert.equal(second.hasExited, false);
 });
 
-deepTest("produce sends what it has read when it is stopped, and tells the signal by its exit code", async () => {
-  await using broker = await startBroker();
-  for (const [signal, code] of [["SIGINT", 130], ["SIGTERM", 143]] as const) {
-    const producer = spawnSentinel(ownKind, ["produce", "-topic", signal, "-broker", broker.binary], {
-      stdio: ["pipe", "pipe", "pipe"],
-    });
-    const out = gather(producer.stdout);
-    const exited = ended(producer, "produce");
-    producer.stdin!.write("first\nhalf a li");
-    await waitForRecords(broker, signal, 0);
-    process.kill(producer.pid!, signal);
-    assert.equal((await exited).code, code);
-    assert.equal(out(), `✓ Produced 1 record(s) to ${signal} (offset: 0)\n`);
-  }
-});
+deepTest(
+  "produce sends the complete lines it has read on a signal, and exits with 128 plus the signal number",
+  async () => {
+    await using broker = await startBroker();
+    for (const [signal, code] of [["SIGINT", 130], ["SIGTERM", 143]] as const) {
+      const producer = spawnSentinel(ownKind, ["produce", "-topic", signal, "-broker", broker.binary], {
+        stdio: ["pipe", "pipe", "pipe"],
+      });
+      const out = gather(producer.stdout);
+      const exited = ended(producer, "produce");
+      producer.stdin!.write("first\nhalf a li");
+      await waitForRecords(broker, signal, 0);
+      process.kill(producer.pid!, signal);
+      assert.equal((await exited).code, code);
+      assert.equal(out(), `✓ Produced 1 record(s) to ${signal} (offset: 0)\n`);
+    }
+  },
+);
 
-deepTest("consume -follow reads from the beginning when a broker in memory was started again", async () => {
+deepTest("consume --follow starts over when an in-memory broker restarts", async () => {
   await using first = await startBroker();
   await fill(first, "t", 3);
   const flags = ["consume", "-topic", "t", "-follow", "-raw", "-broker", first.binary];
@@ -149,7 +152,7 @@ deepTest("consume -follow reads from the beginning when a broker in memory was s
   await untilPrinted("x-0\nx-1\nx-2\n");
   await first.kill();
   await using second = await startBroker({ args: ["--port", first.binary.split(":").at(-1)!] });
-  // More than before: a reader that went on at its old offset would miss the first ones.
+  // Produce more than before, so that a consumer that resumed at its old offset would skip records.
   await fill(second, "t", 5);
   await untilPrinted("x-2\nx-0\nx-1\nx-2\nx-3\nx-4\n");
   for (const each of readers) process.kill(each.pid!, "SIGINT");
@@ -157,19 +160,22 @@ deepTest("consume -follow reads from the beginning when a broker in memory was s
   for (const said of errors) {
     assert.match(
       said(),
-      /\nThe broker is back; going on\nThe broker has lost its data; reading t from its beginning\n$/,
+      /\nReconnected to the broker\nThe broker lost its data; reading t from the beginning\n$/,
     );
   }
 });
 
-deepTest("produce says what is wrong with an input that is no file or no stream", async () => {
+deepTest("produce reports input that cannot be read", async () => {
   await using broker = await startBroker();
   await using directory = await makeTemporaryDirectory();
   const pipe = `${directory.path}/pipe`;
   const command = `${shellWord(ownKind)} produce -topic t -broker ${broker.binary}`;
   const { errors } = await shell(`mkfifo ${pipe}; (echo a > ${pipe} &); ${command} -file ${pipe}; ${command} < /`);
   const [first, second, ...more] = errors.split("\n");
-  assert.match(first!, /^Failed to produce: invalid_request: [^ ]+pipe cannot be read as a file; .+ standard input$/);
+  assert.match(
+    first!,
+    /^Failed to produce: invalid_request: Cannot read [^ ]+pipe as a regular file\. .+ standard input$/,
+  );
   assert.match(second!, /^Failed to produce: io: Cannot read from standard input: .+EISDIR/);
   assert.deepEqual(more, [""]);
 });
@@ -180,7 +186,7 @@ async function fill(broker: BrokerProcess, topic: string, count: number): Promis
   assert.equal(result.code, 0, result.errors);
 }
 
-/** The records from an offset on, as soon as there are any; the topic may not be there yet. */
+/** Waits for records at or after an offset. The topic does not have to exist yet. */
 async function waitForRecords(broker: BrokerProcess, topic: string, from = 1): Promise<readonly unknown[]> {
   while (true) {
     const response = await fetch(`${broker.http}/v1/topics/${topic}/partitions/0/records?from=${from}&wait=20`);

@@ -1,4 +1,4 @@
-/** A web server's log through the whole program and back, byte for byte: by pipe and CLI, and over HTTP in CBOR. */
+/** Round-trips a web server log byte for byte, through CLI pipes and through the HTTP API with CBOR. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { readFile, writeFile } from "node:fs/promises";
@@ -15,13 +15,13 @@ import { ownKind, shell, shellWord } from "./sentinel_command.ts";
 const LINES = bySize(5_000, 100_000, 1_000_000);
 const SEED = 3;
 const LF = 0x0a;
-/** What `GET /v1/limits` allows in one request. */
+/** The per-request limits that `GET /v1/limits` reports. */
 const REQUEST_RECORDS_MAX = 1_000;
 const REQUEST_BYTES_MAX = 4 * 1024 * 1024;
-/** Of a record's map in CBOR, beyond its value. */
+/** The CBOR overhead of a record in addition to its value. */
 const RECORD_FORM_BYTES = 64;
 
-deepTest(`a log of ${LINES} lines goes through a pipe and comes back byte for byte`, async () => {
+deepTest(`produce and consume round-trip a log of ${LINES} lines byte for byte`, async () => {
   await using directory = await makeTemporaryDirectory();
   await using broker = await startBroker({ dataPath: join(directory.path, "data") });
   const input = join(directory.path, "input.log");
@@ -37,11 +37,11 @@ deepTest(`a log of ${LINES} lines goes through a pipe and comes back byte for by
   assert.deepEqual([consumed.code, consumed.errors], [0, ""]);
   const [sent, received] = await Promise.all([readFile(input), readFile(output)]);
   assert.ok(sent.at(-1) !== LF, "the log's last line is to have no LF");
-  // Each value comes with an LF, the last one too.
+  // `consume` appends an LF to every value, including the last.
   assert.ok(received.at(-1) === LF && sent.equals(received.subarray(0, -1)), "what came back is not what was sent");
 });
 
-test(`a log of ${LINES} lines goes over HTTP in CBOR and comes back byte for byte`, async () => {
+test(`HTTP API round-trips a log of ${LINES} lines in CBOR byte for byte`, async () => {
   await using directory = await makeTemporaryDirectory();
   await using broker = await startBroker({ dataPath: join(directory.path, "data") });
   const input = join(directory.path, "input.log");
@@ -62,10 +62,10 @@ async function produceByHttp(broker: BrokerProcess, log: Uint8Array): Promise<nu
       headers: { "content-type": "application/cbor", accept: "application/cbor" },
       body: encode({ records }),
     });
-    const answer = await cborOf(response);
-    assert.equal(response.status, 200, answer.detail);
-    assert.deepEqual(answer.acks, [{ partition: 0, first: sentCount, count: records.length }]);
-    assert.equal(answer.durability, "fsync");
+    const body = await cborOf(response);
+    assert.equal(response.status, 200, body.detail);
+    assert.deepEqual(body.acks, [{ partition: 0, first: sentCount, count: records.length }]);
+    assert.equal(body.durability, "fsync");
     sentCount += records.length;
     records = [];
     bytes = 0;
@@ -96,12 +96,12 @@ async function readByHttp(broker: BrokerProcess, log: Uint8Array): Promise<void>
     assert.equal(response.status, 200, page.detail);
     assert.ok(page.records.length > 0, `no more records at ${next} of ${page.tail}`);
     for (const { offset, value } of page.records) {
-      // Not by assert: a million calls take longer than all the rest.
+      // A million `assert.equal` calls would dominate the run time.
       if (offset !== next) assert.fail(`record ${next} came with offset ${offset}`);
       const line = log.subarray(at, at + value.length);
       if (Buffer.compare(line, value) !== 0) assert.fail(`record ${offset} is not what was sent`);
       at += value.length;
-      // A value that is cut short would end before the line does.
+      // Detect a truncated value, which would end before the line does.
       if (at < log.length && log[at] !== LF) assert.fail(`record ${offset} is shorter than its line`);
       at += 1;
       next += 1;

@@ -1,12 +1,12 @@
 /**
- * Scripts of commands and their exact output, as a user sees them. A line begins with what it is:
+ * Runs scripts of CLI commands and compares their exact output. The first character of a line gives its type:
  *
- *     # a remark                          @start, @stop, @kill [flags]: the broker
- *     $ sentinel produce -topic t …       a command; SENTINEL_BROKER names the broker
- *     < a line of its input               > a line of its output     ! a line of its errors      = its exit code, if not 0
+ *     # comment                       @start, @stop, @kill [flags]: controls the broker
+ *     $ sentinel produce t …          a command; SENTINEL_BROKER is set to the broker
+ *     < stdin line     > stdout line     ! stderr line     = exit code, if not 0
  *
- * In expected lines `{number}` stands for digits, `{any}` for anything, `{port}`, `{http}` and `{directory}` for this
- * run's own, and an error line `! {usage}` for the list of flags that follows a wrong one.
+ * In expected lines, `{number}` matches a number and `{any}` matches anything. `{port}`, `{http}` and `{directory}` are
+ * replaced with the values of this run. `! {usage}` matches the pointer to `--help` that follows a usage error.
  */
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
@@ -24,7 +24,7 @@ interface Step {
   exitCode: number;
 }
 
-/** Runs `scripts/<name>.txt`; fails at the first line that differs. */
+/** Runs `scripts/<name>.txt` and fails at the first line that differs. */
 export async function runScript(name: string, kind: ProgramKind): Promise<void> {
   const text = await readFile(new URL(`scripts/${name}.txt`, import.meta.url), "utf8");
   await using directory = await makeTemporaryDirectory();
@@ -57,13 +57,13 @@ class ScriptRun {
       kind: this.#kind,
       stdin: step.input,
       workingDirectory: this.#directory,
-      // Port 1 has no listener, so that a command without a broker fails as it should.
+      // Nothing listens on port 1, so commands fail while no broker is running.
       environment: { SENTINEL_BROKER: this.#broker?.binary ?? "127.0.0.1:1" },
     });
-    const told = `${where}: ${step.words.join(" ")}`;
-    assertLines(result.out, this.#expected(step.out), `${told}: output\n${result.out}${result.errors}`);
-    assertLines(result.errors, this.#expected(step.errors), `${told}: errors\n${result.errors}`);
-    assert.equal(result.code, step.exitCode, `${told}: exit code`);
+    const label = `${where}: ${step.words.join(" ")}`;
+    assertLines(result.out, this.#expected(step.out), `${label}: output\n${result.out}${result.errors}`);
+    assertLines(result.errors, this.#expected(step.errors), `${label}: errors\n${result.errors}`);
+    assert.equal(result.code, step.exitCode, `${label}: exit code`);
   }
 
   async end(): Promise<void> {
@@ -94,14 +94,13 @@ class ScriptRun {
   }
 }
 
-/** Compares line by line, with the marks of expected lines. */
+/** Compares line by line, expanding the placeholders in the expected lines. */
 export function assertLines(actual: string, expected: readonly string[], message: string): void {
   const lines = actual === "" ? [] : actual.replace(/\n$/, "").split("\n");
   const wanted = [...expected];
   if (wanted.at(-1) === "{usage}") {
     const usage = lines.slice(wanted.length - 1);
-    assert.match(usage[0] ?? "", /^Usage of \w+:$/, message);
-    assert.ok(usage.length > 2 && usage.slice(1).every((line) => /^ {2}-[a-z-]+/.test(line)), message);
+    assert.match(usage.join("\n"), /^Run "sentinel \w+ --help" for usage\.$/, message);
     wanted.pop();
     lines.length = wanted.length;
   }

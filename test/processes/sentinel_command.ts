@@ -1,4 +1,4 @@
-/** The `sentinel` program as users start it: a process of its own, from source under either runtime, or compiled. */
+/** Spawns the `sentinel` program as a child process, from source or as the compiled binary. */
 import { type ChildProcess, spawn, type StdioOptions } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -10,13 +10,13 @@ import { HANG_MS_MAX } from "../test_timeout.ts";
 
 export type ProgramKind = Runtime | "binary";
 
-/** The program from source, under the runtime that runs this test: `npm test` runs each test under both. */
+/** Runs from source on the runtime of the current test. */
 export const ownKind: ProgramKind = currentRuntime;
 
-/** Deno runs with the permissions that `npm start` gives it: a missing one shows here. */
+/** Deno gets the same permissions as in `npm start`, so that tests catch a missing one. */
 function commandLine(kind: ProgramKind, root: string = ROOT): readonly [string, readonly string[]] {
   if (kind === "bun") return [BUN, [join(root, "adapters/bun/main.ts")]];
-  // Only Node.js itself runs its tests: `process` is one that can.
+  // This kind is used only when the tests run on Node.js, so `process.execPath` is a suitable version.
   if (kind === "node") return [process.execPath, [join(root, "adapters/node/main.ts")]];
   if (kind === "binary") return [binaryPath(), []];
   const flags = ["--config", join(root, "deno.json"), ...DENO_PERMISSIONS];
@@ -25,11 +25,11 @@ function commandLine(kind: ProgramKind, root: string = ROOT): readonly [string, 
 
 export function binaryPath(): string {
   const path = process.env["SENTINEL_BINARY"] ?? BINARY;
-  if (!existsSync(path)) throw new Error(`There is no ${path}; npm run compile makes it`);
+  if (!existsSync(path)) throw new Error(`${path} does not exist. Build it with npm run compile`);
   return path;
 }
 
-/** What the caller's shell has set for `sentinel` must not reach the tests. */
+/** Removes inherited `SENTINEL_*` variables so that they cannot affect the tests. */
 function environmentWith(more: Readonly<Record<string, string>>): Record<string, string> {
   const entries = Object.entries(process.env).filter(([name, value]) =>
     value !== undefined && !name.startsWith("SENTINEL_")
@@ -41,11 +41,11 @@ export interface SpawnOptions {
   readonly environment?: Readonly<Record<string, string>>;
   readonly workingDirectory?: string;
   readonly stdio?: StdioOptions;
-  /** As many files and sockets may be open (`ulimit -n`). */
+  /** The file descriptor limit (`ulimit -n`). */
   readonly descriptorsMax?: number;
-  /** The sources of another version. */
+  /** The source directory of another version to run. */
   readonly root?: string;
-  /** It runs in this network namespace. */
+  /** The network namespace to run in. */
   readonly namespace?: string;
 }
 
@@ -59,7 +59,7 @@ export function spawnSentinel(kind: ProgramKind, args: readonly string[], option
   });
 }
 
-/** The shell sets the limit and becomes the program: the process is the one that was started. */
+/** Applies the limit in a shell that then uses `exec`, so that the process ID stays the same. */
 function limited(
   [program, first]: readonly [string, readonly string[]],
   descriptorsMax: number | undefined,
@@ -68,7 +68,7 @@ function limited(
   return ["sh", ["-c", `ulimit -n ${descriptorsMax} && exec "$0" "$@"`, program, ...first]];
 }
 
-/** The same as one word for `sh -c`. */
+/** Returns the quoted command line of the program, for `sh -c`. */
 export function shellWord(kind: ProgramKind): string {
   const [program, first] = commandLine(kind);
   return [program, ...first].map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(" ");
@@ -85,17 +85,17 @@ export interface RunOptions extends SpawnOptions {
   readonly stdin?: string | Uint8Array;
 }
 
-/** Runs a command to its end. */
+/** Runs a command to completion. */
 export async function sentinel(args: readonly string[], options: RunOptions = {}): Promise<CommandResult> {
   const { stdin, kind = ownKind } = options;
   const child = spawnSentinel(kind, args, { ...options, stdio: ["pipe", "pipe", "pipe"] });
-  // A command that does not read its input may be gone before it is written.
+  // Ignore EPIPE from a command that exits without reading its input.
   child.stdin!.on("error", () => {});
   child.stdin!.end(stdin);
   return await resultOf(child, args.join(" "));
 }
 
-/** Runs a line of shell, in which `$SENTINEL` is not defined: put `shellWord` in. */
+/** Runs a shell command line. Use `shellWord` to invoke the program in it. */
 export async function shell(line: string): Promise<CommandResult> {
   const child = spawn("sh", ["-c", line], { stdio: ["ignore", "pipe", "pipe"], env: environmentWith({}) });
   return await resultOf(child, line);
@@ -108,7 +108,7 @@ async function resultOf(child: ChildProcess, what: string): Promise<CommandResul
   return { code, out: out(), errors: errors() };
 }
 
-/** What a stream has said so far, as text. */
+/** Returns a function that returns the stream's output so far. */
 export function gather(stream: ChildProcess["stdout"]): () => string {
   const decoder = new TextDecoder();
   let text = "";
@@ -121,7 +121,7 @@ export interface Ending {
   readonly signal: string | null;
 }
 
-/** Resolves when the process has ended and said everything. One that does not end is killed, and the wait fails. */
+/** Resolves when the process has exited and its output is complete. On timeout, kills it and rejects. */
 export function ended(child: ChildProcess, what: string, timeoutMs: number = HANG_MS_MAX): Promise<Ending> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => {

@@ -1,4 +1,4 @@
-/** Where a broker's settings come from, and what it refuses to start with. */
+/** Tests how a broker process reads and validates its settings. */
 import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -12,10 +12,10 @@ import { sentinel } from "./sentinel_command.ts";
 
 const MEMORY = ["--port", "0", "--http-port", "0", "--memory"];
 
-test("flag beats environment, environment beats configuration file, file beats default", async () => {
+test("serve prefers flags over the environment, the configuration file and defaults, in that order", async () => {
   await using directory = await makeTemporaryDirectory();
   const config = join(directory.path, "sentinel.json");
-  // Each level names what the ones below it have too.
+  // Each source also sets the values of the sources that override it.
   await writeFile(config, JSON.stringify({ "partitions": 2, "node-id": 2, "durability": "os" }));
   const environment = { SENTINEL_PARTITIONS: "3", SENTINEL_NODE_ID: "3", SENTINEL_CONFIG: config };
   await using broker = await startBroker({
@@ -34,13 +34,13 @@ test("flag beats environment, environment beats configuration file, file beats d
   client.close();
 });
 
-deepTest("an invalid configuration file, or one with an unknown setting, is refused", async () => {
+deepTest("serve rejects an invalid configuration file or an unknown setting", async () => {
   await using directory = await makeTemporaryDirectory();
   const config = join(directory.path, "sentinel.json");
   const cases: readonly (readonly [string, RegExp])[] = [
-    ["{", /is not JSON/],
+    ["{", /is not valid JSON/],
     ["[]", /is not a JSON object/],
-    ['{"colour":1}', /Unknown setting in the configuration file: colour/],
+    ['{"colour":1}', /unknown setting in the configuration file: colour/],
     ['{"tls-cert":"x"}', /--tls-key is missing/],
     ['{"port":"high"}', /-port: high is not an integer/],
   ];
@@ -55,19 +55,19 @@ deepTest("an invalid configuration file, or one with an unknown setting, is refu
   assert.match(missing.errors, /-config: not_found/);
 });
 
-deepTest("a host that others reach is refused without --insecure, and taken with it", async () => {
-  const refused = await sentinel(["serve", ...MEMORY, "--host", "0.0.0.0"]);
-  assert.equal(refused.code, 2);
-  assert.match(refused.errors, /insecure/);
+deepTest("serve rejects a public address without --insecure and accepts it with it", async () => {
+  const rejected = await sentinel(["serve", ...MEMORY, "--host", "0.0.0.0"]);
+  assert.equal(rejected.code, 2);
+  assert.match(rejected.errors, /insecure/);
   const unreachable = await sentinel(["serve", ...MEMORY, "--host", "0.0.0.0", "--insecure"]);
   assert.equal(unreachable.code, 2);
-  assert.match(unreachable.errors, /^-host: .*connect to 0\.0\.0\.0.*--advertise broker\.example:9092$/m);
+  assert.match(unreachable.errors, /^Error: --host: .*wildcard address 0\.0\.0\.0.*--advertise broker\.example:9092$/m);
   const args = ["--host", "0.0.0.0", "--insecure", "--advertise", "localhost:9092"];
   await using broker = await startBroker({ args });
   assert.match(broker.binary, /^0\.0\.0\.0:\d+$/);
 });
 
-deepTest("a port in use is said, by name, and ends with 1", async () => {
+deepTest("serve reports a port that is in use and exits with 1", async () => {
   await using first = await startBroker();
   const { port } = addressOf(first.binary);
   const httpPort = addressOf(first.http.replace("http://", "")).port;
@@ -79,7 +79,7 @@ deepTest("a port in use is said, by name, and ends with 1", async () => {
   assert.match(http.errors, new RegExp(`^Server error: failed to listen: address_in_use: .*${httpPort}`, "m"));
 });
 
-test("a data directory that cannot be used is said, and ends with 1", async () => {
+test("serve reports an unusable data directory and exits with 1", async () => {
   await using directory = await makeTemporaryDirectory();
   const file = join(directory.path, "file");
   await writeFile(file, "");
@@ -88,7 +88,7 @@ test("a data directory that cannot be used is said, and ends with 1", async () =
   assert.match(result.errors, /^Failed to create server: failed to open storage: /m);
 });
 
-deepTest("a data directory that another broker holds is refused, and free after it", async () => {
+deepTest("serve rejects a locked data directory and opens it after the other broker exits", async () => {
   await using directory = await makeTemporaryDirectory();
   const serve = ["serve", "--port", "0", "--http-port", "0", "--data", directory.path];
   {
@@ -102,13 +102,13 @@ deepTest("a data directory that another broker holds is refused, and free after 
   assert.deepEqual(await after.stop(), { code: 0, signal: null });
 });
 
-test("the flags alone mean serve", async () => {
+test("sentinel runs serve when given only flags", async () => {
   const wrong = await sentinel(["--port", "99999", "--memory"]);
   assert.equal(wrong.code, 2);
-  assert.match(wrong.errors, /^-port: 99999 is above 65535\nUsage of serve:/);
+  assert.match(wrong.errors, /^Error: --port: 99999 is above the maximum of 65535\nRun "sentinel serve --help"/);
 });
 
-test("web origins, the public HTTP name and the idle time come from flags or from the configuration file", {
+test("serve reads CORS origins, the HTTP name and the idle timeout from flags or the configuration file", {
   timeout: HANG_MS_MAX,
 }, async () => {
   await using directory = await makeTemporaryDirectory();
@@ -138,7 +138,7 @@ test("web origins, the public HTTP name and the idle time come from flags or fro
     const client = new RawClient(port);
     client.send("GET /livez HTTP/1.1\r\nHost: log.example\r\n\r\n");
     await client.until('"ok"');
-    // The idle time is over; without the setting it would be after 75 s, and the test's time before.
+    // The idle timeout closes the connection. With the default of 75 s, the test would time out first.
     await client.closed;
   };
   await Promise.all([check(["--config", config]), check(flags)]);

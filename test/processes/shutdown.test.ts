@@ -1,4 +1,4 @@
-/** SIGTERM in all circumstances: nothing acknowledged is lost, nobody holds the stop up. */
+/** Verifies that SIGTERM loses no acknowledged record and that no client can block shutdown. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
@@ -9,15 +9,15 @@ import { bySize, deepTest } from "../test_size.ts";
 import { addressOf, type BrokerProcess, startBroker } from "./broker_process.ts";
 import { compareTopics, Ledger } from "./ledger.ts";
 import { LOAD_TOPICS, makeLoadTopics, startLoad } from "./load.ts";
-import { FACES, openReader, openStalledReader } from "./raw_readers.ts";
+import { openReader, openStalledReader, PROTOCOLS } from "./raw_readers.ts";
 
 const STOPS = bySize(1, 6, 60);
-/** Each lasts until its deadline. */
+/** Each of these shutdowns takes until its deadline. */
 const STREAM_STOPS = bySize(1, 5, 60);
 const CLEAN = { code: 0, signal: null };
 const MIB = 1024 * 1024;
 
-test(`${STOPS} stops under load keep every acknowledged record and end with 0`, async () => {
+test(`shutdown under load keeps every acknowledged record and exits with 0, ${STOPS} times`, async () => {
   await using directory = await makeTemporaryDirectory();
   const random = new SeededRandom(60);
   const ledger = new Ledger();
@@ -31,33 +31,39 @@ test(`${STOPS} stops under load keep every acknowledged record and end with 0`, 
     assert.match(broker.out, /\n\nShutting down\.\.\.\n$/);
   }
   await using broker = await startBroker({ dataPath: directory.path });
-  // A clean stop leaves nothing to cut.
-  assert.doesNotMatch(broker.errors, /Cut|offline|damaged/);
+  // A clean shutdown leaves nothing to truncate.
+  assert.doesNotMatch(broker.errors, /Truncated|offline|corrupt/);
   await compareTopics(broker, ledger, LOAD_TOPICS);
 });
 
-deepTest(`${STREAM_STOPS} stops with open streams of every kind end with 0 at their deadline`, async () => {
-  await using directory = await makeTemporaryDirectory();
-  for (let stop = 0; stop < STREAM_STOPS; stop++) {
-    await using broker = await startBroker({ dataPath: directory.path, args: ["--shutdown-timeout-ms", "1500"] });
-    // More than the sockets' buffers hold, so that the broker sits on bytes that nobody takes.
-    if (stop === 0) await fill(broker, "large", 24 * MIB);
-    const sockets: Socket[] = [];
-    for (const face of Object.keys(FACES)) {
-      sockets.push(await openStalledReader(broker, face, "large"), await openReader(broker, face, "large", 24));
+deepTest(
+  `shutdown with stalled streams of every protocol exits with 0 at the deadline, ${STREAM_STOPS} times`,
+  async () => {
+    await using directory = await makeTemporaryDirectory();
+    for (let stop = 0; stop < STREAM_STOPS; stop++) {
+      await using broker = await startBroker({ dataPath: directory.path, args: ["--shutdown-timeout-ms", "1500"] });
+      // More than the socket buffers hold, so that the broker has unsent responses.
+      if (stop === 0) await fill(broker, "large", 24 * MIB);
+      const sockets: Socket[] = [];
+      for (const protocol of Object.keys(PROTOCOLS)) {
+        sockets.push(
+          await openStalledReader(broker, protocol, "large"),
+          await openReader(broker, protocol, "large", 24),
+        );
+      }
+      assert.deepEqual(await broker.stop(), CLEAN, broker.errors);
+      for (const socket of sockets) socket.destroy();
     }
-    assert.deepEqual(await broker.stop(), CLEAN, broker.errors);
-    for (const socket of sockets) socket.destroy();
-  }
-  await using after = await startBroker({ dataPath: directory.path });
-  const client = await after.connect();
-  assert.equal((await client.offsets("large", 0, "latest")).offset, 24);
-  client.close();
-});
+    await using after = await startBroker({ dataPath: directory.path });
+    const client = await after.connect();
+    assert.equal((await client.offsets("large", 0, "latest")).offset, 24);
+    client.close();
+  },
+);
 
-test("open long polls, streams and idle connections do not hold up a stop", async () => {
+test("shutdown does not wait for long polls, streams or idle connections", async () => {
   await using directory = await makeTemporaryDirectory();
-  // The deadline is later than the test waits: a stop that waits for it fails.
+  // The deadline exceeds the test timeout, so a shutdown that waits for it fails the test.
   await using broker = await startBroker({ dataPath: directory.path, args: ["--shutdown-timeout-ms", "3600000"] });
   await fill(broker, "small", 1);
   const client = await broker.connect();
@@ -76,7 +82,7 @@ test("open long polls, streams and idle connections do not hold up a stop", asyn
   const events = stream.body!.getReader();
   assert.match(new TextDecoder().decode((await events.read()).value), /^event: records/);
   assert.deepEqual(await broker.stop(), CLEAN, broker.errors);
-  // An answer without records, or the end of the connection; never a wait until the poll's own end.
+  // The poll gets an empty response or a closed connection, and never runs to its own timeout.
   const polled = await nativePoll;
   assert.ok(polled === 0 || /shutting_down|closed|reset/.test(String(polled)), String(polled));
   assert.ok([200, 503].includes(await httpPoll));
@@ -91,7 +97,7 @@ test("open long polls, streams and idle connections do not hold up a stop", asyn
 });
 
 for (const second of ["SIGTERM", "SIGINT"] as const) {
-  deepTest(`a second signal (${second}) ends the process at once, and loses nothing acknowledged`, async () => {
+  deepTest(`shutdown exits immediately on a second signal (${second}) and loses no acknowledged record`, async () => {
     await using directory = await makeTemporaryDirectory();
     await using broker = await startBroker({ dataPath: directory.path, args: ["--shutdown-timeout-ms", "3600000"] });
     await fill(broker, "large", 24 * MIB);
@@ -108,13 +114,13 @@ for (const second of ["SIGTERM", "SIGINT"] as const) {
   });
 }
 
-test("a broker in memory stops as well as one on disk", async () => {
+test("shutdown of an in-memory broker exits with 0", async () => {
   await using broker = await startBroker();
   await fill(broker, "small", 1);
   assert.deepEqual(await broker.stop(), CLEAN);
 });
 
-/** 24 records that have so many bytes together. */
+/** Produces 24 records of about `bytes` in total, or a single record if `bytes` is at most 1 MiB. */
 async function fill(broker: BrokerProcess, topic: string, bytes: number): Promise<void> {
   const client = await broker.connect();
   const value = new Uint8Array(Math.floor(bytes / 24) - (bytes > MIB ? 1_024 : 0)).fill(0x61);

@@ -1,4 +1,4 @@
-/** Readers that take nothing or little, on every face: what the broker holds for them is bounded, and others are served. */
+/** Verifies for every protocol that stalled consumers use bounded memory and do not block other clients. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import type { Socket } from "node:net";
@@ -8,15 +8,15 @@ import { currentPlatform } from "../adapters/current.ts";
 import { HANG_MS_MAX } from "../test_timeout.ts";
 import { bySize, deepTest } from "../test_size.ts";
 import { addressOf, type BrokerProcess, startBroker } from "./broker_process.ts";
-import { FACES, openReader } from "./raw_readers.ts";
+import { openReader, PROTOCOLS } from "./raw_readers.ts";
 
 const MIB = 1024 * 1024;
 const READERS = bySize(0, 100, 500);
-/** What connections may hold, and twice as much for copies that the collector has not freed yet. */
+/** The connection memory limit, plus twice as much for copies that have not been garbage collected yet. */
 const ADDED_BYTES_MAX = 3 * LIMITS.binaryBytesMax;
 
-for (const face of Object.keys(FACES)) {
-  deepTest(`${READERS} connections that never read are held in bounded memory: ${face}`, async () => {
+for (const protocol of Object.keys(PROTOCOLS)) {
+  deepTest(`broker bounds the memory of ${READERS} connections that never read: ${protocol}`, async () => {
     await using broker = await startBroker();
     const { network, clock } = currentPlatform();
     const client = await connectNative(network, clock, addressOf(broker.binary), { requestTimeoutMs: HANG_MS_MAX });
@@ -25,12 +25,12 @@ for (const face of Object.keys(FACES)) {
     for (let count = 0; count < 24; count++) await produce("large", MIB - 1_024);
     const idleBytes = residentBytes(broker);
     let mostBytes = 0;
-    const slow = await openReader(broker, face, "large", 0);
+    const slow = await openReader(broker, protocol, "large", 0);
     const sockets: Socket[] = [slow];
     while (sockets.length < READERS) {
-      sockets.push(await openReader(broker, face, "large", 0));
+      sockets.push(await openReader(broker, protocol, "large", 0));
       if (sockets.length % 20 > 0) continue;
-      // One takes some of it now and then. All the others wait, and a producer is served beside them.
+      // One consumer reads occasionally and the rest are stalled, while a producer must still be served.
       slow.read(10 * 1_024);
       await produce("small", 9);
       mostBytes = Math.max(mostBytes, residentBytes(broker));

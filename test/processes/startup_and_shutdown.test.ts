@@ -1,4 +1,4 @@
-/** What a broker's process says and how it ends: the lines, the exit codes, the signals. */
+/** Tests the startup output, exit codes and signal handling of a broker process. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
@@ -7,7 +7,7 @@ import { bySize } from "../test_size.ts";
 import { BrokerProcess, startBroker } from "./broker_process.ts";
 import { sentinel } from "./sentinel_command.ts";
 
-test("serve says the seeds' lines in their order, and stops with 0", async () => {
+test("serve prints its startup lines in order and exits with 0 on SIGTERM", async () => {
   await using directory = await makeTemporaryDirectory();
   const dataPath = `${directory.path}/data`;
   await using broker = await startBroker({ dataPath });
@@ -24,6 +24,7 @@ test("serve says the seeds' lines in their order, and stops with 0", async () =>
     `Sentinel server listening on port ${port}`,
     `binary: ${broker.binary}`,
     `http: ${broker.http}`,
+    `Dashboard: http://localhost:${new URL(broker.http).port}/`,
     "ready in N ms",
     "",
     "Shutting down...",
@@ -31,7 +32,7 @@ test("serve says the seeds' lines in their order, and stops with 0", async () =>
   ]);
 });
 
-test("a restart says what it found, and SIGINT stops as SIGTERM does", async () => {
+test("serve shuts down on SIGINT and reports the recovered segments after a restart", async () => {
   await using directory = await makeTemporaryDirectory();
   {
     await using broker = await startBroker({ dataPath: directory.path });
@@ -42,17 +43,17 @@ test("a restart says what it found, and SIGINT stops as SIGTERM does", async () 
     assert.match(broker.out, /\n\nShutting down\.\.\.\n$/);
   }
   await using broker = await startBroker({ dataPath: directory.path });
-  // The ready file is there before its lines have come through the pipe.
+  // The ready file can appear before the output has arrived through the pipe.
   while (!broker.out.includes("ready in")) await broker.nextOutput();
   assert.match(broker.out, /\n\[INFO\] Loaded 3 log segments from disk\n\[INFO\] Recovered offsets up to 7\n/);
 });
 
-test("a signal at any moment of the start ends the process, and leaves a directory that works", async () => {
+test("serve exits on a signal at any point of startup and leaves a usable data directory", async () => {
   await using directory = await makeTemporaryDirectory();
   for (let delayMs = 0; delayMs < 120; delayMs += bySize(50, 15)) {
     const starting = new BrokerProcess({ dataPath: directory.path });
     await pause(delayMs);
-    // Before the program has its handlers, the signal itself is the end.
+    // Before the handlers are installed, the signal terminates the process directly.
     const { code, signal } = await starting.stop();
     assert.ok(code === 0 || signal === "SIGTERM" || code === 143, `${code} ${signal} ${starting.errors}`);
   }

@@ -1,4 +1,4 @@
-/** Fear: somebody without credentials fills the broker's memory, or changes what is on its disk. */
+/** Verifies that an unauthenticated client cannot exhaust the broker's memory or change its data. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -13,7 +13,7 @@ import { KAFKA_HANDLERS } from "../../src/protocols/kafka/handlers.ts";
 import { saslAuthenticateApi } from "../../src/protocols/kafka/wire/messages/sasl_authenticate.ts";
 import { saslHandshakeApi } from "../../src/protocols/kafka/wire/messages/sasl_handshake.ts";
 import { MESSAGE_TYPES, type MessageName } from "../../src/protocols/native/wire/message_types.ts";
-import { adminPasswords, makeSecret } from "../../src/sasl/secret_file.ts";
+import { adminPasswords, generateSecret } from "../../src/sasl/secret_file.ts";
 import { inParallel } from "../../src/base/async.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { makeTemporaryDirectory } from "../adapters/temporary_directory.ts";
@@ -24,23 +24,23 @@ import { bySize, deepTest } from "../test_size.ts";
 import { addressOf, startBroker } from "./broker_process.ts";
 
 const BYTES = bySize(0, 10_000_000, 500_000_000);
-/** The runtimes collect their garbage late. */
+/** Generous, because the runtimes collect garbage lazily. */
 const GROWTH_BYTES_MAX = 200_000_000;
 
-/** Every request that there is, some of which would change the disk; and beginnings of what is far too large. */
+/** Returns every request type, including writes, and the beginnings of oversized requests. */
 function binaryInputs(random: SeededRandom): Uint8Array[] {
   const batch = makeBatch(1, 100).bytes;
-  const signIn = (mechanism: string, said: string) =>
+  const openSaslSession = (mechanism: string, message: string) =>
     Buffer.concat([
       requestFrame(saslHandshakeApi, 1, { mechanism }),
-      requestFrame(saslAuthenticateApi, 2, { authBytes: Buffer.from(said) }),
+      requestFrame(saslAuthenticateApi, 2, { authBytes: Buffer.from(message) }),
       createTopicRequest("theirs", 1, {}),
     ]);
   return [
     createTopicRequest("theirs", 1, {}),
     produceRequest("theirs", 0, batch),
-    signIn("PLAIN", "\0admin\0wrong"),
-    signIn("SCRAM-SHA-256", "n,,n=admin,r=nonce"),
+    openSaslSession("PLAIN", "\0admin\0wrong"),
+    openSaslSession("SCRAM-SHA-256", "n,,n=admin,r=nonce"),
     ...KAFKA_HANDLERS.map(({ api, versions: { max: version } }) =>
       requestFrame(api, version, randomStruct(random, api.request.fields, { version }) as never)
     ),
@@ -62,23 +62,23 @@ function httpInputs(): Uint8Array[] {
   ].map((rest) => Buffer.from(`${post}\r\n${rest}`));
 }
 
-/** Resolves when the broker has ended the connection. */
+/** Sends `bytes` and resolves when the broker has closed the connection. */
 function send(address: string, bytes: Uint8Array): Promise<unknown> {
   const socket = connect(addressOf(address.replace("http://", "")), () => socket.end(bytes));
   return new Promise((resolve) => socket.on("error", () => {}).on("close", resolve).resume());
 }
 
-/** The partitions that there are, and what their logs hold. */
+/** Returns the partition directories and the contents of their segments. */
 function contentOf(dataPath: string): unknown[] {
   return (readdirSync(dataPath, { recursive: true }) as string[]).filter((name) => /-\d+$|\.log$/.test(name)).sort()
     .map((name) => name.endsWith(".log") ? readFileSync(join(dataPath, name)) : name);
 }
 
-deepTest("ten million hostile bytes before a sign-in cost bounded memory and change nothing", async () => {
+deepTest("broker handles hostile unauthenticated input in bounded memory and changes no data", async () => {
   const platform = currentPlatform();
   await using directory = await makeTemporaryDirectory();
   const [dataPath, secretFile] = [join(directory.path, "data"), join(directory.path, "secret")];
-  const secret = makeSecret(platform.random);
+  const secret = generateSecret(platform.random);
   writeFileSync(secretFile, secret, { mode: 0o600 });
   await using broker = await startBroker({ dataPath, args: ["--secret-file", secretFile] });
   const [before, startBytes] = [contentOf(dataPath), await residentBytes(broker.pid)];

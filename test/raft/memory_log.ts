@@ -63,7 +63,7 @@ export class MemoryLog implements RaftLog {
     this.#startEpoch = image.epoch;
     this.records = [...image.records];
     this.#voterSets = [{ offset: image.startOffset, voters: image.voters }];
-    for (const batch of new Set(this.records)) this.#noteVoters(batch);
+    for (const batch of new Set(this.records)) this.#recordVoters(batch);
     this.durableOffset = this.endOffset;
     this.committedOffset = this.#syncedCommit = Math.max(committedOffset, image.startOffset);
     this.#synced = { ...image, records: [...image.records] };
@@ -115,7 +115,7 @@ export class MemoryLog implements RaftLog {
       if (batch.baseOffset !== this.endOffset) throw new Error(`${batch.baseOffset} does not follow ${this.endOffset}`);
       this.onAppend(batch, this.epochBefore(this.endOffset));
       for (let offset = batch.baseOffset; offset < batch.endOffset; offset++) this.records.push(batch);
-      this.#noteVoters(batch);
+      this.#recordVoters(batch);
     }
   }
 
@@ -203,7 +203,7 @@ export class MemoryLog implements RaftLog {
     return log;
   }
 
-  #noteVoters({ endOffset, voters }: TestBatch): void {
+  #recordVoters({ endOffset, voters }: TestBatch): void {
     if (voters !== null) this.#voterSets.push({ offset: endOffset, voters });
   }
 }

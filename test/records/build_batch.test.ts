@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BufferPool } from "../../src/bytes/buffer_pool.ts";
 import { buildRecordBatch, cutIntoBatches } from "../../src/records/build_batch.ts";
-import { isRecordsFault, readRecords } from "../../src/records/read_records.ts";
+import { isRecordsDecodeError, readRecords } from "../../src/records/read_records.ts";
 import type { RecordInput } from "../../src/records/record.ts";
-import { BATCH_HEADER_BYTES, isBatchFault, parseRecordBatch } from "../../src/records/record_batch.ts";
-import { isBatchRefusal } from "../../src/records/validate_batch.ts";
+import { BATCH_HEADER_BYTES, isBatchParseError, parseRecordBatch } from "../../src/records/record_batch.ts";
+import { isBatchValidationError } from "../../src/records/validate_batch.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { GOLDEN_RECORDS, goldenBatchBytes } from "./golden_batch.ts";
 import { validateProduced } from "./validate_produced.ts";
@@ -55,7 +55,7 @@ test("buildRecordBatch() makes batches that parse, validate and read back as the
     const records = Array.from({ length: 1 + random.below(80) }, () => randomRecord(random));
     const built = buildRecordBatch(records, { nowMs: NOW });
     const batch = parseRecordBatch(built.bytes, 0, { verifyCrc: true, batchBytesMax: 1e9 });
-    if (isBatchFault(batch)) throw new Error(batch.detail);
+    if (isBatchParseError(batch)) throw new Error(batch.detail);
     const timestamps = records.map((record) => record.timestamp ?? NOW);
     const validated = validateProduced(batch, {
       nowMs: NOW,
@@ -65,11 +65,11 @@ test("buildRecordBatch() makes batches that parse, validate and read back as the
       timestampBeforeMsMax: Infinity,
       requireKeys: false,
     });
-    assert.ok(!isBatchRefusal(validated));
+    assert.ok(!isBatchValidationError(validated));
     assert.equal(validated.maxTimestamp, Math.max(...timestamps));
     assert.equal(batch.maxTimestamp, Math.max(...timestamps));
     const read = readRecords(batch);
-    if (isRecordsFault(read)) throw new Error(read.fault);
+    if (isRecordsDecodeError(read)) throw new Error(read.error);
     const expected = records.map((record, offset) => ({ ...record, offset, timestamp: timestamps[offset] }));
     assert.deepEqual(read, expected);
   }
@@ -125,11 +125,11 @@ test("cutIntoBatches() takes a record at the limit, and names one that is a byte
 test("a batch in a buffer that is used again has no byte of the one before", () => {
   const random = new SeededRandom(4);
   const records = Array.from({ length: 500 }, () => randomRecord(random));
-  const buffers = new BufferPool({ spoils: true });
+  const buffers = new BufferPool({ poisons: true });
   const first = buildRecordBatch(records, { nowMs: NOW, buffers });
-  first.lease!.release();
+  first.refCount!.release();
   assert.equal(buffers.freeBytes, 0);
-  first.lease!.release();
+  first.refCount!.release();
   const second = buildRecordBatch(records, { nowMs: NOW, buffers });
   assert.equal(second.bytes.buffer, first.bytes.buffer);
   assert.deepEqual(second.bytes, buildRecordBatch(records, { nowMs: NOW }).bytes);

@@ -9,7 +9,7 @@ import {
   decompressRecordsSync,
 } from "../../src/records/compressed_batch.ts";
 import { readRecords } from "../../src/records/read_records.ts";
-import { isBatchFault, parseRecordBatch, RecordBatch } from "../../src/records/record_batch.ts";
+import { isBatchParseError, parseRecordBatch, RecordBatch } from "../../src/records/record_batch.ts";
 import { GOLDEN_RECORDS, goldenBatchBytes } from "./golden_batch.ts";
 
 /** Stands in for the platform's codecs: a block is a mark of its codec and the bytes as they are. */
@@ -36,7 +36,7 @@ test("compressBatch() keeps the header but for codec, length and checksum, and d
     assert.equal(batch.codec, codec);
     assert.equal(batch.sizeBytes, before.length + 1);
     const parsed = parseRecordBatch(batch.bytes, 0, { verifyCrc: true, batchBytesMax: 1e6 });
-    assert.ok(!isBatchFault(parsed));
+    assert.ok(!isBatchParseError(parsed));
     assert.deepEqual([batch.baseOffset, batch.leaderEpoch, batch.recordCount], [1_000, 5, 3]);
     const opened = await decompressRecords(batch, MARKING, 1e6);
     assert.deepEqual(opened, before.subarray(61));

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { findValueTexts, hasLoneSurrogate, type TextPlace } from "../../src/records/raw_json.ts";
+import { findRawValues, hasLoneSurrogate, type ValueLocation } from "../../src/records/raw_json.ts";
 import { SeededRandom } from "../seeded_random.ts";
 
 const bytesOf = (text: string) => new TextEncoder().encode(text);
-const textsOf = (document: string, place: TextPlace) =>
-  findValueTexts(bytesOf(document), place).map((text) => text === null ? null : new TextDecoder().decode(text));
+const textsOf = (document: string, place: ValueLocation) =>
+  findRawValues(bytesOf(document), place).map((text) => text === null ? null : new TextDecoder().decode(text));
 
-test("findValueTexts() finds the values of a list, of an envelope, of one record, and plain ones", () => {
+test("findRawValues() finds the values of a list, of an envelope, of one record, and plain ones", () => {
   const list = ' [ {"key":"a","value":{"x": 1}} , {"value":1.0,"value":2.0},{}, 7, {"value":"a b"} ] ';
   const found = ['{"x":1}', "2.0", null, null, '"a b"'];
   assert.deepEqual(textsOf(list, { records: "list", value: "member" }), found);
@@ -28,7 +28,7 @@ test("findValueTexts() finds the values of a list, of an envelope, of one record
   for (const empty of ["[]", " [ ] "]) assert.deepEqual(textsOf(empty, { records: "list", value: "record" }), []);
 });
 
-test("findValueTexts() gives what the parser gives, for any JSON", () => {
+test("findRawValues() gives what the parser gives, for any JSON", () => {
   const random = new SeededRandom(51);
   const sample = bytesOf('[{"key":"k\\\\","value":{"a":[1.50,"x\\"y",null],"é":{}}} , {"value":[true,[],"\\u00e9"]}]');
   let compared = 0;
@@ -41,11 +41,11 @@ test("findValueTexts() gives what the parser gives, for any JSON", () => {
       continue;
     }
     const parse = (text: Uint8Array | null) => text === null ? undefined : JSON.parse(new TextDecoder().decode(text));
-    assert.deepEqual(findValueTexts(bytes, { records: "document", value: "record" }).map(parse), [parsed]);
+    assert.deepEqual(findRawValues(bytes, { records: "document", value: "record" }).map(parse), [parsed]);
     if (!Array.isArray(parsed)) continue;
-    assert.deepEqual(findValueTexts(bytes, { records: "list", value: "record" }).map(parse), parsed);
+    assert.deepEqual(findRawValues(bytes, { records: "list", value: "record" }).map(parse), parsed);
     const values = parsed.map((item) => item?.value);
-    assert.deepEqual(findValueTexts(bytes, { records: "list", value: "member" }).map(parse), values);
+    assert.deepEqual(findRawValues(bytes, { records: "list", value: "member" }).map(parse), values);
     compared += 1;
   }
   assert.ok(compared > 300, `only ${compared} were JSON`);

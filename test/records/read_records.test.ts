@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
-import { isRecordsFault, readRecords, type ReadRecordsOptions } from "../../src/records/read_records.ts";
+import { isRecordsDecodeError, readRecords, type ReadRecordsOptions } from "../../src/records/read_records.ts";
 import type { StoredRecord } from "../../src/records/record.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
 import { SeededRandom } from "../seeded_random.ts";
@@ -18,7 +18,7 @@ function golden(change: (view: DataView, bytes: Uint8Array) => void = () => {}):
 
 function mustRead(batch: RecordBatch, options: ReadRecordsOptions = {}): StoredRecord[] {
   const answer = readRecords(batch, options);
-  if (isRecordsFault(answer)) throw new Error(answer.fault);
+  if (isRecordsDecodeError(answer)) throw new Error(answer.error);
   return answer;
 }
 
@@ -66,15 +66,15 @@ test("readRecords() takes offsets with gaps, as compaction leaves them, and refu
   });
   assert.deepEqual(mustRead(gaps).map((record) => record.offset), [0, 2, 9]);
   const backwards = readRecords(golden((_, bytes) => bytes[82] = 0));
-  assert.ok(isRecordsFault(backwards));
+  assert.ok(isRecordsDecodeError(backwards));
   const beyond = readRecords(golden((_, bytes) => bytes[90] = 0x06));
-  assert.ok(isRecordsFault(beyond));
+  assert.ok(isRecordsDecodeError(beyond));
 });
 
 test("readRecords() answers a count that the bytes do not bear out with a fault", () => {
   const answer = readRecords(golden((view) => view.setInt32(57, 2 ** 31 - 1)));
-  assert.ok(isRecordsFault(answer));
-  assert.match(answer.fault, /Record 3/);
+  assert.ok(isRecordsDecodeError(answer));
+  assert.match(answer.error, /Record 3/);
 });
 
 test("readRecords() puts U+FFFD into a header name that is not UTF-8", () => {
@@ -96,7 +96,7 @@ test(`readRecords() answers for ${ROUNDS} damaged batches`, () => {
     const bytes = random.mutate(random.pick([goldenBatchBytes(), large]));
     if (bytes.length < 61) continue;
     const answer = readRecords(new RecordBatch(bytes), { plain: bytes.subarray(61), from: random.below(4) });
-    if (!isRecordsFault(answer)) read++;
+    if (!isRecordsDecodeError(answer)) read++;
   }
   assert.ok(read > ROUNDS / 50, `only ${read} batches were read`);
 });

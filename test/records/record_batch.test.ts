@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
-import { isBatchFault, parseRecordBatch, RecordBatch } from "../../src/records/record_batch.ts";
+import { isBatchParseError, parseRecordBatch, RecordBatch } from "../../src/records/record_batch.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { bySize } from "../test_size.ts";
 import { goldenBatchBytes } from "./golden_batch.ts";
@@ -10,9 +10,9 @@ const ROUNDS = bySize(5_000, 50_000, 1_000_000);
 
 const OPTIONS = { verifyCrc: true, batchBytesMax: 1_048_588 };
 
-function faultOf(bytes: Uint8Array, options: Partial<typeof OPTIONS> = {}): string {
+function errorOf(bytes: Uint8Array, options: Partial<typeof OPTIONS> = {}): string {
   const parsed = parseRecordBatch(bytes, 0, { ...OPTIONS, ...options });
-  return isBatchFault(parsed) ? parsed.fault : "none";
+  return isBatchParseError(parsed) ? parsed.reason : "none";
 }
 
 function changed(change: (view: DataView, bytes: Uint8Array) => void): Uint8Array {
@@ -24,7 +24,7 @@ function changed(change: (view: DataView, bytes: Uint8Array) => void): Uint8Arra
 test("parseRecordBatch() reads every field of the golden bytes", () => {
   const bytes = goldenBatchBytes();
   const batch = parseRecordBatch(bytes, 0, OPTIONS);
-  assert.ok(!isBatchFault(batch));
+  assert.ok(!isBatchParseError(batch));
   assert.equal(batch.sizeBytes, bytes.length);
   assert.equal(batch.baseOffset, 0);
   assert.equal(batch.lastOffset, 2);
@@ -51,36 +51,38 @@ test("parseRecordBatch() takes a batch in the middle of other bytes as a view", 
   const bytes = new Uint8Array(golden.length + 20).fill(0xee);
   bytes.set(golden, 7);
   const batch = parseRecordBatch(bytes.subarray(2), 5, OPTIONS);
-  assert.ok(!isBatchFault(batch));
+  assert.ok(!isBatchParseError(batch));
   assert.equal(batch.bytes.buffer, bytes.buffer);
   assert.deepEqual(batch.bytes, golden);
 });
 
 test("parseRecordBatch() calls every proper prefix short", () => {
   const golden = goldenBatchBytes();
-  for (let length = 0; length < golden.length; length++) assert.equal(faultOf(golden.subarray(0, length)), "short");
+  for (let length = 0; length < golden.length; length++) {
+    assert.equal(errorOf(golden.subarray(0, length)), "short");
+  }
 });
 
 test("parseRecordBatch() has a limit for the size: at it, above it and below the header's size", () => {
   const golden = goldenBatchBytes();
-  assert.equal(faultOf(golden, { batchBytesMax: golden.length }), "none");
-  assert.equal(faultOf(golden, { batchBytesMax: golden.length - 1 }), "length");
-  assert.equal(faultOf(changed((view) => view.setInt32(8, 48))), "length");
-  assert.equal(faultOf(changed((view) => view.setInt32(8, -1))), "length");
-  assert.equal(faultOf(changed((view) => view.setInt32(8, 0x7fffffff))), "length");
+  assert.equal(errorOf(golden, { batchBytesMax: golden.length }), "none");
+  assert.equal(errorOf(golden, { batchBytesMax: golden.length - 1 }), "length");
+  assert.equal(errorOf(changed((view) => view.setInt32(8, 48))), "length");
+  assert.equal(errorOf(changed((view) => view.setInt32(8, -1))), "length");
+  assert.equal(errorOf(changed((view) => view.setInt32(8, 0x7fffffff))), "length");
 });
 
 test("parseRecordBatch() refuses another magic, a changed byte and offsets out of range", () => {
-  assert.equal(faultOf(changed((view) => view.setInt8(16, 1))), "magic");
+  assert.equal(errorOf(changed((view) => view.setInt8(16, 1))), "magic");
   for (let at = 17; at < goldenBatchBytes().length; at++) {
     const bytes = changed((_, all) => all[at]! ^= 0x10);
-    assert.notEqual(faultOf(bytes), "none", `byte ${at}`);
+    assert.notEqual(errorOf(bytes), "none", `byte ${at}`);
   }
-  assert.equal(faultOf(changed((view) => view.setBigInt64(0, -1n))), "offset");
-  assert.equal(faultOf(changed((view) => view.setInt32(23, -1)), { verifyCrc: false }), "offset");
+  assert.equal(errorOf(changed((view) => view.setBigInt64(0, -1n))), "offset");
+  assert.equal(errorOf(changed((view) => view.setInt32(23, -1)), { verifyCrc: false }), "offset");
   const largest = BigInt(Number.MAX_SAFE_INTEGER) - 3n;
-  assert.equal(faultOf(changed((view) => view.setBigInt64(0, largest))), "none");
-  assert.equal(faultOf(changed((view) => view.setBigInt64(0, largest + 1n))), "offset");
+  assert.equal(errorOf(changed((view) => view.setBigInt64(0, largest))), "none");
+  assert.equal(errorOf(changed((view) => view.setBigInt64(0, largest + 1n))), "offset");
 });
 
 test("stamp() writes offset and epoch outside the checksum, of both signs and up to 2^53", () => {
@@ -114,7 +116,7 @@ test(`parseRecordBatch() gives a batch or a fault for ${ROUNDS} damaged inputs`,
   let parsed = 0;
   for (let round = 0; round < ROUNDS; round++) {
     const answer = parseRecordBatch(random.mutate(random.pick(seeds)), 0, { ...OPTIONS, verifyCrc: round % 2 === 0 });
-    if (!isBatchFault(answer)) parsed++;
+    if (!isBatchParseError(answer)) parsed++;
   }
   assert.ok(parsed > ROUNDS / 50, `only ${parsed} inputs were batches`);
 });

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
-import { decodeCbor, isCborFault } from "../../src/cbor/decode_cbor.ts";
+import { decodeCbor, isCborError } from "../../src/cbor/decode_cbor.ts";
 import { encodeCbor } from "../../src/cbor/encode_cbor.ts";
 import {
   type DecodedRecord,
-  isFieldFault,
+  isFieldError,
   recordFromCbor,
   recordFromJson,
   recordToCbor,
@@ -22,19 +22,19 @@ const bytesOf = (text: string) => new TextEncoder().encode(text);
 
 function fromJson(json: string): DecodedRecord {
   const read = recordFromJson(JSON.parse(json), "/records/3", () => findRawValue(bytesOf(json)));
-  if (isFieldFault(read)) throw new Error(`${read.pointer}: ${read.detail}`);
+  if (isFieldError(read)) throw new Error(`${read.pointer}: ${read.detail}`);
   return read;
 }
 
 /** The fault's pointer below the record, or null. */
 function jsonFault(json: string): string | null {
   const read = recordFromJson(JSON.parse(json), "/records/3", () => findRawValue(bytesOf(json)));
-  return isFieldFault(read) ? read.pointer.slice("/records/3".length) : null;
+  return isFieldError(read) ? read.pointer.slice("/records/3".length) : null;
 }
 
 function cborFault(value: unknown): string | null {
   const read = recordFromCbor(value, "/records/3");
-  return isFieldFault(read) ? read.pointer.slice("/records/3".length) : null;
+  return isFieldError(read) ? read.pointer.slice("/records/3".length) : null;
 }
 
 const valueOf = (json: string) => new TextDecoder().decode(fromJson(json).record.value!);
@@ -141,7 +141,7 @@ test("recordFromCbor() takes bytes and texts, null and nothing, and ignores othe
     partition: 0,
     offset: 4,
   }, "");
-  assert.ok(!isFieldFault(read));
+  assert.ok(!isFieldError(read));
   assert.deepEqual(read, {
     record: {
       key: bytesOf("é"),
@@ -206,7 +206,7 @@ test("a fetched record can be produced again, in JSON and in CBOR", () => {
     const shown = JSON.parse(JSON.stringify(recordToJson(stored, partition)));
     assert.deepEqual(recordFromJson(shown, "", () => null), expected);
     const decoded = decodeCbor(encodeCbor(recordToCbor(stored, partition)), { depthMax: 64 });
-    assert.ok(!isCborFault(decoded));
+    assert.ok(!isCborError(decoded));
     assert.deepEqual(recordFromCbor(decoded.value, ""), expected);
   }
 });
@@ -226,10 +226,10 @@ test(`the record forms answer for ${ROUNDS} damaged bodies`, () => {
       } catch {
         continue;
       }
-      if (!isFieldFault(recordFromJson(parsed, "", () => findRawValue(bytes)))) records++;
+      if (!isFieldError(recordFromJson(parsed, "", () => findRawValue(bytes)))) records++;
     } else {
       const decoded = decodeCbor(bytes, { depthMax: 64 });
-      if (!isCborFault(decoded) && !isFieldFault(recordFromCbor(decoded.value, ""))) records++;
+      if (!isCborError(decoded) && !isFieldError(recordFromCbor(decoded.value, ""))) records++;
     }
   }
   assert.ok(records > ROUNDS / 100, `only ${records} bodies held a record`);

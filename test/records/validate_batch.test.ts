@@ -4,8 +4,12 @@ import { LIMITS } from "../../src/base/limits.ts";
 import { crc32c } from "../../src/bytes/crc32c.ts";
 import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import type { RecordInput } from "../../src/records/record.ts";
-import { isBatchFault, parseRecordBatch, RecordBatch } from "../../src/records/record_batch.ts";
-import { isBatchRefusal, RecordValidator, type ValidateBatchOptions } from "../../src/records/validate_batch.ts";
+import { isBatchParseError, parseRecordBatch, RecordBatch } from "../../src/records/record_batch.ts";
+import {
+  isBatchValidationError,
+  RecordValidator,
+  type ValidateBatchOptions,
+} from "../../src/records/validate_batch.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { bySize } from "../test_size.ts";
 import { GOLDEN_RECORDS, goldenBatchBytes } from "./golden_batch.ts";
@@ -25,14 +29,14 @@ const OPTIONS: ValidateBatchOptions = {
 };
 
 /** The largest timestamp of a batch that may be appended, or the code of its refusal with the records at fault. */
-function answerOf(
+function responseOf(
   bytes: Uint8Array | RecordBatch,
   options: Partial<ValidateBatchOptions> = {},
   plain?: Uint8Array,
 ): string | number {
   const batch = bytes instanceof RecordBatch ? bytes : new RecordBatch(bytes);
   const answer = validateProduced(batch, { ...OPTIONS, ...options }, plain);
-  if (!isBatchRefusal(answer)) return answer.maxTimestamp;
+  if (!isBatchValidationError(answer)) return answer.maxTimestamp;
   return [answer.code, ...answer.records.map(({ index }) => index)].join(" ");
 }
 
@@ -46,25 +50,27 @@ function changed(change: (view: DataView, bytes: Uint8Array) => void): Uint8Arra
 const at = (timestamp: number): RecordInput => ({ key: null, value: null, headers: [], timestamp });
 
 test("a produced batch's check finds the largest timestamp whatever the header says (kafkajs writes another)", () => {
-  assert.equal(answerOf(goldenBatchBytes()), NOW + 100);
-  assert.equal(answerOf(changed((view) => view.setBigInt64(35, 5n))), NOW + 100);
+  assert.equal(responseOf(goldenBatchBytes()), NOW + 100);
+  assert.equal(responseOf(changed((view) => view.setBigInt64(35, 5n))), NOW + 100);
 });
 
 test("a produced batch's check refuses header fields that no producer may send", () => {
-  assert.equal(answerOf(changed((view) => view.setBigInt64(0, 1n))), "invalid_record");
-  assert.equal(answerOf(changed((view) => view.setInt32(57, 0))), "invalid_record");
-  assert.equal(answerOf(changed((view) => view.setInt32(57, -3))), "invalid_record");
-  assert.equal(answerOf(changed((view) => view.setInt32(57, 4))), "invalid_record");
-  assert.equal(answerOf(changed((view) => view.setInt32(23, 1))), "invalid_record");
-  assert.equal(answerOf(changed((view) => view.setInt16(21, 1 << 5))), "invalid_record");
-  assert.equal(answerOf(changed((view) => view.setInt16(21, 1 << 4))), "invalid_record");
-  assert.equal(answerOf(changed((view) => view.setInt16(21, 1 << 6))), "invalid_record");
-  for (const codec of [5, 6, 7]) assert.equal(answerOf(changed((view) => view.setInt16(21, codec))), "invalid_record");
+  assert.equal(responseOf(changed((view) => view.setBigInt64(0, 1n))), "invalid_record");
+  assert.equal(responseOf(changed((view) => view.setInt32(57, 0))), "invalid_record");
+  assert.equal(responseOf(changed((view) => view.setInt32(57, -3))), "invalid_record");
+  assert.equal(responseOf(changed((view) => view.setInt32(57, 4))), "invalid_record");
+  assert.equal(responseOf(changed((view) => view.setInt32(23, 1))), "invalid_record");
+  assert.equal(responseOf(changed((view) => view.setInt16(21, 1 << 5))), "invalid_record");
+  assert.equal(responseOf(changed((view) => view.setInt16(21, 1 << 4))), "invalid_record");
+  assert.equal(responseOf(changed((view) => view.setInt16(21, 1 << 6))), "invalid_record");
+  for (const codec of [5, 6, 7]) {
+    assert.equal(responseOf(changed((view) => view.setInt16(21, codec))), "invalid_record");
+  }
 });
 
 test("a produced batch's check wants an epoch and a sequence from an idempotent producer", () => {
   const withProducer = (epoch: number, sequence: number) =>
-    answerOf(changed((view) => {
+    responseOf(changed((view) => {
       view.setBigInt64(43, 0n);
       view.setInt16(51, epoch);
       view.setInt32(53, sequence);
@@ -77,68 +83,68 @@ test("a produced batch's check wants an epoch and a sequence from an idempotent 
 
 test("a produced batch's check has max.message.bytes as its limit: below, at and above", () => {
   const sizeBytes = goldenBatchBytes().length;
-  assert.equal(answerOf(goldenBatchBytes(), { batchBytesMax: sizeBytes + 1 }), NOW + 100);
-  assert.equal(answerOf(goldenBatchBytes(), { batchBytesMax: sizeBytes }), NOW + 100);
-  assert.equal(answerOf(goldenBatchBytes(), { batchBytesMax: sizeBytes - 1 }), "too_large");
+  assert.equal(responseOf(goldenBatchBytes(), { batchBytesMax: sizeBytes + 1 }), NOW + 100);
+  assert.equal(responseOf(goldenBatchBytes(), { batchBytesMax: sizeBytes }), NOW + 100);
+  assert.equal(responseOf(goldenBatchBytes(), { batchBytesMax: sizeBytes - 1 }), "too_large");
 });
 
 test("a produced batch's check refuses a record whose bytes are wrong", () => {
-  assert.equal(answerOf(changed((_, bytes) => bytes[61] = 0x20)), "invalid_record"); // its length
-  assert.equal(answerOf(changed((_, bytes) => bytes[64] = 0x02)), "invalid_record"); // its offset delta
-  assert.equal(answerOf(changed((_, bytes) => bytes[82] = 0x06)), "invalid_record"); // its offset delta
-  assert.equal(answerOf(changed((_, bytes) => bytes[83] = 0x7e)), "invalid_record"); // its key's length
-  assert.equal(answerOf(changed((_, bytes) => bytes[85] = 0x02)), "invalid_record"); // a header that is not there
-  assert.equal(answerOf(changed((_, bytes) => bytes[85] = 0x01)), "invalid_record"); // −1 headers
-  assert.equal(answerOf(changed((_, bytes) => bytes[83] = 0x03)), "invalid_record"); // a key of −2 bytes
+  assert.equal(responseOf(changed((_, bytes) => bytes[61] = 0x20)), "invalid_record"); // its length
+  assert.equal(responseOf(changed((_, bytes) => bytes[64] = 0x02)), "invalid_record"); // its offset delta
+  assert.equal(responseOf(changed((_, bytes) => bytes[82] = 0x06)), "invalid_record"); // its offset delta
+  assert.equal(responseOf(changed((_, bytes) => bytes[83] = 0x7e)), "invalid_record"); // its key's length
+  assert.equal(responseOf(changed((_, bytes) => bytes[85] = 0x02)), "invalid_record"); // a header that is not there
+  assert.equal(responseOf(changed((_, bytes) => bytes[85] = 0x01)), "invalid_record"); // −1 headers
+  assert.equal(responseOf(changed((_, bytes) => bytes[83] = 0x03)), "invalid_record"); // a key of −2 bytes
 });
 
 test("a produced batch's check refuses bytes behind the last record", () => {
   const bytes = new Uint8Array(goldenBatchBytes().length + 1);
   bytes.set(goldenBatchBytes());
   new DataView(bytes.buffer).setInt32(8, bytes.length - 12);
-  assert.equal(answerOf(bytes), "invalid_record");
+  assert.equal(responseOf(bytes), "invalid_record");
 });
 
 test("a produced batch's check wants keys where the topic is compacted; an empty key is one", () => {
-  assert.equal(answerOf(goldenBatchBytes(), { requireKeys: true }), "invalid_record 1");
+  assert.equal(responseOf(goldenBatchBytes(), { requireKeys: true }), "invalid_record 1");
   const keyed = buildRecordBatch([GOLDEN_RECORDS[0]!, GOLDEN_RECORDS[2]!], { nowMs: NOW });
-  assert.equal(answerOf(keyed, { requireKeys: true }), NOW + 100);
+  assert.equal(responseOf(keyed, { requireKeys: true }), NOW + 100);
 });
 
 test("a produced batch's check limits timestamps on both sides, at the millisecond", () => {
   const build = (timestamp: number) => buildRecordBatch([at(NOW), at(timestamp)], { nowMs: NOW });
-  assert.equal(answerOf(build(NOW + HOUR)), NOW + HOUR);
-  assert.equal(answerOf(build(NOW + HOUR + 1)), "invalid_timestamp 1");
-  assert.equal(answerOf(build(NOW - 10), { timestampBeforeMsMax: 10 }), NOW);
-  assert.equal(answerOf(build(NOW - 11), { timestampBeforeMsMax: 10 }), "invalid_timestamp 1");
-  assert.equal(answerOf(build(0)), NOW);
-  assert.equal(answerOf(build(-1)), NOW, "-1 is Kafka's 'no timestamp'");
-  assert.equal(answerOf(build(-2)), "invalid_timestamp 1");
+  assert.equal(responseOf(build(NOW + HOUR)), NOW + HOUR);
+  assert.equal(responseOf(build(NOW + HOUR + 1)), "invalid_timestamp 1");
+  assert.equal(responseOf(build(NOW - 10), { timestampBeforeMsMax: 10 }), NOW);
+  assert.equal(responseOf(build(NOW - 11), { timestampBeforeMsMax: 10 }), "invalid_timestamp 1");
+  assert.equal(responseOf(build(0)), NOW);
+  assert.equal(responseOf(build(-1)), NOW, "-1 is Kafka's 'no timestamp'");
+  assert.equal(responseOf(build(-2)), "invalid_timestamp 1");
 });
 
 test("RecordValidator rejects timestamps that cannot be read back, whatever the topic allows", () => {
   const unlimited = { timestampAfterMsMax: 2 ** 63 };
   const build = (timestamp: number) => buildRecordBatch([at(NOW), at(timestamp)], { nowMs: NOW });
-  assert.equal(answerOf(build(8.64e15), unlimited), 8.64e15);
-  assert.equal(answerOf(build(8.64e15 + 1), unlimited), "invalid_timestamp 1");
+  assert.equal(responseOf(build(8.64e15), unlimited), 8.64e15);
+  assert.equal(responseOf(build(8.64e15 + 1), unlimited), "invalid_timestamp 1");
   for (const base of [2n ** 53n - 1n, 2n ** 53n, 2n ** 63n - 1n, -(2n ** 53n), -(2n ** 63n)]) {
     const batch = changed((view) => view.setBigInt64(27, base));
-    assert.match(String(answerOf(batch, unlimited)), /^invalid_timestamp/, String(base));
+    assert.match(String(responseOf(batch, unlimited)), /^invalid_timestamp/, String(base));
   }
   // The delta brings the record's timestamp back into range, but the base timestamp has lost precision.
   const compensated = buildRecordBatch([at(Number.MAX_SAFE_INTEGER), at(0)], { nowMs: NOW });
   new DataView(compensated.bytes.buffer, compensated.bytes.byteOffset).setBigInt64(27, 2n ** 53n + 1n);
-  assert.equal(answerOf(compensated, unlimited), "invalid_timestamp");
+  assert.equal(responseOf(compensated, unlimited), "invalid_timestamp");
   // The broker replaces the header's maximum timestamp with that of the records.
-  assert.equal(answerOf(changed((view) => view.setBigInt64(35, 2n ** 63n - 1n)), unlimited), NOW + 100);
+  assert.equal(responseOf(changed((view) => view.setBigInt64(35, 2n ** 63n - 1n)), unlimited), NOW + 100);
 });
 
 test("a produced batch's check does not look at timestamps where the log sets them", () => {
   const batch = buildRecordBatch([at(NOW + 2 * HOUR)], { nowMs: NOW });
-  assert.equal(answerOf(batch, { timestampType: "LogAppendTime" }), NOW + 2 * HOUR);
+  assert.equal(responseOf(batch, { timestampType: "LogAppendTime" }), NOW + 2 * HOUR);
   const marked = changed((view) => view.setInt16(21, 1 << 3));
-  assert.equal(answerOf(marked), "invalid_timestamp");
-  assert.equal(answerOf(marked, { timestampType: "LogAppendTime" }), NOW + 100);
+  assert.equal(responseOf(marked), "invalid_timestamp");
+  assert.equal(responseOf(marked, { timestampType: "LogAppendTime" }), NOW + 100);
 });
 
 test("a produced batch's check goes by a compressed batch's records, not by what its header says of them", () => {
@@ -150,12 +156,12 @@ test("a produced batch's check goes by a compressed batch's records, not by what
       bytes.fill(0xff, 61);
     });
   for (const said of [NOW + 100, 5, -1, NOW + 2 * HOUR]) {
-    assert.equal(answerOf(compressed(said), { timestampBeforeMsMax: HOUR }, plain), NOW + 100, `${said}`);
+    assert.equal(responseOf(compressed(said), { timestampBeforeMsMax: HOUR }, plain), NOW + 100, `${said}`);
   }
-  assert.equal(answerOf(compressed(5), { requireKeys: true }, plain), "invalid_record 1");
-  assert.equal(answerOf(compressed(5), {}, plain.subarray(1)), "invalid_record");
-  assert.equal(answerOf(compressed(5), {}, plain.subarray(0, -1)), "invalid_record");
-  assert.equal(answerOf(compressed(5), {}, Uint8Array.of(...plain, 0)), "invalid_record");
+  assert.equal(responseOf(compressed(5), { requireKeys: true }, plain), "invalid_record 1");
+  assert.equal(responseOf(compressed(5), {}, plain.subarray(1)), "invalid_record");
+  assert.equal(responseOf(compressed(5), {}, plain.subarray(0, -1)), "invalid_record");
+  assert.equal(responseOf(compressed(5), {}, Uint8Array.of(...plain, 0)), "invalid_record");
 });
 
 test("a produced batch's check names every record at fault, each with its reason", () => {
@@ -168,7 +174,7 @@ test("a produced batch's check names every record at fault, each with its reason
   const batch = buildRecordBatch(records, { nowMs: NOW });
   const options = { ...OPTIONS, timestampBeforeMsMax: 10, partitionName: "orders-3" };
   const answer = validateProduced(batch, { ...options, requireKeys: true });
-  assert.ok(isBatchRefusal(answer));
+  assert.ok(isBatchValidationError(answer));
   const noKey = "Compacted topic cannot accept message without key in topic partition orders-3";
   const late = `Timestamp ${NOW - 11} of message with offset 2 is out of range. ` +
     `The timestamp should be within [${NOW - 10}, ${NOW + HOUR}]`;
@@ -178,15 +184,15 @@ test("a produced batch's check names every record at fault, each with its reason
     detail: noKey,
     records: [{ index: 1, detail: noKey }, { index: 2, detail: late }, { index: 3, detail: noKey }],
   });
-  assert.equal(answerOf(batch, { timestampBeforeMsMax: 10 }), "invalid_timestamp 2 3");
-  assert.equal(answerOf(batch, { requireKeys: true, timestampAfterMsMax: 2 * HOUR }), "invalid_record 1 3");
+  assert.equal(responseOf(batch, { timestampBeforeMsMax: 10 }), "invalid_timestamp 2 3");
+  assert.equal(responseOf(batch, { requireKeys: true, timestampAfterMsMax: 2 * HOUR }), "invalid_record 1 3");
 });
 
 test("a produced batch's check names no more records than its limit", () => {
   const refused = (count: number) => {
     const batch = buildRecordBatch(Array.from({ length: count }, () => at(NOW)), { nowMs: NOW });
     const answer = validateProduced(batch, { ...OPTIONS, requireKeys: true });
-    assert.ok(isBatchRefusal(answer));
+    assert.ok(isBatchValidationError(answer));
     return answer.records.length;
   };
   const max = LIMITS.recordErrorsMax;
@@ -216,9 +222,9 @@ test(`a produced batch's check answers for ${ROUNDS} damaged batches whose check
     view.setInt8(16, 2);
     view.setUint32(17, crc32c(bytes, 21));
     const batch = parseRecordBatch(bytes, 0, { verifyCrc: true, batchBytesMax: 1e6 });
-    if (isBatchFault(batch)) continue;
+    if (isBatchParseError(batch)) continue;
     const answer = validateProduced(batch, OPTIONS);
-    if (!isBatchRefusal(answer)) accepted++;
+    if (!isBatchValidationError(answer)) accepted++;
   }
   assert.ok(accepted > ROUNDS / 100, `only ${accepted} batches were accepted`);
 });

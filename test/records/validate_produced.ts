@@ -3,7 +3,7 @@ import {
   type BatchValidationError,
   type ProducedBatch,
   RecordValidator,
-  refuseHeader,
+  validateBatchHeader,
   type ValidateBatchOptions,
 } from "../../src/records/validate_batch.ts";
 
@@ -13,5 +13,5 @@ export function validateProduced(
   options: ValidateBatchOptions,
   plain: Uint8Array | null = null,
 ): ProducedBatch | BatchValidationError {
-  return refuseHeader(batch, options) ?? new RecordValidator(batch, plain, options).next(Infinity)!;
+  return validateBatchHeader(batch, options) ?? new RecordValidator(batch, plain, options).next(Infinity)!;
 }

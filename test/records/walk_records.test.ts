@@ -5,9 +5,9 @@ import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import type { RecordInput } from "../../src/records/record.ts";
 import { BATCH_HEADER_BYTES } from "../../src/records/record_batch.ts";
 import {
-  makeRecordFront,
-  readRecordFront,
-  type RecordFront,
+  createRecordPrefix,
+  readRecordPrefix,
+  type RecordPrefix,
   skipRecordBody,
   walkPlainRecord,
 } from "../../src/records/walk_records.ts";
@@ -16,12 +16,12 @@ import { SeededRandom } from "../seeded_random.ts";
 const SIZES = [0, 1, 63, 64, 8_191, 8_192];
 
 /** What the reader makes of the record at `start`, or null for a fault. */
-function byReader(bytes: Uint8Array, start: number): RecordFront | null {
+function byReader(bytes: Uint8Array, start: number): RecordPrefix | null {
   const reader = new ByteReader(bytes, start);
-  const front = makeRecordFront();
-  readRecordFront(reader, front);
+  const front = createRecordPrefix();
+  readRecordPrefix(reader, front);
   skipRecordBody(reader, front);
-  return reader.fault === null ? front : null;
+  return reader.error === null ? front : null;
 }
 
 /** The bytes of records of all sizes, and where each starts. */
@@ -44,7 +44,7 @@ test("walkPlainRecord() takes records without headers and says of them what the 
   const { bytes, starts } = manyRecords(new SeededRandom(1));
   let taken = 0;
   for (const start of starts) {
-    const front = makeRecordFront();
+    const front = createRecordPrefix();
     const expected = byReader(bytes, start)!;
     if (!walkPlainRecord(bytes, start, bytes.length, front)) continue;
     taken++;
@@ -65,12 +65,12 @@ test("walkPlainRecord() takes nothing that the reader refuses, and changes nothi
     for (let flips = random.below(3); flips > 0 && record.length > 0; flips--) {
       record[random.below(Math.min(record.length, 14))] = random.below(256);
     }
-    const front = makeRecordFront();
+    const front = createRecordPrefix();
     if (walkPlainRecord(record, 0, record.length, front)) {
       taken++;
       assert.deepEqual(front, byReader(record, 0));
     } else {
-      assert.deepEqual(front, makeRecordFront());
+      assert.deepEqual(front, createRecordPrefix());
     }
   }
   assert.ok(taken > 1_000, `${taken}`);
@@ -78,7 +78,7 @@ test("walkPlainRecord() takes nothing that the reader refuses, and changes nothi
 
 test("walkPlainRecord() does not pass its end", () => {
   const bytes = buildRecordBatch([{ key: null, value: new Uint8Array(100), headers: [] }], { nowMs: 0 }).bytes;
-  const front = makeRecordFront();
+  const front = createRecordPrefix();
   for (let end = BATCH_HEADER_BYTES; end < bytes.length; end++) {
     assert.equal(walkPlainRecord(bytes, BATCH_HEADER_BYTES, end, front), false);
   }

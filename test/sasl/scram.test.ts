@@ -33,7 +33,7 @@ test("the exchange of RFC 7677 §3, byte for byte, on both sides", async () => {
   });
   const client = new ScramClient(pbkdf2, "SCRAM-SHA-256", { user: "user", password: "pencil" }, "rOprNGfwEbeRWgbNEkqO");
   equal(textOf(client.first()), "n,,n=user,r=rOprNGfwEbeRWgbNEkqO");
-  const first = server.take(client.first())!;
+  const first = server.evaluate(client.first())!;
   equal(
     textOf(first.reply),
     "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096",
@@ -44,26 +44,26 @@ test("the exchange of RFC 7677 §3, byte for byte, on both sides", async () => {
     textOf(proof),
     "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=",
   );
-  const last = server.take(proof)!;
+  const last = server.evaluate(proof)!;
   equal(textOf(last.reply), "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
   equal(last.user, "user");
-  ok(client.isAnsweredBy(last.reply));
-  ok(!client.isAnsweredBy(utf8("v=AAAA")));
+  ok(client.verifyServerFinal(last.reply));
+  ok(!client.verifyServerFinal(utf8("v=AAAA")));
 });
 
 test("each of several passwords is taken, another one is not, and names may hold anything", async () => {
   for (const mechanism of SCRAM_MECHANISMS) {
     const known = await credential(mechanism, "old", "new");
-    const signIn = async (user: string, password: string): Promise<string | null> => {
+    const openSaslSession = async (user: string, password: string): Promise<string | null> => {
       const server = new ScramServer(mechanism, "server", () => known);
       const client = new ScramClient(pbkdf2, mechanism, { user, password }, "client");
-      const last = server.take((await client.final(server.take(client.first())!.reply))!);
-      ok(last === null || client.isAnsweredBy(last.reply));
+      const last = server.evaluate((await client.final(server.evaluate(client.first())!.reply))!);
+      ok(last === null || client.verifyServerFinal(last.reply));
       return last?.user ?? null;
     };
-    equal(await signIn("a=b,c", "old"), "a=b,c");
-    equal(await signIn("grün", "new"), "grün");
-    equal(await signIn("a", "older"), null);
+    equal(await openSaslSession("a=b,c", "old"), "a=b,c");
+    equal(await openSaslSession("grün", "new"), "grün");
+    equal(await openSaslSession("a", "older"), null);
   }
 });
 
@@ -72,10 +72,10 @@ test("a proof for other nonces, another header or another user is refused", asyn
   const begin = (nonce: string): ScramServer => new ScramServer("SCRAM-SHA-256", nonce, () => known);
   const client = new ScramClient(pbkdf2, "SCRAM-SHA-256", { user: "a", password: "password" }, "client");
   const server = begin("one");
-  const proof = textOf((await client.final(server.take(client.first())!.reply))!);
+  const proof = textOf((await client.final(server.evaluate(client.first())!.reply))!);
   const other = begin("two");
-  other.take(client.first());
-  equal(other.take(utf8(proof)), null);
+  other.evaluate(client.first());
+  equal(other.evaluate(utf8(proof)), null);
   for (
     const changed of [
       proof.replace("c=biws", "c=eSws"),
@@ -86,26 +86,28 @@ test("a proof for other nonces, another header or another user is refused", asyn
   ) {
     notEqual(changed, proof);
     const again = begin("one");
-    again.take(client.first());
-    equal(again.take(utf8(changed)), null);
+    again.evaluate(client.first());
+    equal(again.evaluate(utf8(changed)), null);
   }
-  equal(server.take(utf8(proof))?.user, "a");
+  equal(server.evaluate(utf8(proof))?.user, "a");
 });
 
 test("a client may repeat its own nonce before the whole one, as older librdkafka does, and put nothing else there", async () => {
   const known = await credential("SCRAM-SHA-256", "password");
   const salted = await saltPassword(pbkdf2, "SCRAM-SHA-256", "password", SALT, 4_096);
   const clientKey = createHmac("sha256", salted).update("Client Key").digest();
-  const signIn = (nonce: string): string | null => {
+  const openSaslSession = (nonce: string): string | null => {
     const server = new ScramServer("SCRAM-SHA-256", "server", () => known);
-    const reply = textOf(server.take(utf8("n,,n=a,r=client"))!.reply);
+    const reply = textOf(server.evaluate(utf8("n,,n=a,r=client"))!.reply);
     const signed = `n=a,r=client,${reply},c=biws,r=${nonce}`;
     const signature = createHmac("sha256", known.keys[0]!.storedKey).update(signed).digest();
     const proof = btoa(String.fromCharCode(...signature.map((byte, at) => byte ^ clientKey[at]!)));
-    return server.take(utf8(`c=biws,r=${nonce},p=${proof}`))?.user ?? null;
+    return server.evaluate(utf8(`c=biws,r=${nonce},p=${proof}`))?.user ?? null;
   };
-  for (const nonce of ["clientserver", "clientclientserver"]) equal(signIn(nonce), "a");
-  for (const nonce of ["xclientserver", "clientclientother", "clientclient", "server"]) equal(signIn(nonce), null);
+  for (const nonce of ["clientserver", "clientclientserver"]) equal(openSaslSession(nonce), "a");
+  for (const nonce of ["xclientserver", "clientclientother", "clientclient", "server"]) {
+    equal(openSaslSession(nonce), null);
+  }
 });
 
 test("first messages that are none of SCRAM's are refused", async () => {
@@ -123,11 +125,11 @@ test("first messages that are none of SCRAM's are refused", async () => {
   ];
   for (const message of wrong) {
     const server = new ScramServer("SCRAM-SHA-256", "n", () => nobody);
-    equal(server.take(utf8(message)), null, message);
+    equal(server.evaluate(utf8(message)), null, message);
   }
   const server = (): ScramServer => new ScramServer("SCRAM-SHA-256", "n", () => nobody);
-  equal(server().take(new Uint8Array([0xff])), null);
-  ok(server().take(utf8("n,a=a,n=a,r=b,ext=1")) !== null);
+  equal(server().evaluate(new Uint8Array([0xff])), null);
+  ok(server().evaluate(utf8("n,a=a,n=a,r=b,ext=1")) !== null);
 });
 
 test("a client refuses a broker that repeats its nonce, or asks for too few or too many rounds", async () => {

@@ -1,23 +1,23 @@
 import { deepEqual, equal, match, notEqual, ok } from "node:assert/strict";
 import { test } from "node:test";
-import { adminPasswords, makeSecret } from "../../src/sasl/secret_file.ts";
+import { adminPasswords, generateSecret } from "../../src/sasl/secret_file.ts";
 import { currentPlatform } from "../adapters/current.ts";
 
 const { random } = currentPlatform({ memory: true });
 
 function passwords(text: string): readonly string[] {
   const read = adminPasswords(text);
-  if ("fault" in read) throw new Error(read.fault);
+  if ("fault" in read) throw new Error(read.error);
   return read;
 }
 
 function fault(text: string): string {
   const read = adminPasswords(text);
-  return "fault" in read ? read.fault : "none";
+  return "fault" in read ? read.error : "none";
 }
 
 test("a secret that was made is read, alone or with the one before it, and gives the same password each time", () => {
-  const [one, two] = [makeSecret(random), makeSecret(random)];
+  const [one, two] = [generateSecret(random), generateSecret(random)];
   match(one, /^sentinel_secret_[A-Za-z0-9_-]{48}$/);
   notEqual(one, two);
   const [password] = passwords(one);
@@ -26,7 +26,7 @@ test("a secret that was made is read, alone or with the one before it, and gives
 });
 
 test("a made-up secret, or one with a wrong character, is refused and not shown", () => {
-  const secret = makeSecret(random);
+  const secret = generateSecret(random);
   const last = secret.endsWith("A") ? "B" : "A";
   for (
     const text of ["hunter2", secret.slice(1), secret.slice(0, -1), `${secret.slice(0, -1)}${last}`, `${secret}AAAA`]

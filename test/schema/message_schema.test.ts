@@ -2,7 +2,7 @@ import { deepEqual, equal, match, ok, throws } from "node:assert/strict";
 import { test } from "node:test";
 import { decodeHex } from "../bytes/hex.ts";
 import { array, bytes, int16, int32, int64, records, string, struct, uint32, uuid } from "../../src/schema/field.ts";
-import { isSchemaFault, MessageSchema } from "../../src/schema/message_schema.ts";
+import { isSchemaError, MessageSchema } from "../../src/schema/message_schema.ts";
 import { SchemaReader } from "../../src/schema/schema_reader.ts";
 import { SchemaWriter } from "../../src/schema/schema_writer.ts";
 
@@ -57,31 +57,31 @@ test("a field that the version lacks is refused, unless it may be dropped", () =
 });
 
 test("faults: null, lengths and counts that cannot be, tags out of order or of the wrong size", () => {
-  const faultOf = (text: string, version: number): string => {
+  const errorOf = (text: string, version: number): string => {
     const read = sample.decode(hex(text), version);
-    ok(isSchemaFault(read), `${text} is read`);
-    return read.fault;
+    ok(isSchemaError(read), `${text} is read`);
+    return read.error;
   };
-  match(faultOf("0003 ffff 00000000", 0), /length of -1/);
-  match(faultOf("0003 fffe 00000007 00000000", 1), /length of -2/);
-  match(faultOf("0003 0000 ffffffff", 0), /count of -1/);
-  match(faultOf("0003 0000 00000002 000000000000000000000000", 0), /count of 2 does not fit/);
-  match(faultOf("0003 01 00000007 00 00", 2), /count of -1/);
-  match(faultOf("0003 01 00000007 01 02 05 00 05 00", 2), /tag 5 follows 5/);
-  match(faultOf("0003 01 00000007 01 01 01 06 00000005 00", 2), /does not fit|tagged field ends/);
-  match(faultOf("0003 01 00000007 01 01 01 06 00000005 00 00", 2), /tagged field ends/);
-  match(faultOf("0003 01 00000007 01 ffffffff0f", 2), /does not fit/);
+  match(errorOf("0003 ffff 00000000", 0), /length of -1/);
+  match(errorOf("0003 fffe 00000007 00000000", 1), /length of -2/);
+  match(errorOf("0003 0000 ffffffff", 0), /count of -1/);
+  match(errorOf("0003 0000 00000002 000000000000000000000000", 0), /count of 2 does not fit/);
+  match(errorOf("0003 01 00000007 00 00", 2), /count of -1/);
+  match(errorOf("0003 01 00000007 01 02 05 00 05 00", 2), /tag 5 follows 5/);
+  match(errorOf("0003 01 00000007 01 01 01 06 00000005 00", 2), /does not fit|tagged field ends/);
+  match(errorOf("0003 01 00000007 01 01 01 06 00000005 00 00", 2), /tagged field ends/);
+  match(errorOf("0003 01 00000007 01 ffffffff0f", 2), /does not fit/);
 });
 
 test("text that is not UTF-8 is read as Kafka reads it", () => {
   const value = sample.decode(hex("0003 0003 61ff62 00000000"), 0);
-  ok(!isSchemaFault(value));
+  ok(!isSchemaError(value));
   equal(value.name, "a\ufffdb");
 });
 
 test("unknown tagged fields are jumped over; bytes behind the value are left alone", () => {
   const value = sample.decode(hex("0003 01 00000007 01 02 01 05 00000009 00 63 02 ffff 77"), 2);
-  ok(!isSchemaFault(value));
+  ok(!isSchemaError(value));
   equal(value.extra.epoch, 9);
 });
 
@@ -90,8 +90,8 @@ test("a count that the bytes allow is still bounded: an item is an object", () =
   const bytes = new Uint8Array(4 + 1_000_001);
   new DataView(bytes.buffer).setInt32(0, 1_000_001);
   const read = list.decode(bytes, 0);
-  ok(isSchemaFault(read));
-  match(read.fault, /1000001 items/);
+  ok(isSchemaError(read));
+  match(read.error, /1000001 items/);
 });
 
 test("long byte strings are views when they are read and slices when they are written", () => {
@@ -110,7 +110,7 @@ test("long byte strings are views when they are read and slices when they are wr
   equal(writer.sizeBytes, 2_013);
   const whole = batch.encode({ sum: 1, records: long, end: 9 }, 0);
   const read = batch.decode(whole, 0);
-  ok(!isSchemaFault(read));
+  ok(!isSchemaError(read));
   equal(read.records!.buffer, whole.buffer);
 });
 
@@ -118,10 +118,10 @@ test("internal records carry their version before them", () => {
   const encoded = sample.encodeVersioned({ code: 3, name: "ab", items: [] }, 1);
   deepEqual(encoded.subarray(0, 2), hex("0001"));
   const value = sample.decodeVersioned(encoded);
-  ok(!isSchemaFault(value));
+  ok(!isSchemaError(value));
   equal(value.name, "ab");
   deepEqual(sample.decodeVersioned(hex("0009")), { fault: "Sample has no version 9" });
-  ok(isSchemaFault(sample.decodeVersioned(hex("00"))));
+  ok(isSchemaError(sample.decodeVersioned(hex("00"))));
 });
 
 test("a reader stops at the fault: the items after it are not made", () => {
@@ -134,6 +134,6 @@ test("a reader stops at the fault: the items after it are not made", () => {
   view.setInt16(4, -1);
   const reader = new SchemaReader(bytes);
   const value = list.read(reader, 0);
-  ok(reader.fault !== null);
+  ok(reader.error !== null);
   equal(value.items.length, 1);
 });

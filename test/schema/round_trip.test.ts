@@ -22,7 +22,7 @@ test("every message in every version reads what it wrote", () => {
         equal(bytes.length, writer.sizeBytes);
         const reader = new SchemaReader(bytes);
         const read = schema.read(reader, version);
-        equal(reader.fault, null, `${schema.name} v${version}`);
+        equal(reader.error, null, `${schema.name} v${version}`);
         equal(reader.left, 0, `${schema.name} v${version}`);
         deepEqual(read, value, `${schema.name} v${version}`);
       }
@@ -41,7 +41,7 @@ test("every message that is cut off is a fault, at every byte", () => {
     for (let length = 0; length < bytes.length; length += 1) {
       const reader = new SchemaReader(bytes, 0, length);
       schema.read(reader, version);
-      ok(reader.fault !== null, `${schema.name} v${version} cut to ${length} of ${bytes.length} bytes`);
+      ok(reader.error !== null, `${schema.name} v${version} cut to ${length} of ${bytes.length} bytes`);
     }
   }
 });
@@ -55,12 +55,12 @@ test("changed bytes give a value or a fault, and each value can be written again
         schema.write(writer, randomStruct(random, schema.fields, { version }) as never, version);
         const reader = new SchemaReader(random.mutate(concatBytes(writer.finish())));
         const value = schema.read(reader, version);
-        if (reader.fault !== null) continue;
+        if (reader.error !== null) continue;
         const again = new SchemaWriter();
         schema.write(again, value as never, version);
         const rewritten = new SchemaReader(concatBytes(again.finish()));
         schema.read(rewritten, version);
-        equal(rewritten.fault, null, `${schema.name} v${version}`);
+        equal(rewritten.error, null, `${schema.name} v${version}`);
       }
     }
   }

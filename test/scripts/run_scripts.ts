@@ -34,12 +34,12 @@ export function runScripts(folder: string, open: () => Interpreter): void {
 export async function playScript(text: string, interpreter: Interpreter): Promise<string> {
   const answered: Block[] = [];
   for (const block of parseScript(text)) {
-    answered.push({ ...block, output: await answerOf(interpreter, block.command) });
+    answered.push({ ...block, output: await responseOf(interpreter, block.command) });
   }
   return formatScript(answered);
 }
 
-async function answerOf(interpreter: Interpreter, command: string): Promise<string> {
+async function responseOf(interpreter: Interpreter, command: string): Promise<string> {
   const [first = "", ...words] = command.split(" ");
   try {
     return await interpreter(first, words);

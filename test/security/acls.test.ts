@@ -31,7 +31,7 @@ test("until there is an ACL users may do all but give rights; from the first one
   await app.createTopic("a");
   await other.createTopic("b");
   await rejects(app.access.createAcls([acl("User:app")]), { code: "forbidden_cluster" });
-  equal(access.acls({}).usersNeedAcls, false);
+  equal(access.acls({}).aclsEnforced, false);
 
   await access.createAcls([acl("User:app")]);
   equal(app.partitionCount("a"), 1);
@@ -41,7 +41,7 @@ test("until there is an ACL users may do all but give rights; from the first one
   await gate.byUser("admin", HERE).deleteTopic("b");
 
   await access.deleteAcls([{ principal: "User:app" }]);
-  deepEqual(access.acls({}), { acls: [], usersNeedAcls: true });
+  deepEqual(access.acls({}), { acls: [], aclsEnforced: true });
   throws(() => app.partitionCount("a"), { code: "forbidden_topic" }, "to take the last one back gives nothing");
   await access.createAcls([acl("User:*"), acl("User:*")]);
   equal(other.partitionCount("a"), 1);
@@ -92,7 +92,7 @@ test("ACLs that can never apply are refused, and so are ACLs above the limit", a
 
   await using opened = await openBroker({ secretFile: "secret" });
   const { access } = opened.broker;
-  const many = Array.from({ length: LIMITS.aclsOfUserMax }, (_, at) => acl("User:app", { name: `t${at}` }));
+  const many = Array.from({ length: LIMITS.aclsPerUserMax }, (_, at) => acl("User:app", { name: `t${at}` }));
   await access.createAcls(many);
   await access.createAcls(many);
   await rejects(access.createAcls([acl("User:b"), acl("User:app")]), (thrown: Error) => {
@@ -158,10 +158,10 @@ test("a snapshot keeps all ACLs, and that there have been some", async () => {
     for (const record of [{ type: "snapshot" }, ...access.snapshot()]) fresh.apply(record);
     return fresh.acls({});
   };
-  deepEqual(restored(), { acls: [], usersNeedAcls: false });
+  deepEqual(restored(), { acls: [], aclsEnforced: false });
   await access.createAcls([acl("User:a"), acl("User:b", { permission: "deny", pattern: "prefixed" })]);
   deepEqual(restored(), access.acls({}));
   equal(restored().acls.length, 2);
   await access.deleteAcls([{}]);
-  deepEqual(restored(), { acls: [], usersNeedAcls: true });
+  deepEqual(restored(), { acls: [], aclsEnforced: true });
 });

@@ -57,14 +57,14 @@ function allBut(operation: Operation, resource: Resource): AclRule[] {
 interface Question {
   readonly name: string;
   readonly needs: readonly string[];
-  isRefused(view: AuthorizedBroker, topicId: string): Promise<boolean>;
+  isDenied(view: AuthorizedBroker, topicId: string): Promise<boolean>;
 }
 
 const QUESTIONS: readonly Question[] = [
   ...KAFKA_HANDLERS.map(({ api, versions }): Question => ({
     name: kafka(api.name),
     needs: KAFKA_NEEDS[api.name]!,
-    async isRefused(view, topicId) {
+    async isDenied(view, topicId) {
       const random = new SeededRandom(3);
       for (let round = 0; round < ROUNDS; round += 1) {
         if (await askKafka(view, api, versions.max, random, topicId)) return true;
@@ -75,17 +75,17 @@ const QUESTIONS: readonly Question[] = [
   ...Object.entries(NATIVE_NEEDS).map(([name, needs]): Question => ({
     name: `native ${name}`,
     needs,
-    isRefused: (view) => askNative(view, name as MessageName),
+    isDenied: (view) => askNative(view, name as MessageName),
   })),
   ...Object.entries(GRPC_NEEDS).map(([path, needs]): Question => ({
     name: `gRPC ${path}`,
     needs,
-    isRefused: async (view) => (await askGrpc(view, path)).startsWith("7 "),
+    isDenied: async (view) => (await askGrpc(view, path)).startsWith("7 "),
   })),
   ...Object.entries(HTTP_NEEDS).map(([route, needs]): Question => ({
     name: `HTTP ${route}`,
     needs,
-    isRefused: async (view) => await askHttp(view, route) === 403,
+    isDenied: async (view) => await askHttp(view, route) === 403,
   })),
 ];
 
@@ -143,12 +143,12 @@ for (const principal of PRINCIPALS) {
         const right = `${operation} ${resource}`;
         const view = await viewOf(gate, broker.access, principal, allBut(operation, resource));
         const wrong: string[] = [];
-        for (const [at, { name, needs, isRefused }] of QUESTIONS.entries()) {
+        for (const [at, { name, needs, isDenied }] of QUESTIONS.entries()) {
           const isExpected = needs.includes(right) && TOLD_LESS[right]?.includes(name) !== true;
           if (!isExpected && at % OTHERS_STEP !== 0) continue;
           await restoreOrders(broker);
           const { topicId } = broker.describeTopic("orders")!;
-          if (await isRefused(view, topicId) !== isExpected) wrong.push(name);
+          if (await isDenied(view, topicId) !== isExpected) wrong.push(name);
         }
         deepEqual(wrong, [], `without ${right}`);
       }

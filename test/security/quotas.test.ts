@@ -6,7 +6,7 @@ import type { Quota, QuotaChange } from "../../src/base/quota.ts";
 import { Authenticator } from "../../src/broker/authenticator.ts";
 import { quotaRecord, Quotas } from "../../src/security/quotas.ts";
 import type { BrokerApi } from "../../src/broker/broker_api.ts";
-import { isBatchFault, parseRecordBatch, type RecordBatch } from "../../src/records/record_batch.ts";
+import { isBatchParseError, parseRecordBatch, type RecordBatch } from "../../src/records/record_batch.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { ManualClock } from "../manual_clock.ts";
 import { messageBytes } from "../../src/protocols/grpc/protobuf/write_message.ts";
@@ -189,7 +189,7 @@ async function zeros(bytes: number): Promise<RecordBatch> {
     verifyCrc: false,
     batchBytesMax: LIMITS.batchBytesMax,
   });
-  ok(!isBatchFault(batch));
+  ok(!isBatchParseError(batch));
   return batch;
 }
 

@@ -146,14 +146,18 @@ test("a client with a certificate may still sign in as another user, once", asyn
   await using opened = await openBroker(ASKING);
   const { clock } = opened;
   const services = { gate: await gateOf(opened), clock, random: platform.random };
-  const signIn = new SaslSession(services, { peer: "127.0.0.1:5", isPrivate: true, certificateName: "CN=app" });
-  deepEqual([signIn.isDone, signIn.mayBegin], [true, true]);
-  deepEqual(signIn.broker.rights.principal, { kind: "user", name: "CN=app" });
-  await rejects(signIn.broker.access.setPasswords("a", []), { code: "forbidden_cluster" });
-  ok(signIn.begin("PLAIN"));
-  await signIn.take(new TextEncoder().encode("\0admin\0of the administrator"));
-  deepEqual(signIn.broker.rights.principal, { kind: "user", name: "admin" });
-  equal(signIn.mayBegin, false);
+  const openSaslSession = new SaslSession(services, {
+    peer: "127.0.0.1:5",
+    isPrivate: true,
+    certificateName: "CN=app",
+  });
+  deepEqual([openSaslSession.isDone, openSaslSession.canStart], [true, true]);
+  deepEqual(openSaslSession.broker.rights.principal, { kind: "user", name: "CN=app" });
+  await rejects(openSaslSession.broker.access.setPasswords("a", []), { code: "forbidden_cluster" });
+  ok(openSaslSession.begin("PLAIN"));
+  await openSaslSession.take(new TextEncoder().encode("\0admin\0of the administrator"));
+  deepEqual(openSaslSession.broker.rights.principal, { kind: "user", name: "admin" });
+  equal(openSaslSession.canStart, false);
 
   const open = new SaslSession(services, { peer: "127.0.0.1:5", isPrivate: false, certificateName: null });
   deepEqual([open.isDone, open.begin("PLAIN"), open.begin("SCRAM-SHA-512")], [false, false, true]);
@@ -166,10 +170,12 @@ test("a refusal comes late, and does not say whether there is such a user", asyn
   const services = { gate: await gateOf(opened), clock, random: platform.random };
   const answers: unknown[] = [];
   for (const user of ["app", "nobody"]) {
-    const signIn = new SaslSession(services, { peer: "127.0.0.1:5", isPrivate: true, certificateName: null });
-    ok(signIn.begin("PLAIN"));
+    const openSaslSession = new SaslSession(services, { peer: "127.0.0.1:5", isPrivate: true, certificateName: null });
+    ok(openSaslSession.begin("PLAIN"));
     const pending = clock.pending;
-    const refused = signIn.take(new TextEncoder().encode(`\0${user}\0wrong`)).catch((thrown: Error) => thrown.message);
+    const refused = openSaslSession.take(new TextEncoder().encode(`\0${user}\0wrong`)).catch((thrown: Error) =>
+      thrown.message
+    );
     while (clock.pending === pending) await new Promise((resolve) => setTimeout(resolve, 1));
     clock.advance(LIMITS.authFailureDelayMs - 1);
     equal(await Promise.race([refused, Promise.resolve("not yet")]), "not yet");

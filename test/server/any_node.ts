@@ -1,6 +1,6 @@
 /**
- * The broker that the suites of HTTP and of the command line talk to. With `SENTINEL_TEST_NODES=3` it is the last of three
- * nodes, and leads nothing: what a client sees must be the same.
+ * Starts the broker for the HTTP and CLI tests. With `SENTINEL_TEST_NODES=3` it is the third node of a cluster and
+ * leads no partitions, which verifies that forwarding is transparent to clients.
  */
 import assert from "node:assert/strict";
 import process from "node:process";
@@ -18,10 +18,10 @@ export const IS_CLUSTER = process.env["SENTINEL_TEST_NODES"] === "3";
 
 const LAST = 3;
 
-/** A node's directory knows its port: whoever starts it again gives it the same. */
+/** A data directory stores its node's address, so a restart must reuse the same ports. */
 const portsByDirectory = new Map<string | Disk, readonly number[]>();
 
-/** To the others the last node seems to be down. So no partition has it as its first replica, which becomes the leader. */
+/** Makes the last node appear down to the others, so that it is never chosen as a preferred leader. */
 const joinWithoutLast: typeof joinCluster = async (platform, settings, hooks) => {
   const node = await joinCluster(platform, settings, hooks);
   const { peers, directory: { nodeId } } = node;
@@ -29,7 +29,7 @@ const joinWithoutLast: typeof joinCluster = async (platform, settings, hooks) =>
   return {
     ...node,
     peers: {
-      hasRoom: (to) => peers.hasRoom(to),
+      hasCapacity: (to) => peers.hasCapacity(to),
       send: (to, frame) => peers.send(to, frame),
       call: (to, request, timeoutMs) => peers.call(to, request, timeoutMs),
       isUp: (other) => other !== LAST && peers.isUp(other),
@@ -46,12 +46,15 @@ async function startLastOfThree(platform: Platform, settings: Settings, hooks: S
   const clock = new SteadyClock();
   let giveUp = (): void => {};
   const failed = new Promise<void>((resolve) => giveUp = resolve);
-  const stopAsked = Promise.race([failed, ...(hooks.stopAsked === undefined ? [] : [hooks.stopAsked])]);
-  const quiet: ServerHooks = { log: () => {}, stopAsked };
+  const shutdownRequested = Promise.race([
+    failed,
+    ...(hooks.shutdownRequested === undefined ? [] : [hooks.shutdownRequested]),
+  ]);
+  const quiet: ServerHooks = { log: () => {}, shutdownRequested };
   const starts = ports.map(async (port, at) => {
     const isLast = at + 1 === LAST;
     const own = isLast ? {} : { data: `${data}-node-${at + 1}`, httpPort: 0 };
-    const nodeHooks = isLast ? { ...hooks, stopAsked } : quiet;
+    const nodeHooks = isLast ? { ...hooks, shutdownRequested } : quiet;
     try {
       return await startServer(
         { ...platform, clock },
@@ -66,7 +69,7 @@ async function startLastOfThree(platform: Platform, settings: Settings, hooks: S
   });
   const stop = async (deadlineMs: number): Promise<void> => {
     const started = (await Promise.allSettled(starts)).flatMap((each) => each.status === "fulfilled" ? each.value : []);
-    // The client's node first: its requests in work need the others.
+    // Stop the client's node first, because its requests in flight need the other nodes.
     await started.pop()?.stop(deadlineMs);
     await Promise.all(started.map((server) => server.stop(deadlineMs)));
     clock[Symbol.dispose]();
@@ -74,8 +77,8 @@ async function startLastOfThree(platform: Platform, settings: Settings, hooks: S
   try {
     const servers = await Promise.all(starts);
     await Promise.all(servers.map((server) => server.whenReady()));
-    const { broker, binary, http, listeners, peer } = servers.at(-1)!;
-    return { broker, binary, http, listeners, peer, whenReady: async () => {}, stop };
+    const { broker, binary, http, dashboardUrl, listeners, peer } = servers.at(-1)!;
+    return { broker, binary, http, dashboardUrl, listeners, peer, whenReady: async () => {}, stop };
   } catch (thrown) {
     await stop(0);
     throw thrown;
@@ -84,12 +87,12 @@ async function startLastOfThree(platform: Platform, settings: Settings, hooks: S
 
 export const startAnyNode: typeof startServer = IS_CLUSTER ? startLastOfThree : startServer;
 
-/** As the package's `startBroker`. */
+/** Like the package's `startBroker`, but honors `SENTINEL_TEST_NODES`. */
 export function startTestBroker(platform: Platform, options: TestBrokerOptions = {}): Promise<TestBroker> {
   return startWith(platform, options, startAnyNode);
 }
 
-/** A metric of all nodes together, with its labels: each node counts what it has done itself. */
+/** Sums a metric over all nodes. `name` includes any labels. */
 export async function metricOf(http: string, name: string): Promise<number> {
   const { nodes } = await (await fetch(`${http}/v1/cluster`)).json() as { nodes: readonly { http: string }[] };
   const texts = await Promise.all(nodes.map(async (node) => await (await fetch(`${node.http}/metrics`)).text()));

@@ -20,7 +20,7 @@ async function put(disk: Disk, path: string, text: string): Promise<void> {
   await file.close();
 }
 
-/** Files as they are for `server.pem`, and a look at them whenever the test wants one. */
+/** Watches copies of the `server.pem` fixtures. `look` triggers one check. */
 async function openFiles() {
   const files = memoryDisk();
   await files.makeDirectory("/tls");
@@ -36,13 +36,13 @@ async function openFiles() {
   assert.ok(certificate !== null);
   const look = async (): Promise<void> => {
     clock.advance(LIMITS.tlsFilesCheckMs);
-    // The next look is set up when this one is over.
+    // The next check is scheduled when this one has finished.
     while (clock.pending === 0) await new Promise((resolve) => setTimeout(resolve, 0));
   };
   return { files, copy, certificate, lines, look, clock };
 }
 
-test("new files are taken at the next look, and the log says so", async () => {
+test("CertificateFiles reloads changed files at the next check and logs it", async () => {
   const { copy, certificate, lines, look } = await openFiles();
   const before = certificate.current();
   await look();
@@ -51,28 +51,28 @@ test("new files are taken at the next look, and the log says so", async () => {
   await copy("second-server.key", "server.key");
   await look();
   assert.notEqual(certificate.current(), before);
-  assert.deepEqual(lines, ["info: New connections get the new certificate of /tls/server.pem, /tls/server.key"]);
+  assert.deepEqual(lines, ["info: Reloaded the TLS certificate from /tls/server.pem, /tls/server.key"]);
   certificate.stop();
 });
 
-test("a bad new file changes nothing; it is told once, and only when it is still there at the next look", async () => {
+test("CertificateFiles keeps the old certificate for invalid files and logs once, at the second check", async () => {
   const { files, copy, certificate, lines, look } = await openFiles();
   const before = certificate.current();
   await copy("second-server.pem", "server.pem");
   await look();
-  assert.deepEqual(lines, [], "the key may be on its way");
+  assert.deepEqual(lines, [], "the key may not have been replaced yet");
   await look();
   await look();
   assert.equal(certificate.current(), before);
   assert.deepEqual(lines, [
-    "error: The new certificate of /tls/server.pem, /tls/server.key is not used, the old one is: " +
+    "error: Cannot reload the TLS certificate from /tls/server.pem, /tls/server.key; keeping the old one: " +
     "the key belongs to another certificate",
   ]);
   await files.remove("/tls/server.pem");
   await look();
   await look();
-  assert.match(lines[1]!, /^error: .* the old one is: Cannot .*\/tls\/server\.pem: not found/);
-  // As before: nothing new, and nothing to tell.
+  assert.match(lines[1]!, /^error: .* keeping the old one: Cannot .*\/tls\/server\.pem: not found/);
+  // Restoring the original files logs nothing.
   await copy("server.pem", "server.pem");
   await look();
   await look();
@@ -85,7 +85,7 @@ test("a bad new file changes nothing; it is told once, and only when it is still
   certificate.stop();
 });
 
-test("a certificate that ends within a week is told, once", async () => {
+test("CertificateFiles warns once about a certificate that expires within a week", async () => {
   const clock = new ManualClock();
   const lines: string[] = [];
   const day = 24 * 3_600_000;
@@ -93,19 +93,19 @@ test("a certificate that ends within a week is told, once", async () => {
   await files.makeDirectory("/tls");
   await put(files, "/tls/server.pem", "x");
   await put(files, "/tls/server.key", "x");
-  const tls: Tls = { serverIdentity: () => ({ endsMs: clock.nowMs() + 7 * day + 1 }) };
+  const tls: Tls = { serverIdentity: () => ({ expiresMs: clock.nowMs() + 7 * day + 1 }) };
   const platform = { ...currentPlatform({ memory: true }), files, clock, tls };
   const certificate = await CertificateFiles.open(platform, SETTINGS, (_level, message) => lines.push(message));
   assert.deepEqual(lines, []);
   clock.advance(LIMITS.tlsFilesCheckMs);
   assert.match(
     lines.join("\n"),
-    /^Clients refuse the certificate \/tls\/server\.pem from 2023-11-21T22:13:20\.001Z on$/,
+    /^The TLS certificate \/tls\/server\.pem expires at 2023-11-21T22:13:20\.001Z$/,
   );
   certificate!.stop();
 });
 
-test("files that are bad at the start end it, with their names", async () => {
+test("CertificateFiles.open() rejects invalid files and names them", async () => {
   const files = memoryDisk();
   await files.makeDirectory("/tls");
   const platform = { ...currentPlatform({ memory: true }), files, clock: new ManualClock() };
@@ -124,7 +124,7 @@ test("files that are bad at the start end it, with their names", async () => {
   assert.equal(await CertificateFiles.open(platform, settingsWith({}), () => {}), null);
 });
 
-test("a certificate, its key and the clients' authorities go together", () => {
+test("validateTlsConfig() requires both a certificate and a key", () => {
   validateTlsConfig(settingsWith({}));
   validateTlsConfig({ ...SETTINGS, tlsClientCa: "ca" });
   assert.throws(() => validateTlsConfig(settingsWith({ tlsCert: "a" })), /--tls-key is missing/);
@@ -132,7 +132,7 @@ test("a certificate, its key and the clients' authorities go together", () => {
   assert.throws(() => validateTlsConfig(settingsWith({ tlsClientCa: "a" })), /--tls-cert is missing/);
 });
 
-test("an open port without TLS is worth a warning, and no other", () => {
+test("plainTextWarning() warns only about a public address without TLS", () => {
   assert.match(plainTextWarning(settingsWith({ host: "0.0.0.0" }))!, /0\.0\.0\.0 are not encrypted.*--tls-cert/);
   assert.equal(plainTextWarning(settingsWith({})), null);
   assert.equal(plainTextWarning({ ...SETTINGS, host: "0.0.0.0" }), null);

@@ -1,4 +1,4 @@
-/** A whole broker with a secret, asked over each protocol by those who may and those who may not. */
+/** Tests authentication and authorization over every protocol, against a real broker with a secret. */
 import { deepEqual, equal, match, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { memoryDisk } from "../../adapters/memory/disk.ts";
@@ -13,7 +13,7 @@ import { describeUserScramCredentialsApi } from "../../src/protocols/kafka/wire/
 import { metadataApi } from "../../src/protocols/kafka/wire/messages/metadata.ts";
 import { saslHandshakeApi } from "../../src/protocols/kafka/wire/messages/sasl_handshake.ts";
 import { saltPassword } from "../../src/sasl/scram.ts";
-import { adminPasswords, makeSecret } from "../../src/sasl/secret_file.ts";
+import { adminPasswords, generateSecret } from "../../src/sasl/secret_file.ts";
 import type { MessageInput } from "../../src/schema/message_schema.ts";
 import { startServer } from "../../src/server/server.ts";
 import { currentPlatform } from "../adapters/current.ts";
@@ -24,7 +24,7 @@ const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 async function openServer() {
   const disk = memoryDisk();
   const platform = { ...currentPlatform({ memory: true }), disk, files: disk };
-  const secret = makeSecret(platform.random);
+  const secret = generateSecret(platform.random);
   await platform.disk.makeDirectory("/");
   const file = await platform.disk.open("/secret", "create");
   await file.writeAt(0, [utf8(`${secret}\n`)]);
@@ -51,16 +51,16 @@ async function openServer() {
   };
 }
 
-test("without credentials only health is answered; tokens open HTTP, and native frames too, until they are revoked", async () => {
+test("server allows only health checks without credentials, and accepts tokens until they are revoked", async () => {
   await using server = await openServer();
   for (const path of ["/livez", "/readyz", "/openapi.json"]) equal((await server.http(path)).status, 200);
   for (const path of ["/v1/topics", "/metrics", "/v1/tokens", "/v1/cluster"]) {
-    const refused = await server.http(path);
-    deepEqual([refused.status, refused.headers.get("www-authenticate")], [401, 'Bearer realm="sentinel"'], path);
+    const rejected = await server.http(path);
+    deepEqual([rejected.status, rejected.headers.get("www-authenticate")], [401, 'Bearer realm="sentinel"'], path);
   }
-  const stranger = await server.native();
-  await rejects(stranger.createTopic("orders"), { code: "unauthenticated" });
-  stranger.close();
+  const anonymous = await server.native();
+  await rejects(anonymous.createTopic("orders"), { code: "unauthenticated" });
+  anonymous.close();
 
   const admin = await server.native(server.admin);
   await admin.createTopic("orders");
@@ -84,7 +84,7 @@ test("without credentials only health is answered; tokens open HTTP, and native 
   for (const client of [admin, reader]) client.close();
 });
 
-test("Kafka clients sign in by SCRAM and PLAIN, and before that get nothing", async () => {
+test("server authenticates Kafka clients with SCRAM and PLAIN, and serves nothing before that", async () => {
   await using server = await openServer();
   const { platform } = server;
   const admin = await server.native(server.admin);
@@ -96,15 +96,15 @@ test("Kafka clients sign in by SCRAM and PLAIN, and before that get nothing", as
     includeTopicAuthorizedOperations: false,
   };
 
-  const stranger = await server.kafka();
-  equal(await stranger.ask(metadataApi, 12, topics), null);
+  const anonymous = await server.kafka();
+  equal(await anonymous.ask(metadataApi, 12, topics), null);
   match(server.lines.join("\n"), /Metadata is refused: .*credentials/);
   for (const sign of ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"] as const) {
     const client = await server.kafka();
-    const signIn = (password: string) =>
+    const openSaslSession = (password: string) =>
       sign === "PLAIN" ? client.plain("app", password) : client.scram(platform, sign, "app", password);
-    equal(await signIn("wrong"), 58, sign);
-    equal(await signIn("right"), 0, sign);
+    equal(await openSaslSession("wrong"), 58, sign);
+    equal(await openSaslSession("right"), 0, sign);
     equal((await client.ask(metadataApi, 12, topics))!.brokers.length, 1);
     client.close();
   }
@@ -113,11 +113,11 @@ test("Kafka clients sign in by SCRAM and PLAIN, and before that get nothing", as
   equal(await client.plain("app", "right"), 0);
   equal((await client.ask(saslHandshakeApi, 1, { mechanism: "PLAIN" }))!.errorCode, 34);
   await admin.access.removeUser("app");
-  equal(await client.ask(metadataApi, 12, topics), null, "a removed user is refused from the next request on");
+  equal(await client.ask(metadataApi, 12, topics), null, "a removed user must be rejected from the next request");
   admin.close();
 });
 
-test("Kafka's own way to make users, which only the administrator may", async () => {
+test("server lets only the administrator call AlterUserScramCredentials", async () => {
   await using server = await openServer();
   const { platform } = server;
   const admin = await server.kafka();
@@ -149,7 +149,7 @@ test("Kafka's own way to make users, which only the administrator may", async ()
   for (const client of [admin, user]) client.close();
 });
 
-/** Topic `orders` for `User:app` from anywhere: READ, ALLOW, by Kafka's numbers. */
+/** Allows `User:app` to read the topic `orders` from any host, in Kafka's numeric codes. */
 const APP_MAY_READ = {
   resourceType: 2,
   resourceName: "orders",
@@ -169,7 +169,7 @@ const ANY_ACL = {
   permissionType: 1,
 };
 
-test("ACLs by Kafka's own requests hold for connections that are open, from the next request on", async () => {
+test("server applies ACLs from Kafka admin requests to open connections", async () => {
   await using server = await openServer();
   const { platform } = server;
   const [admin, app] = [await server.kafka(), await server.kafka()];
@@ -181,16 +181,16 @@ test("ACLs by Kafka's own requests hold for connections that are open, from the 
   const see = async () => {
     const topics = ["orders", "other"].map((name) => ({ name }));
     const flags = { allowAutoTopicCreation: false, includeClusterAuthorizedOperations: true };
-    const answer = await app.ask(metadataApi, 10, { topics, ...flags, includeTopicAuthorizedOperations: true });
-    return answer!.topics.map(({ errorCode, topicAuthorizedOperations }) => [errorCode, topicAuthorizedOperations]);
+    const response = await app.ask(metadataApi, 10, { topics, ...flags, includeTopicAuthorizedOperations: true });
+    return response!.topics.map(({ errorCode, topicAuthorizedOperations }) => [errorCode, topicAuthorizedOperations]);
   };
   const [all, none] = [[0, 3_576], [29, -2_147_483_648]];
   deepEqual(await see(), [all, all]);
 
   const create = async (...creations: readonly Partial<typeof APP_MAY_READ>[]) => {
-    const whole = creations.map((said) => ({ ...APP_MAY_READ, ...said }));
-    const answer = await admin.ask(createAclsApi, 3, { creations: whole });
-    return answer!.results.map(({ errorCode, errorMessage }) => [errorCode, errorMessage]);
+    const whole = creations.map((message) => ({ ...APP_MAY_READ, ...message }));
+    const response = await admin.ask(createAclsApi, 3, { creations: whole });
+    return response!.results.map(({ errorCode, errorMessage }) => [errorCode, errorMessage]);
   };
   const invalid = (text: string) => [42, text];
   deepEqual(
@@ -221,8 +221,8 @@ test("ACLs by Kafka's own requests hold for connections that are open, from the 
       [0, null],
     ],
   );
-  match(server.lines.join("\n"), /from now on users may do only what ACLs allow/);
-  // READ and, with it, DESCRIBE.
+  match(server.lines.join("\n"), /ACLs are now enforced/);
+  // READ implies DESCRIBE.
   deepEqual(await see(), [[0, 1 << 3 | 1 << 8], none]);
 
   const { principal, host, operation, permissionType } = APP_MAY_READ;
@@ -245,7 +245,7 @@ test("ACLs by Kafka's own requests hold for connections that are open, from the 
   for (const client of [admin, app, native]) client.close();
 });
 
-test("no secret is in logs, metrics, settings or answers", async () => {
+test("server exposes no secret in logs, metrics, settings or responses", async () => {
   await using server = await openServer();
   const admin = await server.native(server.admin);
   await admin.access.setPassword("app", "a password of somebody", server.platform);
@@ -268,7 +268,7 @@ test("no secret is in logs, metrics, settings or answers", async () => {
   admin.close();
 });
 
-test("the log says who changed a right or deleted a topic, and nothing of what was refused", async () => {
+test("server writes an audit log of security changes and topic deletions, but not of rejected requests", async () => {
   await using server = await openServer();
   const admin = await server.native(server.admin);
   const rule = { permission: "allow", operation: "all", resource: "topic", pattern: "literal", name: "a" } as const;

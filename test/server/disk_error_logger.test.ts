@@ -8,28 +8,29 @@ import { currentPlatform } from "../adapters/current.ts";
 import { ManualClock } from "../manual_clock.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 
-test("a full disk is in the broker's log once, and again when it had room in between", () => {
+test("DiskErrorLogger logs a full disk once, and again after a recovery", () => {
   const clock = new ManualClock();
   const lines: string[] = [];
   const writes = new DiskErrorLogger(clock, (level, message) => lines.push(`${level} ${message}`));
   const full = new PlatformError("no_space", "write", "/data/orders-0/0.log");
-  const told = "error Cannot write /data/orders-0/0.log: no space. Records are refused until there is room";
+  const expected = "error Rejecting produce requests until disk space or file descriptors are available: " +
+    "Cannot write /data/orders-0/0.log: no space";
   writes.onSuccess();
   for (let count = 0; count < 3; count++) {
     writes.onFailure(full);
-    // A small write still finds room.
+    // A small write can still succeed.
     writes.onSuccess();
     clock.advance(9_999);
   }
-  assert.deepEqual(lines, [told]);
+  assert.deepEqual(lines, [expected]);
   clock.advance(1);
   writes.onSuccess();
   writes.onSuccess();
   writes.onFailure(full);
-  assert.deepEqual(lines, [told, "info The disk takes records again", told]);
+  assert.deepEqual(lines, [expected, "info Disk writes recovered; accepting produce requests", expected]);
 });
 
-async function linesOf(code: PlatformErrorCode, operation: "write" | "sync"): Promise<string[]> {
+async function parseNdjson(code: PlatformErrorCode, operation: "write" | "sync"): Promise<string[]> {
   const disk = new FaultyDisk();
   const lines: string[] = [];
   const settings = settingsWith({ data: "/data", port: 0, httpPort: 0 });
@@ -47,9 +48,9 @@ async function linesOf(code: PlatformErrorCode, operation: "write" | "sync"): Pr
   return lines;
 }
 
-test("the broker's log says that records are not stored, and why", async () => {
-  const [full] = await linesOf("no_space", "write");
-  assert.match(full!, /^Cannot write \/data\/orders-0\/.*: no space\. Records are refused until there is room$/);
-  const [failed] = await linesOf("io", "sync");
-  assert.match(failed!, /^Cannot sync \/data\/orders-0\/.*: io\. What is stored there may take no more records/);
+test("server logs why records could not be stored", async () => {
+  const [full] = await parseNdjson("no_space", "write");
+  assert.match(full!, /^Rejecting produce requests .*: Cannot write \/data\/orders-0\/.*: no space$/);
+  const [failed] = await parseNdjson("io", "sync");
+  assert.match(failed!, /^Disk error; .* may reject writes .*: Cannot sync \/data\/orders-0\/.*: io$/);
 });

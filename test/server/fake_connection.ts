@@ -1,6 +1,6 @@
-/** A connection whose peer is the test: it sends chunks, sees what was written, and may stop taking bytes. */
+/** A connection whose peer is the test, which can send chunks, inspect writes and stall. */
 import { PlatformError } from "../../src/base/errors.ts";
-import { SPOILED } from "../../src/bytes/buffer_pool.ts";
+import { POISON_BYTE } from "../../src/bytes/buffer_pool.ts";
 import type { Cancel, Clock } from "../../src/platform/clock.ts";
 import type { Connection } from "../../src/platform/network.ts";
 
@@ -9,10 +9,10 @@ export class FakeConnection implements Connection {
   readonly tls = null;
   /** Bytes that were written, in order. */
   readonly written: number[] = [];
-  /** Chunks that nobody has read yet. */
+  /** Chunks that have not been read yet. */
   readonly unread: (Uint8Array | null)[] = [];
   closed: "no" | "closed" | "aborted" = "no";
-  /** Set: the peer takes nothing more. */
+  /** Set to simulate a peer that stops reading. */
   isStalled = false;
   #wakeReader: (() => void) | null = null;
   #failWrite: (() => void) | null = null;
@@ -21,7 +21,7 @@ export class FakeConnection implements Connection {
     this.peer = peer;
   }
 
-  /** The peer sends bytes; null ends its side. */
+  /** Delivers bytes from the peer. Null half-closes the connection. */
   send(chunk: Uint8Array | null): void {
     this.unread.push(chunk);
     this.#wakeReader?.();
@@ -36,7 +36,7 @@ export class FakeConnection implements Connection {
   }
 
   recycle(chunk: Uint8Array): void {
-    chunk.fill(SPOILED);
+    chunk.fill(POISON_BYTE);
   }
 
   async write(slices: readonly Uint8Array[]): Promise<void> {
@@ -55,7 +55,7 @@ export class FakeConnection implements Connection {
   }
 }
 
-/** Time that goes on when the test says so. */
+/** A clock that advances only when the test calls `pass`. */
 export class ManualClock implements Clock {
   #nowMs = 1_000_000;
   #calls: { atMs: number; run: () => void }[] = [];
@@ -76,7 +76,7 @@ export class ManualClock implements Clock {
     };
   }
 
-  /** Lets time pass in at most 20 steps, none below 100 ms; calls run in the order of their times. */
+  /** Advances time in at most 20 steps of at least 100 ms, running due timers in order. */
   async pass(durationMs: number): Promise<void> {
     const endMs = this.#nowMs + durationMs;
     const stepMs = Math.max(100, durationMs / 20);
@@ -90,7 +90,7 @@ export class ManualClock implements Clock {
   }
 }
 
-/** Lets everything run that waits for nothing but its turn. */
+/** Yields to the event loop `count` times so that pending work can run. */
 export async function turns(count = 5): Promise<void> {
   for (let turn = 0; turn < count; turn++) await new Promise((resolve) => setTimeout(resolve, 0));
 }

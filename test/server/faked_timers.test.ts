@@ -1,4 +1,4 @@
-/** Test runners can fake time (`jest.useFakeTimers()`): the globals then do nothing until the test moves time on. */
+/** Verifies that `startBroker` works when a test runner fakes the global timers, as `jest.useFakeTimers()` does. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { currentRuntime } from "../adapters/current.ts";
@@ -13,7 +13,7 @@ const TIMERS = [
   "clearImmediate",
 ] as const;
 
-/** Replaces what sinon's fake-timers replace; returns what puts it back. */
+/** Replaces the same globals as sinon's fake-timers. Returns a function that restores them. */
 function fakeTime(): () => void {
   const globals = globalThis as unknown as Record<string, unknown>;
   const before = new Map([...TIMERS, "Date", "performance"].map((name) => [name, globals[name]]));
@@ -27,7 +27,7 @@ function fakeTime(): () => void {
   };
 }
 
-test("a broker inside a test stops under faked timers while a stream is open", { timeout: HANG_MS_MAX }, async () => {
+test("startBroker() stops under fake timers while a stream is open", { timeout: HANG_MS_MAX }, async () => {
   const { startBroker } = await import(`../../adapters/${currentRuntime}/testing.ts`);
   const broker = await startBroker();
   const path = `${broker.http}/v1/topics/orders/records`;

@@ -22,7 +22,7 @@ const noSession = (): ProtocolSession => {
   throw new Error("No other protocol was spoken");
 };
 
-function serve(budget = new MemoryBudget(new ManualClock(), LIMITS.binaryBytesMax), asksCredentials = false) {
+function serve(budget = new MemoryBudget(new ManualClock(), LIMITS.binaryBytesMax), authRequired = false) {
   const connection = new FakeConnection();
   const clock = new ManualClock();
   const broker = new FakeBroker({ nowMs: () => clock.nowMs() });
@@ -31,7 +31,7 @@ function serve(budget = new MemoryBudget(new ManualClock(), LIMITS.binaryBytesMa
     if (authorization !== "good") throw new SentinelError("unauthenticated", "The token is wrong");
     return broker;
   };
-  const gate = asksCredentials ? { broker, brokerFor } : { broker };
+  const gate = authRequired ? { broker, brokerFor } : { broker };
   const served = new BinaryConnection(connection, {
     clock,
     budget,
@@ -42,8 +42,8 @@ function serve(budget = new MemoryBudget(new ManualClock(), LIMITS.binaryBytesMa
   });
   const done = served.run();
   const frames = new ServerFrames();
-  /** What the server has written since the last call. */
-  const answers = async (): Promise<string[]> => {
+  /** Returns the frames that the server wrote since the last call. */
+  const responses = async (): Promise<string[]> => {
     await turns();
     return frames.add(Uint8Array.from(connection.written.splice(0)));
   };
@@ -58,13 +58,13 @@ function serve(budget = new MemoryBudget(new ManualClock(), LIMITS.binaryBytesMa
       frame("data", 1, id, framed(message)),
     ]));
   connection.send(greeting());
-  return { connection, clock, broker, lines, served, done, answers, begin, budget };
+  return { connection, clock, broker, lines, served, done, answers: responses, begin, budget };
 }
 
 const PRODUCE = messageBytes(PRODUCE_REQUEST, { topic: "t", records: [{}] });
 const CONSUME = messageBytes(CONSUME_REQUEST, { topic: "t" });
 
-test("The binary port serves gRPC to who begins with HTTP/2's preface", async () => {
+test("BinaryConnection serves gRPC to a client that sends the HTTP/2 preface", async () => {
   const { answers, begin, connection, done, lines, budget } = serve();
   deepEqual((await answers()).length, 3);
   begin(1, "Produce", PRODUCE);
@@ -74,16 +74,16 @@ test("The binary port serves gRPC to who begins with HTTP/2's preface", async ()
   deepEqual([connection.closed, lines, budget.heldBytes], ["closed", [], 0]);
 });
 
-test("A fault of HTTP/2 is answered, told in the log, and ends the connection", async () => {
+test("GrpcConnection sends GOAWAY, logs and closes on an HTTP/2 protocol error", async () => {
   const { connection, lines, done, answers } = serve();
   connection.send(frame("data", 0, 0, [1]));
   await done;
   match((await answers()).at(-1)!, /^goAway 0 PROTOCOL_ERROR/);
-  match(lines[0]!, /^warn Connection of .* ended: A frame of type 0 came on stream 0/);
+  match(lines[0]!, /^warn Closed connection from .*: A frame of type 0 came on stream 0/);
   equal(connection.closed, "closed");
 });
 
-test("finish ends streams with UNAVAILABLE, then the connection", async () => {
+test("GrpcConnection.finish() ends streams with UNAVAILABLE and then closes", async () => {
   const { served, broker, begin, answers, done, connection } = serve();
   await broker.createTopic("t");
   begin(1, "Consume", CONSUME, FOLLOW);
@@ -97,7 +97,7 @@ test("finish ends streams with UNAVAILABLE, then the connection", async () => {
   equal(connection.closed, "closed");
 });
 
-test("A connection that never reads is bounded by the budget and cut; its answers stop the reading", async () => {
+test("GrpcConnection bounds the memory of a stalled client, stops reading and then aborts", async () => {
   const { served, broker, begin, connection, clock, done, lines, budget } = serve();
   const value = new Uint8Array(100_000);
   for (let at = 0; at < 20; at++) {
@@ -112,13 +112,13 @@ test("A connection that never reads is bounded by the budget and cut; its answer
   await turns();
   equal(connection.unread.length, 2);
   await clock.pass(LIMITS.connectionWriteStallMsMax + 1);
-  served.checkTime(clock.monotonicMs());
+  served.checkTimeouts(clock.monotonicMs());
   await done;
-  match(lines[0]!, /took no byte of its answers/);
+  match(lines[0]!, /did not read its responses/);
   deepEqual([connection.closed, budget.heldBytes], ["aborted", 0]);
 });
 
-test("Connections that never read stay within the budget together, each with what it may always hold", async () => {
+test("GrpcConnection keeps many stalled clients within the shared budget plus a minimum each", async () => {
   const budget = new MemoryBudget(new ManualClock(), 4 * 1024 * 1024);
   const value = new Uint8Array(100_000);
   const peers = Array.from({ length: 40 }, () => serve(budget));
@@ -133,22 +133,22 @@ test("Connections that never read stay within the budget together, each with wha
     await turns(1);
     peakBytes = Math.max(peakBytes, budget.heldBytes);
   }
-  // Without a bound it would be 4 calls of 1 MiB each. What each holds always: a batch, the record from it, a write.
+  // Unbounded, each would hold 4 calls of 1 MiB. The minimum per connection is a batch, its record and one write.
   const alwaysBytes = 5 * value.length;
   ok(peakBytes < budget.bytesMax + peers.length * alwaysBytes, `${peakBytes} bytes are held`);
-  for (const { served } of peers) served.cut("the test is over");
+  for (const { served } of peers) served.abort("the test is over");
   await turns();
   equal(budget.heldBytes, 0);
 });
 
-test("A silent connection is asked whether it is there, and closed when nobody needs it", async () => {
+test("GrpcConnection pings a silent client and closes an idle connection without calls", async () => {
   const { served, broker, begin, answers, clock, done, connection } = serve();
   await broker.createTopic("t");
   begin(1, "Consume", CONSUME, FOLLOW);
   await answers();
   const pass = async (ms: number) => {
     await clock.pass(ms);
-    served.checkTime(clock.monotonicMs());
+    served.checkTimeouts(clock.monotonicMs());
     return await answers();
   };
   const half = LIMITS.connectionIdleMsMax / 2;
@@ -163,19 +163,19 @@ test("A silent connection is asked whether it is there, and closed when nobody n
   equal(connection.closed, "closed");
 });
 
-test("A call that needs little is answered while others wait for memory", async () => {
+test("GrpcConnection serves a small call while response memory is exhausted", async () => {
   const budget = new MemoryBudget(new ManualClock(), LIMITS.binaryBytesMax);
-  budget.answers.change(budget.answers.bytesMax);
+  budget.responses.change(budget.responses.bytesMax);
   for (const bytes of [LIMITS.smallRequestBytesMax, 100]) {
     const { broker, begin, answers, served } = serve(budget);
     broker.append("t", 0, buildRecordBatch([{ key: null, value: new Uint8Array(bytes), headers: [] }], { nowMs: 1 }));
     begin(1, "Consume", CONSUME);
     equal((await answers()).some((line) => line.startsWith("data")), bytes === 100);
-    served.cut("the test is over");
+    served.abort("the test is over");
   }
 });
 
-/** Calls of the health service whose messages never end. */
+/** Builds health check calls whose request messages are incomplete. */
 function unfinishedChecks(count: number): Uint8Array {
   return concatBytes(
     Array.from({ length: count }, (_, at) => 3 + 2 * at).flatMap((id) => [
@@ -185,9 +185,9 @@ function unfinishedChecks(count: number): Uint8Array {
   );
 }
 
-test("A connection without credentials may hold little, and less while memory is scarce", async () => {
+test("GrpcConnection limits the memory of an unauthenticated client, more strictly under load", async () => {
   for (
-    const [othersBytes, count, token, isCut] of [
+    const [othersBytes, count, token, isClosed] of [
       [0, 100, "bad", false],
       [0, 200, "bad", true],
       [LIMITS.binaryBytesMax / 4, 2, "bad", false],
@@ -201,8 +201,8 @@ test("A connection without credentials may hold little, and less while memory is
     await answers();
     connection.send(unfinishedChecks(count));
     await answers();
-    equal(/without credentials/.test(lines.join()), isCut, `${count} calls`);
-    equal(budget.heldBytes === othersBytes, isCut);
+    equal(/unauthenticated client used/.test(lines.join()), isClosed, `${count} calls`);
+    equal(budget.heldBytes === othersBytes, isClosed);
     connection.send(null);
     await done;
   }

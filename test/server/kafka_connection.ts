@@ -9,7 +9,7 @@ import type { AnySchema, MessageInput, MessageValue } from "../../src/schema/mes
 import { readResponse } from "../protocols/kafka/kafka_fixture.ts";
 import { requestFrame } from "../protocols/kafka/request_frame.ts";
 
-/** A Kafka client as far as tests of a whole server need one: a request at a time. */
+/** A minimal Kafka client for server tests, with one request in flight at a time. */
 export class KafkaConnection {
   readonly #connection;
 
@@ -21,29 +21,29 @@ export class KafkaConnection {
     return new KafkaConnection(await network.connect(address));
   }
 
-  /** Null: the broker has ended the connection. */
+  /** Sends a request and returns its response, or null if the broker closed the connection. */
   async ask<Q extends AnySchema, A extends AnySchema>(
     api: KafkaApi<Q, A>,
     version: number,
     request: MessageInput<Q>,
   ): Promise<MessageValue<A> | null> {
     await this.#connection.write([requestFrame(api, version, request)]);
-    let answer = new Uint8Array(0);
-    while (answer.length < 4 || answer.length < 4 + new DataView(answer.buffer).getInt32(0)) {
+    let response = new Uint8Array(0);
+    while (response.length < 4 || response.length < 4 + new DataView(response.buffer).getInt32(0)) {
       const chunk = await this.#connection.read();
       if (chunk === null) return null;
-      answer = new Uint8Array([...answer, ...chunk]);
+      response = new Uint8Array([...response, ...chunk]);
     }
-    return readResponse(api, version, answer);
+    return readResponse(api, version, response);
   }
 
   async plain(user: string, password: string): Promise<number> {
     const handshake = await this.ask(saslHandshakeApi, 1, { mechanism: "PLAIN" });
     deepEqual(handshake, { errorCode: 0, mechanisms: ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"] });
-    const answer = await this.ask(saslAuthenticateApi, 2, {
+    const response = await this.ask(saslAuthenticateApi, 2, {
       authBytes: new TextEncoder().encode(`\0${user}\0${password}`),
     });
-    return answer!.errorCode;
+    return response!.errorCode;
   }
 
   async scram(platform: Platform, mechanism: ScramMechanism, user: string, password: string) {
@@ -51,7 +51,7 @@ export class KafkaConnection {
     const client = new ScramClient(platform.pbkdf2, mechanism, { user, password }, "nonce");
     const first = await this.ask(saslAuthenticateApi, 2, { authBytes: client.first() });
     const last = await this.ask(saslAuthenticateApi, 2, { authBytes: (await client.final(first!.authBytes))! });
-    equal(client.isAnsweredBy(last!.authBytes), last!.errorCode === 0);
+    equal(client.verifyServerFinal(last!.authBytes), last!.errorCode === 0);
     return last!.errorCode;
   }
 

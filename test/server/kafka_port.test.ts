@@ -13,7 +13,7 @@ import { requestFrame } from "../protocols/kafka/request_frame.ts";
 
 const platform = currentPlatform({ memory: true });
 
-/** Sends `frames` in one piece; the response frames until the broker closes or `count` of them came. */
+/** Sends `frames` in one write and returns the responses, until `count` have arrived or the broker closes. */
 async function exchange(address: string, frames: readonly Uint8Array[], count: number): Promise<Uint8Array[]> {
   const [host, port] = address.split(":");
   const connection = await platform.network.connect({ host: host!, port: Number(port) });
@@ -46,7 +46,7 @@ const produceRequest = (value: string) => ({
   topicData: [{ name: "orders", partitionData: [{ index: 0, records: batchOf([value]) }] }],
 });
 
-test("startBroker's kafka address speaks Kafka: pipelined requests are answered in their order", async () => {
+test("Kafka port responds to pipelined requests in order", async () => {
   await using broker = await startTestBroker(currentPlatform({ memory: true }));
   const topics = [{ name: "orders" }];
   const authorized = { includeClusterAuthorizedOperations: false, includeTopicAuthorizedOperations: false };
@@ -72,7 +72,7 @@ test("startBroker's kafka address speaks Kafka: pipelined requests are answered 
   equal(fetched.highWatermark, 3);
 });
 
-test("the connection closes at what Kafka does not answer, behind the answers that came before", async () => {
+test("Kafka port sends the earlier responses and then closes on an unsupported request", async () => {
   await using broker = await startTestBroker(currentPlatform({ memory: true }));
   const known = requestFrame(apiVersionsApi, 0, {}, { correlationId: 1 });
   const unknown = requestFrame({ ...apiVersionsApi, key: 999 }, 0, {}, { correlationId: 2 });
@@ -82,7 +82,7 @@ test("the connection closes at what Kafka does not answer, behind the answers th
   deepEqual((await exchange(broker.kafka, [known, outdated, known], 3)).map(correlationId), [1]);
 });
 
-test("far more requests than may be in work are served in their order, and each sees all that came before", async () => {
+test("Kafka port processes requests in order far beyond the in-flight limit", async () => {
   await using broker = await startTestBroker(currentPlatform({ memory: true }));
   const topics = [{ name: "orders" }];
   const authorized = { includeClusterAuthorizedOperations: false, includeTopicAuthorizedOperations: false };

@@ -1,4 +1,4 @@
-/** Fears: a client is sent to an address of another network; a second port is a way around the rules of the first. */
+/** Verifies that each listener advertises the addresses of its own network and enforces the same security rules. */
 import { deepEqual, equal, rejects, throws } from "node:assert/strict";
 import { test } from "node:test";
 import { memoryDisk } from "../../adapters/memory/disk.ts";
@@ -9,7 +9,7 @@ import { connectNative } from "../../src/client/native/native_client.ts";
 import { describeClusterApi } from "../../src/protocols/kafka/wire/messages/describe_cluster.ts";
 import { findCoordinatorApi } from "../../src/protocols/kafka/wire/messages/find_coordinator.ts";
 import { metadataApi } from "../../src/protocols/kafka/wire/messages/metadata.ts";
-import { makeSecret } from "../../src/sasl/secret_file.ts";
+import { generateSecret } from "../../src/sasl/secret_file.ts";
 import { plannedListeners } from "../../src/server/listeners.ts";
 import { startServer } from "../../src/server/server.ts";
 import { currentPlatform } from "../adapters/current.ts";
@@ -35,34 +35,34 @@ async function open(flags: object, files: Readonly<Record<string, string>> = {})
   return Object.assign(server, { [Symbol.asyncDispose]: () => server.stop(1_000) });
 }
 
-/** What Metadata, DescribeCluster and FindCoordinator say. */
-async function toldAt(address: Address): Promise<string[]> {
+/** Returns the addresses that Metadata, DescribeCluster and FindCoordinator advertise. */
+async function advertisedAt(address: Address): Promise<string[]> {
   const connection = await KafkaConnection.open(platform, address);
   const no = { includeClusterAuthorizedOperations: false, includeTopicAuthorizedOperations: false };
-  const answers = [
+  const results = [
     (await connection.ask(metadataApi, 9, { ...no, topics: [], allowAutoTopicCreation: false }))!.brokers,
     (await connection.ask(describeClusterApi, 0, { ...no, endpointType: 1, includeFencedBrokers: false }))!.brokers,
     [(await connection.ask(findCoordinatorApi, 2, { key: "workers", keyType: 0, coordinatorKeys: [] }))!],
   ];
   connection.close();
-  return answers.map((nodes) => nodes.map(({ host, port }) => `${host}:${port}`).join());
+  return results.map((nodes) => nodes.map(({ host, port }) => `${host}:${port}`).join());
 }
 
-test("each listener tells Kafka's clients its own address", async () => {
+test("listeners advertise their own address to Kafka clients", async () => {
   await using server = await open({ advertise: "out:1", listeners: TWO, advertisedListeners: "inside://in:2" });
   const vpn = server.listeners.get("vpn")!;
-  deepEqual(await toldAt(server.binary), Array(3).fill("out:1"));
-  deepEqual(await toldAt(server.listeners.get("inside")!), Array(3).fill("in:2"));
-  deepEqual(await toldAt(vpn), Array(3).fill(`127.0.0.1:${vpn.port}`));
+  deepEqual(await advertisedAt(server.binary), Array(3).fill("out:1"));
+  deepEqual(await advertisedAt(server.listeners.get("inside")!), Array(3).fill("in:2"));
+  deepEqual(await advertisedAt(vpn), Array(3).fill(`127.0.0.1:${vpn.port}`));
   const { value } = server.broker.describeBrokerConfig().find(({ name }) => name === "advertised.listeners")!;
   equal(value, `PLAINTEXT://out:1,inside://in:2,vpn://127.0.0.1:${vpn.port}`);
 });
 
-test("each listener asks for credentials, and speaks TLS unless it is told not to", async () => {
+test("listeners require authentication, and use TLS unless configured as plaintext", async () => {
   await using server = await open(
     { listeners: TWO, plaintextListener: ["inside"], secretFile: "/secret", tlsCert: "/pem", tlsKey: "/key" },
     {
-      "/secret": makeSecret(platform.random),
+      "/secret": generateSecret(platform.random),
       "/pem": certificateText("server.pem"),
       "/key": certificateText("server.key"),
     },
@@ -79,23 +79,23 @@ test("each listener asks for credentials, and speaks TLS unless it is told not t
   }
 });
 
-test("listeners that are open to all, cannot be found or are too many are refused", () => {
+test("plannedListeners() rejects unauthenticated, unreachable and too many listeners", () => {
   const many = (count: number) => ({ listeners: Array.from({ length: count }, (_, at) => `n${at}://[::1]:0`).join() });
   const planned = (flags: object) => plannedListeners(SETTINGS.parse(flags));
   const max = LIMITS.namedListenersMax;
   for (const count of [max - 1, max]) equal(planned(many(count)).length, count + 1);
-  throws(() => planned(many(max + 1)), /more than 8/);
+  throws(() => planned(many(max + 1)), /at most 8/);
   throws(() => planned({ listeners: "a://localhost" }), /is not name:/);
-  throws(() => planned({ listeners: `${TWO},${TWO}` }), /inside twice/);
-  throws(() => planned({ listeners: "SSL://localhost:1" }), /chooses no protocol/);
-  throws(() => planned({ listeners: "a://10.0.0.1:1" }), /nobody would be asked for credentials/);
-  throws(() => planned({ listeners: "a://0.0.0.0:1", insecure: true }), /need an address/);
-  throws(() => planned({ listeners: TWO, advertisedListeners: "vpn://h:0" }), /need an address/);
-  throws(() => planned({ listeners: TWO, advertisedListeners: "a://h:1" }), /no listener a/);
-  throws(() => planned({ plaintextListener: ["a"] }), /no listener a/);
+  throws(() => planned({ listeners: `${TWO},${TWO}` }), /inside is listed twice/);
+  throws(() => planned({ listeners: "SSL://localhost:1" }), /do not select a security protocol/);
+  throws(() => planned({ listeners: "a://10.0.0.1:1" }), /authentication is not enabled/);
+  throws(() => planned({ listeners: "a://0.0.0.0:1", insecure: true }), /needs an address/);
+  throws(() => planned({ listeners: TWO, advertisedListeners: "vpn://h:0" }), /needs an address/);
+  throws(() => planned({ listeners: TWO, advertisedListeners: "a://h:1" }), /Listener a is not defined/);
+  throws(() => planned({ plaintextListener: ["a"] }), /Listener a is not defined/);
 });
 
-deepTest("in a cluster a listener names those of its name on the other nodes, and no node that has none", async () => {
+deepTest("listeners in a cluster advertise only the nodes that have a listener of the same name", async () => {
   const ports = await freeClusterPorts(platform.network, 3);
   const cluster = ports.map((port) => `127.0.0.1:${port}`).join();
   const servers = await Promise.all(
@@ -106,12 +106,12 @@ deepTest("in a cluster a listener names those of its name on the other nodes, an
   try {
     await Promise.all(servers.map((server) => server.whenReady()));
     const endMs = performance.now() + HANG_MS_MAX;
-    let told: string | undefined;
-    // What a node says of itself may still be on its way.
-    while (told !== "n1:1,n3:1" && performance.now() < endMs) {
-      [told] = await toldAt(servers[0]!.listeners.get("inside")!);
+    let advertised: string | undefined;
+    // The other nodes' registrations may not have propagated yet.
+    while (advertised !== "n1:1,n3:1" && performance.now() < endMs) {
+      [advertised] = await advertisedAt(servers[0]!.listeners.get("inside")!);
     }
-    equal(told, "n1:1,n3:1");
+    equal(advertised, "n1:1,n3:1");
   } finally {
     await Promise.all(servers.map((server) => server.stop(1_000)));
   }
@@ -121,5 +121,5 @@ deepTest("a node that --cluster lists as localhost advertises that name", async 
   const [port] = await freeClusterPorts(platform.network, 1);
   await using server = await open({ port, cluster: `localhost:${port}` });
   await server.whenReady();
-  equal((await toldAt(server.binary))[0], `localhost:${port}`);
+  equal((await advertisedAt(server.binary))[0], `localhost:${port}`);
 });

@@ -1,6 +1,6 @@
 /**
- * Memory of frames is used again. Here it is overwritten before that, so that whoever looks at it too late reads garbage:
- * what comes back must be what was sent, byte for byte.
+ * Verifies that frame buffers are not used after they are returned to the pool. Tests poison returned buffers, so a
+ * late read would corrupt the records that come back.
  */
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
@@ -24,7 +24,7 @@ const TOPIC = "reuse";
 /** Larger than a tail cache, so that batches leave it while the test runs. */
 const BATCHES = 24;
 
-/** One client that speaks in frames. */
+/** A client that sends and receives raw frames. */
 class Client {
   readonly #connection: Connection;
   readonly #decoder = new FrameDecoder({ bodyBytesMax: 64_000_000 });
@@ -37,7 +37,7 @@ class Client {
     return this.#connection.write([frame]);
   }
 
-  /** The next response, length first. */
+  /** Returns the next response, including its length prefix. */
   async receive(): Promise<Uint8Array> {
     for (let body = this.#decoder.next(); true; body = this.#decoder.next()) {
       if (body !== null && !isFrameFault(body)) {
@@ -57,7 +57,9 @@ class Client {
   }
 }
 
-/** One record whose value tells its batch, of a size that takes every path: in a chunk, put together, over the pool. */
+/**
+ * Builds a batch with a unique value. The sizes cover frames within one chunk, reassembled frames and oversized ones.
+ */
 function batchOf(index: number): Uint8Array {
   const random = new SeededRandom(index + 1);
   const sizes = [900, 40_000, 150_000, 700_000, 990_000, 300_000];
@@ -76,13 +78,13 @@ async function readAll(client: Client, from: number, upTo: number): Promise<Reco
     const partitions = [{ partition: 0, fetchOffset: offset, partitionMaxBytes: 4_000_000 }];
     const request = { maxWaitMs: 10_000, minBytes: 1, forgottenTopicsData: [], topics: [{ topic: TOPIC, partitions }] };
     await client.send(requestFrame(fetchApi, 11, request));
-    const answer = readResponse(fetchApi, 11, await client.receive()).responses[0]!.partitions[0]!;
-    equal(answer.errorCode, 0);
-    const { records } = answer;
+    const response = readResponse(fetchApi, 11, await client.receive()).responses[0]!.partitions[0]!;
+    equal(response.errorCode, 0);
+    const { records } = response;
     ok(records !== null && records.length > 0);
     for (let at = 0; at < records.length;) {
       const batch = parseRecordBatch(records, at, { verifyCrc: true, batchBytesMax: 4_000_000 });
-      ok(batch instanceof RecordBatch, "a batch came back damaged");
+      ok(batch instanceof RecordBatch, "a fetched batch is corrupt");
       found.push(batch);
       at += batch.sizeBytes;
       offset = batch.endOffset;
@@ -120,12 +122,12 @@ async function withServer(
 
 const settings: readonly (readonly [string, Readonly<Record<string, string>>])[] = [
   ["the segment log", {}],
-  ["the tree", { "storage.engine": "lsm" }],
+  ["the tree", { "the LSM store": "lsm" }],
   ["a topic that compresses", { "compression.type": "gzip" }],
 ];
 
 for (const [name, config] of bySize(settings.slice(0, 1), settings)) {
-  test(`what was sent is what is stored and read, while its memory is used again: ${name}`, async () => {
+  test(`buffer reuse does not corrupt stored or fetched records: ${name}`, async () => {
     await withServer(currentPlatform({ memory: true }), async (server, connect) => {
       await server.broker.createTopic(TOPIC, { partitions: 1, config });
       const [producer, reader] = [await connect(), await connect()];
@@ -133,11 +135,11 @@ for (const [name, config] of bySize(settings.slice(0, 1), settings)) {
       const sending = (async () => {
         for (const batch of sent) await producer.send(produce(batch));
       })();
-      // One reader follows the end: it gets views of what has just come.
+      // A consumer at the log end receives views of buffers that just arrived.
       const following = readAll(reader, 0, BATCHES);
-      for (let answers = 0; answers < BATCHES; answers += 1) {
-        const answer = readResponse(produceApi, 9, await producer.receive()).responses[0]!.partitionResponses[0]!;
-        equal(answer.errorCode, 0);
+      for (let received = 0; received < BATCHES; received += 1) {
+        const response = readResponse(produceApi, 9, await producer.receive()).responses[0]!.partitionResponses[0]!;
+        equal(response.errorCode, 0);
       }
       await sending;
       const read = [await following, await readAll(reader, 0, BATCHES)];
@@ -149,7 +151,7 @@ for (const [name, config] of bySize(settings.slice(0, 1), settings)) {
   });
 }
 
-test("memory is not used again before its batch is written, though nobody waits for the answer", async () => {
+test("buffer reuse waits until the batch is written, even with acks=0", async () => {
   const disk = new FaultyDisk();
   const platform = { ...currentPlatform(), disk };
   await withServer(platform, async (server, connect) => {

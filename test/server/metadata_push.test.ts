@@ -1,4 +1,4 @@
-/** What a broker tells the metadata API, and when, by a clock that the test moves. */
+/** Tests what `MetadataPush` sends and when, with a manual clock. */
 import { deepEqual, equal, match, ok, rejects } from "node:assert/strict";
 import { createPublicKey, verify } from "node:crypto";
 import { test } from "node:test";
@@ -20,7 +20,7 @@ const publicKey = createPublicKey({ format: "jwk", key: { kty: "OKP", crv: "Ed25
 const URL_OF_API = "https://metadata.example";
 const TAKEN: PutResponse = { status: 204, text: "" };
 
-/** A push over topics with one partition each, whose answers a test names; without one it is taken. */
+/** Starts a push for single-partition topics. Requests succeed unless the test queues another response. */
 async function pushing() {
   const clock = new ManualClock();
   const leaders = new Map([["orders", 1]]);
@@ -31,17 +31,17 @@ async function pushing() {
     removed?: string[];
     topics: { name: string; leaders: number[] }[];
   }[] = [];
-  const answers: (PutResponse | PlatformError)[] = [];
-  const told: string[] = [];
+  const responses: (PutResponse | PlatformError)[] = [];
+  const logged: string[] = [];
   const outbound: OutboundHttp = {
     ...platform.outbound!,
     async put(url, body, { headers }) {
       equal(url, `${URL_OF_API}/v1/metadata`);
       ok(verify(null, body, publicKey, new Uint8Array(Buffer.from(headers["sentinel-signature"]!, "base64"))));
       sent.push(JSON.parse(new TextDecoder().decode(body)));
-      const answer = answers.shift() ?? TAKEN;
-      if (answer instanceof PlatformError) throw answer;
-      return answer;
+      const response = responses.shift() ?? TAKEN;
+      if (response instanceof PlatformError) throw response;
+      return response;
     },
   };
   const cluster = { clusterId: "c", controller: 1, controllerEpoch: 1, nodes: [{ id: 1, host: "a", port: 1 }] };
@@ -57,19 +57,19 @@ async function pushing() {
     url: URL_OF_API,
     privateKey,
     partitioner: "murmur2",
-    log: (_level, message) => told.push(message),
+    log: (_level, message) => logged.push(message),
   });
   const ended = push.run(broker);
-  /** Lets the push come to its next pause, then moves the clock. */
+  /** Waits until the push is idle, advances the clock, and waits again. */
   const pass = async (ms: number): Promise<void> => {
     while (clock.pending === 0) await new Promise((resolve) => setTimeout(resolve, 0));
     clock.advance(ms);
     while (clock.pending === 0) await new Promise((resolve) => setTimeout(resolve, 0));
   };
-  return { clock, cluster, leaders, sent, answers, told, push, ended, pass };
+  return { clock, cluster, leaders, sent, answers: responses, told: logged, push, ended, pass };
 }
 
-test("a change is pushed at the next look, and unchanged metadata every ten seconds", async () => {
+test("MetadataPush sends changes at the next poll and a heartbeat every ten seconds", async () => {
   const { clock, leaders, sent, push, ended, pass } = await pushing();
   for (let second = 0; second < 9; second++) await pass(1_000);
   equal(sent.length, 1);
@@ -88,7 +88,7 @@ test("a change is pushed at the next look, and unchanged metadata every ten seco
   equal(clock.pending, 0);
 });
 
-test("a refusal is told once, and a version from a clock that was ahead is caught up with", async () => {
+test("MetadataPush logs a failure once and catches up with a higher version", async () => {
   const { clock, sent, answers, told, push, ended, pass } = await pushing();
   await pass(0);
   const version = clock.nowMs() + 1_000_000;
@@ -102,13 +102,13 @@ test("a refusal is told once, and a version from a clock that was ahead is caugh
   equal(sent.at(-1)!.version, version + 1);
   equal(sent.at(-1)!.base, undefined);
   equal(told.length, 2);
-  match(told[0]!, /does not take snapshots\. Cannot reach/);
-  match(told[1]!, /takes snapshots again/);
+  match(told[0]!, /failed: Cannot reach/);
+  match(told[1]!, /recovered/);
   push.stop();
   await ended;
 });
 
-test("only the controller speaks, and it begins each epoch with all topics", async () => {
+test("MetadataPush sends only on the controller and starts each epoch with a full snapshot", async () => {
   const { cluster, leaders, sent, push, ended, pass } = await pushing();
   await pass(0);
   Object.assign(cluster, { controller: 2, controllerEpoch: 2 });
@@ -125,13 +125,13 @@ test("only the controller speaks, and it begins each epoch with all topics", asy
   await ended;
 });
 
-test("a public key is that of RFC 8032", async () => {
+test("publicKeyOf() matches the RFC 8032 test vector", async () => {
   equal(await platform.outbound!.publicKeyOf(privateKey), PUBLIC_KEY);
 });
 
-test("a secret that is missing is told before the broker starts", async () => {
+test("MetadataPush.open() requires a secret file", async () => {
   const log = (): void => {};
   equal(await MetadataPush.open(platform, settingsWith({}), log), null);
   const settings = settingsWith({ metadataPush: URL_OF_API });
-  await rejects(MetadataPush.open(platform, settings, log), /--metadata-push needs --secret-file FILE/);
+  await rejects(MetadataPush.open(platform, settings, log), /--metadata-push requires --secret-file/);
 });

@@ -1,4 +1,4 @@
-/** A whole broker with certificates as people make them: `deploy/tls/certificate.sh`. */
+/** Tests certificate renewal on a real broker, with certificates from `deploy/tls/certificate.sh`. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { readFile } from "node:fs/promises";
@@ -14,14 +14,14 @@ import { deepTest } from "../test_size.ts";
 
 const SCRIPT = fileURLToPath(new URL("../../deploy/tls/certificate.sh", import.meta.url));
 
-deepTest("certificates of deploy/tls are made anew, and both ports show them without a restart", async () => {
+deepTest("server presents a renewed certificate on both ports without a restart", async () => {
   await using directory = await makeTemporaryDirectory();
   const make = (...args: string[]) => promisify(execFile)("sh", [SCRIPT, directory.path, ...args]);
   await make("server", "localhost", "127.0.0.1");
   await make("client", "orders-app");
   const text = (name: string): Promise<string> => readFile(`${directory.path}/${name}`, "utf8");
   const client = { ca: await text("ca.pem"), cert: await text("orders-app.pem"), key: await text("orders-app.key") };
-  /** The serial number of what a port shows. */
+  /** Returns the serial number of the certificate that a port presents. */
   const shown = (port: number): Promise<string> =>
     new Promise((resolve, reject) => {
       const socket = connect({ port, host: "127.0.0.1", ...client }, () => {
@@ -44,7 +44,7 @@ deepTest("certificates of deploy/tls are made anew, and both ports show them wit
   let whenRenewed: () => void = () => {};
   const renewed = new Promise<void>((resolve) => whenRenewed = resolve);
   const server = await startServer({ ...currentPlatform(), disk: memoryDisk() }, settings, {
-    log: (_level, message) => message.includes("new certificate") && whenRenewed(),
+    log: (_level, message) => message.includes("Reloaded the TLS certificate") && whenRenewed(),
   });
   const before = await shown(server.binary.port);
   assert.equal(await shown(server.http.port), before);

@@ -1,5 +1,5 @@
 /** The broker's process: it starts, dies, loses its power and starts again, over what its disk holds. */
-import { TREE_DIRECTORY } from "../../src/cluster/shared_lsm_store.ts";
+import { LSM_DIRECTORY } from "../../src/cluster/shared_lsm_store.ts";
 import { ScheduledLatency } from "../../adapters/simulation/disk_latency.ts";
 import { afterPowerLoss, pendingSequences, type PowerLoss } from "../../adapters/simulation/power_loss.ts";
 import { type SimulatedProcess, startProcess } from "../../adapters/simulation/platform.ts";
@@ -228,14 +228,14 @@ export class BrokerNode {
   #checkReport(report: OpenReport): void {
     const { probes, model } = this.#world;
     const violate = (invariant: string, detail: string): void => this.#world.violate(invariant, detail);
-    probes.sometimes("a tail was cut at a start", report.cutBytes > 0);
+    probes.sometimes("a tail was cut at a start", report.truncatedBytes > 0);
     probes.sometimes("a start after a clean stop", this.#lastEnd === "stop");
     probes.sometimes("a start after a kill", this.#lastEnd === "kill");
     probes.sometimes("a start after a power loss", this.#lastEnd === "power");
-    if (this.#lastEnd === "stop" && report.cutBytes > 0) {
-      violate("I44", `a start after a clean stop cut ${report.cutBytes} bytes`);
+    if (this.#lastEnd === "stop" && report.truncatedBytes > 0) {
+      violate("I44", `a start after a clean stop cut ${report.truncatedBytes} bytes`);
     }
-    const left = report.setAside.find((name) => name.startsWith(`${TREE_DIRECTORY}/`));
+    const left = report.setAside.find((name) => name.startsWith(`${LSM_DIRECTORY}/`));
     if (left !== undefined) violate("I43", `the tree has records that no topic knows: ${left}`);
     const isDamaged = model.damagedDirectories.size > 0;
     if (report.offline.length > 0 && !isDamaged && !this.needsRestart) {

@@ -68,7 +68,7 @@ deepTest("mutant: a broker that takes every retry for a new batch is found", asy
 
 deepTest("mutant: a scrub that does not look is found, and so is one that calls sound data damaged", async () => {
   const { units } = LogScrubber.prototype;
-  const lie = (path: string): CorruptRange => ({ path, position: 0, detail: "a lie", isMended: false });
+  const lie = (path: string): CorruptRange => ({ path, position: 0, detail: "a lie", isRepaired: false });
   const mutants: readonly [RegExp, (damage: CorruptRange) => readonly CorruptRange[]][] = [
     [/I44: the scrub has read everything and did not tell/, () => []],
     [/I42: nothing was damaged, and the scrub tells of it/, (damage) => [damage]],
@@ -79,7 +79,7 @@ deepTest("mutant: a scrub that does not look is found, and so is one that calls 
         return units.call(this).map((unit) => ({
           ...unit,
           scrub: async (pace) => {
-            await pace.take(unit.sizeBytes);
+            await pace.acquire(unit.sizeBytes);
             return found(lie(unit.path));
           },
         }));

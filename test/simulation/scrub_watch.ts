@@ -4,7 +4,7 @@
  */
 import type { SentinelError } from "../../src/base/errors.ts";
 import type { Broker } from "../../src/broker/broker.ts";
-import { TREE_DIRECTORY } from "../../src/cluster/shared_lsm_store.ts";
+import { LSM_DIRECTORY } from "../../src/cluster/shared_lsm_store.ts";
 import { OFFSETS_TOPIC } from "../../src/metadata/internal_topics.ts";
 import type { World } from "./world.ts";
 
@@ -92,7 +92,7 @@ export class ScrubWatch {
 
 /** A tree keeps more than what its partitions have: what is superseded goes when it is merged. */
 function treeBytes({ volume }: World): number {
-  return volume.filePaths().filter((path) => path.includes(`/${TREE_DIRECTORY}/`)).reduce((sum, path) => {
+  return volume.filePaths().filter((path) => path.includes(`/${LSM_DIRECTORY}/`)).reduce((sum, path) => {
     const node = volume.find(path);
     return sum + (node?.kind === "file" ? node.visible.sizeBytes : 0);
   }, 0);

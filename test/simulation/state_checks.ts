@@ -8,7 +8,7 @@ export function checkState(world: World): void {
   world.probes.sometimes("compaction removed records", running.broker.counters.compactionRemovedRecords > 0);
   world.probes.sometimes("an index of keys was built anew", running.broker.counters.keyIndexRebuilds > 0);
   for (const connection of running.listener.connections) {
-    const { requestsInWork } = connection;
+    const { requestsInFlight: requestsInWork } = connection;
     checkBytesHeld(connection, world.configuration);
     world.probes.sometimes(
       "a connection was not read until its requests were answered",

@@ -226,8 +226,8 @@ deepTest("an old topic comes into the bucket, and only a clear word gives the bu
   assert.equal(await world.values(), "b");
   await assert.rejects(world.restart({ bucket: undefined }), /orders has its past in a bucket/);
   world.store.objects.clear();
-  await assert.rejects(world.restart(), /--bucket-is-new/);
-  await world.restart({ bucketIsNew: true });
+  await assert.rejects(world.restart(), /--bucket-reinitialize/);
+  await world.restart({ bucketReinitialize: true });
   await world.upload("c");
   await assert.rejects(world.alter({ "remote.storage.enable": "false" }), /would lose/);
   await world.alter({ "remote.storage.enable": "false", "remote.log.delete.on.disable": "true" });
@@ -289,8 +289,8 @@ deepTest("a first start outlasts a few errors of the store, and no more", async 
     world.store.fateOf = (operation) => operation === "remove" && errors-- > 0 ? REFUSED : SERVED;
     return world.restart();
   };
-  await start(BUCKET_LIMITS.firstTriesMax - 1);
-  await assert.rejects(start(BUCKET_LIMITS.firstTriesMax), /Cannot remove probes/);
+  await start(BUCKET_LIMITS.startupAttemptsMax - 1);
+  await assert.rejects(start(BUCKET_LIMITS.startupAttemptsMax), /Cannot remove probes/);
 });
 
 /** Uploads the record `a` and a control batch in one segment, then appends another control batch. */

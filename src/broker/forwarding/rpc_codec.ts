@@ -5,7 +5,7 @@
 import { asSentinelError, type ErrorCode, ERRORS, type FieldError, SentinelError } from "../../base/errors.ts";
 import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
-import { type CborValue, decodeCbor, isCborFault } from "../../cbor/decode_cbor.ts";
+import { type CborValue, decodeCbor, isCborError } from "../../cbor/decode_cbor.ts";
 import { type CborInput, encodeCbor } from "../../cbor/encode_cbor.ts";
 import { parseRecordBatch, RecordBatch } from "../../records/record_batch.ts";
 
@@ -58,7 +58,7 @@ export function decodeOutcome(bytes: Uint8Array): RpcResponse {
 
 function decoded(bytes: Uint8Array): CborValue {
   const read = decodeCbor(bytes, { depthMax: LIMITS.bodyDepthMax, itemsMax: LIMITS.callItemsMax });
-  if (isCborFault(read)) throw unreadable(read.fault);
+  if (isCborError(read)) throw unreadable(read.error);
   return read.value;
 }
 

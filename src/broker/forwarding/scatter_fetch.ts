@@ -45,8 +45,10 @@ export class ScatterFetch {
       const passedMs = clock.monotonicMs() - startedMs;
       const answer = await this.#fetchOnce(Math.max(0, this.#request.waitMs - passedMs));
       const isOver = clock.monotonicMs() - startedMs >= Math.max(this.#request.waitMs, LIMITS.forwardTimeoutMs);
-      const isWhole = !answer.some(isAway) || answer.some(({ batches }) => batches.length > 0);
-      if (isWhole || isOver || this.#isCancelled || calls.isClosed) return withinBytes(answer, this.#request.maxBytes);
+      const isComplete = !answer.some(isAway) || answer.some(({ batches }) => batches.length > 0);
+      if (isComplete || isOver || this.#isCancelled || calls.isClosed) {
+        return withinBytes(answer, this.#request.maxBytes);
+      }
       this.#partitions = this.#partitions.map((partition, at) =>
         answer[at]!.error === undefined ? { ...partition, offset: answer[at]!.offset } : partition
       );
@@ -123,7 +125,7 @@ export class ScatterFetch {
       const small = await step(this.#call(leader, { ...request, isSmallOnly: true }));
       if (!isWithheld(small)) return small;
       const room = memory.awaitRoom?.(request.maxBytes) ?? null;
-      const maxBytes = room === null ? memory.take(request.maxBytes) : await step(room);
+      const maxBytes = room === null ? memory.handleFrame(request.maxBytes) : await step(room);
       if (room !== null && maxBytes === 0) return small;
       const partitions = request.partitions.map((each, at) =>
         each.offset === "latest" && small[at]!.error === undefined ? { ...each, offset: small[at]!.offset } : each

@@ -166,6 +166,6 @@ function refusedRecords(reason: unknown, count: number): ReadonlySet<number> {
   const places = Array.isArray(errors)
     ? errors.map((error) => Number(/^\/(\d+)(?:\/|$)/.exec(String(error?.pointer))?.[1] ?? NaN))
     : [];
-  const isTold = places.length > 0 && places.every((place) => place < count);
-  return new Set(isTold ? places : Array.from({ length: count }, (_, at) => at));
+  const isReported = places.length > 0 && places.every((place) => place < count);
+  return new Set(isReported ? places : Array.from({ length: count }, (_, at) => at));
 }

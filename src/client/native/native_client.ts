@@ -132,9 +132,9 @@ export async function connectNative(
 async function introduce(client: NativeClient, options: NativeClientOptions): Promise<HelloReply> {
   const { clientName = "sentinel-client", credentials } = options;
   const hello = await client.hello(clientName);
-  if (!hello.asksCredentials || credentials === undefined) return hello;
+  if (!hello.authRequired || credentials === undefined) return hello;
   if ("token" in credentials) return await client.hello(clientName, credentials.token);
-  await client.access.signIn(credentials);
+  await client.access.openSaslSession(credentials);
   return await client.hello(clientName);
 }
 
@@ -150,12 +150,12 @@ export class NativeClient {
   readonly groups: GroupClient;
   readonly access: SecurityAdmin;
   readonly placement: ClusterAdmin;
-  #isLasting: boolean;
+  #hasImmutableRecords: boolean;
 
   constructor(pipe: Transport, clock: Clock, options: NativeClientOptions) {
     this.#pipe = pipe;
     this.#clock = clock;
-    this.#isLasting = options.lasting !== undefined;
+    this.#hasImmutableRecords = options.lasting !== undefined;
     this.#requestTimeoutMs = options.requestTimeoutMs ?? REQUEST_TIMEOUT_MS;
     const ask: Ask = (name, request, schema, waitMs = 0) =>
       this.#ask(name, request, schema, this.#requestTimeoutMs + waitMs);
@@ -165,8 +165,8 @@ export class NativeClient {
   }
 
   /** A lost connection will be made again: it makes sense to send once more what failed with it. */
-  get isLasting(): boolean {
-    return this.#isLasting;
+  get hasImmutableRecords(): boolean {
+    return this.#hasImmutableRecords;
   }
 
   /** False while a lasting client waits for its broker. */
@@ -270,7 +270,7 @@ export class NativeClient {
 
   /** Requests under way fail with `closed`. Idempotent. */
   close(): void {
-    this.#isLasting = false;
+    this.#hasImmutableRecords = false;
     this.#pipe.close();
   }
 

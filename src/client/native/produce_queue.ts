@@ -175,8 +175,8 @@ export class ProduceQueue {
   #settle(): void {
     while (this.#inFlight[0]?.outcome === "done") this.#acknowledged += this.#inFlight.shift()!.request.records.length;
     const [first] = this.#inFlight;
-    const isAnswered = !this.#inFlight.some(({ outcome }) => outcome === "waiting");
-    if (first !== undefined && typeof first.outcome === "object" && isAnswered) {
+    const isSettled = !this.#inFlight.some(({ outcome }) => outcome === "waiting");
+    if (first !== undefined && typeof first.outcome === "object" && isSettled) {
       this.#recover(first, first.outcome.reason);
     }
     this.#sendAll();
@@ -207,7 +207,7 @@ export class ProduceQueue {
 
   #mayRepeat(reason: unknown): boolean {
     const { acks, producerId } = this.#options;
-    if (!this.#client.isLasting || (producerId === null && acks !== "none")) return false;
+    if (!this.#client.hasImmutableRecords || (producerId === null && acks !== "none")) return false;
     if (isConnectionLost(reason) || isDataLost(reason)) {
       // A broker that has lost its data takes the rest of the stream, but does not know the producer.
       this.#introduced.clear();
@@ -231,5 +231,5 @@ function isRecordFault(reason: unknown, { partition }: QueuedRequest): boolean {
 
 /** The broker refuses before it stores; a failure of its own, or of the way to it, may come later. */
 function isDoubtful(reason: unknown): boolean {
-  return reason instanceof PlatformError || (reason instanceof SentinelError && reason.row.httpStatus >= 500);
+  return reason instanceof PlatformError || (reason instanceof SentinelError && reason.definition.httpStatus >= 500);
 }

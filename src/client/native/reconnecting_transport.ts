@@ -105,7 +105,7 @@ export class ReconnectingTransport implements Transport {
 
   /** Says nothing when the first try succeeds: a broker also ends connections that were silent for long. */
   async #reconnect(reason: Error): Promise<void> {
-    let isTold = false;
+    let isReported = false;
     for (let waitMs = RETRY_MS_MIN; !this.#isClosed; waitMs = Math.min(waitMs * 2, RETRY_MS_MAX)) {
       await this.#pause(waitMs);
       try {
@@ -113,14 +113,14 @@ export class ReconnectingTransport implements Transport {
         if (this.#isClosed) return pipe.close();
         this.#pipe = pipe;
         this.#clusterId = clusterId;
-        if (isTold) this.#hooks.onBack?.();
+        if (isReported) this.#hooks.onBack?.();
         return this.#next.resolve(pipe);
       } catch (thrown) {
         // A node that has just started may not know its users yet.
-        const isPassing = isConnectionLost(thrown) || (thrown instanceof SentinelError && thrown.row.retryable);
+        const isPassing = isConnectionLost(thrown) || (thrown instanceof SentinelError && thrown.definition.retryable);
         if (!isPassing) return this.#next.reject(thrown);
-        if (!isTold) this.#hooks.onLost?.(reason);
-        isTold = true;
+        if (!isReported) this.#hooks.onLost?.(reason);
+        isReported = true;
       }
     }
   }

@@ -41,7 +41,7 @@ export class SecurityAdmin {
   }
 
   /** Fails with `unauthenticated`, also when the broker does not prove that it knows the user. */
-  async signIn({ user, password, platform }: Extract<Credentials, { user: string }>): Promise<void> {
+  async openSaslSession({ user, password, platform }: Extract<Credentials, { user: string }>): Promise<void> {
     const scram = new ScramClient(
       platform.pbkdf2,
       MECHANISM,
@@ -52,7 +52,7 @@ export class SecurityAdmin {
     const proof = await scram.final(first.message);
     if (proof === null) throw new SentinelError("unauthenticated", "The broker's answer is none of SCRAM's");
     const last = await this.#ask("authenticate", { message: proof }, authenticateReply);
-    if (!scram.isAnsweredBy(last.message)) {
+    if (!scram.verifyServerFinal(last.message)) {
       throw new SentinelError("unauthenticated", "The broker does not know this user, and only says that it does");
     }
   }

@@ -158,11 +158,11 @@ export class SocketTransport implements Transport {
 /** The broker's error as ours. A code that this version does not know keeps its name in the text. */
 function readErrorReply(payload: Uint8Array): SentinelError {
   try {
-    const { code, message, errors, facts } = readPayload(payload, errorReply);
+    const { code, message, errors, details } = readPayload(payload, errorReply);
     if (!isErrorCode(code)) return new SentinelError("internal", `${code}: ${message}`);
     return new SentinelError(code, message, {
       ...(errors === undefined ? {} : { errors }),
-      ...(facts === undefined ? {} : { facts }),
+      ...(details === undefined ? {} : { facts: details }),
     });
   } catch (thrown) {
     return new SentinelError("internal", "The broker's error cannot be read", { cause: thrown });

@@ -6,7 +6,7 @@
 import type { PartitionId } from "../../base/ids.ts";
 import { ByteReader } from "../../bytes/byte_reader.ts";
 import { consumerProtocolAssignment, consumerProtocolSubscription } from "../../schema/internal/consumer_protocol.ts";
-import { isSchemaFault } from "../../schema/message_schema.ts";
+import { isSchemaError } from "../../schema/message_schema.ts";
 import type { TopicPartition } from "./types.ts";
 
 export const CONSUMER_PROTOCOL_TYPE = "consumer";
@@ -24,7 +24,7 @@ const READ_VERSION = 0;
 export function readSubscription(metadata: Uint8Array): readonly string[] | null {
   if (!hasVersion(metadata)) return null;
   const read = consumerProtocolSubscription.decode(metadata.subarray(VERSION_BYTES), READ_VERSION);
-  return isSchemaFault(read) ? null : read.topics;
+  return isSchemaError(read) ? null : read.topics;
 }
 
 export function writeSubscription(topics: readonly string[]): Uint8Array {
@@ -36,7 +36,7 @@ export function readAssignment(assignment: Uint8Array): readonly TopicPartition[
   if (assignment.length === 0) return [];
   if (!hasVersion(assignment)) return null;
   const read = consumerProtocolAssignment.decode(assignment.subarray(VERSION_BYTES), READ_VERSION);
-  if (isSchemaFault(read)) return null;
+  if (isSchemaError(read)) return null;
   return read.assignedPartitions.flatMap(({ topic, partitions }) =>
     partitions.map((partition) => ({ topic, partition }))
   );
@@ -55,5 +55,5 @@ export function writeAssignment(partitions: readonly TopicPartition[]): Uint8Arr
 
 function hasVersion(bytes: Uint8Array): boolean {
   const reader = new ByteReader(bytes);
-  return reader.int16() >= 0 && reader.fault === null;
+  return reader.int16() >= 0 && reader.error === null;
 }

@@ -7,7 +7,7 @@ import { formatUuid } from "../../base/ids.ts";
 import { ByteReader } from "../../bytes/byte_reader.ts";
 import { groupMetadataKey, groupMetadataValue } from "../../schema/internal/group_metadata.ts";
 import { offsetCommitKey, offsetCommitValue } from "../../schema/internal/offset_commit.ts";
-import { isSchemaFault } from "../../schema/message_schema.ts";
+import { isSchemaError } from "../../schema/message_schema.ts";
 import { decodeLeaseRecord, encodeLeaseRecord, LEASE_KEY } from "./lease/lease_records.ts";
 import type { CommittedOffset, GroupRecord, StoredGroup } from "./types.ts";
 
@@ -57,22 +57,22 @@ export function encodeGroupRecord(record: GroupRecord): EncodedGroupRecord {
 export function decodeGroupRecord(key: Uint8Array, value: Uint8Array | null): GroupRecord | GroupRecordFault | null {
   const reader = new ByteReader(key);
   const type = reader.int16();
-  if (reader.fault !== null) return { fault: `The key has no type: ${reader.fault}` };
+  if (reader.error !== null) return { fault: `The key has no type: ${reader.error}` };
   const body = key.subarray(KEY_TYPE_BYTES);
   if (type === GROUP_KEY) {
     const read = groupMetadataKey.decode(body, KEY_VERSION);
-    if (isSchemaFault(read)) return read;
+    if (isSchemaError(read)) return read;
     const stored = value === null ? null : decodeGroup(value);
-    return stored !== null && isSchemaFault(stored) ? stored : { type: "group", group: read.group, value: stored };
+    return stored !== null && isSchemaError(stored) ? stored : { type: "group", group: read.group, value: stored };
   }
   if (type === LEASE_KEY) return decodeLeaseRecord(body, value);
   if (!OFFSET_KEYS.includes(type)) return null;
   const read = offsetCommitKey.decode(body, KEY_VERSION);
-  if (isSchemaFault(read)) return read;
+  if (isSchemaError(read)) return read;
   const { group, topic, partition } = read;
   if (partition < 0) return { fault: `An offset of partition ${partition}` };
   const stored = value === null ? null : decodeOffset(value);
-  if (stored !== null && isSchemaFault(stored)) return stored;
+  if (stored !== null && isSchemaError(stored)) return stored;
   return { type: "offset", group, topic, partition, value: stored };
 }
 
@@ -91,7 +91,7 @@ function encodeOffset({ topicId, commitTimestampMs, expireTimestampMs, ...rest }
 
 function decodeOffset(value: Uint8Array): CommittedOffset | GroupRecordFault {
   const read = offsetCommitValue.decodeVersioned(value);
-  if (isSchemaFault(read)) return read;
+  if (isSchemaError(read)) return read;
   const { offset, leaderEpoch, metadata, commitTimestamp, expireTimestamp, topicId } = read;
   if (!Number.isSafeInteger(offset)) return { fault: `A committed offset ${offset}` };
   const isNegative = topicId === NEGATIVE_OFFSET_TOPIC_ID;
@@ -120,7 +120,7 @@ function encodeGroup({ stateTimestampMs, members, ...rest }: StoredGroup): Uint8
 
 function decodeGroup(value: Uint8Array): StoredGroup | GroupRecordFault {
   const read = groupMetadataValue.decodeVersioned(value);
-  if (isSchemaFault(read)) return read;
+  if (isSchemaError(read)) return read;
   const { protocolType, generation, protocol, leader, currentStateTimestamp } = read;
   const members = read.members.map((member) => ({
     memberId: member.memberId,

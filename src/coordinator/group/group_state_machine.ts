@@ -114,7 +114,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   }
 
   sync(groupId: string, request: SyncRequest): Promise<SyncResult> {
-    const fault = this.#isStopping ? "not_coordinator" : assignmentsFault(request);
+    const fault = this.#isStopping ? "not_coordinator" : validateAssignments(request);
     if (fault !== null) return Promise.resolve(syncFailure(fault));
     const entry = this.#entries.get(groupId);
     if (entry === undefined) return Promise.resolve(syncFailure("unknown_member"));
@@ -309,7 +309,7 @@ export class GroupStateMachine implements CoordinatorStateMachine<GroupRecord> {
   }
 }
 
-function assignmentsFault({ assignments }: SyncRequest): ErrorCode | null {
+function validateAssignments({ assignments }: SyncRequest): ErrorCode | null {
   let bytes = 0;
   for (const assignment of assignments.values()) {
     if (assignment.length > LIMITS.groupMemberBytesMax) return "invalid_request";

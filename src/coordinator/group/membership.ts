@@ -86,7 +86,7 @@ export class GroupMembership {
       return "invalid_session_timeout";
     }
     if (this.#state === "Dead") return "coordinator_unavailable";
-    if (!this.#hasRoomFor(memberId)) {
+    if (!this.#hasCapacityFor(memberId)) {
       this.#rebalance.roster.pending.delete(memberId);
       return "group_full";
     }
@@ -100,7 +100,7 @@ export class GroupMembership {
     return isWithinBounds(request) ? null : "invalid_request";
   }
 
-  #hasRoomFor(memberId: string): boolean {
+  #hasCapacityFor(memberId: string): boolean {
     const { roster } = this.#rebalance;
     if (memberId === "" && roster.pending.size >= LIMITS.groupPendingMembersMax) return false;
     const { groupMaxSize } = this.#settings;
@@ -137,7 +137,7 @@ export class GroupMembership {
       protocols,
       assignment: NO_BYTES,
       sessionDeadlineMs: Infinity,
-      isNew: true,
+      isNonceValid: true,
       parkedJoin,
       parkedSync: null,
     }, now);
@@ -187,7 +187,7 @@ export class GroupMembership {
       if (this.#rebalance.roster.members.get(member.memberId) !== member || member.parkedJoin?.ticket !== ticket) {
         return;
       }
-      if (failure !== null) return this.#takeBack(member, before, failure);
+      if (failure !== null) return this.#rollBack(member, before, failure);
       this.#rebalance.roster.unpark(member);
       const answer = this.#rebalance.joinAnswer(member);
       const { supportsSkippingAssignment } = request;
@@ -203,7 +203,7 @@ export class GroupMembership {
   }
 
   /** The new id could not be stored: the old one counts, which is what the log says. */
-  #takeBack(member: GroupMember, before: GroupMember, failure: ErrorCode): void {
+  #rollBack(member: GroupMember, before: GroupMember, failure: ErrorCode): void {
     this.#rebalance.endWaits(member, failure);
     const restored = this.#rebalance.roster.replace(member, before.memberId);
     this.#rebalance.roster.setProtocols(restored, before.protocols);

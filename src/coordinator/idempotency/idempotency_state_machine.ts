@@ -317,8 +317,8 @@ export class IdempotencyStateMachine implements CoordinatorStateMachine<Idempote
       if (!(thrown instanceof SentinelError)) throw thrown;
     }
     const mismatch = outcomes.find((outcome) => !outcome.ok && isOffsetMismatch(outcome.error));
-    const isRefused = isOnOneNode(topic) || (mismatch !== undefined && before === null);
-    if (landed?.length === 0 && isRefused) {
+    const isRejected = isOnOneNode(topic) || (mismatch !== undefined && before === null);
+    if (landed?.length === 0 && isRejected) {
       this.#table.giveUp(scopedKey);
       // Without this record the next start finds out by itself that nothing is stored.
       this.#appendFree(scopedKey);

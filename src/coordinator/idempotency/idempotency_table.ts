@@ -149,7 +149,7 @@ export class IdempotencyTable {
     if (entry?.is.state === "interrupted") this.#entries.set(scopedKey, { ...entry, is: { ...entry.is, landed } });
   }
 
-  /** Forgets what is older than `idempotencyKeepMs`, but nothing that is in work. */
+  /** Forgets what is older than `idempotencyRetentionMs`, but nothing that is in work. */
   expire(nowMs: TimestampMs): void {
     for (const [scopedKey, entry] of this.#entries) {
       if (entry.is.state === "in flight") continue;
@@ -180,5 +180,5 @@ function bytesOf(scopedKey: string, steps: number): number {
 }
 
 function isExpired({ is, atMs }: Entry, nowMs: TimestampMs): boolean {
-  return is.state !== "in flight" && nowMs - atMs >= LIMITS.idempotencyKeepMs;
+  return is.state !== "in flight" && nowMs - atMs >= LIMITS.idempotencyRetentionMs;
 }

@@ -9,7 +9,7 @@ import { LIMITS } from "../../base/limits.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
 import { decompressRecords } from "../../records/compressed_batch.ts";
-import { isRecordsFault, readRecords } from "../../records/read_records.ts";
+import { isRecordsDecodeError, readRecords } from "../../records/read_records.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { buildInternalBatch, type InternalFormat, isInvalidRecord } from "../../cluster/internal_batch.ts";
 import type { Replica } from "../../cluster/replica.ts";
@@ -134,7 +134,7 @@ export class InternalLog<R> {
         ? {}
         : { plain: await decompressRecords(batch, compression, LIMITS.decompressedBytesMax) }),
     });
-    if (isRecordsFault(records)) throw this.#damaged(from, records.fault);
+    if (isRecordsDecodeError(records)) throw this.#damaged(from, records.error);
     for (const stored of records) {
       const record = format.decode(stored);
       if (record === null) continue;

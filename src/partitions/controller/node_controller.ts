@@ -41,7 +41,7 @@ export class NodeController {
     const { clock, metadata, member } = this.#options;
     this.look();
     if (metadata.controller === member.node && !this.#isWorking) void this.#work();
-    this.#cancel = clock.after(LIMITS.membersCheckMs, () => this.start());
+    this.#cancel = clock.after(LIMITS.membershipCheckMs, () => this.start());
   }
 
   stop(): void {

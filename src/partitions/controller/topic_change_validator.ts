@@ -1,6 +1,6 @@
 /** What a request would make of the topics, or why it cannot be done. Nothing is changed here, and nothing waits. */
 import { SentinelError } from "../../base/errors.ts";
-import { makeUuid, type NodeId, type PartitionId, partitionName } from "../../base/ids.ts";
+import { type NodeId, type PartitionId, partitionName, randomUuid } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { ClusterMember } from "../../cluster/cluster_member.ts";
 import { loadsOf, placeReplicas } from "../../cluster/replica_placement.ts";
@@ -66,7 +66,7 @@ export class TopicChangeValidator {
     if (this.#table.size + this.pending.topics >= LIMITS.topicsMax) {
       throw new SentinelError("overloaded", `There are ${LIMITS.topicsMax} topics, which is the limit`);
     }
-    const topicId = makeUuid((into) => this.#options.random.fill(into));
+    const topicId = randomUuid((into) => this.#options.random.fill(into));
     const assignment = this.#options.member === null ? null : options.assignment ?? this.#place(partitions, replicas);
     const growth = assignment !== null && wanted === -1 && nodes < REPLICAS_DEFAULT
       ? { growsTo: REPLICAS_DEFAULT }
@@ -123,9 +123,9 @@ export class TopicChangeValidator {
   /** Those of these moves that are still under way, as they are when they are over. */
   finishedMoves(entry: TopicEntry, finished: readonly WantedMove[]): PartitionMove[] {
     return finished.flatMap(([partition, nodes]) => {
-      const isSo = (entry.moves.get(partition) ?? null) !== null &&
+      const condition = (entry.moves.get(partition) ?? null) !== null &&
         String(entry.assignment?.[partition]) === String(nodes);
-      return isSo ? [{ partition, nodes: nodes!, before: null }] : [];
+      return condition ? [{ partition, nodes: nodes!, before: null }] : [];
     });
   }
 

@@ -204,7 +204,7 @@ class DelayedFetch {
       return await this.#readTargets(0, false);
     }
     const room = memory?.awaitRoom?.(maxBytes, (bytes) => this.#hasAtMost(bytes)) ?? null;
-    const grantedBytes = room === null ? memory?.take(maxBytes) ?? maxBytes : await this.#grantOf(room);
+    const grantedBytes = room === null ? memory?.handleFrame(maxBytes) ?? maxBytes : await this.#grantOf(room);
     if (room !== null && grantedBytes === 0) return await this.#readTargets(0, false);
     const startedMs = this.#options.clock.monotonicMs();
     let answer: FetchedPartition[];
@@ -410,7 +410,7 @@ export class AccumulatedBytes {
 /** Adds what was read, as far as the fetch can take it, and gives its memory back. */
 function count(partition: Counted, batches: readonly RecordBatch[]): void {
   let bytes = partition.bytes;
-  for (const { sizeBytes, endOffset, lease } of batches) {
+  for (const { sizeBytes, endOffset, refCount: lease } of batches) {
     bytes += sizeBytes;
     partition.next = endOffset;
     lease?.release();

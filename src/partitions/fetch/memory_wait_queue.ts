@@ -46,11 +46,11 @@ export class MemoryWaitQueue {
     if (bytes === null) return void (this.#isPausing = false);
     this.#waiting.delete(read);
     read.grant(bytes);
-    this.#cancelPause = this.#clock.after(LIMITS.waitingReadMsMax, () => this.noteRead());
+    this.#cancelPause = this.#clock.after(LIMITS.waitingReadMsMax, () => this.onRead());
   }
 
   /** A read is over. The next one begins when others have had the event loop. */
-  noteRead(): void {
+  onRead(): void {
     if (this.#cancelPause === null) return;
     this.#cancelPause();
     this.#cancelPause = null;

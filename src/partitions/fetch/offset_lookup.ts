@@ -5,7 +5,7 @@ import { assertLeads } from "../../cluster/offline_replica.ts";
 import type { Replica } from "../../cluster/replica.ts";
 import type { Compression } from "../../platform/compression.ts";
 import { decompressRecords } from "../../records/compressed_batch.ts";
-import { isRecordsFault, readRecords } from "../../records/read_records.ts";
+import { isRecordsDecodeError, readRecords } from "../../records/read_records.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import type { EpochEnd, ListedOffset, OffsetSpec } from "../types.ts";
 
@@ -105,8 +105,8 @@ async function recordAt(
     ? undefined
     : await decompressRecords(batch, compression, LIMITS.decompressedBytesMax);
   const records = readRecords(batch, { from: startOffset, ...(plain === undefined ? {} : { plain }) });
-  if (isRecordsFault(records)) {
-    const detail = `The batch at offset ${batch.baseOffset} cannot be read: ${records.fault}`;
+  if (isRecordsDecodeError(records)) {
+    const detail = `The batch at offset ${batch.baseOffset} cannot be read: ${records.error}`;
     throw new SentinelError("storage_error", detail);
   }
   const found = records.find((record) => record.timestamp >= timestamp);

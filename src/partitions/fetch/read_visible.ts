@@ -28,7 +28,7 @@ async function skipHidden(
     const next = batches.at(-1)!.endOffset;
     const visible: RecordBatch[] = [];
     for (const batch of batches) {
-      if (isHidden(batch) || visible.length >= countMax) batch.lease?.release();
+      if (isHidden(batch) || visible.length >= countMax) batch.refCount?.release();
       else visible.push(batch);
     }
     if (visible.length > 0) return visible;

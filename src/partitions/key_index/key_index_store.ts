@@ -125,10 +125,10 @@ const WHOLE = 0;
 const HASHED = 1;
 
 export function indexedKey(key: Uint8Array): Uint8Array {
-  const isWhole = key.length <= LIMITS.keyIndexKeyBytesMax;
-  const content = isWhole ? key : sha256(key);
+  const isComplete = key.length <= LIMITS.keyIndexKeyBytesMax;
+  const content = isComplete ? key : sha256(key);
   const named = new Uint8Array(1 + content.length);
-  named[0] = isWhole ? WHOLE : HASHED;
+  named[0] = isComplete ? WHOLE : HASHED;
   named.set(content, 1);
   return named;
 }

@@ -11,7 +11,7 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
 import { decompressRecords } from "../../records/compressed_batch.ts";
 import type { StoredRecord } from "../../records/record.ts";
-import { isRecordsFault, readRecords } from "../../records/read_records.ts";
+import { isRecordsDecodeError, readRecords } from "../../records/read_records.ts";
 import type { Semaphore } from "../../base/async.ts";
 import type { IndexWait, PartitionIndex } from "./partition_index.ts";
 
@@ -117,7 +117,7 @@ export class KeyLookupTask {
         : await decompressRecords(batch, compression, LIMITS.decompressedBytesMax);
       const options = { from: offset, recordsMax: 1 };
       const records = readRecords(batch, plain === undefined ? options : { ...options, plain });
-      if (isRecordsFault(records)) throw new SentinelError("storage_error", records.fault);
+      if (isRecordsDecodeError(records)) throw new SentinelError("storage_error", records.error);
       record = records[0];
     } catch (thrown) {
       if (offset < replica.startOffset) return null;

@@ -218,7 +218,7 @@ export class PartitionIndex {
       return await this.#apply(batches, from);
     } finally {
       // Keys are copied into the store's write, and nothing else is kept.
-      for (const { lease } of batches) lease?.release();
+      for (const { refCount: lease } of batches) lease?.release();
     }
   }
 
@@ -269,7 +269,7 @@ export class PartitionIndex {
         if (this.#closed !== null || this.#mustClear) return bytes;
         changes = this.#opened.changes();
       }
-      if (cursor.fault !== null) throw this.#unreadable(batch, cursor.fault);
+      if (cursor.error !== null) throw this.#unreadable(batch, cursor.error);
     }
     if (last !== null) await this.#write(changes, last.endOffset, last);
     return bytes;
@@ -300,7 +300,7 @@ export class PartitionIndex {
   /** When as many keys were written as there were left last time: so the index is at most about twice as large as it must be. */
   #isSweepDue(): boolean {
     return this.#options.replica.startOffset > this.#sweptOffset &&
-      this.#changesSinceSweep >= Math.max(this.#keysAtSweep, LIMITS.keyIndexSweepKeysMin);
+      this.#changesSinceSweep >= Math.max(this.#keysAtSweep, LIMITS.keyIndexGcKeysMin);
   }
 
   async #sweepOn(): Promise<void> {
@@ -344,7 +344,7 @@ export class PartitionIndex {
   /** Nothing mends itself at once, but a disk may have room again later, and a topic's damage be repaired. */
   #fail(error: SentinelError): void {
     if (this.#closed !== null) return;
-    const isNew = this.#failure === null;
+    const isNonceValid = this.#failure === null;
     this.#failure = new SentinelError(error.code, `The index of keys of ${this.#name} cannot go on: ${error.message}`, {
       cause: error,
     });
@@ -354,7 +354,7 @@ export class PartitionIndex {
       this.#cancelRetry = null;
       this.#begin();
     });
-    if (isNew) this.#options.onFailure(this.#failure);
+    if (isNonceValid) this.#options.onFailure(this.#failure);
   }
 
   #unreadable(batch: RecordBatch, fault: string): SentinelError {

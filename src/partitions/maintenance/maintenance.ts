@@ -1,7 +1,7 @@
 import { asSentinelError, PlatformError, SentinelError } from "../../base/errors.ts";
 import { partitionName } from "../../base/ids.ts";
 import type { Settings } from "../../base/settings.ts";
-import { type SharedLsmStore, TREE_DIRECTORY } from "../../cluster/shared_lsm_store.ts";
+import { LSM_DIRECTORY, type SharedLsmStore } from "../../cluster/shared_lsm_store.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Topic, TopicRegistry } from "../topic_registry.ts";
@@ -65,7 +65,7 @@ export class Maintenance {
 function scrubSources(topics: TopicRegistry, tree: SharedLsmStore): ScrubSource[] {
   const sources: ScrubSource[] = [];
   if (tree.scrubbing !== null) {
-    sources.push({ name: TREE_DIRECTORY, scrubbing: tree.scrubbing, onCorruption: () => tree.onCorruption() });
+    sources.push({ name: LSM_DIRECTORY, scrubbing: tree.scrubbing, onCorruption: () => tree.onCorruption() });
   }
   for (const replica of [topics.metadataReplica, ...[...topics.values()].flatMap(({ replicas }) => replicas)]) {
     const { topic, partition, scrubbing } = replica;

@@ -160,25 +160,25 @@ export class Scrubber implements MaintenanceTask {
     if (first !== undefined) onCorruption?.(corruption(first.path, first.position, first.detail));
   }
 
-  #tell({ path, position, detail, isMended }: CorruptRange): void {
+  #tell({ path, position, detail, isRepaired }: CorruptRange): void {
     const place = `${path}@${position}`;
     if (this.#told.has(place)) return;
     // New damage at a repaired place is reported again.
-    if (!isMended) this.#told.add(place);
+    if (!isRepaired) this.#told.add(place);
     for (const oldest of this.#told) {
       if (this.#told.size <= LIMITS.scrubReportsMax) break;
       this.#told.delete(oldest);
     }
     const { counters, onDamage } = this.#options;
     counters.scrubDamage += 1;
-    const text = `The scrub found rot. Damaged file ${path} at position ${position}: ${detail}`;
+    const text = `The scrub found rot. Corrupt file ${path} at position ${position}: ${detail}`;
     const facts = { file: path, position };
-    onDamage(new SentinelError("storage_error", isMended ? `${text}; it was made anew` : text, { facts }));
+    onDamage(new SentinelError("storage_error", isRepaired ? `${text}; it was made anew` : text, { facts }));
   }
 
   #noteGauges(): void {
     const { counters, periodMs } = this.#options;
-    counters.scrubDamagedPlaces = this.#sources().reduce((sum, { scrubbing }) => sum + scrubbing.damage.length, 0);
+    counters.scrubDamagedPlaces = this.#sources().reduce((sum, { scrubbing }) => sum + scrubbing.corruption.length, 0);
     const coveredMs: TimestampMs = this.#checkpoint?.coveredMs ?? this.#platform.clock.nowMs();
     counters.scrubLagMs = Math.max(0, this.#platform.clock.nowMs() - coveredMs - periodMs);
   }
@@ -230,7 +230,7 @@ export class ScrubBudget implements ScrubThrottle {
     this.#onTaken = onTaken;
   }
 
-  async take(bytes: number): Promise<void> {
+  async acquire(bytes: number): Promise<void> {
     this.#mustGoOn();
     const nowMs = this.#clock.monotonicMs();
     const startMs = Math.max(nowMs, this.#paidMs);

@@ -13,10 +13,10 @@ import {
 import type { RecordBatch } from "../../records/record_batch.ts";
 import {
   type BatchValidationError,
-  isBatchRefusal,
+  isBatchValidationError,
   type ProducedBatch,
   RecordValidator,
-  refuseHeader,
+  validateBatchHeader,
   type ValidateBatchOptions,
 } from "../../records/validate_batch.ts";
 
@@ -42,7 +42,7 @@ export class BatchValidator {
 
   /** Fails for what can be seen without opening the batch. */
   checkHeader(): void {
-    const refusal = refuseHeader(this.#batch, this.#rules);
+    const refusal = validateBatchHeader(this.#batch, this.#rules);
     if (refusal !== null) throw refused(refusal);
   }
 
@@ -64,7 +64,7 @@ export class BatchValidator {
 
   /** The header's newest time is what retention and searches by time go by: it is the records', whatever the client wrote. */
   #accept(answer: ProducedBatch | BatchValidationError): void {
-    if (isBatchRefusal(answer)) throw refused(answer);
+    if (isBatchValidationError(answer)) throw refused(answer);
     const { timestampType, nowMs } = this.#rules;
     const batch = this.#batch;
     if (timestampType === "LogAppendTime") batch.stampMaxTimestamp(nowMs, true);

@@ -61,7 +61,7 @@ export function buildBatches(
     count += records.length;
     const batch = buildRecordBatch(records, { nowMs, buffers, ...sequenced });
     if (settings.timestampType === "LogAppendTime") batch.stampMaxTimestamp(nowMs, true);
-    if (batch.lease === null && batch.sizeBytes >= LENT_BYTES_MIN) lieInMemoryOfItsOwn(batch);
+    if (batch.refCount === null && batch.sizeBytes >= LENT_BYTES_MIN) lieInMemoryOfItsOwn(batch);
     return batch;
   });
 }

@@ -6,23 +6,25 @@ import { unknownPartition } from "./produce.ts";
 import { RecordMessages } from "./record_messages.ts";
 import { SENTINEL_FILE } from "./sentinel_proto.ts";
 
-/** Metadata that asks for what comes after the log's end, too. */
+/** The request metadata key that keeps the stream open for new records after the end of the log. */
 const FOLLOW = "sentinel-follow";
 const LATEST = -1n;
 
 /**
- * A record a message, from the offset up to the end that the partition has when the call begins; then the stream ends
- * with OK. With `sentinel-follow: true` it ends when the caller leaves, or the broker stops.
+ * Streams one record per message, from the requested offset to the high watermark at the start of the call, and then
+ * ends with OK. With `sentinel-follow: true`, it continues until the client cancels or the broker shuts down.
  */
 export const consume = grpcMethod(SENTINEL_FILE.service.methods.Consume, async (request, call) => {
   const { topic, partition, offset } = request;
   const follow = call.metadata.get(FOLLOW) ?? "false";
   if (topic === "") throw new SentinelError("invalid_request", "topic is required");
   if (follow !== "true" && follow !== "false") {
-    throw new SentinelError("invalid_request", `${FOLLOW} is ${follow}, not true or false`);
+    throw new SentinelError("invalid_request", `${FOLLOW} must be true or false, got ${follow}`);
   }
-  if (offset < LATEST) throw new SentinelError("invalid_request", `offset ${offset} is below -1`);
-  if (request.max_bytes < 0) throw new SentinelError("invalid_request", `max_bytes ${request.max_bytes} is below 0`);
+  if (offset < LATEST) throw new SentinelError("invalid_request", `offset must be -1 or greater, got ${offset}`);
+  if (request.max_bytes < 0) {
+    throw new SentinelError("invalid_request", `max_bytes must not be negative, got ${request.max_bytes}`);
+  }
   await call.broker.learnTopics([topic]);
   const count = call.broker.partitionCount(topic);
   if (count === null) throw new SentinelError("unknown_topic", `topic ${topic} not found`);
@@ -40,7 +42,7 @@ export const consume = grpcMethod(SENTINEL_FILE.service.methods.Consume, async (
   }
 });
 
-/** 0 is the earliest that there is, whatever was removed before it. */
+/** Offset 0 means the earliest available offset, even if the log start offset has advanced. */
 function startOf(offset: bigint): StartOffset {
   if (offset === LATEST) return "latest";
   return offset === 0n ? "earliest" : Number(offset);

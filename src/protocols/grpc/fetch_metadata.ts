@@ -4,10 +4,10 @@ import { grpcMethod } from "./grpc_method.ts";
 import type { MessageInput } from "./protobuf/message_type.ts";
 import { SENTINEL_FILE, type TOPIC_METADATA } from "./sentinel_proto.ts";
 
-/** Kafka's number for what our errors that have none there are. */
+/** The Kafka error code for errors that have no Kafka equivalent. */
 const UNKNOWN_SERVER_ERROR = -1;
 
-/** Nodes, and the topics that were asked for or all; one that cannot be described is named with its error. */
+/** Returns the brokers and the requested topics, or all topics. A topic that cannot be described carries an error. */
 export const fetchMetadata = grpcMethod(
   SENTINEL_FILE.service.methods.FetchMetadata,
   async (request, { broker }, reply) => {
@@ -36,7 +36,7 @@ function topicMetadata(broker: BrokerApi, name: string): MessageInput<(typeof TO
     }));
     return { name, partitions };
   } catch (thrown) {
-    // The topic is not for this caller; the others may be.
+    // An authorization error fails only this topic.
     const error = asSentinelError(thrown);
     return { name, error: errorOf(error.code, error.message) };
   }

@@ -6,39 +6,39 @@ import type { ReadMemory } from "../../partitions/types.ts";
 import type { Cancel } from "../../platform/clock.ts";
 import type { HeaderField } from "./http2/hpack.ts";
 import type { Http2Stream, StreamReceiver } from "./http2/http2_stream.ts";
-import { type CallContext, type GrpcMethod, type GrpcServices, isOpenPath } from "./grpc_method.ts";
+import { type CallContext, type GrpcMethod, type GrpcServices, isPublicPath } from "./grpc_method.ts";
 import { readTimeoutMs, statusFields, statusOf } from "./grpc_status.ts";
-import { type FramedMessage, isPrefixFault, MessageAssembler } from "./message_assembler.ts";
+import { type FramedMessage, isPrefixError, MessageAssembler } from "./message_assembler.ts";
 
-/** What a call takes besides its messages. */
+/** The estimated memory overhead of a call, excluding its messages. */
 const CALL_BYTES = 2_048;
-/** What a message that waits takes besides its bytes. */
+/** The estimated memory overhead of a queued message, excluding its payload. */
 const WAITING_MESSAGE_BYTES = 512;
-/** A message that the peer has not taken for so long: the read-ahead is dropped. */
+/** A call's read-ahead is dropped if the peer has not read the current message within this time. */
 const STALLED_MS = 1_000;
 const NOTHING_HELD = (): void => {};
-const RESPONSE: readonly HeaderField[] = [
+const RESPONSE_HEADERS: readonly HeaderField[] = [
   [":status", "200"],
   ["content-type", "application/grpc"],
   ["grpc-accept-encoding", "identity,gzip"],
 ];
 
-/** The connection's other calls, and the memory that they share. */
+/** The session that owns a call and accounts for the memory that the connection's calls share. */
 export interface CallHost {
   readonly readMemory: ReadMemory;
-  /** Whether all connections together hold as much as they may. */
+  /** Whether the memory budget shared by all connections is exhausted. */
   readonly isMemoryFull: boolean;
-  /** So many bytes more are held of requests and of answers, or less. */
-  change(requestBytes: number, answerBytes: number): void;
-  /** The call waits for more of a large message than it may get by itself. */
+  /** Adjusts the request and response bytes held. Negative values release memory. */
+  change(requestBytes: number, responseBytes: number): void;
+  /** Requests more flow-control window for a message that exceeds the call's current window. */
   wantWindow(call: GrpcCall): void;
-  /** Resolves when the call may hold more to be sent, to how much. */
-  takeRoom(call: GrpcCall, wantedBytes: number): Promise<number>;
-  /** It is over, and its method works no more. */
+  /** Waits until the call may buffer more response data, and resolves to the number of bytes granted. */
+  reserveMemory(call: GrpcCall, wantedBytes: number): Promise<number>;
+  /** Removes a call that has ended and whose method is no longer running. */
   forget(call: GrpcCall): void;
 }
 
-/** One call: messages come out of the stream's bytes, its method answers, a status ends it. */
+/** One gRPC call. Assembles request messages from the stream, runs the method, and ends the stream with a status. */
 export class GrpcCall implements StreamReceiver, CallContext {
   readonly broker: GrpcServices["broker"];
   readonly clock: GrpcServices["clock"];
@@ -52,19 +52,22 @@ export class GrpcCall implements StreamReceiver, CallContext {
   readonly #assembler: MessageAssembler;
   readonly #cancelDeadline: Cancel;
   isOver = false;
-  /** Messages are worked on one after another. */
+  /** Serializes the processing of streamed request messages. */
   #work: Promise<void> = Promise.resolve();
   #messages = 0;
-  #answeredMessages = 0;
+  #handledMessages = 0;
   #waitingBytes = 0;
   #isWorking = false;
   #hasResponded = false;
   #wait: Cancelable | null = null;
-  /** Since when the message in work is awaited, and the one to be sent; −1: there is none, or we hold it up. */
+  /**
+   * When the call started waiting to receive or to send the current message (monotonic clock). −1 if there is no such
+   * message, or if the broker itself is holding it back.
+   */
   #receivingSinceMs = -1;
   #sendingSinceMs = -1;
   #heldRequestBytes = 0;
-  #heldAnswerBytes = 0;
+  #heldResponseBytes = 0;
   #requestBytes = 0;
   #sendingBytes = 0;
   #pageBytes = 0;
@@ -85,13 +88,13 @@ export class GrpcCall implements StreamReceiver, CallContext {
     this.#stream = stream;
     this.#method = method;
     this.#host = host;
-    const isOpen = isOpenPath(metadata.get(":path") ?? "");
-    this.#messageBytesMax = isOpen ? LIMITS.grpcOpenMessageBytesMax : LIMITS.grpcMessageBytesMax;
+    const isPublic = isPublicPath(metadata.get(":path") ?? "");
+    this.#messageBytesMax = isPublic ? LIMITS.grpcOpenMessageBytesMax : LIMITS.grpcMessageBytesMax;
     this.#assembler = new MessageAssembler(this.#messageBytesMax);
-    this.#count();
+    this.#reportMemory();
     const timeoutMs = readTimeoutMs(metadata.get("grpc-timeout") ?? "");
     this.#cancelDeadline = timeoutMs === null ? () => {} : this.clock.after(
-      // A deadline is capped at the longest delay of a timer.
+      // Cap the deadline at the longest delay that a timer supports.
       Math.min(timeoutMs, 0x7fff_ffff),
       () => this.fail(new SentinelError("timed_out", "deadline exceeded")),
     );
@@ -105,7 +108,7 @@ export class GrpcCall implements StreamReceiver, CallContext {
     return this.#method.type.streamsReplies ?? false;
   }
 
-  /** What is held to be sent, with the message that is made of it. */
+  /** The bytes held for sending: the fetched batches plus the message encoded from them. */
   get pageBytes(): number {
     return this.#pageBytes;
   }
@@ -119,7 +122,7 @@ export class GrpcCall implements StreamReceiver, CallContext {
     return this.#assembler.missingBytes > receiveWindow && receiveWindow < LIMITS.http2WindowStepBytes / 2;
   }
 
-  /** Whether a message has begun to come and has not ended. */
+  /** Whether a message has been partially received. */
   get isReceiving(): boolean {
     return !this.isOver && this.#assembler.isInsideMessage;
   }
@@ -129,20 +132,20 @@ export class GrpcCall implements StreamReceiver, CallContext {
     const wasInside = this.#assembler.isInsideMessage;
     this.#assembler.push(bytes);
     for (let next = this.#assembler.next(); next !== null && !this.isOver; next = this.#assembler.next()) {
-      if (isPrefixFault(next)) return this.fail(new SentinelError(next.fault, next.detail));
+      if (isPrefixError(next)) return this.fail(new SentinelError(next.code, next.detail));
       this.#receivingSinceMs = -1;
       this.#start(next);
     }
     if (this.isOver) return;
     if (this.#assembler.isInsideMessage && (!wasInside || this.#receivingSinceMs < 0)) this.#awaitMessage();
-    this.#count();
+    this.#reportMemory();
     if (this.needsWindow) {
       this.#receivingSinceMs = -1;
       this.#host.wantWindow(this);
     }
   }
 
-  /** Lets the peer send the next part of a large message. */
+  /** Opens the flow-control window for the next part of a large message. */
   allowMore(): void {
     this.#awaitMessage();
     this.#stream.allow(Math.min(this.#assembler.missingBytes, LIMITS.http2WindowStepBytes));
@@ -152,16 +155,16 @@ export class GrpcCall implements StreamReceiver, CallContext {
     if (this.isOver) return;
     if (this.#assembler.isInsideMessage || this.#messages === 0) {
       const isMissing = this.#messages === 0 && !this.#assembler.isInsideMessage;
-      // Streams of requests may be empty.
+      // A client stream may be empty.
       if (isMissing && this.#method.type.streamsRequests === true) return this.#end();
       return this.fail(
-        new SentinelError("invalid_request", isMissing ? "there is no message" : "a message is cut off"),
+        new SentinelError("invalid_request", isMissing ? "missing request message" : "truncated request message"),
       );
     }
     if (this.#method.type.streamsRequests === true) void this.#work.then(() => this.#end());
   }
 
-  onGone(): void {
+  onAbort(): void {
     this.#finish();
   }
 
@@ -171,14 +174,14 @@ export class GrpcCall implements StreamReceiver, CallContext {
     if (error.code === "internal") this.#services.onInternalError?.(error);
     if (error.code === "invalid_request") this.#services.onUnread?.();
     const status = statusFields(statusOf(error), error.message);
-    this.#stream.end(this.#hasResponded ? status : [...RESPONSE, ...status]);
+    this.#stream.end(this.#hasResponded ? status : [...RESPONSE_HEADERS, ...status]);
     this.#finish();
   }
 
-  checkTime(nowMs: number): void {
+  checkTimeouts(nowMs: number): void {
     const { frameReadMsMax } = LIMITS;
     if (this.#receivingSinceMs >= 0 && nowMs - this.#receivingSinceMs > frameReadMsMax) {
-      this.fail(new SentinelError("timed_out", `a message did not arrive whole within ${frameReadMsMax} ms`));
+      this.fail(new SentinelError("timed_out", `request message not fully received within ${frameReadMsMax} ms`));
     } else if (this.#sendingSinceMs >= 0 && nowMs - this.#sendingSinceMs > STALLED_MS) {
       this.#dropHeld();
     }
@@ -187,20 +190,20 @@ export class GrpcCall implements StreamReceiver, CallContext {
   respond(): void {
     if (this.isOver || this.#hasResponded) return;
     this.#hasResponded = true;
-    this.#stream.respond(RESPONSE);
+    this.#stream.respond(RESPONSE_HEADERS);
   }
 
   async send(framed: Uint8Array): Promise<boolean> {
     if (this.isOver) return false;
     this.respond();
-    // Twice: only the collector frees messages, and it lets as much garbage lie as there is live data.
+    // Count the message twice: only the garbage collector frees it, and garbage can grow as large as the live heap.
     this.#sendingBytes = 2 * framed.length;
     this.#sendingSinceMs = this.clock.monotonicMs();
-    this.#count();
+    this.#reportMemory();
     const isSent = await this.#stream.send(framed);
     this.#sendingBytes = 0;
     this.#sendingSinceMs = -1;
-    this.#count();
+    this.#reportMemory();
     return isSent && !this.isOver;
   }
 
@@ -209,15 +212,15 @@ export class GrpcCall implements StreamReceiver, CallContext {
     if (this.isOver) wait?.cancel();
   }
 
-  takeRoom(wantedBytes: number): Promise<number> {
-    return this.#host.takeRoom(this, wantedBytes);
+  reserveMemory(wantedBytes: number): Promise<number> {
+    return this.#host.reserveMemory(this, wantedBytes);
   }
 
   hold(bytes: number, drop: () => void): void {
     if (this.isOver) return drop();
     this.#pageBytes = bytes;
     this.#dropPage = drop;
-    this.#count();
+    this.#reportMemory();
   }
 
   #awaitMessage(): void {
@@ -227,19 +230,21 @@ export class GrpcCall implements StreamReceiver, CallContext {
   #start(message: FramedMessage): void {
     this.#messages += 1;
     if (this.#method.type.streamsRequests !== true) {
-      if (this.#messages > 1) return this.fail(new SentinelError("invalid_request", "the method takes one message"));
+      if (this.#messages > 1) {
+        return this.fail(new SentinelError("invalid_request", "the method accepts only one request message"));
+      }
       void this.#run(message).then(() => this.#end());
       return;
     }
-    if (this.#messages - this.#answeredMessages > LIMITS.grpcWaitingMessagesMax) {
-      const detail = `more than ${LIMITS.grpcWaitingMessagesMax} messages of the call wait for their answers`;
+    if (this.#messages - this.#handledMessages > LIMITS.grpcWaitingMessagesMax) {
+      const detail = `more than ${LIMITS.grpcWaitingMessagesMax} messages of this call are waiting for a response`;
       return this.fail(new SentinelError("overloaded", detail));
     }
     this.#waitingBytes += WAITING_MESSAGE_BYTES + message.bytes.length;
     this.#work = this.#work.then(async () => {
       this.#waitingBytes -= WAITING_MESSAGE_BYTES + message.bytes.length;
       await this.#run(message);
-      this.#answeredMessages += 1;
+      this.#handledMessages += 1;
       this.#stream.allow(LIMITS.http2WindowBytes);
     });
   }
@@ -249,11 +254,11 @@ export class GrpcCall implements StreamReceiver, CallContext {
     this.#isWorking = true;
     this.#requestBytes = message.bytes.length;
     try {
-      // Not compressed: the method is called at once, so that calls reach the broker in the order in which they came.
+      // An uncompressed message is handled synchronously, so that calls reach the broker in arrival order.
       const bytes = message.isCompressed ? await this.#decompress(message.bytes) : message.bytes;
       const startedMs = this.clock.monotonicMs();
       await workWithin(this.broker.access.allowance, () => this.#method.handle(bytes, this));
-      // The path is one of our methods': it has chosen this one.
+      // The path is safe to use as a metric label because it matched a known method.
       const name = this.metadata.get(":path")?.split("/").at(-1) ?? "";
       this.#services.requestTimes?.record("grpc", name, this.clock.monotonicMs() - startedMs);
     } catch (thrown) {
@@ -261,24 +266,27 @@ export class GrpcCall implements StreamReceiver, CallContext {
     }
     this.#isWorking = false;
     this.#requestBytes = 0;
-    this.#count();
+    this.#reportMemory();
     if (this.isOver) this.#host.forget(this);
   }
 
   async #decompress(bytes: Uint8Array): Promise<Uint8Array> {
     const encoding = this.metadata.get("grpc-encoding") ?? "identity";
     if (encoding !== "gzip") {
-      throw new SentinelError("unsupported_version", `messages compressed with ${encoding} cannot be read, only gzip`);
+      throw new SentinelError(
+        "unsupported_version",
+        `unsupported message encoding ${encoding}; only gzip is supported`,
+      );
     }
-    const opened = await this.compression.decompress("gzip", bytes, this.#messageBytesMax);
-    // A few kilobytes may open to megabytes, which no window has held back.
-    if (this.#host.isMemoryFull) throw new SentinelError("overloaded", "the memory for requests is full");
-    this.#requestBytes += opened.length;
-    this.#count();
-    return opened;
+    const decompressed = await this.compression.decompress("gzip", bytes, this.#messageBytesMax);
+    // A few kilobytes can decompress to megabytes, which flow control does not account for.
+    if (this.#host.isMemoryFull) throw new SentinelError("overloaded", "request memory limit reached");
+    this.#requestBytes += decompressed.length;
+    this.#reportMemory();
+    return decompressed;
   }
 
-  /** All went well. */
+  /** Ends the call with status OK. */
   #end(): void {
     if (this.isOver) return;
     this.respond();
@@ -292,7 +300,7 @@ export class GrpcCall implements StreamReceiver, CallContext {
     this.#cancelDeadline();
     this.#dropHeld();
     this.#wait?.cancel();
-    this.#count();
+    this.#reportMemory();
     if (!this.#isWorking) this.#host.forget(this);
   }
 
@@ -301,16 +309,16 @@ export class GrpcCall implements StreamReceiver, CallContext {
     this.#dropPage = NOTHING_HELD;
     this.#pageBytes = 0;
     drop();
-    this.#count();
+    this.#reportMemory();
   }
 
-  /** Tells what the call holds now. */
-  #count(): void {
+  /** Reports changes in the call's memory usage to the session. */
+  #reportMemory(): void {
     const ownBytes = this.isOver ? 0 : CALL_BYTES + this.#assembler.heldBytes + this.#waitingBytes;
     const requestChange = ownBytes + this.#requestBytes - this.#heldRequestBytes;
-    const answerChange = Math.max(this.#sendingBytes, this.#pageBytes) - this.#heldAnswerBytes;
+    const responseChange = Math.max(this.#sendingBytes, this.#pageBytes) - this.#heldResponseBytes;
     this.#heldRequestBytes += requestChange;
-    this.#heldAnswerBytes += answerChange;
-    if (requestChange !== 0 || answerChange !== 0) this.#host.change(requestChange, answerChange);
+    this.#heldResponseBytes += responseChange;
+    if (requestChange !== 0 || responseChange !== 0) this.#host.change(requestChange, responseChange);
   }
 }

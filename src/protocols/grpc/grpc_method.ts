@@ -1,4 +1,4 @@
-/** How a service's methods are written: what they are given, and what they may ask of their call. */
+/** The interface that gRPC methods implement, and the call context that they receive. */
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { RequestAuthenticator } from "../../broker/authenticator.ts";
@@ -9,51 +9,58 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
 import type { FieldTable, Message, MessageInput, MessageType } from "./protobuf/message_type.ts";
 import type { MethodType } from "./protobuf/proto_file.ts";
-import { isMessageFault, readMessage } from "./protobuf/read_message.ts";
+import { isMessageError, readMessage } from "./protobuf/read_message.ts";
 import { framedMessage } from "./message_assembler.ts";
 
 export interface GrpcServices extends RequestAuthenticator {
   readonly clock: Clock;
   readonly compression: Compression;
   readonly requestTimes?: RequestLatencies;
-  /** Told of every failure that is our bug. */
+  /** Called for every internal error (a bug in the broker). */
   readonly onInternalError?: (error: SentinelError) => void;
-  /** Told of every call whose request cannot be read: the broker never hears of it. */
+  /**
+   * Called for every call that fails with `invalid_request`, so that requests that never reach the broker are counted.
+   */
   readonly onUnread?: () => void;
 }
 
-/** One call, as its method sees it. */
+/** A call as seen by its method. */
 export interface CallContext extends GrpcServices {
-  /** Names in lower case; of several with one name the last. */
+  /** Request metadata by lowercase name. The last value of a repeated name wins. */
   readonly metadata: ReadonlyMap<string, string>;
-  /** The caller has left, its time is over, or the broker stops. */
+  /** Whether the call has ended, for example by cancellation, deadline or broker shutdown. */
   readonly isOver: boolean;
-  /** Says that the call goes well, before there is a message. */
+  /** Sends the response headers before the first message is available. */
   respond(): void;
-  /** Sends messages, each behind its prefix. Resolves when they have left: false when they never will. One call at a time. */
+  /**
+   * Sends length-prefixed messages. Resolves to true once they are passed to the socket, or to false if the call ends
+   * first. Only one `send` may be pending.
+   */
   send(framed: Uint8Array): Promise<boolean>;
-  /** The end of the call cancels the wait. One at a time; null: it is over. */
+  /** Registers the current wait, which is canceled when the call ends. Pass null when the wait is over. */
   waitWith(wait: Cancelable | null): void;
-  /** What the reads of all connections share. */
+  /** The read memory budget shared by all connections. */
   readonly readMemory: ReadMemory;
-  /** Waits until the connection may hold something to be sent; holds the answer, at most `wantedBytes`, from then on. */
-  takeRoom(wantedBytes: number): Promise<number>;
-  /** What is held to be sent; `drop` forgets it, when the peer takes nothing and others need the room. */
+  /**
+   * Waits for response memory, and resolves to the bytes granted (at most `wantedBytes`), which the call then holds.
+   */
+  reserveMemory(wantedBytes: number): Promise<number>;
+  /** Sets the bytes that the call holds for sending. `drop` frees them if the peer stops reading or the call ends. */
   hold(bytes: number, drop: () => void): void;
 }
 
-/** Health and reflection need no credentials, as their clients expect. */
-export function isOpenPath(path: string): boolean {
+/** Health checks and reflection do not require credentials, as their clients expect. */
+export function isPublicPath(path: string): boolean {
   return path.startsWith("/grpc.");
 }
 
-/** A message comes as bytes; the answer goes through the call. */
+/** A method receives an encoded request message and sends its response through the call. */
 export interface GrpcMethod {
   readonly type: MethodType;
   handle(request: Uint8Array, call: CallContext): Promise<void>;
 }
 
-/** `reply` resolves to false when the caller takes no more. */
+/** Defines a method with typed messages. `reply` resolves to false if the call has ended. */
 export function grpcMethod<Request extends FieldTable, Reply extends FieldTable>(
   type: MethodType & { readonly request: MessageType<Request>; readonly reply: MessageType<Reply> },
   handle: (
@@ -66,7 +73,7 @@ export function grpcMethod<Request extends FieldTable, Reply extends FieldTable>
     type,
     async handle(bytes, call) {
       const request = readMessage(type.request, bytes, LIMITS.produceRecordsMax);
-      if (isMessageFault(request)) throw new SentinelError("invalid_request", request.fault);
+      if (isMessageError(request)) throw new SentinelError("invalid_request", request.decodeError);
       await handle(request, call, (value) => call.send(framedMessage(type.reply, value)));
     },
   };

@@ -7,12 +7,12 @@ import { consume } from "./consume.ts";
 import { fetchMetadata } from "./fetch_metadata.ts";
 import { produce } from "./produce.ts";
 
-/** All that is served: reflection tells of itself, too. */
+/** All served proto files, including those of the reflection service itself. */
 const FILES: readonly ProtoFile[] = [SENTINEL_FILE, HEALTH_FILE, ...REFLECTION_FILES];
 
 const pathOf = (file: ProtoFile, method: string): string => `/${file.package}.${file.service.name}/${method}`;
 
-/** By their paths: `/PACKAGE.SERVICE/METHOD`. */
+/** Methods by path (`/PACKAGE.SERVICE/METHOD`). */
 export const GRPC_METHODS: ReadonlyMap<string, GrpcMethod> = new Map([
   [pathOf(SENTINEL_FILE, "Produce"), produce],
   [pathOf(SENTINEL_FILE, "Consume"), consume],

@@ -2,66 +2,67 @@ import { asSentinelError, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { ReadMemory } from "../../partitions/types.ts";
 import { type CallHost, GrpcCall } from "./grpc_call.ts";
-import { type GrpcServices, isOpenPath } from "./grpc_method.ts";
+import { type GrpcServices, isPublicPath } from "./grpc_method.ts";
 import { GRPC_METHODS } from "./grpc_methods.ts";
 import { statusFields, statusOf } from "./grpc_status.ts";
 import { Http2Connection } from "./http2/http2_connection.ts";
-import { type Http2Stream, NOBODY, type StreamReceiver } from "./http2/http2_stream.ts";
+import { type Http2Stream, NULL_RECEIVER, type StreamReceiver } from "./http2/http2_stream.ts";
 
-/** Granted even when the budget is used up, so that a reader goes on in small steps. */
+/** The minimum grant even when the connection's budget is exhausted, so that a consumer still makes progress. */
 const GRANT_BYTES_MIN = 64 * 1024;
+const NON_GRPC_MESSAGE = "This port serves gRPC, Kafka and the native protocol. The HTTP API uses a separate port.\n";
 
-/** Where reads of the log find room, or wait for it. */
+/** The response memory budget that log reads reserve from or wait for. */
 export interface ResponseReservation extends Required<ReadMemory> {
-  /** So many bytes more are held; fewer when it is negative. */
+  /** Adjusts the bytes held. A negative value releases memory. */
   change(bytes: number): void;
 }
 
-/** What all connections hold together, as this one sees it. */
+/** This connection's share of the memory budget of all connections. */
 export interface GrpcMemory {
   readonly isFull: boolean;
-  /** The part that is for answers. */
-  readonly answers: ResponseReservation;
-  /** What this connection holds now of requests and of answers. */
-  hold(requestBytes: number, answerBytes: number): void;
-  /** Whether it may let in more of a request. While it is full, only one connection may, inside a message. */
+  /** The part of the budget that is used for responses. */
+  readonly responses: ResponseReservation;
+  /** Sets the request and response bytes that this connection currently holds. */
+  hold(requestBytes: number, responseBytes: number): void;
+  /** Whether this connection may read more. While the budget is full, only one connection may, to finish a message. */
   mayRead(isInsideMessage: boolean): boolean;
-  /** Resolves when it is worth asking again. */
+  /** Resolves when `mayRead` should be checked again. */
   untilRoom(): Promise<void>;
 }
 
 export interface GrpcSessionOptions extends GrpcServices {
   /** `host:port` of the client. */
   readonly peer?: string;
-  /** The name in the connection's checked client certificate, if it has one. */
+  /** The name in the connection's verified client certificate, if there is one. */
   readonly certificateName?: string | null;
   readonly memory: GrpcMemory;
-  /** There is something for the socket: `take` gives it. */
+  /** Called when output is available from `take`. */
   readonly onOutput: () => void;
-  /** The peer has broken a rule, and the connection ends. */
-  readonly onFault: (detail: string) => void;
+  /** Called when the connection is closed because the peer violated the protocol or a limit. */
+  readonly onProtocolError: (detail: string) => void;
 }
 
 /**
- * gRPC over one connection, without its socket: bytes in, bytes out.
+ * The gRPC protocol on one connection. It performs no I/O: the caller supplies received bytes and collects the output.
  *
- * What it may hold: each call may send 64 KiB unasked. A larger message is let in step by step while the connection holds
- * less than `connectionBytesMax` and all connections together have room; the oldest one always goes on, so that parts of
- * messages never wait for each other. What a call has read of a log to be sent counts in the same bounds, and the first
- * such call always goes on.
+ * Each call may send 64 KiB within its initial flow-control window. For a larger message, the window is opened in steps
+ * while the connection holds less than `connectionBytesMax` and the shared budget has capacity. The oldest upload is
+ * exempt from the connection limit, so that partially received messages cannot deadlock. Records read for sending count
+ * against the same limits, and one such call can always proceed.
  */
 export class GrpcSession implements CallHost {
   readonly #options: GrpcSessionOptions;
   readonly #http2: Http2Connection;
   readonly #calls = new Set<GrpcCall>();
-  /** Calls that send large messages, the oldest first. */
+  /** Calls that are receiving a large message, oldest first. */
   readonly #uploads = new Set<GrpcCall>();
   #heldBytes = 0;
-  /** Of them, what was read to be sent. */
-  #answerBytes = 0;
+  /** The part of `#heldBytes` that is response data. */
+  #responseBytes = 0;
   #waiting: (() => void)[] = [];
-  #isAwaitingRoom = false;
-  #hasShownCredentials = false;
+  #isAwaitingCapacity = false;
+  #hasAuthenticated = false;
 
   constructor(options: GrpcSessionOptions) {
     this.#options = options;
@@ -70,22 +71,22 @@ export class GrpcSession implements CallHost {
       monotonicMs: () => options.clock.monotonicMs(),
       onRequest: (stream) => this.#open(stream),
       onOutput: options.onOutput,
-      onFault: ({ detail }) => options.onFault(detail),
+      onProtocolError: ({ detail }) => options.onProtocolError(detail),
     });
   }
 
-  /** Nothing more comes; the connection closes when all was taken. */
+  /** Whether no more input is accepted. The connection closes once the remaining output has been taken. */
   get isOver(): boolean {
     return this.#http2.isOver;
   }
 
-  /** Credentials are needed, and no call has had good ones yet. */
-  get isStranger(): boolean {
-    return this.#options.brokerFor !== undefined && !this.#hasShownCredentials;
+  /** Whether authentication is required and no call has presented valid credentials yet. */
+  get isUnauthenticated(): boolean {
+    return this.#options.brokerFor !== undefined && !this.#hasAuthenticated;
   }
 
   get readMemory(): ReadMemory {
-    return this.#options.memory.answers;
+    return this.#options.memory.responses;
   }
 
   get isMemoryFull(): boolean {
@@ -96,17 +97,17 @@ export class GrpcSession implements CallHost {
     return this.#calls.size;
   }
 
-  /** Whether a frame has begun and not ended. */
+  /** Whether a frame has been partially received. */
   get isInsideFrame(): boolean {
     return this.#http2.heldBytes > 0;
   }
 
-  /** Bytes of frames that are made and not taken; messages are not among them. */
+  /** The size of the queued control and header frames. Message data is not included. */
   get unsentBytes(): number {
     return this.#http2.output.unsentBytes;
   }
 
-  /** Whether a message waits for the peer to take it. */
+  /** Whether a message is waiting for the peer to read it. */
   get isSending(): boolean {
     for (const call of this.#calls) if (call.isSending) return true;
     return false;
@@ -116,7 +117,7 @@ export class GrpcSession implements CallHost {
     return this.#heldBytes;
   }
 
-  /** The chunk is not looked at after the call. */
+  /** The chunk is not retained after this call returns. */
   receive(chunk: Uint8Array): void {
     this.#http2.receive(chunk);
     this.#report();
@@ -128,15 +129,15 @@ export class GrpcSession implements CallHost {
     return slices;
   }
 
-  /** Takes no new calls, and ends those that would go on for long. The others are answered. */
+  /** Starts a graceful shutdown: rejects new calls, fails server-streaming calls, and lets the others complete. */
   finish(): void {
     this.#http2.finish();
     for (const call of [...this.#calls]) {
-      if (call.streamsReplies) call.fail(new SentinelError("shutting_down", "the broker is stopping"));
+      if (call.streamsReplies) call.fail(new SentinelError("shutting_down", "the broker is shutting down"));
     }
   }
 
-  /** The connection is gone. */
+  /** Ends all calls after the socket has closed. */
   close(): void {
     this.#http2.close();
     this.#wake();
@@ -146,15 +147,15 @@ export class GrpcSession implements CallHost {
     this.#http2.ping();
   }
 
-  checkTime(nowMs: number): void {
-    for (const call of [...this.#calls]) call.checkTime(nowMs);
+  checkTimeouts(nowMs: number): void {
+    for (const call of [...this.#calls]) call.checkTimeouts(nowMs);
   }
 
-  change(requestBytes: number, answerBytes: number): void {
-    this.#heldBytes += requestBytes + answerBytes;
-    this.#answerBytes += answerBytes;
+  change(requestBytes: number, responseBytes: number): void {
+    this.#heldBytes += requestBytes + responseBytes;
+    this.#responseBytes += responseBytes;
     this.#report();
-    if (requestBytes + answerBytes < 0) this.#wake();
+    if (requestBytes + responseBytes < 0) this.#wake();
   }
 
   wantWindow(call: GrpcCall): void {
@@ -162,20 +163,20 @@ export class GrpcSession implements CallHost {
     this.#allowUploads();
   }
 
-  async takeRoom(call: GrpcCall, wantedBytes: number): Promise<number> {
+  async reserveMemory(call: GrpcCall, wantedBytes: number): Promise<number> {
     while (!call.isOver && !this.#mayHoldMore(call)) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }
-    const { answers } = this.#options.memory;
-    const room = answers.awaitRoom(wantedBytes);
-    call.waitWith(room);
-    const grantedBytes = room === null ? answers.take(wantedBytes) : await room.result;
+    const { responses } = this.#options.memory;
+    const wait = responses.awaitRoom(wantedBytes);
+    call.waitWith(wait);
+    const grantedBytes = wait === null ? responses.handleFrame(wantedBytes) : await wait.result;
     call.waitWith(null);
     const leftBytes = Math.max(LIMITS.connectionBytesMax - this.#heldBytes, GRANT_BYTES_MIN);
     const bytes = Math.min(grantedBytes, leftBytes);
-    // Held before anything is read: else all who ask in the same moment would be let in.
+    // Hold the bytes before reading, or all calls that request memory in the same tick would be admitted.
     call.hold(bytes, () => {});
-    answers.change(-grantedBytes);
+    responses.change(-grantedBytes);
     return bytes;
   }
 
@@ -188,8 +189,8 @@ export class GrpcSession implements CallHost {
   #open(stream: Http2Stream): boolean {
     if (this.#calls.size >= LIMITS.grpcCallsMax) return false;
     if (stream.headerBytes > LIMITS.http2HeaderListBytesMax) {
-      const detail = `metadata of ${stream.headerBytes} bytes is above the limit of ${LIMITS.http2HeaderListBytesMax}`;
-      return refuse(stream, new SentinelError("too_large", detail));
+      const detail = `metadata of ${stream.headerBytes} bytes exceeds the limit of ${LIMITS.http2HeaderListBytesMax}`;
+      return reject(stream, new SentinelError("too_large", detail));
     }
     const metadata = new Map(stream.headers);
     const contentType = metadata.get("content-type") ?? "";
@@ -199,15 +200,15 @@ export class GrpcSession implements CallHost {
     }
     const path = metadata.get(":path") ?? "";
     const method = GRPC_METHODS.get(path);
-    if (method === undefined) return refuse(stream, new SentinelError("unsupported_version", `unknown method ${path}`));
+    if (method === undefined) return reject(stream, new SentinelError("unsupported_version", `unknown method ${path}`));
     if (this.isMemoryFull && this.#calls.size > 0) {
-      return refuse(stream, new SentinelError("overloaded", "the memory for requests is full"));
+      return reject(stream, new SentinelError("overloaded", "request memory limit reached"));
     }
     let services: GrpcServices;
     try {
       services = this.#servicesFor(path, metadata);
     } catch (thrown) {
-      return refuse(stream, asSentinelError(thrown));
+      return reject(stream, asSentinelError(thrown));
     }
     const call = new GrpcCall(stream, method, metadata, services, this);
     stream.receiver = call;
@@ -215,13 +216,13 @@ export class GrpcSession implements CallHost {
     return true;
   }
 
-  /** As the caller may use them. */
+  /** Authenticates the call and returns services whose broker is restricted to the caller's permissions. */
   #servicesFor(path: string, metadata: ReadonlyMap<string, string>): GrpcServices {
     const { brokerFor, certificateName = null, peer = "" } = this.#options;
-    if (brokerFor === undefined || isOpenPath(path)) return this.#options;
+    if (brokerFor === undefined || isPublicPath(path)) return this.#options;
     const authorization = metadata.get("authorization") ?? null;
     const broker = brokerFor({ authorization, certificateName, peer });
-    this.#hasShownCredentials = true;
+    this.#hasAuthenticated = true;
     return { ...this.#options, broker };
   }
 
@@ -241,18 +242,18 @@ export class GrpcSession implements CallHost {
       if (!isOldest && this.#heldBytes >= LIMITS.connectionBytesMax) break;
       isOldest = false;
       if (!call.needsWindow) continue;
-      if (!this.#options.memory.mayRead(true)) return this.#awaitRoom();
+      if (!this.#options.memory.mayRead(true)) return this.#awaitCapacity();
       call.allowMore();
     }
-    // Others may let in what does not fit, now that nothing here is half there.
+    // No message is partially received here, so another connection may take over the right to exceed the budget.
     if (this.#uploads.size === 0) this.#options.memory.mayRead(false);
   }
 
-  #awaitRoom(): void {
-    if (this.#isAwaitingRoom || !this.isMemoryFull) return;
-    this.#isAwaitingRoom = true;
+  #awaitCapacity(): void {
+    if (this.#isAwaitingCapacity || !this.isMemoryFull) return;
+    this.#isAwaitingCapacity = true;
     void this.#options.memory.untilRoom().then(() => {
-      this.#isAwaitingRoom = false;
+      this.#isAwaitingCapacity = false;
       this.#wake();
     });
   }
@@ -265,14 +266,14 @@ export class GrpcSession implements CallHost {
   }
 
   #report(): void {
-    const requestBytes = this.#heldBytes - this.#answerBytes + this.#http2.heldBytes + this.#http2.streamBytes +
+    const requestBytes = this.#heldBytes - this.#responseBytes + this.#http2.heldBytes + this.#http2.streamBytes +
       this.unsentBytes;
-    this.#options.memory.hold(requestBytes, this.#answerBytes);
+    this.#options.memory.hold(requestBytes, this.#responseBytes);
   }
 }
 
-/** An answer of nothing but a status. */
-function refuse(stream: Http2Stream, error: SentinelError): true {
+/** Rejects a call with a Trailers-Only response. */
+function reject(stream: Http2Stream, error: SentinelError): true {
   stream.end([
     [":status", "200"],
     ["content-type", "application/grpc"],
@@ -281,9 +282,7 @@ function refuse(stream: Http2Stream, error: SentinelError): true {
   return true;
 }
 
-const ANSWER = "This port speaks gRPC, Kafka's protocol and native frames. The HTTP API has a port of its own.\n";
-
-/** A request over HTTP/2 that is no gRPC, from a browser or curl: told so when it is complete. */
+/** Responds with 415 to an HTTP/2 request that is not gRPC (from a browser or curl), once the request is complete. */
 class NonGrpcRequest implements StreamReceiver {
   readonly #stream: Http2Stream;
 
@@ -292,20 +291,20 @@ class NonGrpcRequest implements StreamReceiver {
   }
 
   onData(): void {
-    // Its window is never enlarged: a long one is answered before it has to stop.
-    if (this.#stream.receiveWindow < LIMITS.http2WindowBytes / 2) void this.#answer();
+    // The window is never reopened, so respond to a large request before flow control blocks it.
+    if (this.#stream.receiveWindow < LIMITS.http2WindowBytes / 2) void this.#respond();
   }
 
   onEnd(): void {
-    void this.#answer();
+    void this.#respond();
   }
 
-  onGone(): void {}
+  onAbort(): void {}
 
-  async #answer(): Promise<void> {
-    this.#stream.receiver = NOBODY;
+  async #respond(): Promise<void> {
+    this.#stream.receiver = NULL_RECEIVER;
     this.#stream.respond([[":status", "415"], ["content-type", "text/plain"]]);
-    await this.#stream.send(new TextEncoder().encode(ANSWER));
+    await this.#stream.send(new TextEncoder().encode(NON_GRPC_MESSAGE));
     this.#stream.end([]);
   }
 }

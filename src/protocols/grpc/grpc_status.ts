@@ -1,4 +1,4 @@
-/** gRPC's status codes, and what the one error table is in them. */
+/** gRPC status codes, and the mapping from broker errors to them. */
 import type { ErrorCode, SentinelError } from "../../base/errors.ts";
 import { encodeUtf8 } from "../../bytes/utf8.ts";
 import type { HeaderField } from "./http2/hpack.ts";
@@ -22,7 +22,7 @@ export const STATUS = {
 
 export type StatusName = keyof typeof STATUS;
 
-/** Where the status of HTTP would lead to another one. */
+/** Overrides for errors whose HTTP status would map to the wrong gRPC status. */
 const BY_CODE: Partial<Record<ErrorCode, StatusName>> = {
   unknown_partition: "INVALID_ARGUMENT",
   unsupported_version: "UNIMPLEMENTED",
@@ -43,21 +43,23 @@ const BY_HTTP_STATUS: Readonly<Record<number, StatusName>> = {
   503: "UNAVAILABLE",
   504: "DEADLINE_EXCEEDED",
 };
-/** Error texts may quote what a caller sent; a client takes 8 KiB of trailers, in which a character may be nine bytes. */
+/**
+ * Error messages may quote client input. Clients accept 8 KiB of trailers, and one character can encode to nine bytes.
+ */
 const MESSAGE_CHARS_MAX = 800;
 
 export function statusOf(error: SentinelError): StatusName {
-  return BY_CODE[error.code] ?? BY_HTTP_STATUS[error.row.httpStatus] ?? "INTERNAL";
+  return BY_CODE[error.code] ?? BY_HTTP_STATUS[error.definition.httpStatus] ?? "INTERNAL";
 }
 
-/** The fields that end a call. */
+/** Returns the trailers that end a call. */
 export function statusFields(status: StatusName, message: string): HeaderField[] {
   const fields: HeaderField[] = [["grpc-status", String(STATUS[status])]];
   if (message !== "") fields.push(["grpc-message", percentEncoded(message.slice(0, MESSAGE_CHARS_MAX))]);
   return fields;
 }
 
-/** Visible ASCII and spaces as they are, but for the sign itself. */
+/** Percent-encodes a `grpc-message` value. Printable ASCII other than `%` is left as is. */
 function percentEncoded(text: string): string {
   let encoded = "";
   for (const byte of encodeUtf8(text.toWellFormed()) ?? []) {
@@ -71,7 +73,7 @@ function percentEncoded(text: string): string {
 const TIMEOUT = /^(\d{1,8})([HMSmun])$/;
 const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 
-/** `grpc-timeout` in milliseconds; null when it is none. */
+/** Parses a `grpc-timeout` value into milliseconds. Returns null if it is invalid. */
 export function readTimeoutMs(text: string): number | null {
   const found = TIMEOUT.exec(text);
   return found === null ? null : Number(found[1]) * UNIT_MS[found[2]!]!;

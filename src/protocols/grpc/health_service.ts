@@ -1,10 +1,9 @@
+/** The gRPC health checking protocol (`grpc/health/v1/health.proto`). */
 import { SentinelError } from "../../base/errors.ts";
 import { type CallContext, grpcMethod } from "./grpc_method.ts";
 import { message, one } from "./protobuf/message_type.ts";
 import type { ProtoFile } from "./protobuf/proto_file.ts";
 import { SENTINEL_FILE } from "./sentinel_proto.ts";
-
-/** gRPC's health check: `grpc/health/v1/health.proto`. */
 
 const SERVING_STATUS = {
   name: "HealthCheckResponse.ServingStatus",
@@ -27,7 +26,7 @@ export const HEALTH_FILE = {
 } as const satisfies ProtoFile;
 
 const { SERVING, NOT_SERVING, SERVICE_UNKNOWN } = SERVING_STATUS.values;
-/** The empty name is the whole server. */
+/** The empty name refers to the server as a whole. */
 const SERVICES: ReadonlySet<string> = new Set(["", `${SENTINEL_FILE.package}.${SENTINEL_FILE.service.name}`]);
 
 function statusNow(service: string, { broker }: CallContext): number {
@@ -37,11 +36,11 @@ function statusNow(service: string, { broker }: CallContext): number {
 
 export const checkHealth = grpcMethod(HEALTH_FILE.service.methods.Check, async ({ service }, call, reply) => {
   const status = statusNow(service, call);
-  if (status === SERVICE_UNKNOWN) throw new SentinelError("unknown_route", `service ${service} is not known`);
+  if (status === SERVICE_UNKNOWN) throw new SentinelError("unknown_route", `unknown service ${service}`);
   await reply({ status });
 });
 
-/** A broker that listens is ready until it stops, and then all streams end: the status of a call never changes. */
+/** Sends the status once. A listening broker is ready until it shuts down, and shutdown ends all streams. */
 export const watchHealth = grpcMethod(HEALTH_FILE.service.methods.Watch, async ({ service }, call, reply) => {
   await reply({ status: statusNow(service, call) });
   await new Promise<void>((resolve) => call.waitWith({ cancel: resolve }));

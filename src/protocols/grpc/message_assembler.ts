@@ -1,4 +1,4 @@
-/** gRPC's messages in a stream: a flag (1: compressed), the length u32, then so many bytes. */
+/** gRPC message framing. Each message consists of a compressed flag (u8), a length (u32) and the payload. */
 import { ByteWriter } from "../../bytes/byte_writer.ts";
 import type { FieldTable, MessageInput, MessageType } from "./protobuf/message_type.ts";
 import { writeMessage } from "./protobuf/write_message.ts";
@@ -13,13 +13,16 @@ export interface FramedMessage {
   readonly bytes: Uint8Array;
 }
 
-/** A length above the bound, or a flag that does not exist. */
-export interface PrefixFault {
-  readonly fault: "too_large" | "invalid_request";
+/** An invalid message prefix: the length exceeds the limit, or the flag is unknown. */
+export interface PrefixError {
+  readonly code: "too_large" | "invalid_request";
   readonly detail: string;
 }
 
-/** Give it bytes with `push`, then call `next` until it answers null. What a peer only declares costs nothing. */
+/**
+ * Reassembles messages from stream data. Call `push`, then call `next` until it returns null. The buffer grows with the
+ * bytes received, so a large declared length alone allocates nothing.
+ */
 export class MessageAssembler {
   readonly #messageBytesMax: number;
   readonly #prefix: Uint8Array = new Uint8Array(PREFIX_BYTES);
@@ -37,7 +40,7 @@ export class MessageAssembler {
     return this.#prefixFilled > 0;
   }
 
-  /** What the message in work still needs. */
+  /** The bytes still needed to complete the current message. */
   get missingBytes(): number {
     return this.#prefixFilled < PREFIX_BYTES ? 0 : this.#length - this.#filled;
   }
@@ -46,21 +49,21 @@ export class MessageAssembler {
     return this.#buffer.length;
   }
 
-  /** The bytes are not looked at any more once `next` has answered null. */
+  /** The bytes are no longer referenced once `next` has returned null. */
   push(bytes: Uint8Array): void {
     this.#input = bytes;
   }
 
-  next(): FramedMessage | PrefixFault | null {
+  next(): FramedMessage | PrefixError | null {
     while (this.#prefixFilled < PREFIX_BYTES) {
       if (this.#input.length === 0) return null;
       this.#prefix[this.#prefixFilled++] = this.#input[0]!;
       this.#input = this.#input.subarray(1);
-      const fault = this.#prefixFilled === PREFIX_BYTES ? this.#readPrefix() : null;
-      if (fault !== null) return fault;
+      const error = this.#prefixFilled === PREFIX_BYTES ? this.#readPrefix() : null;
+      if (error !== null) return error;
     }
     const taken = Math.min(this.#length - this.#filled, this.#input.length);
-    this.#makeRoom(this.#filled + taken);
+    this.#ensureCapacity(this.#filled + taken);
     this.#buffer.set(this.#input.subarray(0, taken), this.#filled);
     this.#filled += taken;
     this.#input = this.#input.subarray(taken);
@@ -72,18 +75,18 @@ export class MessageAssembler {
     return message;
   }
 
-  #readPrefix(): PrefixFault | null {
+  #readPrefix(): PrefixError | null {
     const [flag, a, b, c, d] = this.#prefix as unknown as [number, number, number, number, number];
     this.#length = ((a << 24) | (b << 16) | (c << 8) | d) >>> 0;
-    if (flag > 1) return { fault: "invalid_request", detail: `a message begins with the flag ${flag}` };
+    if (flag > 1) return { code: "invalid_request", detail: `invalid compressed flag ${flag}` };
     if (this.#length <= this.#messageBytesMax) return null;
     return {
-      fault: "too_large",
-      detail: `a message of ${this.#length} bytes is above the limit of ${this.#messageBytesMax}`,
+      code: "too_large",
+      detail: `message of ${this.#length} bytes exceeds the limit of ${this.#messageBytesMax}`,
     };
   }
 
-  #makeRoom(bytes: number): void {
+  #ensureCapacity(bytes: number): void {
     if (bytes <= this.#buffer.length) return;
     const larger = new Uint8Array(
       Math.min(this.#length, Math.max(bytes, FIRST_BUFFER_BYTES, this.#buffer.length * GROWTH)),
@@ -93,7 +96,7 @@ export class MessageAssembler {
   }
 }
 
-/** Writes a message behind its prefix. */
+/** Writes a length-prefixed message. */
 export function writeFramed<Fields extends FieldTable>(
   writer: ByteWriter,
   type: MessageType<Fields>,
@@ -115,6 +118,6 @@ export function framedMessage<Fields extends FieldTable>(
   return writer.written;
 }
 
-export function isPrefixFault(answer: FramedMessage | PrefixFault): answer is PrefixFault {
-  return "fault" in answer;
+export function isPrefixError(value: FramedMessage | PrefixError): value is PrefixError {
+  return "code" in value;
 }

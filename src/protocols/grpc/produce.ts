@@ -5,17 +5,17 @@ import { grpcMethod } from "./grpc_method.ts";
 import type { MessageOf } from "./protobuf/message_type.ts";
 import { type PRODUCE_REQUEST, type RECORD, SENTINEL_FILE } from "./sentinel_proto.ts";
 
-const NS_OF_MS = 1_000_000n;
-/** By their numbers. */
+const NS_PER_MS = 1_000_000n;
+/** Indexed by the values of the `Acks` enum. */
 const ACKS: readonly Acks[] = ["none", "leader", "all"];
-/** The partition that stands for "by the records' keys". */
+/** The partition value that requests partitioning by record key. */
 const ANY_PARTITION = -1;
 
 export const produce = grpcMethod(SENTINEL_FILE.service.methods.Produce, async (request, { broker, clock }, reply) => {
   const { topic, partition, records } = request;
   const acks = ACKS[request.acks];
   if (topic === "") throw new SentinelError("invalid_request", "topic is required");
-  if (acks === undefined) throw new SentinelError("invalid_request", `acks ${request.acks} is none of 0, 1 and 2`);
+  if (acks === undefined) throw new SentinelError("invalid_request", `acks must be 0, 1 or 2, got ${request.acks}`);
   if (partition < ANY_PARTITION) throw unknownPartition(partition);
   try {
     if (records.length === 0) {
@@ -24,19 +24,19 @@ export const produce = grpcMethod(SENTINEL_FILE.service.methods.Produce, async (
     }
     const nowMs = clock.nowMs();
     const routed = records.map((record) => routedRecord(record, partition, nowMs));
-    const ack = await appended(broker, topic, routed, acks);
+    const ack = await appendRecords(broker, topic, routed, acks);
     const timestampMs = ack.logAppendTimeMs >= 0 ? ack.logAppendTimeMs : routed[0]!.record.timestamp!;
-    await reply({ base_offset: BigInt(ack.first), timestamp: BigInt(timestampMs) * NS_OF_MS });
+    await reply({ base_offset: BigInt(ack.first), timestamp: BigInt(timestampMs) * NS_PER_MS });
   } catch (thrown) {
     throw producingError(asSentinelError(thrown), request);
   }
 });
 
 /**
- * The acknowledgement of the first record. One failed partition fails the whole call: the other records stay stored,
- * and a retry may store them twice.
+ * Appends the records and returns the acknowledgment for the first one. If one partition fails, the entire call fails,
+ * but records in other partitions remain stored, so a retry can duplicate them.
  */
-async function appended(
+async function appendRecords(
   broker: BrokerApi,
   topic: string,
   records: readonly ProducerRecord[],
@@ -47,7 +47,7 @@ async function appended(
     if (!outcome.ok) throw outcome.error;
     if (outcome.indexes[0] === 0) first = outcome.ack;
   }
-  if (first === null) throw new SentinelError("internal", "No partition has the first record");
+  if (first === null) throw new SentinelError("internal", "No produce result covers the first record");
   return first;
 }
 
@@ -58,13 +58,13 @@ function routedRecord(record: MessageOf<typeof RECORD>, partition: number, nowMs
       key: key.length === 0 ? null : key,
       value,
       headers: [],
-      timestamp: timestamp === 0n ? nowMs : Number(timestamp / NS_OF_MS),
+      timestamp: timestamp === 0n ? nowMs : Number(timestamp / NS_PER_MS),
     },
     ...(partition === ANY_PARTITION ? {} : { partition }),
   };
 }
 
-/** Without records: what the next one would get. The topic is made as for a record. */
+/** Handles a request without records: returns the partition's next offset, auto-creating the topic as a write would. */
 async function nextOffset(broker: BrokerApi, topic: string, partition: number): Promise<number> {
   await broker.learnTopics([topic]);
   const count = broker.partitionCount(topic) ?? broker.partitionsDefault;

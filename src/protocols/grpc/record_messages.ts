@@ -13,46 +13,46 @@ import type { CallContext } from "./grpc_method.ts";
 import { writeFramed } from "./message_assembler.ts";
 import { RECORD } from "./sentinel_proto.ts";
 
-const NS_OF_MS = 1_000_000n;
-/** Records go out together up to about so many bytes: one by one, each would be a write of its own. */
+const NS_PER_MS = 1_000_000n;
+/** Records are sent in chunks of about this size, to avoid one socket write per record. */
 const CHUNK_BYTES = 32 * 1024;
-/** For the prefix and the numbers of a record that is longer than a chunk. */
-const ROOM_BYTES = 64;
-/** A record is there twice while it is sent: in its batch, and in the message that is made of it. */
+/** Extra space for the prefix, offset and timestamp of a record that is larger than a chunk. */
+const AMPLE_CAPACITY_BYTES = 64;
+/** A record is in memory twice while it is sent: in its batch and in the encoded message. */
 const HELD_PER_BYTE = 2;
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
 export interface PartitionReaderOptions {
   readonly topic: string;
   readonly partition: PartitionId;
   readonly start: StartOffset;
-  /** What is read of the log at once; the first batch is always whole. */
+  /** The maximum size of one read. The first batch is always returned in full. */
   readonly maxBytes: number;
-  /** Whether it waits at the log's end. */
+  /** Whether to wait for new records at the end of the log. */
   readonly isFollowing: boolean;
 }
 
 /**
- * The records of a partition as gRPC's messages. The read-ahead counts in the call's budget. It is dropped when the
- * peer stops reading, and read again later.
+ * Reads a partition's records as gRPC messages. The read-ahead counts against the call's memory budget. It is dropped
+ * if the peer stops reading, and is fetched again later.
  */
 export class RecordMessages {
   readonly #call: CallContext;
   readonly #options: PartitionReaderOptions;
-  /** The next record's offset; before the first read what the caller said. */
+  /** The offset of the next record. Before the first read, the requested start position. */
   #position: StartOffset;
-  /** Where it ends, unless it follows: known from the first read on. */
+  /** The offset at which a non-following stream ends. Set by the first read. */
   #end: Offset = Infinity;
-  #isBegun = false;
-  /** The last read has left records in the log. */
+  #hasStarted = false;
+  /** Whether the last read stopped before the high watermark. */
   #isBehind = false;
-  /** The topic that was read first: one that was made again under the name is another. */
+  /** The topic id from the first read, which detects a topic that is deleted and recreated under the same name. */
   #topicId: string | undefined;
   #batches: readonly RecordBatch[] = [];
-  /** All batches of the last read, whose memory is held. */
+  /** All batches of the last read. Their buffers are held until the page is dropped. */
   #page: readonly RecordBatch[] = [];
   #cursor: RecordCursor | null = null;
-  /** Behind the batch that the cursor is in. */
+  /** The end offset (exclusive) of the cursor's batch. */
   #batchEnd: Offset = 0;
 
   constructor(call: CallContext, options: PartitionReaderOptions) {
@@ -61,7 +61,7 @@ export class RecordMessages {
     this.#position = options.start;
   }
 
-  /** The next records, each behind its prefix; null at the end, or when the call is over. */
+  /** Returns the next length-prefixed records, or null at the end of the stream or once the call has ended. */
   async next(): Promise<Uint8Array | null> {
     while (!this.#call.isOver) {
       const records = this.#nextOfBatch();
@@ -82,18 +82,18 @@ export class RecordMessages {
       if (cursor.offset < from) continue;
       if (cursor.offset >= this.#end) break;
       this.#position = cursor.offset + 1;
-      // Allocate the final size at once: growing would make garbage of twice a large record's size.
+      // Allocate the final size up front. Growing the buffer would create garbage twice the size of a large record.
       writer ??= new ByteWriter(
-        Math.max(cursor.end - cursor.start, Math.min(cursor.bytes.length, CHUNK_BYTES)) + ROOM_BYTES,
+        Math.max(cursor.end - cursor.start, Math.min(cursor.bytes.length, CHUNK_BYTES)) + AMPLE_CAPACITY_BYTES,
       );
       writeRecord(writer, cursor);
       if (writer.at >= CHUNK_BYTES) return writer.written;
     }
-    // Records before the damage are sent. The next call reports the damage.
-    if (cursor.fault !== null && writer === null) throw this.#damaged(cursor.fault);
-    if (cursor.fault === null) {
+    // Send the records that precede the corruption first. The next call throws the error.
+    if (cursor.error !== null && writer === null) throw this.#corruptionError(cursor.error);
+    if (cursor.error === null) {
       this.#cursor = null;
-      // Also past what the batch does not show: gaps that compaction has left.
+      // Skip to the end of the batch, past any gap left by compaction.
       this.#position = Math.min(this.#end, Math.max(from, this.#batchEnd));
     }
     return writer?.written ?? null;
@@ -102,7 +102,7 @@ export class RecordMessages {
   async #openNext(): Promise<void> {
     const [batch, ...rest] = this.#batches;
     this.#batches = rest;
-    assert(batch !== undefined, "There is a batch");
+    assert(batch !== undefined, "No batch is left to read");
     const isCompressed = batch.codec !== "none";
     const plain = isCompressed
       ? await decompressRecords(batch, this.#call.compression, LIMITS.decompressedBytesMax)
@@ -115,8 +115,8 @@ export class RecordMessages {
   }
 
   #dropPage(): void {
-    // A call may end while one of them is being opened.
-    if (!this.#call.isOver) { for (const { lease } of this.#page) lease?.release(); }
+    // Do not release the buffers after the call has ended, because a batch may still be decompressing.
+    if (!this.#call.isOver) { for (const { refCount: lease } of this.#page) lease?.release(); }
     this.#page = this.#batches = [];
     this.#cursor = null;
   }
@@ -124,27 +124,28 @@ export class RecordMessages {
   async #read(): Promise<void> {
     this.#dropPage();
     this.#call.hold(0, () => {});
-    if (this.#isBegun) await this.#untilQuotaAllows();
+    if (this.#hasStarted) await this.#untilQuotaAllows();
     if (!this.#isBehind) {
-      // A waiting call holds no memory, and one that keeps up does not wait behind those that need much.
-      const waitMs = this.#options.isFollowing && this.#isBegun ? LIMITS.fetchWaitMsMax : 0;
+      // Try a small fetch first, so that a waiting call holds no memory and a caught-up consumer does not queue behind
+      // large reads.
+      const waitMs = this.#options.isFollowing && this.#hasStarted ? LIMITS.fetchWaitMsMax : 0;
       const maxBytes = Math.min(this.#options.maxBytes, LIMITS.smallRequestBytesMax);
       const small = await this.#fetch({ maxBytes, waitMs, isSmallOnly: true, memory: this.#call.readMemory });
       if (this.#call.isOver) return;
-      if (!isWithheld([small])) return this.#take(small);
+      if (!isWithheld([small])) return this.#onFetched(small);
     }
-    const heldBytes = await this.#call.takeRoom(HELD_PER_BYTE * this.#options.maxBytes);
+    const heldBytes = await this.#call.reserveMemory(HELD_PER_BYTE * this.#options.maxBytes);
     if (this.#call.isOver) return;
     const fetched = await this.#fetch({ maxBytes: Math.floor(heldBytes / HELD_PER_BYTE), waitMs: 0 });
-    if (!this.#call.isOver) this.#take(fetched);
+    if (!this.#call.isOver) this.#onFetched(fetched);
   }
 
-  /** Its caller need not begin again. */
+  /** Waits out the throttle time instead of failing, so that the client does not have to restart the stream. */
   async #untilQuotaAllows(): Promise<void> {
-    const pauseMs = this.#call.broker.access.allowance.throttleTimeMs("consumer_byte_rate");
-    if (pauseMs === 0) return;
+    const throttleTimeMs = this.#call.broker.access.allowance.throttleTimeMs("consumer_byte_rate");
+    if (throttleTimeMs === 0) return;
     const { promise, resolve } = Promise.withResolvers<void>();
-    const cancelTimer = this.#call.clock.after(pauseMs, resolve);
+    const cancelTimer = this.#call.clock.after(throttleTimeMs, resolve);
     this.#call.waitWith({
       cancel: () => {
         cancelTimer();
@@ -171,11 +172,11 @@ export class RecordMessages {
     this.#call.waitWith(pending);
     const [fetched] = await pending.result;
     this.#call.waitWith(null);
-    assert(fetched !== undefined, "A fetch of one partition answers with one");
+    assert(fetched !== undefined, "A single-partition fetch returned no partition");
     return fetched;
   }
 
-  #take(fetched: FetchedPartition): void {
+  #onFetched(fetched: FetchedPartition): void {
     const { error, batches } = fetched;
     if (error !== undefined) {
       if (!this.#options.isFollowing && isBeyondEnd(error, this.#position)) {
@@ -184,37 +185,37 @@ export class RecordMessages {
       }
       throw error;
     }
-    if (!this.#isBegun) {
-      this.#isBegun = true;
+    if (!this.#hasStarted) {
+      this.#hasStarted = true;
       this.#topicId = fetched.topicId;
       if (!this.#options.isFollowing) this.#end = fetched.highWatermark;
-      // Those who follow learn that the stream has begun, though there may be nothing yet.
+      // Send the headers now, so that a following client sees the stream start even if there are no records yet.
       this.#call.respond();
     }
     this.#position = fetched.offset;
-    if (batches.length === 0) this.#checkNothing();
+    if (batches.length === 0) this.#onEmptyFetch();
     this.#isBehind = (batches.at(-1)?.endOffset ?? Infinity) < fetched.highWatermark;
     this.#page = this.#batches = batches;
     this.#hold(batches, 0);
   }
 
-  /** There was nothing to read: to ask again must make sense, or it would never end. */
-  #checkNothing(): void {
+  /** Ends the stream after an empty fetch unless the next fetch can wait for records. Otherwise it would spin. */
+  #onEmptyFetch(): void {
     if (!this.#options.isFollowing) this.#end = this.#position as Offset;
-    // Its fetches do not wait any more.
-    else if (!this.#call.broker.isReady) throw new SentinelError("shutting_down", "the broker is stopping");
+    // Fetches return immediately during shutdown.
+    else if (!this.#call.broker.isReady) throw new SentinelError("shutting_down", "the broker is shutting down");
   }
 
-  #hold(batches: readonly RecordBatch[], openedBytes: number): void {
-    const bytes = batches.reduce((sum, batch) => sum + batch.sizeBytes, openedBytes);
+  #hold(batches: readonly RecordBatch[], decompressedBytes: number): void {
+    const bytes = batches.reduce((sum, batch) => sum + batch.sizeBytes, decompressedBytes);
     this.#call.hold(HELD_PER_BYTE * bytes, () => this.#dropPage());
   }
 
-  #damaged(fault: string): SentinelError {
+  #corruptionError(reason: string): SentinelError {
     const { topic, partition } = this.#options;
     return new SentinelError(
       "corrupt_batch",
-      `${partitionName(topic, partition)} cannot be read at offset ${this.#position}: ${fault}`,
+      `${partitionName(topic, partition)} cannot be read at offset ${this.#position}: ${reason}`,
     );
   }
 }
@@ -224,10 +225,10 @@ function writeRecord(writer: ByteWriter, cursor: RecordCursor): void {
   const valueReader = new ByteReader(bytes, keyStart + Math.max(0, keyBytes), end);
   const valueBytes = valueReader.varint();
   writeFramed(writer, RECORD, {
-    key: keyBytes <= 0 ? NOTHING : bytes.subarray(keyStart, keyStart + keyBytes),
-    value: valueBytes <= 0 ? NOTHING : valueReader.take(valueBytes),
+    key: keyBytes <= 0 ? EMPTY : bytes.subarray(keyStart, keyStart + keyBytes),
+    value: valueBytes <= 0 ? EMPTY : valueReader.take(valueBytes),
     offset: BigInt(cursor.offset),
-    timestamp: BigInt(cursor.timestamp) * NS_OF_MS,
+    timestamp: BigInt(cursor.timestamp) * NS_PER_MS,
   });
 }
 

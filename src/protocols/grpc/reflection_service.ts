@@ -1,15 +1,14 @@
+/** gRPC server reflection (`grpc/reflection/v1/reflection.proto`), also served as `v1alpha`, which many tools use. */
 import { type GrpcMethod, grpcMethod } from "./grpc_method.ts";
 import { STATUS } from "./grpc_status.ts";
 import { many, maybe, type Message, message, type MessageInput, one } from "./protobuf/message_type.ts";
 import { describeFile, type ProtoFile, symbolsOf } from "./protobuf/proto_file.ts";
 
-/** gRPC's reflection: `grpc/reflection/v1/reflection.proto`, and the same under its older name, which many tools use. */
-
 const EXTENSION_REQUEST = message("ExtensionRequest", {
   containing_type: one(1, "string"),
   extension_number: one(2, "int32"),
 });
-/** Members of the `oneof` may be there and empty: Python asks for the list with an empty text. */
+/** A `oneof` member can be present but empty. The Python client requests the service list with an empty string. */
 export const REFLECTION_REQUEST = message("ServerReflectionRequest", {
   host: one(1, "string"),
   file_by_filename: maybe(3, "string", "message_request"),
@@ -63,9 +62,9 @@ const reflectionFile = (version: string): ProtoFile => ({
 
 export const REFLECTION_FILES: readonly ProtoFile[] = [reflectionFile("v1"), reflectionFile("v1alpha")];
 
-type Answer = MessageInput<(typeof REFLECTION_RESPONSE)["fields"]>;
+type ReflectionResponse = MessageInput<(typeof REFLECTION_RESPONSE)["fields"]>;
 
-/** Tells generic clients, as grpcurl is one, what there is and how its messages look. */
+/** Creates the reflection method, from which generic clients such as grpcurl learn the services and message types. */
 export function reflectionOf(own: ProtoFile, files: readonly ProtoFile[]): GrpcMethod {
   const type = {
     ...own.service.methods["ServerReflectionInfo"]!,
@@ -73,11 +72,14 @@ export function reflectionOf(own: ProtoFile, files: readonly ProtoFile[]): GrpcM
     reply: REFLECTION_RESPONSE,
   };
   return grpcMethod(type, async (request, _call, reply) => {
-    await reply({ valid_host: request.host, original_request: request, ...answer(request, files) });
+    await reply({ valid_host: request.host, original_request: request, ...lookUp(request, files) });
   });
 }
 
-function answer(request: Message<(typeof REFLECTION_REQUEST)["fields"]>, files: readonly ProtoFile[]): Answer {
+function lookUp(
+  request: Message<(typeof REFLECTION_REQUEST)["fields"]>,
+  files: readonly ProtoFile[],
+): ReflectionResponse {
   const { file_by_filename, file_containing_symbol, list_services } = request;
   if (list_services !== undefined) {
     const service = files.map((file) => ({ name: `${file.package}.${file.service.name}` }));
@@ -90,6 +92,6 @@ function answer(request: Message<(typeof REFLECTION_REQUEST)["fields"]>, files: 
   );
   if (found !== undefined) return { file_descriptor_response: { file_descriptor_proto: [describeFile(found)] } };
   const name = file_containing_symbol ?? file_by_filename;
-  const error_message = name === undefined ? "there are no extensions" : `${name} is not known`;
+  const error_message = name === undefined ? "extensions are not supported" : `${name} not found`;
   return { error_response: { error_code: STATUS.NOT_FOUND, error_message } };
 }

@@ -1,4 +1,4 @@
-/** `proto/sentinel.proto` as data; a test compares the two. */
+/** `proto/sentinel.proto` as data. A test verifies that the two match. */
 import { many, maybe, message, one } from "./protobuf/message_type.ts";
 import type { ProtoFile } from "./protobuf/proto_file.ts";
 

@@ -16,11 +16,11 @@ import { helloRequest, metadataRequest, offsetsRequest } from "./wire/requests.t
 /** Settles on a version and says who answers. */
 export async function handleHello(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
   const request = readPayload(payload, helloRequest);
-  const { signIn } = context;
+  const { openSaslSession } = context;
   if (request.token !== undefined) {
     // Taking a token without checking it would make its sender believe in a protection that is not there.
-    if (signIn == null) throw new SentinelError("unauthenticated", "this broker asks nobody for credentials");
-    if (signIn.mayBegin) await signIn.takeToken(request.token);
+    if (openSaslSession == null) throw new SentinelError("unauthenticated", "this broker asks nobody for credentials");
+    if (openSaslSession.canStart) await openSaslSession.takeToken(request.token);
   }
   const common = request.versions.filter((version) => PROTOCOL_VERSIONS.includes(version));
   if (common.length === 0) {
@@ -34,8 +34,8 @@ export async function handleHello(context: HandlerContext, payload: Uint8Array):
     version: Math.max(...common),
     broker: context.brokerName,
     nodeId: context.nodeId,
-    clusterId: signIn?.isDone === false ? "" : context.broker.describeCluster().clusterId,
-    ...(signIn == null ? {} : { asksCredentials: true }),
+    clusterId: openSaslSession?.isDone === false ? "" : context.broker.describeCluster().clusterId,
+    ...(openSaslSession == null ? {} : { authRequired: true }),
     limits: HELLO_LIMITS,
   } satisfies HelloReplyForm;
 }
@@ -82,7 +82,7 @@ export async function handleOffsets(context: HandlerContext, payload: Uint8Array
 export async function handleClusterStatus({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
   readPayload(payload, clusterStatusRequest);
   const { moves, troubles, ...seen } = await broker.placement.status();
-  return { ...seen, moves: moves.map((move) => ({ ...move })), troubles: troubles.map((trouble) => ({ ...trouble })) };
+  return { ...seen, moves: moves.map((move) => ({ ...move })), problems: troubles.map((problem) => ({ ...problem })) };
 }
 
 export async function handleRemoveNode({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {

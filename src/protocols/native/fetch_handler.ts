@@ -7,7 +7,7 @@ import { encodeCbor } from "../../cbor/encode_cbor.ts";
 import type { FetchedPartition } from "../../partitions/types.ts";
 import type { Compression } from "../../platform/compression.ts";
 import { decompressRecords } from "../../records/compressed_batch.ts";
-import { isRecordsFault, readRecords } from "../../records/read_records.ts";
+import { isRecordsDecodeError, readRecords } from "../../records/read_records.ts";
 import type { StoredRecord } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { recordToCbor } from "../../records/record_encoding.ts";
@@ -35,7 +35,7 @@ export async function handleFetch(context: HandlerContext, payload: Uint8Array):
       highWatermark: fetched.highWatermark,
       logStart: fetched.logStart,
     }, records.reduce((bytes, record) => bytes + recordBytes(record), 0));
-    for (const { lease } of fetched.batches) lease?.release();
+    for (const { refCount: lease } of fetched.batches) lease?.release();
     return reply;
   } finally {
     context.replyBudget.release(maxBytes);
@@ -111,10 +111,10 @@ async function readBatch(
     ...options,
     plain: await decompressRecords(batch, compression, LIMITS.decompressedBytesMax),
   });
-  if (isRecordsFault(records)) {
+  if (isRecordsDecodeError(records)) {
     throw new SentinelError(
       "corrupt_batch",
-      `the batch at offset ${batch.baseOffset} cannot be read: ${records.fault}`,
+      `the batch at offset ${batch.baseOffset} cannot be read: ${records.error}`,
     );
   }
   return records;

@@ -13,7 +13,7 @@ export interface NativeSessionOptions {
   /** As this connection may use it. */
   readonly broker: BrokerApi;
   /** How this connection signs in; it then gets its broker from there. Absent when no credentials are needed. */
-  readonly signIn?: SaslSession | null;
+  readonly openSaslSession?: SaslSession | null;
   readonly clock: Clock;
   readonly compression: Compression;
   /** Name and version of this program, as `hello` tells it. */

@@ -72,7 +72,7 @@ type GroupMessageName = Extract<
 >;
 
 /** What a client may send before it has signed in. */
-const BEFORE_SIGN_IN: ReadonlySet<MessageName> = new Set<MessageName>(["hello", "authenticate", "ping"]);
+const PRE_AUTH_APIS: ReadonlySet<MessageName> = new Set<MessageName>(["hello", "authenticate", "ping"]);
 
 /** Faults of requests that cannot be read: the broker never hears of them. */
 const UNREAD_CODES: ReadonlySet<ErrorCode> = new Set(["invalid_request", "unsupported_version", "unauthenticated"]);
@@ -94,7 +94,7 @@ export class NativeSession {
     this.#context = {
       ...options,
       get broker() {
-        return view.get(options.signIn?.broker ?? options.broker, connection.clientName);
+        return view.get(options.openSaslSession?.broker ?? options.broker, connection.clientName);
       },
       connection,
       replyBudget: new ReplyBudget(LIMITS.connectionBytesMax),
@@ -108,7 +108,7 @@ export class NativeSession {
   }
 
   get isSignedIn(): boolean {
-    return this.#context.signIn?.isDone !== false;
+    return this.#context.openSaslSession?.isDone !== false;
   }
 
   /** The reply to one request. Never fails: a failure becomes an error reply, and the connection goes on. */
@@ -119,13 +119,13 @@ export class NativeSession {
       if (name === null) {
         throw new SentinelError("unsupported_version", `message type ${formatMessageType(type)} is not known`);
       }
-      const stranger = this.#context.signIn?.broker.rights.end() ?? null;
-      if (stranger !== null && !BEFORE_SIGN_IN.has(name)) throw stranger;
+      const stranger = this.#context.openSaslSession?.broker.rights.end() ?? null;
+      if (stranger !== null && !PRE_AUTH_APIS.has(name)) throw stranger;
       const { clock, requestTimes } = this.#context;
       const startedMs = clock.monotonicMs();
       const { allowance } = this.#context.broker.access;
       const task = () => this.#dispatch(name, payload, lease);
-      const reply = await (BEFORE_SIGN_IN.has(name) ? task() : workWithin(allowance, task));
+      const reply = await (PRE_AUTH_APIS.has(name) ? task() : workWithin(allowance, task));
       requestTimes?.record("native", name, clock.monotonicMs() - startedMs);
       return allowance.work(() => encodeFrame(MESSAGE_TYPES[name] + REPLY_STEP, correlationId, writePayload(reply)));
     } catch (thrown) {
@@ -137,7 +137,7 @@ export class NativeSession {
   }
 
   /** A large payload has a buffer of its own, which goes back to the allocator at once. */
-  noteSent(reply: readonly Uint8Array[]): void {
+  onSent(reply: readonly Uint8Array[]): void {
     const payload = reply[1];
     if (payload !== undefined && payload.length > LIMITS.smallRequestBytesMax) {
       (payload.buffer as ArrayBuffer).transfer(0);
@@ -268,7 +268,7 @@ const MESSAGE_CHARS_MAX = 4_096;
 
 /** The frame that says why a request was not done. */
 function encodeErrorReply(correlationId: number, error: SentinelError): Uint8Array[] {
-  const { kafkaError, retryable } = error.row;
+  const { kafkaError, retryable } = error.definition;
   // A cut may fall inside a surrogate pair, and a half of one is no text in CBOR.
   const message = error.message.slice(0, MESSAGE_CHARS_MAX).toWellFormed();
   const payload = writePayload({
@@ -277,7 +277,7 @@ function encodeErrorReply(correlationId: number, error: SentinelError): Uint8Arr
     kafkaError,
     retryable,
     ...(error.errors.length === 0 ? {} : { errors: error.errors.map(({ pointer, detail }) => ({ pointer, detail })) }),
-    ...(Object.keys(error.facts).length === 0 ? {} : { facts: error.facts }),
+    ...(Object.keys(error.facts).length === 0 ? {} : { details: error.facts }),
   });
   return encodeFrame(ERROR_REPLY, correlationId, payload);
 }

@@ -2,7 +2,7 @@ import { type FieldError, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { RefCount } from "../../bytes/ref_count.ts";
 import type { ProduceAck, ProduceOutcome, ProducerRecord } from "../../partitions/types.ts";
-import { isBatchFault, parseRecordBatch, type RecordBatch } from "../../records/record_batch.ts";
+import { isBatchParseError, parseRecordBatch, type RecordBatch } from "../../records/record_batch.ts";
 import { recordFromCbor } from "../../records/record_encoding.ts";
 import type { HandlerContext } from "./handler_context.ts";
 import { type Payload, readPayload } from "./wire/payload.ts";
@@ -51,7 +51,7 @@ function produceRecords(
       : { producer: { producerId: BigInt(producer.id), epoch: 0, sequences: new Map(producer.sequences) } }),
   });
   releaseAfter(outcomes, lease);
-  if (request.acks === "none") return Promise.resolve(answerNothing(outcomes));
+  if (request.acks === "none") return Promise.resolve(noResponse(outcomes));
   return outcomes.then((all) => acknowledge(all.map(ackOf)));
 }
 
@@ -67,7 +67,7 @@ async function produceBatch(
     acks: request.acks,
   });
   releaseAfter(ack, lease);
-  if (request.acks === "none") return answerNothing(ack);
+  if (request.acks === "none") return noResponse(ack);
   return acknowledge([await ack]);
 }
 
@@ -82,7 +82,7 @@ function releaseAfter(work: Promise<unknown>, lease: RefCount | null): void {
 }
 
 /** Acks none: the client does not wait for the outcome, and the broker has counted a failure. */
-function answerNothing(outcome: Promise<unknown>): Payload {
+function noResponse(outcome: Promise<unknown>): Payload {
   outcome.then(undefined, () => {});
   return {};
 }
@@ -126,8 +126,8 @@ function readRecordForms(list: readonly unknown[], partition: number | undefined
 /** Exactly one batch; its checksum and its records are the broker's to validate. */
 function wholeBatch(bytes: Uint8Array): RecordBatch {
   const batch = parseRecordBatch(bytes, 0, { verifyCrc: false, batchBytesMax: LIMITS.batchBytesMax });
-  if (isBatchFault(batch)) {
-    const isTooLarge = batch.fault === "length" && bytes.length > LIMITS.batchBytesMax;
+  if (isBatchParseError(batch)) {
+    const isTooLarge = batch.reason === "length" && bytes.length > LIMITS.batchBytesMax;
     throw new SentinelError(isTooLarge ? "too_large" : "corrupt_batch", `batch: ${batch.detail}`);
   }
   if (batch.sizeBytes !== bytes.length) {

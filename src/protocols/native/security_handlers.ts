@@ -28,24 +28,24 @@ import { type Payload, readPayload } from "./wire/payload.ts";
 /** One message of a SASL exchange. */
 export async function handleAuthenticate(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
   const { mechanism, message } = readPayload(payload, authenticateRequest);
-  const { signIn } = context;
-  if (signIn == null) throw new SentinelError("security_disabled", "This broker asks nobody for credentials");
-  if (!signIn.mayBegin) throw new SentinelError("invalid_request", "This connection has signed in already");
-  if (mechanism !== undefined && !signIn.begin(mechanism)) {
-    const taken = signIn.mechanisms.join(", ");
+  const { openSaslSession } = context;
+  if (openSaslSession == null) throw new SentinelError("security_disabled", "This broker asks nobody for credentials");
+  if (!openSaslSession.canStart) throw new SentinelError("invalid_request", "This connection has signed in already");
+  if (mechanism !== undefined && !openSaslSession.begin(mechanism)) {
+    const taken = openSaslSession.mechanisms.join(", ");
     throw new SentinelError("invalid_request", `The mechanism is none of those that this connection takes: ${taken}`);
   }
-  return { message: await signIn.take(message) } satisfies AuthenticateReply;
+  return { message: await openSaslSession.take(message) } satisfies AuthenticateReply;
 }
 
 export async function handleCreateToken({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
   const { token, description } = await broker.access.createToken(readPayload(payload, createTokenRequest));
-  return { token, description: tokenForm(description) } satisfies CreateTokenReply;
+  return { token, description: encodeToken(description) } satisfies CreateTokenReply;
 }
 
 export function handleListTokens({ broker }: HandlerContext, payload: Uint8Array): Payload {
   readPayload(payload, listTokensRequest);
-  return { tokens: broker.access.tokens().map(tokenForm) } satisfies ListTokensReply;
+  return { tokens: broker.access.tokens().map(encodeToken) } satisfies ListTokensReply;
 }
 
 export async function handleRevokeToken({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
@@ -79,8 +79,8 @@ export async function handleCreateAcls({ broker }: HandlerContext, payload: Uint
 }
 
 export function handleListAcls({ broker }: HandlerContext, payload: Uint8Array): Payload {
-  const { acls, usersNeedAcls } = broker.access.acls(readPayload(payload, listAclsRequest).filter);
-  return { acls: acls.map((acl) => ({ ...acl })), usersNeedAcls } satisfies ListAclsReply;
+  const { acls, aclsEnforced } = broker.access.acls(readPayload(payload, listAclsRequest).filter);
+  return { acls: acls.map((acl) => ({ ...acl })), aclsEnforced } satisfies ListAclsReply;
 }
 
 export async function handleDeleteAcls({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
@@ -98,6 +98,6 @@ export function handleListQuotas({ broker }: HandlerContext, payload: Uint8Array
   return { quotas: broker.access.quotas().map((quota) => ({ ...quota })) } satisfies ListQuotasReply;
 }
 
-function tokenForm({ id, name, rules, createdMs, expiresMs }: TokenDescription) {
+function encodeToken({ id, name, rules, createdMs, expiresMs }: TokenDescription) {
   return { id, name, rules: rules.map((rule) => ({ ...rule })), createdMs, expiresMs };
 }

@@ -49,7 +49,7 @@ export async function handleDescribeTopic(context: HandlerContext, payload: Uint
       highWatermark: partition.highWatermark,
       bytes: partition.bytes,
       ...(partition.offline === undefined ? {} : { offline: partition.offline }),
-      ...(partition.damaged === undefined ? {} : { damaged: partition.damaged }),
+      ...(partition.damaged === undefined ? {} : { corruption: partition.damaged }),
     })),
   } satisfies DescribeTopicReply;
 }

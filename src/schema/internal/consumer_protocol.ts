@@ -1,4 +1,4 @@
-/** What consumers put into a JoinGroup's metadata and a SyncGroup's assignment: int16 version, then this (ConsumerProtocol). */
+/** Kafka's ConsumerProtocol: the contents of JoinGroup metadata and SyncGroup assignments, after an int16 version. */
 import { array, bytes, int32, string } from "../field.ts";
 import { MessageSchema, type MessageValue } from "../message_schema.ts";
 

@@ -1,4 +1,4 @@
-/** The `.snapshot` file of a log: int16 version, then this (protocol §6.2). */
+/** The contents of a log's `.snapshot` file, after an int16 version. */
 import { array, int16, int32, int64, uint32 } from "../field.ts";
 import { MessageSchema, type MessageValue } from "../message_schema.ts";
 

@@ -1,10 +1,8 @@
-/**
- * The control records of Raft: who leads from here on (Kafka's type 2, KIP-595), and who votes from here on (type 6, KIP-853).
- */
+/** Raft control records: leader change (Kafka's type 2, KIP-595) and voter set (type 6, KIP-853). */
 import { array, int16, int32, string, struct, uint16, uuid } from "../field.ts";
 import { MessageSchema } from "../message_schema.ts";
 
-/** Of every control record: a version, and what it says. */
+/** The key of every control record: an int16 version, followed by the record type. */
 export const controlRecordKey = new MessageSchema("ControlRecordKey", { versions: "0", flexible: "none" }, {
   type: int16("0"),
 });

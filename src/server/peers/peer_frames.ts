@@ -19,14 +19,14 @@ export const PEER_FRAMES = {
   identity: 2,
   hello: 3,
   welcome: 4,
-  refusal: 5,
+  reject: 5,
   ping: 6,
   pong: 7,
   raft: 8,
-  question: 9,
-  answer: 10,
+  request: 9,
+  response: 10,
   /** The request failed without a response. The payload is the reason, as text. */
-  noAnswer: 11,
+  failure: 11,
   /** The caller is no longer waiting for the response. */
   cancel: 12,
   /** The node is now ready to receive Raft frames. */

@@ -91,13 +91,13 @@ async function handshake(
     } else if (first.type === PEER_FRAMES.hello) {
       const rejection = onHello(readPayload(first.payload, helloMessage), stream);
       if (rejection === null) return null;
-      stream.send(PEER_FRAMES.refusal, 0, [writeMessage(rejection)]);
+      stream.send(PEER_FRAMES.reject, 0, [writeMessage(rejection)]);
     } else {
       return `unexpected first frame of type ${formatMessageType(first.type)}`;
     }
   } catch (thrown) {
     if (!(thrown instanceof SentinelError)) throw thrown;
-    stream.send(PEER_FRAMES.refusal, 0, [writeMessage({ reason: thrown.message })]);
+    stream.send(PEER_FRAMES.reject, 0, [writeMessage({ reason: thrown.message })]);
   }
   await stream.finish();
   return null;

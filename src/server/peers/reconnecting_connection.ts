@@ -89,7 +89,7 @@ export class ReconnectingConnection {
     const hello = { type: PEER_FRAMES.hello, message: writeMessage({ ...me, line: kind }) };
     const { stream, response: answer } = await dialPeer(this.#options, address, hello);
     try {
-      if (answer.type === PEER_FRAMES.refusal) {
+      if (answer.type === PEER_FRAMES.reject) {
         const { reason, isRemoved } = readPayload(answer.payload, rejectionMessage);
         if (isRemoved === true) this.#options.onRemoved(reason);
         throw handshakeError(reason);

@@ -40,7 +40,7 @@ export class RpcClient {
       cancel();
       this.#fail(id, `${this.#stream.peer} did not respond within ${timeoutMs} ms`);
     });
-    const position = this.#stream.send(PEER_FRAMES.question, id, [request]);
+    const position = this.#stream.send(PEER_FRAMES.request, id, [request]);
     this.#requests.set(id, { bytes: request.length, position, resolve, reject, cancelTimeout });
     this.#bytes += request.length;
     return { result: promise, cancel };
@@ -56,8 +56,8 @@ export class RpcClient {
 
   /** Handles a frame from the peer. A response that arrives after its timeout is ignored. */
   handleFrame({ type, correlationId, payload }: Frame): void {
-    if (type === PEER_FRAMES.answer) this.#end(correlationId)?.resolve(payload);
-    else if (type === PEER_FRAMES.noAnswer) this.#fail(correlationId, new TextDecoder().decode(payload));
+    if (type === PEER_FRAMES.response) this.#end(correlationId)?.resolve(payload);
+    else if (type === PEER_FRAMES.failure) this.#fail(correlationId, new TextDecoder().decode(payload));
   }
 
   /** Fails all requests in flight because the connection closed. */
@@ -109,7 +109,7 @@ export class RpcServer {
   }
 
   handleFrame({ type, correlationId, payload }: Frame): void {
-    if (type === PEER_FRAMES.question) {
+    if (type === PEER_FRAMES.request) {
       this.#waiting.set(correlationId, payload);
       this.#startWaiting();
     } else if (type === PEER_FRAMES.cancel) {
@@ -142,11 +142,11 @@ export class RpcServer {
     this.#inFlight.delete(id);
     if (response === null) return this.#sendFailure(id, "The node failed to handle the request");
     const bytesMax = LIMITS.frameBytesMax - BODY_HEADER_BYTES;
-    if (response.length <= bytesMax) this.#stream.send(PEER_FRAMES.answer, id, [response]);
+    if (response.length <= bytesMax) this.#stream.send(PEER_FRAMES.response, id, [response]);
     else this.#sendFailure(id, `RPC response of ${response.length} bytes exceeds the limit of ${bytesMax}`);
   }
 
   #sendFailure(id: number, reason: string): void {
-    this.#stream.send(PEER_FRAMES.noAnswer, id, [new TextEncoder().encode(reason)]);
+    this.#stream.send(PEER_FRAMES.failure, id, [new TextEncoder().encode(reason)]);
   }
 }

@@ -66,11 +66,11 @@ export class CommitQueue {
     const timestamp = this.#state.location.clock.nowMs();
     this.#insert(batch, this.#append(batch, timestamp), timestamp);
     this.#state.seenSequence = this.#state.givenSequence;
-    this.noteAppended();
+    this.recordAppended();
   }
 
   /** To be called after a write at once. */
-  noteAppended(): void {
+  recordAppended(): void {
     this.#bufferedEnd = this.#state.log.endPosition;
     if (this.#cancelTimer === null) this.#startTimer();
     if (!this.#isWriting && this.#state.log.pendingBytes >= WRITE_AT_BYTES) void this.#writeLog();
@@ -214,7 +214,7 @@ export class CommitQueue {
     }
     for (const [at, { batch }] of group.entries()) this.#insert(batch, firstSequences[at]!, timestamp);
     state.seenSequence = state.givenSequence;
-    if (!isWaitedFor(syncMode)) this.noteAppended();
+    if (!isWaitedFor(syncMode)) this.recordAppended();
   }
 
   /** Into the log's buffer; returns the first sequence. */

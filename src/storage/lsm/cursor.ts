@@ -1,5 +1,5 @@
 import { compareBytes } from "../../bytes/compare_bytes.ts";
-import type { Answer } from "../key_value_store.ts";
+import type { MaybePromise } from "../key_value_store.ts";
 
 /** Several cursors as one, in one direction. */
 export class MergeCursor {
@@ -24,7 +24,7 @@ export class MergeCursor {
   }
 
   /** Goes to the next entry. */
-  step(): Answer<void> {
+  step(): MaybePromise<void> {
     const moved = this.#isDown ? this.#here!.down() : this.#here!.up();
     if (moved !== undefined) return moved.then(() => this.#choose());
     this.#choose();
@@ -60,10 +60,10 @@ export interface EntryCursor {
   /** A copy; null for a deletion. */
   value(): Uint8Array | null;
   /** Goes to the first entry at or after a key; null: to the first of all. */
-  seekUp(key: Uint8Array | null): Answer<void>;
+  seekUp(key: Uint8Array | null): MaybePromise<void>;
   /** Goes to the last entry before a key; null: to the last of all. */
-  seekDown(key: Uint8Array | null): Answer<void>;
+  seekDown(key: Uint8Array | null): MaybePromise<void>;
   /** Goes to the next entry up. */
-  up(): Answer<void>;
-  down(): Answer<void>;
+  up(): MaybePromise<void>;
+  down(): MaybePromise<void>;
 }

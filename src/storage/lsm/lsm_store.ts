@@ -41,9 +41,9 @@ import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { compareBytes } from "../../bytes/compare_bytes.ts";
 import type {
-  Answer,
   KeyRange,
   KeyValueStore,
+  MaybePromise,
   Scan,
   ScanOptions,
   StoreSnapshot,
@@ -112,7 +112,7 @@ export class LsmStore implements KeyValueStore {
 
   // -- Reading ------------------------------------------------------------------------------------------------------
 
-  get(key: Uint8Array, snapshot?: StoreSnapshot): Answer<Uint8Array | null> {
+  get(key: Uint8Array, snapshot?: StoreSnapshot): MaybePromise<Uint8Array | null> {
     this.#mustBeOpen();
     const sequence = snapshot?.sequence ?? Infinity;
     const { memtable, immutables } = this.#state;
@@ -126,7 +126,7 @@ export class LsmStore implements KeyValueStore {
     return this.#getFromTables(key, sequence);
   }
 
-  #getFromTables(key: Uint8Array, sequence: number): Answer<Uint8Array | null> {
+  #getFromTables(key: Uint8Array, sequence: number): MaybePromise<Uint8Array | null> {
     const { versions } = this.#state;
     const { levels } = versions.current;
     for (let level = 0; level < levels.length; level++) {
@@ -205,7 +205,7 @@ export class LsmStore implements KeyValueStore {
 
   // -- Writing ------------------------------------------------------------------------------------------------------
 
-  put(key: Uint8Array, value: Uint8Array): Answer<void> {
+  put(key: Uint8Array, value: Uint8Array): MaybePromise<void> {
     this.#mustBeOpen();
     checkKey(key);
     checkValue(value);
@@ -216,10 +216,10 @@ export class LsmStore implements KeyValueStore {
     state.log.append(key, value, timestamp, sequence);
     state.memtable.put(key, value, timestamp, sequence);
     state.seenSequence = sequence;
-    this.#queue.noteAppended();
+    this.#queue.recordAppended();
   }
 
-  delete(key: Uint8Array): Answer<void> {
+  delete(key: Uint8Array): MaybePromise<void> {
     this.#mustBeOpen();
     checkKey(key);
     if (!this.#queue.isClear) return this.#queue.enqueue(new WriteBatch().delete(key));
@@ -229,10 +229,10 @@ export class LsmStore implements KeyValueStore {
     state.log.append(key, null, timestamp, sequence);
     state.memtable.delete(key, timestamp, sequence);
     state.seenSequence = sequence;
-    this.#queue.noteAppended();
+    this.#queue.recordAppended();
   }
 
-  write(batch: WriteBatch): Answer<void> {
+  write(batch: WriteBatch): MaybePromise<void> {
     this.#mustBeOpen();
     if (batch.count === 0) return;
     if (!this.#queue.isClear) return this.#queue.enqueue(batch);

@@ -6,7 +6,7 @@
 import { LIMITS } from "../../base/limits.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { corruption } from "../corruption.ts";
-import { pacedFile, type ScrubThrottle } from "../scrub.ts";
+import { type ScrubThrottle, throttledFile } from "../scrub.ts";
 import { readSmallFile, rewriteRange } from "../file_io.ts";
 import { MANIFEST_FILE, TEMPORARY_SUFFIX } from "./file_names.ts";
 import { fileSeed } from "./checksum_seed.ts";
@@ -190,7 +190,7 @@ export class Manifest {
     const file = await disk.open(this.#path, "read");
     let count: number;
     try {
-      count = await pacedFile(file, pace).readAt(0, bytes);
+      count = await throttledFile(file, pace).readAt(0, bytes);
     } finally {
       await file.close();
     }

@@ -44,7 +44,7 @@ export interface TreeReport {
   /** Records that were read from logs. */
   readonly records: number;
   /** Bytes behind the last good record that were cut off; 0 after a clean stop. */
-  readonly cutBytes: number;
+  readonly truncatedBytes: number;
   /** Bytes above the recovery point that were kept, and written and synced again. */
   readonly rewrittenBytes: number;
   /** Files that were no longer needed. */
@@ -94,7 +94,7 @@ class LsmRecovery {
   readonly #memtables: Memtable[] = [];
   #newestBytes = 0;
   #records = 0;
-  #cutBytes = 0;
+  #truncatedBytes = 0;
   #rewrittenBytes = 0;
   #mustBeWhole = false;
   #log: WalWriter | null = null;
@@ -110,11 +110,11 @@ class LsmRecovery {
   ): Promise<{ readonly recovered: RecoveredTree; readonly report: TreeReport }> {
     const { disk, directory, identity } = this.#location;
     await this.#list();
-    const isNew = !this.#names.includes(MANIFEST_FILE);
-    if (isNew) mustBeUnused(directory, this.#names);
+    const isNonceValid = !this.#names.includes(MANIFEST_FILE);
+    if (isNonceValid) mustBeUnused(directory, this.#names);
     // A new tree's manifest comes first: with any other file a directory without it counts as damaged.
     else await this.#openPoint();
-    const loaded = await this.#load(isNew);
+    const loaded = await this.#load(isNonceValid);
     await this.#checkTables(loaded);
     const logs = await this.#openLogs(loaded);
     for (const [at, log] of logs.entries()) await this.#replay(log, at === logs.length - 1, logs[at - 1], loaded);
@@ -122,7 +122,7 @@ class LsmRecovery {
     const state = { ...loaded, lastSequence, nextFileNumber: this.#nextFileNumber(loaded) };
     const manifest = this.#manifest = new Manifest(this.#location, loaded.generation);
     await this.#storeManifest(manifest, loaded, state);
-    if (isNew) await this.#openPoint();
+    if (isNonceValid) await this.#openPoint();
     const cache = new BlockCache(this.#settings.blockCacheBytes);
     const files = new TableCache(disk);
     const versions = new VersionSet(
@@ -157,7 +157,7 @@ class LsmRecovery {
       report: {
         tables: loaded.tables.length,
         records: this.#records,
-        cutBytes: this.#cutBytes,
+        truncatedBytes: this.#truncatedBytes,
         rewrittenBytes: this.#rewrittenBytes,
         orphans,
       },
@@ -188,7 +188,7 @@ class LsmRecovery {
     }
   }
 
-  async #load(isNew: boolean): Promise<LoadedManifest> {
+  async #load(isNonceValid: boolean): Promise<LoadedManifest> {
     const empty = {
       flushedSequence: 0,
       lastSequence: 0,
@@ -199,7 +199,7 @@ class LsmRecovery {
       sizeBytes: 0,
       syncedBytes: 0,
     };
-    if (isNew) return empty;
+    if (isNonceValid) return empty;
     const point = this.#point;
     const trusted = point === null
       ? null
@@ -296,8 +296,8 @@ class LsmRecovery {
     const point = this.#point;
     const isKnown = point !== null && point.logNumber === number;
     const trustedBytes = isKnown ? point.logBytes : LOG_HEADER_BYTES;
-    const isWhole = this.#mustBeWhole || (point !== null && point.clean);
-    if (end.position < trustedBytes || (isWhole && end.fault !== null)) {
+    const isComplete = this.#mustBeWhole || (point !== null && point.clean);
+    if (end.position < trustedBytes || (isComplete && end.fault !== null)) {
       throw corruption(path, end.position, end.fault ?? `the log ends below its recovery point ${trustedBytes}`);
     }
     if (point !== null && point.clean && end.position !== trustedBytes) {
@@ -307,7 +307,7 @@ class LsmRecovery {
     if (point !== null && point.clean) return;
     if (end.fault !== null || point === null) await this.#location.guard?.onSuspectedLoss();
     if (end.fault !== null) {
-      this.#cutBytes = await file.sizeBytes() - end.position;
+      this.#truncatedBytes = await file.sizeBytes() - end.position;
       await file.truncate(end.position);
     }
     // What the page cache shows after a kill or a failed sync need not be on the disk.
@@ -344,7 +344,7 @@ class LsmRecovery {
   async #begin(
     manifest: Manifest,
     logNumber: number,
-    makeLog: (() => Promise<WalWriter>) | null,
+    newWal: (() => Promise<WalWriter>) | null,
   ): Promise<WriteInitializer> {
     const logBytes = this.#newestBytes;
     const point = (): SyncPoint => ({
@@ -354,7 +354,7 @@ class LsmRecovery {
       manifestBytes: manifest.sizeBytes,
       clean: false,
     });
-    const beginning = new WriteInitializer({ pointFile: this.#pointFile!, point, makeLog });
+    const beginning = new WriteInitializer({ pointFile: this.#pointFile!, point, newWal });
     beginning.onLog = (log) => void (this.#log = log);
     try {
       await beginning.run();

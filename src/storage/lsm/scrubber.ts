@@ -5,7 +5,7 @@
  */
 import { isPlatformError, PlatformError, SentinelError } from "../../base/errors.ts";
 import { corruptionOf } from "../corruption.ts";
-import { type CorruptRange, pacedFile, type Scrubbing, type ScrubThrottle, type ScrubUnit } from "../scrub.ts";
+import { type CorruptRange, type Scrubbing, type ScrubThrottle, type ScrubUnit, throttledFile } from "../scrub.ts";
 import { BlockCache } from "./block_cache.ts";
 import { MANIFEST_FILE } from "./file_names.ts";
 import { TableCache } from "./table_cache.ts";
@@ -29,7 +29,7 @@ export class LsmScrubber implements Scrubbing {
     return tablesOf(this.#state.versions.current).reduce((sum, { meta }) => sum + meta.sizeBytes, 0);
   }
 
-  get damage(): readonly CorruptRange[] {
+  get corruption(): readonly CorruptRange[] {
     const live = new Set([this.#manifestPath, ...tablesOf(this.#state.versions.current).map(({ path }) => path)]);
     for (const path of [...this.#damage.keys()]) if (!live.has(path)) this.#damage.delete(path);
     return [...this.#damage.values()];
@@ -72,7 +72,7 @@ export class LsmScrubber implements Scrubbing {
     const files = new TableCache(location.disk, 1);
     const paced = {
       readAt: (path: string, position: number, into: Uint8Array) =>
-        pacedFile({ readAt: (at, piece) => files.readAt(path, at, piece) }, pace).readAt(position, into),
+        throttledFile({ readAt: (at, piece) => files.readAt(path, at, piece) }, pace).readAt(position, into),
       close: (path: string) => files.close(path),
     };
     try {
@@ -104,7 +104,7 @@ export class LsmScrubber implements Scrubbing {
       if (!(thrown instanceof PlatformError)) throw thrown;
       const isLost = isPlatformError(thrown, "io") || isPlatformError(thrown, "not_found");
       if (!isLost) return undefined;
-      return { path, position: 0, detail: `it cannot be read: ${thrown.message}`, isMended: false };
+      return { path, position: 0, detail: `it cannot be read: ${thrown.message}`, isRepaired: false };
     }
   }
 }

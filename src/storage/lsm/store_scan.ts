@@ -1,5 +1,5 @@
 import { compareBytes } from "../../bytes/compare_bytes.ts";
-import type { Answer, KeyRange, KeyValue, Scan } from "../key_value_store.ts";
+import type { KeyRange, KeyValue, MaybePromise, Scan } from "../key_value_store.ts";
 import { type EntryCursor, MergeCursor } from "./cursor.ts";
 
 /** What a scan goes over. */
@@ -27,7 +27,7 @@ export class StoreScan implements Scan {
     this.#parts = parts;
   }
 
-  next(): Answer<KeyValue | null> {
+  next(): MaybePromise<KeyValue | null> {
     if (this.#isClosed) return null;
     const fault = this.#parts.fault();
     if (fault !== null) throw fault;
@@ -43,7 +43,7 @@ export class StoreScan implements Scan {
     this.#parts.onClose();
   }
 
-  #begin(): Answer<void> {
+  #begin(): MaybePromise<void> {
     const { cursors, reverse, from, to } = this.#parts;
     const begun: Promise<void>[] = [];
     for (const cursor of cursors) {
@@ -56,7 +56,7 @@ export class StoreScan implements Scan {
   }
 
   /** Goes on from wherever it stands: where a block is not in memory, the rest comes later. */
-  #advance(merge: MergeCursor): Answer<KeyValue | null> {
+  #advance(merge: MergeCursor): MaybePromise<KeyValue | null> {
     while (true) {
       const here = merge.here;
       const key = here?.key ?? null;

@@ -1,5 +1,5 @@
 import { LIMITS } from "../../base/limits.ts";
-import type { Answer } from "../key_value_store.ts";
+import type { MaybePromise } from "../key_value_store.ts";
 import type { Block } from "./block.ts";
 import type { EntryCursor } from "./cursor.ts";
 import { firstReaching } from "./table_meta.ts";
@@ -43,13 +43,13 @@ export class TableCursor implements EntryCursor {
     return this.#block!.valueAt(this.#entry);
   }
 
-  seekUp(key: Uint8Array | null): Answer<void> {
+  seekUp(key: Uint8Array | null): MaybePromise<void> {
     this.#leave();
     const table = key === null ? 0 : firstReaching(this.#tables, key);
     if (table < this.#tables.length) return this.#seekUpIn(table, key);
   }
 
-  seekDown(key: Uint8Array | null): Answer<void> {
+  seekDown(key: Uint8Array | null): MaybePromise<void> {
     this.#leave();
     const last = this.#tables.length - 1;
     // The first table that reaches the key may hold keys before it; if not, the one before does.
@@ -57,7 +57,7 @@ export class TableCursor implements EntryCursor {
     if (table >= 0) return this.#seekDownIn(table, key);
   }
 
-  up(): Answer<void> {
+  up(): MaybePromise<void> {
     this.#entry += 1;
     if (this.#entry < this.#block!.count) {
       this.key = this.#block!.keyAt(this.#entry);
@@ -66,7 +66,7 @@ export class TableCursor implements EntryCursor {
     return this.#nextBlock();
   }
 
-  down(): Answer<void> {
+  down(): MaybePromise<void> {
     this.#entry -= 1;
     if (this.#entry >= 0) {
       this.key = this.#block!.keyAt(this.#entry);
@@ -109,7 +109,7 @@ export class TableCursor implements EntryCursor {
     await this.#blockBefore();
   }
 
-  #nextBlock(): Answer<void> {
+  #nextBlock(): MaybePromise<void> {
     const ready = this.#ahead.shift();
     if (ready !== undefined) {
       this.#row += 1;

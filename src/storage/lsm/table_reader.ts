@@ -6,7 +6,7 @@
 import type { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { compareBytes } from "../../bytes/compare_bytes.ts";
-import type { Answer } from "../key_value_store.ts";
+import type { MaybePromise } from "../key_value_store.ts";
 import { corruption } from "../corruption.ts";
 import { type Block, BLOCK_HEADER_BYTES, decodeBlock, openBlock } from "./block.ts";
 import type { BlockCache, TableBlocks } from "./block_cache.ts";
@@ -35,13 +35,13 @@ export interface TableSource {
 /** What reads of tables have cost; see `StoreStats`. */
 export interface TableCounts {
   blocksRead: number;
-  tablesAsked: number;
+  tablesProbed: number;
   filterRejections: number;
   filterFalsePositives: number;
 }
 
 export function noTableCounts(): TableCounts {
-  return { blocksRead: 0, tablesAsked: 0, filterRejections: 0, filterFalsePositives: 0 };
+  return { blocksRead: 0, tablesProbed: 0, filterRejections: 0, filterFalsePositives: 0 };
 }
 
 export class TableReader {
@@ -63,9 +63,9 @@ export class TableReader {
   }
 
   /** The newest value that a reader at `sequence` sees; null: deleted; undefined: this table knows nothing of the key. */
-  get(key: Uint8Array, sequence: number): Answer<Uint8Array | null | undefined> {
+  get(key: Uint8Array, sequence: number): MaybePromise<Uint8Array | null | undefined> {
     if (compareBytes(key, this.meta.minKey) < 0 || compareBytes(key, this.meta.maxKey) > 0) return undefined;
-    this.#counts.tablesAsked += 1;
+    this.#counts.tablesProbed += 1;
     const footer = this.#footer;
     if (footer === null) return this.#getLater(key, sequence);
     const filter = this.#blocks.get(footer.filterPosition) as BloomFilter | null;
@@ -103,12 +103,12 @@ export class TableReader {
   }
 
   /** The index: row n is data block n, by its first key. */
-  index(): Answer<Block> {
+  index(): MaybePromise<Block> {
     const cached = this.#footer === null ? null : this.#blocks.get(this.#footer.indexPosition);
     return cached === null ? this.#loadIndex() : cached as Block;
   }
 
-  blockAt(index: Block, row: number): Answer<Block> {
+  blockAt(index: Block, row: number): MaybePromise<Block> {
     const place = this.#placeAt(index, row);
     const cached = this.#blocks.get(place.position);
     if (cached !== null) return cached as Block;

@@ -157,10 +157,10 @@ class TreeVerifier {
       const end = await scanLog(file, seed, header.previousSequence, () => {});
       this.#read(end.position);
       const knownBytes = point !== null && point.logNumber === number ? point.logBytes : LOG_HEADER_BYTES;
-      const isCut = end.position < knownBytes;
-      if (end.fault === null && !isCut) return end.lastSequence;
+      const isTruncated = end.position < knownBytes;
+      if (end.fault === null && !isTruncated) return end.lastSequence;
       const detail = end.fault ?? `the log ends below its recovery point ${knownBytes}`;
-      if (isNewest && !isCut && point?.clean !== true) {
+      if (isNewest && !isTruncated && point?.clean !== true) {
         this.#note(path, end.position, `${detail}; what is behind was never promised, the next start cuts it`);
         return end.lastSequence;
       }
@@ -184,7 +184,7 @@ class TreeVerifier {
 
   #damage(path: string, position: number, detail: string): void {
     this.#summary.damaged += 1;
-    this.#options.onFinding({ severity: "damage", path, position, detail });
+    this.#options.onFinding({ severity: "corruption", path, position, detail });
   }
 
   #note(path: string, position: number, detail: string): void {

@@ -110,8 +110,8 @@ export function recordFaultOf(bytes: Uint8Array, at: number, end: number, record
   }
   const { count } = decodeRecordHeader(bytes, at);
   let found = 0;
-  const isWhole = forEachOperation(bytes, at + RECORD_HEADER_BYTES, end, () => void found++);
-  if (!isWhole) return "the record's operations do not end with it";
+  const isComplete = forEachOperation(bytes, at + RECORD_HEADER_BYTES, end, () => void found++);
+  if (!isComplete) return "the record's operations do not end with it";
   if (found !== count || count === 0) return `the record has ${found} operations and says ${count}`;
   return null;
 }

@@ -16,7 +16,7 @@ interface Beginning {
   /** What is known to be synced now, as a tree that takes writes has it. */
   readonly point: () => SyncPoint;
   /** Makes the log that takes the first write, durably; null: there is one. */
-  readonly makeLog: (() => Promise<WalWriter>) | null;
+  readonly newWal: (() => Promise<WalWriter>) | null;
 }
 
 export class WriteInitializer {
@@ -37,11 +37,11 @@ export class WriteInitializer {
   run(): Promise<void> {
     return this.#mutex.run(async () => {
       if (this.isDone) return;
-      const { pointFile, point, makeLog } = this.#beginning;
+      const { pointFile, point, newWal } = this.#beginning;
       if (!this.#isMarkGone) await pointFile.write(point, "both");
       this.#isMarkGone = true;
-      if (makeLog !== null) {
-        const log = await makeLog();
+      if (newWal !== null) {
+        const log = await newWal();
         this.onLog(log);
         const first = (): SyncPoint => ({ ...point(), logNumber: log.number, logBytes: LOG_HEADER_BYTES });
         await deferIfDiskFull(() => pointFile.write(first));

@@ -197,7 +197,7 @@ export class LsmLogStorage implements LogStorage {
 
   // -- Cutting and trimming -------------------------------------------------------------------------------------------
 
-  async cutTo(endOffset: Offset): Promise<void> {
+  async truncateTo(endOffset: Offset): Promise<void> {
     await this.#mutex.run(async () => {
       if (this.#hasCutRest) await this.#removeCutRest();
       // A write that failed has left nothing.
@@ -209,7 +209,7 @@ export class LsmLogStorage implements LogStorage {
       await store.write(new WriteBatch().put(keys.state, this.encode({ endOffset, active, epochs })));
       this.#endOffset = endOffset;
       this.#epochs = epochs;
-      this.parts.cutTo(active, last?.timestamp ?? -1);
+      this.parts.truncateTo(active, last?.timestamp ?? -1);
       await this.#removeCutRest();
     });
   }
@@ -414,7 +414,7 @@ export class LsmLogStorage implements LogStorage {
     return null;
   }
 
-  async newestOf({ maxTimestamp }: VirtualSegment): Promise<TimestampMs> {
+  async maxTimestampOf({ maxTimestamp }: VirtualSegment): Promise<TimestampMs> {
     return maxTimestamp;
   }
 
@@ -491,9 +491,9 @@ export class LsmLogStorage implements LogStorage {
     } finally {
       scan.close();
     }
-    const isWhole = (found[0] ?? active).baseOffset <= startOffset &&
+    const isComplete = (found[0] ?? active).baseOffset <= startOffset &&
       (found.at(-1)?.endOffset ?? active.baseOffset) === active.baseOffset;
-    if (!isWhole) throw damage();
+    if (!isComplete) throw damage();
     return found;
   }
 

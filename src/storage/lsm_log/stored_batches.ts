@@ -1,7 +1,7 @@
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Offset } from "../../base/ids.ts";
-import { isBatchFault, parseRecordBatch, type RecordBatch } from "../../records/record_batch.ts";
+import { isBatchParseError, parseRecordBatch, type RecordBatch } from "../../records/record_batch.ts";
 import type { KeyValueStore } from "../key_value_store.ts";
 import type { PartitionKeys } from "./partition_keys.ts";
 
@@ -58,7 +58,7 @@ export class StoredBatches {
   #parse(bytes: Uint8Array): RecordBatch {
     // The store's own checksum covers all of it, with its place; the batch's would say the same again.
     const batch = parseRecordBatch(bytes, 0, { verifyCrc: false, batchBytesMax: LIMITS.batchBytesMax });
-    if (isBatchFault(batch) || batch.sizeBytes !== bytes.length) throw this.#damage("a value is no record batch");
+    if (isBatchParseError(batch) || batch.sizeBytes !== bytes.length) throw this.#damage("a value is no record batch");
     return batch;
   }
 

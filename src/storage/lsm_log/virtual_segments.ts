@@ -68,7 +68,7 @@ export class VirtualSegments {
   }
 
   /** Ends with `active`, which is what a truncation leaves of one of them. */
-  cutTo(active: VirtualSegment, timestamp: TimestampMs): void {
+  truncateTo(active: VirtualSegment, timestamp: TimestampMs): void {
     this.sealed = this.sealed.filter(({ baseOffset }) => baseOffset < active.baseOffset);
     this.active = active;
     this.timed = { timestamp, bytesAbove: 0 };

@@ -100,10 +100,10 @@ async function answer(proxy: HostileProxy, socket: Socket, head: string, body: B
   }
   const bytes = new Uint8Array(await response.arrayBuffer());
   if (fault === "answer lost") return;
-  const isWhole = fault === undefined;
+  const isComplete = fault === undefined;
   const length = fault === "answer ends early" ? {} : { "content-length": String(bytes.length) };
   await write(socket, headOf(response.status, { ...kept, ...length }));
-  await write(socket, isWhole ? bytes : bytes.subarray(0, bytes.length >> 1));
+  await write(socket, isComplete ? bytes : bytes.subarray(0, bytes.length >> 1));
 }
 
 function headOf(status: number, headers: Readonly<Record<string, string>>): string {

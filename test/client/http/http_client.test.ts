@@ -172,10 +172,10 @@ test("a producer's buffer is bounded, and ready says when it has room", async ()
   const { log } = testClient(broker.http);
   const producer = log.producer("orders", { bufferBytes: 1_000 });
   const first = producer.send({ value: "x".repeat(1_000) });
-  let hasRoom = false;
-  const ready = producer.ready.then(() => hasRoom = true);
+  let hasCapacity = false;
+  const ready = producer.ready.then(() => hasCapacity = true);
   await assert.rejects(producer.send({ value: "y" }), hasCode("buffer_full"));
-  assert.equal(hasRoom, false);
+  assert.equal(hasCapacity, false);
   await first;
   await ready;
   await producer.send({ value: "y" });

@@ -166,7 +166,7 @@ test("keys are known after a restart, for a day, and then free again", async () 
     await using opened = await openBroker({}, disk, clock);
     const { replayed } = await opened.broker.produceOnce("orders", "k1", recordsOf("a"), ALL);
     equal(replayed, start > 0);
-    clock.advance(LIMITS.idempotencyKeepMs / 3);
+    clock.advance(LIMITS.idempotencyRetentionMs / 3);
   }
   await using opened = await openBroker({}, disk, clock);
   equal((await opened.broker.produceOnce("orders", "k1", recordsOf("a"), ALL)).replayed, false);

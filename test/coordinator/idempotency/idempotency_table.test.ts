@@ -59,11 +59,11 @@ test("IdempotencyTable keeps an answer for its time, and a running request until
   table.begin("k1", "h", 1, 0);
   table.begin("k2", "h", 1, 0);
   table.end("k2", answered("h"), 5);
-  ok(table.find("k2", "h", 4 + LIMITS.idempotencyKeepMs) !== null);
-  throws(() => table.begin("k3", "h", 1, 4 + LIMITS.idempotencyKeepMs), { code: "overloaded" });
-  equal(table.find("k2", "other", 5 + LIMITS.idempotencyKeepMs), null);
-  table.begin("k3", "h", 1, 5 + LIMITS.idempotencyKeepMs);
-  throws(() => table.find("k1", "h", 9 * LIMITS.idempotencyKeepMs), { code: "request_in_flight" });
+  ok(table.find("k2", "h", 4 + LIMITS.idempotencyRetentionMs) !== null);
+  throws(() => table.begin("k3", "h", 1, 4 + LIMITS.idempotencyRetentionMs), { code: "overloaded" });
+  equal(table.find("k2", "other", 5 + LIMITS.idempotencyRetentionMs), null);
+  table.begin("k3", "h", 1, 5 + LIMITS.idempotencyRetentionMs);
+  throws(() => table.find("k1", "h", 9 * LIMITS.idempotencyRetentionMs), { code: "request_in_flight" });
 });
 
 test("IdempotencyTable is built again from its records, the last one of a key counts", () => {

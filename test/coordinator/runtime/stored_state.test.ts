@@ -290,7 +290,7 @@ test("metadata log skips an invalid topic change, allow ACL or quota, and logs i
   );
   const { broker, errors } = again;
   deepEqual([broker.partitionCount("orders"), await values(broker, "orders"), errors.length], [1, ["a"], 3]);
-  deepEqual(broker.access.acls({}), { acls: [], usersNeedAcls: true });
+  deepEqual(broker.access.acls({}), { acls: [], aclsEnforced: true });
 });
 
 test("metadata log replaces an invalid deny ACL with deny-all ACLs that the administrator can remove", async () => {

@@ -162,7 +162,7 @@ export async function strikeClusters(
     } catch (thrown) {
       if (thrown instanceof CannotRun) throw thrown;
       const reason = thrown instanceof Error ? thrown.message : String(thrown);
-      throw new Error(`${reason}\n${cluster.lastWords()}`, { cause: thrown });
+      throw new Error(`${reason}\n${cluster.recentOutput()}`, { cause: thrown });
     }
   }
   const figures = [...Map.groupBy(gaps, ({ what }) => what)].map(([what, some]) => {

@@ -6,7 +6,7 @@ const RECORDS_MAX = 4;
 const VALUE_CHARS = 200;
 const RETRY_MS = 20;
 /** A node that is frozen or cut off does not answer; another one does. */
-const ANSWER_MS_MAX = 5_000;
+const REQUEST_TIMEOUT_MS = 5_000;
 
 export interface KeyedTarget {
   readonly topic: string;
@@ -80,7 +80,7 @@ export class KeyedProducer {
         method: "POST",
         headers: { "content-type": "application/json", "idempotency-key": `"${key}"`, ...signed },
         body: JSON.stringify({ records: records.map(({ value }) => ({ value })) }),
-        signal: AbortSignal.any([this.#stopped.signal, AbortSignal.timeout(ANSWER_MS_MAX)]),
+        signal: AbortSignal.any([this.#stopped.signal, AbortSignal.timeout(REQUEST_TIMEOUT_MS)]),
       });
       status = response.status;
       text = await response.text();

@@ -4,7 +4,7 @@ import { metadataApi } from "../../../src/protocols/kafka/wire/messages/metadata
 import { KafkaConnection } from "../kafka_connection.ts";
 
 const METADATA_VERSION = 9;
-const LOOK_MS = 50;
+const POLL_INTERVAL_MS = 50;
 
 interface Leader {
   /** `host:port`. */
@@ -47,7 +47,7 @@ export class LeaderWatch {
         await this.#askOver(connection).catch(() => {});
         this.#connections = this.#connections.filter((other) => other !== connection);
       }
-      await pause(LOOK_MS);
+      await pause(POLL_INTERVAL_MS);
     }
   }
 
@@ -66,7 +66,7 @@ export class LeaderWatch {
           this.#note(partitionIndex, { address: `${leader.host}:${leader.port}`, epoch: leaderEpoch });
         }
       }
-      await pause(LOOK_MS);
+      await pause(POLL_INTERVAL_MS);
     }
   }
 

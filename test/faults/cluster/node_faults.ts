@@ -15,7 +15,7 @@ import { KafkaConnection } from "../kafka_connection.ts";
 import { STUCK_MS_MAX } from "./recorded_topic.ts";
 import { command, type Stage, TOPIC } from "./testbed.ts";
 
-const LOOK_MS = 100;
+const POLL_INTERVAL_MS = 100;
 
 /** One time that a fault strikes. */
 export interface Strike extends Stage {
@@ -62,7 +62,7 @@ function cut(name: string, { hears, isHeard }: { readonly hears: boolean; readon
       if (!hears && other !== place) ways.cut(other, place);
     }
   };
-  return ofLeader(name, hit, ({ ways }) => ways.mend());
+  return ofLeader(name, hit, ({ ways }) => ways.heal());
 }
 
 export const CUTS = [
@@ -76,7 +76,7 @@ export function delayOf(delayMs: number): NodeFault {
   const run = async ({ cluster: { proxies }, topic, place }: Strike): Promise<void> => {
     proxies.delay(place, delayMs);
     await topic.moreAnswers(20);
-    proxies.mend();
+    proxies.heal();
   };
   return { name: `a delay of ${delayMs} ms`, run };
 }
@@ -158,8 +158,8 @@ export const FLIPPED_BIT: NodeFault = {
     topic.consume(`after flip ${turn}`);
     await topic.allRead();
     // What a start has not found, the read has. Then it is for the operator.
-    const { troubles } = await ask(node, (client) => client.placement.status());
-    if (troubles.some(({ detail }) => detail.includes(path))) {
+    const { problems } = await ask(node, (client) => client.placement.status());
+    if (problems.some(({ detail }) => detail.includes(path))) {
       await node.process.stop();
       await rm(dirname(path), { recursive: true });
       await node.start();
@@ -241,8 +241,8 @@ function whenWhole({ cluster: { nodes } }: Stage): Promise<void> {
   return ask(nodes[0]!, (client) =>
     until("replicas stay missing", async () => {
       const { topics: [topic] } = await client.metadata([TOPIC]);
-      const { moves, troubles } = await client.placement.status();
-      return moves.length + troubles.length === 0 && topic!.partitions.every(({ isr }) => isr.length === nodes.length);
+      const { moves, problems } = await client.placement.status();
+      return moves.length + problems.length === 0 && topic!.partitions.every(({ isr }) => isr.length === nodes.length);
     }));
 }
 
@@ -251,10 +251,10 @@ async function ask<Answer>({ process }: NodeProcess, use: (client: NativeClient)
   return await use(client).finally(() => client.close());
 }
 
-async function until(failure: string, isSo: () => Promise<boolean>): Promise<void> {
+async function until(failure: string, condition: () => Promise<boolean>): Promise<void> {
   const untilMs = performance.now() + STUCK_MS_MAX;
-  while (!await isSo()) {
+  while (!await condition()) {
     assert.ok(performance.now() < untilMs, failure);
-    await pause(LOOK_MS);
+    await pause(POLL_INTERVAL_MS);
   }
 }

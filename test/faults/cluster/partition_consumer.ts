@@ -4,8 +4,8 @@ import { LIMITS } from "../../../src/base/limits.ts";
 import { KAFKA_ERRORS } from "../../../src/protocols/kafka/wire/error_codes.ts";
 import { fetchApi } from "../../../src/protocols/kafka/wire/messages/fetch.ts";
 import { decompressRecords } from "../../../src/records/compressed_batch.ts";
-import { isRecordsFault, readRecords } from "../../../src/records/read_records.ts";
-import { isBatchFault, parseRecordBatch } from "../../../src/records/record_batch.ts";
+import { isRecordsDecodeError, readRecords } from "../../../src/records/read_records.ts";
+import { isBatchParseError, parseRecordBatch } from "../../../src/records/record_batch.ts";
 import { currentPlatform } from "../../adapters/current.ts";
 import { KafkaConnection } from "../kafka_connection.ts";
 
@@ -80,10 +80,13 @@ export class PartitionConsumer {
     const { topic, partition, onRecords } = this.#target;
     for (let at = 0; at < bytes.length;) {
       const batch = parseRecordBatch(bytes, at, { verifyCrc: true, batchBytesMax: FETCH_BYTES });
-      assert.ok(!isBatchFault(batch), `changed: ${topic}-${partition} has no whole batch behind ${this.offset}`);
+      assert.ok(!isBatchParseError(batch), `changed: ${topic}-${partition} has no whole batch behind ${this.offset}`);
       const plain = await decompressRecords(batch, currentPlatform().compression, LIMITS.decompressedBytesMax);
       const records = readRecords(batch, { from: this.offset, plain });
-      assert.ok(!isRecordsFault(records), `changed: ${topic}-${partition} has a bad batch at ${batch.baseOffset}`);
+      assert.ok(
+        !isRecordsDecodeError(records),
+        `changed: ${topic}-${partition} has a bad batch at ${batch.baseOffset}`,
+      );
       if (records.length > 0) {
         onRecords(records.map(({ offset, value }) => ({ offset, value: new TextDecoder().decode(value!) })));
       }

@@ -10,7 +10,7 @@ import { LeaderWatch } from "./leader_watch.ts";
 import { PartitionConsumer } from "./partition_consumer.ts";
 import { type ProducerCommand, ProducerProgram } from "./producer_program.ts";
 
-const LOOK_MS = 5;
+const POLL_INTERVAL_MS = 5;
 /** Clients that take all of the machine would measure themselves. */
 const PACE_MS = 10;
 const ANOMALIES_SHOWN = 10;
@@ -218,10 +218,10 @@ export class RecordedTopic implements AsyncDisposable {
 
   /** Waits until no partition, or whatever else has these numbers, is missing any more. */
   async until(missing: () => readonly number[], what: string): Promise<void> {
-    for (let waitedMs = 0; missing().length > 0; waitedMs += LOOK_MS) {
+    for (let waitedMs = 0; missing().length > 0; waitedMs += POLL_INTERVAL_MS) {
       if (this.#fault !== null) throw this.#fault;
       if (waitedMs > STUCK_MS_MAX) throw new Error(`unavailable: ${what}: ${missing().join(", ")}`);
-      await pause(LOOK_MS);
+      await pause(POLL_INTERVAL_MS);
     }
   }
 

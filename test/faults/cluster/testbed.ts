@@ -53,8 +53,8 @@ export async function openStage(
   random: SeededRandom,
   ending: AsyncDisposableStack,
 ): Promise<Stage> {
-  const canCut = network === "proxies";
-  if (canCut && !existsSync(TCP_TABLE)) throw new CannotRun(`there is no ${TCP_TABLE}`);
+  const canPartition = network === "proxies";
+  if (canPartition && !existsSync(TCP_TABLE)) throw new CannotRun(`there is no ${TCP_TABLE}`);
   const { path } = ending.use(await makeTemporaryDirectory());
   const other = kind === "deno" ? "bun" : "deno";
   const kinds = Array.from({ length: count }, (_, at): ProgramKind => isMixed && at === count - 1 ? other : kind);
@@ -71,7 +71,7 @@ export async function openStage(
     ...(hasDisks ? { dataPath: disks[at]!.dataPath } : {}),
     ...(count === 1 ? { cluster: null } : {}),
   }));
-  const cluster = ending.use(await ClusterProcesses.start({ kinds, dataPath: path, canCut, args, nodes }));
+  const cluster = ending.use(await ClusterProcesses.start({ kinds, dataPath: path, canPartition, args, nodes }));
   const first = ["-broker", cluster.addresses[0]!, ...args];
   const made = await sentinel([
     ...`topics create ${TOPIC} -partitions ${PARTITIONS} -replicas ${count}`.split(" "),
@@ -84,7 +84,7 @@ export async function openStage(
     token: (await command(`tokens create -write ${TOPIC} -days 1`, first)).trim(),
   };
   const topic = ending.use(new RecordedTopic(TOPIC, PARTITIONS, cluster, random, secrets));
-  return { kind, cluster, topic, ways: canCut ? cluster.proxies : waysOf(machines), disks, random };
+  return { kind, cluster, topic, ways: canPartition ? cluster.proxies : waysOf(machines), disks, random };
 }
 
 /** What an operator types after `sentinel`; it must go well. Returns what it prints. */

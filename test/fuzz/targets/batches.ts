@@ -4,9 +4,9 @@ import type { Codec } from "../../../src/platform/compression.ts";
 import { crc32c } from "../../../src/bytes/crc32c.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
 import { compressBatch, decompressRecords, decompressRecordsSync } from "../../../src/records/compressed_batch.ts";
-import { isRecordsFault, readRecords } from "../../../src/records/read_records.ts";
-import { isBatchFault, parseRecordBatch, type RecordBatch } from "../../../src/records/record_batch.ts";
-import { isBatchRefusal, refuseHeader } from "../../../src/records/validate_batch.ts";
+import { isRecordsDecodeError, readRecords } from "../../../src/records/read_records.ts";
+import { isBatchParseError, parseRecordBatch, type RecordBatch } from "../../../src/records/record_batch.ts";
+import { isBatchValidationError, validateBatchHeader } from "../../../src/records/validate_batch.ts";
 import { currentPlatform } from "../../adapters/current.ts";
 import { validateProduced } from "../../records/validate_produced.ts";
 import { SeededRandom } from "../../seeded_random.ts";
@@ -61,17 +61,17 @@ function checkPlain(batch: RecordBatch, plain?: Uint8Array): void {
   const more = plain === undefined ? {} : { plain };
   const answer = validateProduced(batch, RECORDS_OPTIONS, plain);
   const strict = validateProduced(batch, { ...RECORDS_OPTIONS, requireKeys: true, timestampBeforeMsMax: 0 }, plain);
-  if (isBatchRefusal(strict)) {
+  if (isBatchValidationError(strict)) {
     const indexes = strict.records.map(({ index }) => index);
     assert.ok(indexes.every((index, at) => index > (indexes[at - 1] ?? -1) && index < batch.recordCount));
   }
   const records = readRecords(batch, more);
-  if (isRecordsFault(records)) {
+  if (isRecordsDecodeError(records)) {
     // What is taken from a producer must be readable afterwards.
-    assert.ok(isBatchRefusal(answer), `A batch was accepted that cannot be read: ${records.fault}`);
+    assert.ok(isBatchValidationError(answer), `A batch was accepted that cannot be read: ${records.error}`);
     return;
   }
-  if (!isBatchRefusal(answer)) {
+  if (!isBatchValidationError(answer)) {
     assert.equal(records.length, batch.recordCount);
     if (!batch.hasLogAppendTime) {
       assert.equal(answer.maxTimestamp, Math.max(...records.map(({ timestamp }) => timestamp)));
@@ -80,7 +80,7 @@ function checkPlain(batch: RecordBatch, plain?: Uint8Array): void {
   for (let at = 1; at < records.length; at++) assert.ok(records[at]!.offset > records[at - 1]!.offset);
   const from = batch.baseOffset + 1;
   const later = readRecords(batch, { ...more, from, recordsMax: 1 });
-  assert.ok(isRecordsFault(later) || later.length <= 1);
+  assert.ok(isRecordsDecodeError(later) || later.length <= 1);
 }
 
 export const batches: FuzzTarget = {
@@ -92,10 +92,10 @@ export const batches: FuzzTarget = {
     check(input) {
       for (const verifyCrc of [true, false]) {
         const batch = parseRecordBatch(input, 0, { verifyCrc, batchBytesMax: BATCH_BYTES_MAX });
-        if (isBatchFault(batch)) continue;
+        if (isBatchParseError(batch)) continue;
         assert.ok(batch.sizeBytes <= input.length);
         if (batch.codec === "none") checkPlain(batch);
-        else refuseHeader(batch, RECORDS_OPTIONS);
+        else validateBatchHeader(batch, RECORDS_OPTIONS);
       }
     },
   }),
@@ -126,7 +126,7 @@ export const compressedBatches: FuzzTarget = {
       },
       async check(input) {
         const batch = parseRecordBatch(input, 0, { verifyCrc: true, batchBytesMax: BATCH_BYTES_MAX });
-        if (isBatchFault(batch)) return;
+        if (isBatchParseError(batch)) return;
         let plain: Uint8Array;
         let small: Uint8Array | null = null;
         let isDamaged = false;

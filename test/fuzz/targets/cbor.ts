@@ -1,6 +1,6 @@
 /** CBOR: whatever is taken can be written again and is the same. */
 import assert from "node:assert/strict";
-import { decodeCbor, isCborFault } from "../../../src/cbor/decode_cbor.ts";
+import { decodeCbor, isCborError } from "../../../src/cbor/decode_cbor.ts";
 import { encodeCbor } from "../../../src/cbor/encode_cbor.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
 import { anyValue } from "../grammar.ts";
@@ -20,10 +20,10 @@ export const cbor: FuzzTarget = {
     },
     check(input) {
       const decoded = decodeCbor(input, { depthMax: DEPTH_MAX, itemsMax: 10_000 });
-      if (isCborFault(decoded)) return;
+      if (isCborError(decoded)) return;
       const written = encodeCbor(decoded.value);
       const again = decodeCbor(written, { depthMax: DEPTH_MAX });
-      assert.ok(!isCborFault(again), "What was written cannot be read");
+      assert.ok(!isCborError(again), "What was written cannot be read");
       const rewritten = encodeCbor(again.value);
       assert.ok(written.length === rewritten.length && written.every((byte, at) => byte === rewritten[at]));
     },

@@ -1,7 +1,7 @@
 /** Arguments and configuration files: an exit code and a reason, never a fall and never "internal". */
 import assert from "node:assert/strict";
 import { PlatformError, SentinelError } from "../../../src/base/errors.ts";
-import { readArguments, settleFlags } from "../../../src/cli/flags.ts";
+import { readArguments, resolveFlags } from "../../../src/cli/flags.ts";
 import { type CliParts, runCli } from "../../../src/cli/main.ts";
 import { SETTINGS } from "../../../src/base/settings.ts";
 import { readConfigFile } from "../../../src/cli/serve_command.ts";
@@ -100,7 +100,7 @@ const PARTS: CliParts = {
   startServer: () => Promise.reject(new SentinelError("storage_error", "not started")),
   logTools: {
     dumpSegment: async () => true,
-    verifyDataDirectory: async () => ({ isWhole: true, summary: "nothing" }),
+    verifyDataDirectory: async () => ({ isIntact: true, summary: "nothing" }),
   },
 };
 
@@ -159,7 +159,7 @@ export const configFiles: FuzzTarget = {
           const config = await readConfigFile(disk, "/sentinel.json");
           const given = readArguments(SETTINGS, []);
           assert.ok(given.kind === "given");
-          const answer = settleFlags(SETTINGS, given, { environment: new Map(), config });
+          const answer = resolveFlags(SETTINGS, given, { environment: new Map(), config });
           if (answer.kind === "values") assert.ok(Number.isInteger(answer.values.port));
         };
         await refusalsAllowed(settle(), ["invalid_config"]);

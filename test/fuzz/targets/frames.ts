@@ -15,11 +15,11 @@ interface Decoded {
 }
 
 /** The first byte says how the stream is cut, the rest is the stream. */
-function decodeInPieces(stream: Uint8Array, pieceBytes: number): Decoded {
+function decodeInPieces(stream: Uint8Array, chunkBytes: number): Decoded {
   const decoder = new FrameDecoder({ bodyBytesMax: BODY_BYTES_MAX });
   const bodies: Uint8Array[] = [];
-  for (let at = 0; at < stream.length; at += pieceBytes) {
-    decoder.push(stream.subarray(at, at + pieceBytes));
+  for (let at = 0; at < stream.length; at += chunkBytes) {
+    decoder.push(stream.subarray(at, at + chunkBytes));
     for (let next = decoder.next(); next !== null; next = decoder.next()) {
       if (isFrameFault(next)) return { bodies, fault: next.fault };
       readFrame(next);

@@ -11,7 +11,7 @@ import {
   FRAME_TYPES,
   type FrameTypeName,
   Http2FrameReader,
-  isHttp2Fault,
+  isHttp2Error,
 } from "../../../src/protocols/grpc/http2/http2_frame.ts";
 import type { Http2Stream } from "../../../src/protocols/grpc/http2/http2_stream.ts";
 import {
@@ -79,7 +79,7 @@ function headerBlock(random: SeededRandom): Uint8Array {
 }
 
 /** Everything that the server says when the bytes come in pieces of this length. */
-function answersTo(stream: Uint8Array, pieceBytes: number): Uint8Array {
+function answersTo(stream: Uint8Array, chunkBytes: number): Uint8Array {
   const connection = new Http2Connection({
     limits: LIMITS,
     monotonicMs: () => 0,
@@ -88,14 +88,14 @@ function answersTo(stream: Uint8Array, pieceBytes: number): Uint8Array {
       request.receiver = {
         onData: () => request.allow(LIMITS.http2WindowBytes),
         onEnd: () => answer(request),
-        onGone: () => {},
+        onAbort: () => {},
       };
       return true;
     },
   });
-  for (let at = 0; at < stream.length; at += pieceBytes) {
-    connection.receive(stream.slice(at, at + pieceBytes));
-    const bytesMax = LIMITS.http2FrameBytesMax + LIMITS.http2HeaderBlockBytesMax + 2 * pieceBytes;
+  for (let at = 0; at < stream.length; at += chunkBytes) {
+    connection.receive(stream.slice(at, at + chunkBytes));
+    const bytesMax = LIMITS.http2FrameBytesMax + LIMITS.http2HeaderBlockBytesMax + 2 * chunkBytes;
     assert.ok(connection.heldBytes <= bytesMax, `${connection.heldBytes} bytes are held`);
   }
   const said: Uint8Array[] = [];
@@ -115,7 +115,7 @@ function answer(request: Http2Stream): void {
 function countFrames(stream: Uint8Array, coverage: Coverage): void {
   const reader = new Http2FrameReader(LIMITS.http2FrameBytesMax);
   reader.push(stream);
-  for (let next = reader.next(); next !== null && !isHttp2Fault(next); next = reader.next()) {
+  for (let next = reader.next(); next !== null && !isHttp2Error(next); next = reader.next()) {
     countIn(coverage, `frame ${next.type < TYPES.length ? TYPES[next.type] : "other"}`, "seen");
   }
 }
@@ -210,14 +210,14 @@ export const grpcCalls: FuzzTarget = {
           compression: platform.compression,
           memory: {
             isFull: false,
-            answers: { take: (bytes) => bytes, giveBack: () => {}, awaitRoom: () => null, change: () => {} },
-            hold: (requestBytes, answerBytes) => void (heldBytes = requestBytes + answerBytes),
+            responses: { handleFrame: (bytes) => bytes, giveBack: () => {}, awaitRoom: () => null, change: () => {} },
+            hold: (requestBytes, responseBytes) => void (heldBytes = requestBytes + responseBytes),
             mayRead: () => true,
             untilRoom: () => Promise.resolve(),
           },
           onInternalError: (error) => void bugs.push(error.cause ?? error),
           onOutput: () => {},
-          onFault: () => {},
+          onProtocolError: () => {},
         });
         const frames = new ServerFrames();
         const turn = () => new Promise((resolve) => setTimeout(resolve, 0));

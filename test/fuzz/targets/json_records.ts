@@ -4,7 +4,7 @@ import { readJsonLine } from "../../../src/cli/input.ts";
 import { jsonDepthExceeds } from "../../../src/http/request_body.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { findRawValue } from "../../../src/records/raw_json.ts";
-import { isFieldFault, recordFromJson, recordToJson } from "../../../src/records/record_encoding.ts";
+import { isFieldError, recordFromJson, recordToJson } from "../../../src/records/record_encoding.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
 import { anyValue, hostileJson, nearlyRecord } from "../grammar.ts";
 import { mutate } from "../mutation.ts";
@@ -51,13 +51,13 @@ export const jsonRecords: FuzzTarget = {
       }
       if (!isDeep) assert.ok(depthOf(value) <= LIMITS.bodyDepthMax, "A depth above the limit was let through");
       const formed = recordFromJson(value, "/records/0", () => findRawValue(input));
-      if (isFieldFault(formed)) return;
+      if (isFieldError(formed)) return;
       const { record } = formed;
       checkValueText(value, record.value);
       // What was taken comes back as it was: read, shown, sent again.
       const stored = { ...record, offset: 0, timestamp: record.timestamp ?? 0 };
       const again = recordFromJson(JSON.parse(JSON.stringify(recordToJson(stored))), "", () => null);
-      assert.ok(!isFieldFault(again), "What is shown cannot be sent again");
+      assert.ok(!isFieldError(again), "What is shown cannot be sent again");
       assert.deepEqual(again.record.value, record.value);
       assert.deepEqual(again.record.key, record.key);
       assert.deepEqual(again.record.headers, record.headers);

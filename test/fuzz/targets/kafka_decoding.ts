@@ -51,7 +51,7 @@ function checkRewritten({ api }: KafkaHandler, request: object, version: number)
   const reader = new SchemaReader(written);
   const again = api.request.read(reader, version);
   reader.finish();
-  assert.equal(reader.fault, null, `${api.name} v${version}: what we wrote cannot be read`);
+  assert.equal(reader.error, null, `${api.name} v${version}: what we wrote cannot be read`);
   assert.ok(
     compareBytes(encoded(api.request, again, version), written) === 0,
     `${api.name} v${version} is not what was written`,

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { scanSegment } from "../../../src/storage/segments/scan_segment.ts";
 import { RecordBatch } from "../../../src/records/record_batch.ts";
 import { FaultyDisk } from "../../storage/faulty_disk.ts";
-import { batchOf, createLogger, DIRECTORY, newLog, readAll } from "../../storage/log_fixture.ts";
+import { batchOf, DIRECTORY, newLog, openLog, readAll } from "../../storage/log_fixture.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
 import { mutate } from "../mutation.ts";
 import { refusalsAllowed } from "./documented_errors.ts";
@@ -32,7 +32,7 @@ function withoutEpoch(bytes: Uint8Array): Uint8Array {
 }
 
 /** Several segments; stopped cleanly, or left as a kill leaves it. */
-async function makeLog(isClean: boolean): Promise<WholeLog> {
+async function createTestLog(isClean: boolean): Promise<WholeLog> {
   const disk = new FaultyDisk();
   await disk.makeDirectory("/data");
   const log = await newLog(disk, SETTINGS);
@@ -62,7 +62,7 @@ export const logDirectories: FuzzTarget = {
   weight: 4,
   inputsPerSubject: 5_000,
   async open() {
-    const logs = [await makeLog(true), await makeLog(false)];
+    const logs = [await createTestLog(true), await createTestLog(false)];
     return {
       make(random) {
         const log = random.below(2);
@@ -78,7 +78,7 @@ export const logDirectories: FuzzTarget = {
         await disk.makeDirectory(DIRECTORY);
         files.forEach(([name, bytes], at) => disk.put(`${DIRECTORY}/${name}`, at === damaged ? input.slice(2) : bytes));
         const openAndRead = async (): Promise<void> => {
-          const { log } = await createLogger(disk, SETTINGS);
+          const { log } = await openLog(disk, SETTINGS);
           try {
             for (const batch of await readAll(log)) {
               const bytes = which === 0 ? batch.bytes : withoutEpoch(batch.bytes);
@@ -114,7 +114,7 @@ export const segments: FuzzTarget = {
         let next = 0;
         const end = await scanSegment(
           opened,
-          { from: 0, to: input.length, expectedOffset: 0, epochMin: -1, contiguous: true, pieceBytes: 100 },
+          { from: 0, to: input.length, expectedOffset: 0, epochMin: -1, contiguous: true, chunkBytes: 100 },
           (batch, position) => {
             assert.ok(batch instanceof RecordBatch && batch.hasValidCrc() && batch.baseOffset === next);
             assert.ok(position + batch.sizeBytes <= input.length);
@@ -123,7 +123,7 @@ export const segments: FuzzTarget = {
           },
         );
         await opened.close();
-        assert.ok(end.position <= input.length && (end.fault !== null || end.position === input.length));
+        assert.ok(end.position <= input.length && (end.error !== null || end.position === input.length));
       },
       close: () => file.close(),
     };

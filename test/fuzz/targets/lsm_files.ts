@@ -23,7 +23,7 @@ import { decodeTableFooter, encodeTableFooter, footerBytesOf } from "../../../sr
 import { decodeVersionZeroLog, decodeVersionZeroTable } from "../../storage/lsm/version_zero.ts";
 import { WriteBatch } from "../../../src/storage/write_batch.ts";
 import { FaultyDisk } from "../../storage/faulty_disk.ts";
-import { bytesOf, openTree, pairsOf, TREE_DIRECTORY } from "../../storage/lsm_fixture.ts";
+import { bytesOf, LSM_DIRECTORY, openLsmStore, pairsOf } from "../../storage/lsm_fixture.ts";
 import { VERSION_ZERO_LOG, VERSION_ZERO_TABLE } from "../../storage/version_zero_bytes.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
 import { mutate } from "../mutation.ts";
@@ -82,11 +82,11 @@ function checkRecord(bytes: Uint8Array): void {
   reseal(copy, 0, 4, copy.length, 0);
   const fault = recordFaultOf(copy, 0, copy.length, 0);
   let end = 28;
-  const isWhole = forEachOperation(copy, 28, copy.length, (keyAt, keyBytes, valueBytes) => {
+  const isComplete = forEachOperation(copy, 28, copy.length, (keyAt, keyBytes, valueBytes) => {
     assert.equal(keyAt, end + 8);
     end = keyAt + keyBytes + Math.max(0, valueBytes);
   });
-  assert.ok(end <= copy.length && (fault !== null || isWhole));
+  assert.ok(end <= copy.length && (fault !== null || isComplete));
 }
 
 function checkVersionZero(bytes: Uint8Array): void {
@@ -161,14 +161,14 @@ export const treeDirectories: FuzzTarget = {
   inputsPerSubject: 200,
   async open() {
     const disk = new FaultyDisk();
-    const store = await openTree(disk, { syncMode: "always", memtableBytes: 100_000 });
+    const store = await openLsmStore(disk, { syncMode: "always", memtableBytes: 100_000 });
     const put = async (key: string): Promise<unknown> => await store.put(bytesOf(key), bytesOf(`value of ${key}`));
     for (let key = 0; key < 30; key++) await put(`a${key}`);
     await store.flush();
     for (let key = 0; key < 10; key++) await put(`b${key}`);
     const image = disk.crash("kill");
-    const paths = (await image.list(TREE_DIRECTORY)).filter((name) => name !== "LOCK").map((name) =>
-      `${TREE_DIRECTORY}/${name}`
+    const paths = (await image.list(LSM_DIRECTORY)).filter((name) => name !== "LOCK").map((name) =>
+      `${LSM_DIRECTORY}/${name}`
     );
     const wholes = paths.map((path) => image.bytesOf(path).slice());
     return {
@@ -187,7 +187,7 @@ export const treeDirectories: FuzzTarget = {
 };
 
 async function readTree(disk: FaultyDisk): Promise<void> {
-  const opened = await openTree(disk);
+  const opened = await openLsmStore(disk);
   try {
     for (const pair of await pairsOf(opened)) {
       const [key, value] = pair.split("=") as [string, string];

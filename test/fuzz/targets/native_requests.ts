@@ -4,7 +4,7 @@ import { memoryDisk } from "../../../adapters/memory/disk.ts";
 import { QUOTA_KEYS } from "../../../src/base/quota.ts";
 import { Broker } from "../../../src/broker/broker.ts";
 import { type CborInput, encodeCbor } from "../../../src/cbor/encode_cbor.ts";
-import { decodeCbor, isCborFault } from "../../../src/cbor/decode_cbor.ts";
+import { decodeCbor, isCborError } from "../../../src/cbor/decode_cbor.ts";
 import { NativeSession } from "../../../src/protocols/native/native_session.ts";
 import { readFrame } from "../../../src/protocols/native/wire/frame.ts";
 import { ERROR_REPLY, MESSAGE_TYPES, type MessageName } from "../../../src/protocols/native/wire/message_types.ts";
@@ -268,7 +268,7 @@ export const nativeSession: FuzzTarget = {
         if (bugs.length > 0) throw bugs[0];
         const reply = readFrame(Uint8Array.from(slices.flatMap((slice) => [...slice])).subarray(4));
         const decoded = decodeCbor(reply.payload, { depthMax: 64 });
-        assert.ok(!isCborFault(decoded), "The reply is not CBOR");
+        assert.ok(!isCborError(decoded), "The reply is not CBOR");
         const code = (decoded.value as { readonly code?: CborInput }).code;
         assert.ok(reply.type !== ERROR_REPLY || code !== "internal", "The reply is internal");
         assert.equal(reply.correlationId, ((input[2]! << 24) | (input[3]! << 16) | (input[4]! << 8) | input[5]!) >>> 0);

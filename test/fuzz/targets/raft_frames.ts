@@ -11,16 +11,16 @@ import { mutate, randomBytes } from "../mutation.ts";
 function anyMessage(random: SeededRandom): RaftMessage {
   const epoch = random.below(9);
   const [endOffset, startOffset, round] = [random.uint32(), random.below(9), random.below(9)];
-  const isSo = random.below(2) === 0;
+  const condition = random.below(2) === 0;
   const input = { key: null, value: randomBytes(random, random.below(30)), headers: [] };
-  const batches = isSo ? [] : [buildRecordBatch([input], { nowMs: 1, baseOffset: endOffset })];
+  const batches = condition ? [] : [buildRecordBatch([input], { nowMs: 1, baseOffset: endOffset })];
   const offsets = { prevOffset: endOffset, prevEpoch: epoch, commitOffset: 0, startOffset, minMatchOffset: 0 };
-  const diverging = isSo ? null : { epoch, endOffset };
+  const diverging = condition ? null : { epoch, endOffset };
   const messages: RaftMessage[] = [
     { kind: "AppendEntries", epoch, ...offsets, batches, round },
-    { kind: "AppendReply", epoch, matchOffset: 0, endOffset, startOffset, round, isFull: isSo, diverging },
-    { kind: "RequestVote", epoch, lastEpoch: epoch, endOffset, isPreVote: isSo, isTransfer: !isSo },
-    { kind: "VoteReply", epoch, isPreVote: isSo, isGranted: !isSo },
+    { kind: "AppendReply", epoch, matchOffset: 0, endOffset, startOffset, round, isFull: condition, diverging },
+    { kind: "RequestVote", epoch, lastEpoch: epoch, endOffset, isPreVote: condition, isTransfer: !condition },
+    { kind: "VoteReply", epoch, isPreVote: condition, isGranted: !condition },
     { kind: "TimeoutNow", epoch },
     { kind: "Present" },
   ];

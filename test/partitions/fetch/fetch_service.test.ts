@@ -204,7 +204,7 @@ test("a fetch of a whole topic ends its wait when the topic gets partitions; oth
 test("while answers have no room, a reader that lacks up to 64 KiB is served from a reserve, and others wait", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
-  const { answers: memory } = new MemoryBudget(new ManualClock(), 8_000_000, 4_000_000);
+  const { responses: memory } = new MemoryBudget(new ManualClock(), 8_000_000, 4_000_000);
   const fetch = (...partitions: ReturnType<typeof one>[]) =>
     broker.fetch({ partitions, minBytes: 1, waitMs: 1_000, maxBytes: 1_000_000, memory });
   const isServed = async (...partitions: ReturnType<typeof one>[]): Promise<boolean> => {

@@ -2,7 +2,7 @@
 import { SentinelError } from "../../../src/base/errors.ts";
 import type { Replica } from "../../../src/cluster/replica.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
-import { isRecordsFault, readRecords } from "../../../src/records/read_records.ts";
+import { isRecordsDecodeError, readRecords } from "../../../src/records/read_records.ts";
 import type { RecordInput, StoredRecord } from "../../../src/records/record.ts";
 import { RecordBatch } from "../../../src/records/record_batch.ts";
 
@@ -160,7 +160,7 @@ export class TableReplica implements Replica {
 
 export function recordsOf(batch: RecordBatch): StoredRecord[] {
   const records = readRecords(batch);
-  if (isRecordsFault(records)) throw new Error(records.fault);
+  if (isRecordsDecodeError(records)) throw new Error(records.error);
   return records;
 }
 

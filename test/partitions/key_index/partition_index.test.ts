@@ -316,7 +316,7 @@ test("entries of trimmed records are removed when as many keys were written as t
   const replica = new TableReplica();
   const store = memoryStore();
   const { index, offsetOf } = started(replica, store);
-  const many = LIMITS.keyIndexSweepKeysMin;
+  const many = LIMITS.keyIndexGcKeysMin;
   for (let from = 0; from < many; from += 10_000) {
     replica.put(
       Array.from({ length: 10_000 }, (_, at) => record(`k${from + at}`, null)).map((one, at) =>

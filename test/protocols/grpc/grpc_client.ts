@@ -8,7 +8,7 @@ import type {
   MessageInput,
   MessageType,
 } from "../../../src/protocols/grpc/protobuf/message_type.ts";
-import { isMessageFault, readMessage } from "../../../src/protocols/grpc/protobuf/read_message.ts";
+import { isMessageError, readMessage } from "../../../src/protocols/grpc/protobuf/read_message.ts";
 import { messageBytes } from "../../../src/protocols/grpc/protobuf/write_message.ts";
 import { SENTINEL_FILE } from "../../../src/protocols/grpc/sentinel_proto.ts";
 import { uint32 } from "./http2_peer.ts";
@@ -45,7 +45,7 @@ export async function* callGrpc<Request extends FieldTable, Reply extends FieldT
       while (left.length >= PREFIX_BYTES && left.length >= PREFIX_BYTES + readUint32(left, 1)) {
         const end = PREFIX_BYTES + readUint32(left, 1);
         const reply = readMessage(method.reply, left.subarray(PREFIX_BYTES, end), Infinity);
-        if (isMessageFault(reply)) throw new Error(reply.fault);
+        if (isMessageError(reply)) throw new Error(reply.decodeError);
         left = left.subarray(end);
         yield reply;
       }

@@ -11,7 +11,7 @@ import type {
   MessageInput,
   MessageType,
 } from "../../../src/protocols/grpc/protobuf/message_type.ts";
-import { isMessageFault, readMessage } from "../../../src/protocols/grpc/protobuf/read_message.ts";
+import { isMessageError, readMessage } from "../../../src/protocols/grpc/protobuf/read_message.ts";
 import { messageBytes } from "../../../src/protocols/grpc/protobuf/write_message.ts";
 import { currentPlatform } from "../../adapters/current.ts";
 import { ManualClock } from "../../manual_clock.ts";
@@ -56,13 +56,13 @@ export function openGrpc(options: GrpcOptions = {}, settings: Iterable<number> =
       get isFull() {
         return memory.isFull;
       },
-      answers: { take: (bytes) => bytes, giveBack: () => {}, awaitRoom: () => null, change: () => {} },
-      hold: (requestBytes, answerBytes) => void (memory.heldBytes = requestBytes + answerBytes),
+      responses: { handleFrame: (bytes) => bytes, giveBack: () => {}, awaitRoom: () => null, change: () => {} },
+      hold: (requestBytes, responseBytes) => void (memory.heldBytes = requestBytes + responseBytes),
       mayRead: () => !memory.isFull,
       untilRoom: () => new Promise((resolve) => memory.wake = resolve),
     },
     onOutput: () => {},
-    onFault: (detail) => void faults.push(detail),
+    onProtocolError: (detail) => void faults.push(detail),
   });
   /** What the server says next. */
   const answers = async (): Promise<string[]> => {
@@ -95,7 +95,7 @@ export function openGrpc(options: GrpcOptions = {}, settings: Iterable<number> =
     for (let at = 0; at < bytes.length;) {
       const length = new DataView(bytes.buffer, bytes.byteOffset).getUint32(at + 1);
       const message = readMessage(type, bytes.subarray(at + 5, at + 5 + length), LIMITS.produceRecordsMax);
-      if (isMessageFault(message)) throw new Error(message.fault);
+      if (isMessageError(message)) throw new Error(message.decodeError);
       found.push(message);
       at += 5 + length;
     }

@@ -339,10 +339,10 @@ test("A message that does not arrive whole in its time ends the call", async () 
     isOpen: true,
   });
   clock.advance(LIMITS.frameReadMsMax);
-  session.checkTime(clock.monotonicMs());
+  session.checkTimeouts(clock.monotonicMs());
   deepEqual(await answers(), []);
   clock.advance(1);
-  session.checkTime(clock.monotonicMs());
+  session.checkTimeouts(clock.monotonicMs());
   await answers();
   match(statusIn(frames.lines, 1), /^4 a message did not arrive whole/);
   equal(memory.heldBytes, 0);
@@ -361,7 +361,7 @@ test("A reader that takes nothing costs some records, and gets all records when 
   await begin(`${SENTINEL}Consume`, messageBytes(CONSUME_REQUEST, { topic: "t" }));
   ok(memory.heldBytes > 900_000, `${memory.heldBytes} bytes are held`);
   clock.advance(1_001);
-  session.checkTime(clock.monotonicMs());
+  session.checkTimeouts(clock.monotonicMs());
   ok(memory.heldBytes < 100_000, `${memory.heldBytes} bytes are held`);
   await send(frame("windowUpdate", 0, 1, uint32(2_000_000)), frame("windowUpdate", 0, 0, uint32(2_000_000)));
   await answers();

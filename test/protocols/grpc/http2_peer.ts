@@ -7,7 +7,7 @@ import {
   FRAME_TYPES,
   type FrameTypeName,
   HTTP2_ERRORS,
-  isHttp2Fault,
+  isHttp2Error,
   readUint31,
   readUint32,
   writeFrameHeader,
@@ -89,7 +89,7 @@ export class ServerFrames {
       text = `${end} ${payload.length}`;
     } else if (type === FRAME_TYPES.headers) {
       const list = this.#hpack.read(payload);
-      text = isHttp2Fault(list) ? ` ${list.detail}` : end + list.fields.map((field) => ` ${field.join("=")}`).join("");
+      text = isHttp2Error(list) ? ` ${list.detail}` : end + list.fields.map((field) => ` ${field.join("=")}`).join("");
     } else if (type === FRAME_TYPES.reset) {
       text = ` ${errorName(readUint32(payload, 0))}`;
     } else if (type === FRAME_TYPES.goAway) {

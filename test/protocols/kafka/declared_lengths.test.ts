@@ -3,7 +3,7 @@ import { equal, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { KAFKA_HANDLERS } from "../../../src/protocols/kafka/handlers.ts";
 import { readRequest } from "../../../src/protocols/kafka/wire/codec.ts";
-import { isSchemaFault } from "../../../src/schema/message_schema.ts";
+import { isSchemaError } from "../../../src/schema/message_schema.ts";
 import { randomStruct } from "../../schema/random_value.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { requestFrame } from "./request_frame.ts";
@@ -48,7 +48,7 @@ test("no length, count or null in a request makes more of it than its bytes, in 
           const changed = body.slice();
           changed.set(said.slice(0, body.length - at), at);
           const read = readRequest(changed, api, version);
-          if (isSchemaFault(read)) faults += 1;
+          if (isSchemaError(read)) faults += 1;
           else {
             values += 1;
             ok(sizeOf(read.value) <= changed.length, `${api.name} v${version}, ${said} at ${at}`);

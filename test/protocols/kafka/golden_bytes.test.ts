@@ -8,7 +8,7 @@ import { metadataResponse } from "../../../src/protocols/kafka/wire/messages/met
 import { produceResponse } from "../../../src/protocols/kafka/wire/messages/produce.ts";
 import type { Fields } from "../../../src/schema/field.ts";
 import { consumerProtocolSubscription } from "../../../src/schema/internal/consumer_protocol.ts";
-import { isSchemaFault, type MessageSchema } from "../../../src/schema/message_schema.ts";
+import { isSchemaError, type MessageSchema } from "../../../src/schema/message_schema.ts";
 
 const TOPIC_ID = "e4bX26ysSFO_tddX9UbF8g";
 
@@ -20,7 +20,7 @@ function check<F extends Fields>(
 ): void {
   equal(encodeHex(schema.encode(value, version)), bytes);
   const read = schema.decode(decodeHex(bytes)!, version);
-  equal(isSchemaFault(read), false);
+  equal(isSchemaError(read), false);
   // What was read says the same when it is written again: nothing was lost on the way.
   deepEqual(encodeHex(schema.encode(read as typeof value, version)), bytes);
 }

@@ -99,7 +99,7 @@ export function readResponse<A extends AnySchema>(
   responseHeader.read(reader, hasTags ? 1 : 0);
   const value = api.response.read(reader, apiVersion);
   reader.finish();
-  if (reader.fault !== null) throw new Error(`${api.name} v${apiVersion}: ${reader.fault}`);
+  if (reader.error !== null) throw new Error(`${api.name} v${apiVersion}: ${reader.error}`);
   return value as MessageValue<A>;
 }
 

@@ -14,7 +14,7 @@ import { KafkaSession } from "../../../src/protocols/kafka/kafka_session.ts";
 import { apiVersionsApi, apiVersionsResponse } from "../../../src/protocols/kafka/wire/messages/api_versions.ts";
 import { heartbeatApi, type HeartbeatResponse } from "../../../src/protocols/kafka/wire/messages/heartbeat.ts";
 import { produceApi, type ProduceResponse } from "../../../src/protocols/kafka/wire/messages/produce.ts";
-import { isSchemaFault } from "../../../src/schema/message_schema.ts";
+import { isSchemaError } from "../../../src/schema/message_schema.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { FakeBroker } from "../fake_broker.ts";
 import { requestFrame } from "./request_frame.ts";
@@ -124,7 +124,7 @@ test("ApiVersions: a version of the future is answered in v0 with 35 and our ran
     requestFrame(apiVersionsApi, 3, { clientSoftwareName: "-x", clientSoftwareVersion: "1" }).subarray(4),
   );
   const value = apiVersionsResponse.decode(concatBytes(named!).subarray(8), 3);
-  ok(!isSchemaFault(value));
+  ok(!isSchemaError(value));
   deepEqual([value.errorCode, value.apiKeys], [42, []]);
 });
 

@@ -69,7 +69,7 @@ test("an answer holds the memory that it has views of until it is sent, and for 
   await passBy(kafka);
   equal(sent.hasEnded, false);
   // Both batches came with the first answer, and the second one with the other, too.
-  kafka.session.noteSent(first);
+  kafka.session.onSent(first);
   equal(sent.hasEnded, true);
   equal(unsent.hasEnded, false);
 });
@@ -82,7 +82,7 @@ test("batches from a file stay intact until their answer is sent, and are freed 
   const replies = [await kafka.session.handle(fetchBody(0)), await kafka.session.handle(fetchBody(0))];
   const [first, second] = replies.map((reply) => reply!.filter((slice) => slice.length > 2_000));
   equal(first!.length, 2);
-  kafka.session.noteSent(replies[0]!);
+  kafka.session.onSent(replies[0]!);
   deepEqual(first!.map((slice) => slice.length), [0, 0]);
   const texts = second!.map((slice) => new TextDecoder().decode(slice));
   for (const [index, value] of values.entries()) ok(texts[index]!.includes(value));
@@ -147,6 +147,6 @@ test("a request of another kind never gives its memory back", async () => {
   await kafka.session.handle(produceBody(batchOf(["a".repeat(UNCOPIED_BYTES)])));
   const lent = lend();
   const reply = await kafka.session.handle(fetchBody(0), lent.lease);
-  kafka.session.noteSent(reply!);
+  kafka.session.onSent(reply!);
   equal(lent.hasEnded, false);
 });

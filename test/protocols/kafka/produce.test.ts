@@ -164,10 +164,10 @@ test("a refused batch names each bad record with its reason, from version 8 on",
 test("one answer names a bounded number of bad records", async () => {
   await using kafka = await openKafka();
   await kafka.broker.createTopic("tables", { config: { "cleanup.policy": "compact" } });
-  const { recordErrorsMax, recordErrorsOfRequestMax } = LIMITS;
+  const { recordErrorsMax, recordErrorsPerRequestMax } = LIMITS;
   const keyless = Array.from({ length: recordErrorsMax }, () => ({ key: null, value: null, headers: [] }));
   const { bytes } = buildRecordBatch(keyless, { nowMs: kafka.clock.nowMs() });
-  const full = recordErrorsOfRequestMax / recordErrorsMax;
+  const full = recordErrorsPerRequestMax / recordErrorsMax;
   const partitionData = Array.from({ length: full + 1 }, () => ({ index: 0, records: bytes.slice() }));
   const request = { acks: -1, timeoutMs: 1_000, topicData: [{ name: "tables", partitionData }] };
   const { responses } = await kafka.call(produceApi, 8, request);

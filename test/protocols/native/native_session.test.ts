@@ -2,7 +2,7 @@ import { deepEqual, equal, match, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
-import { decodeCbor, isCborFault } from "../../../src/cbor/decode_cbor.ts";
+import { decodeCbor, isCborError } from "../../../src/cbor/decode_cbor.ts";
 import { type CborInput, encodeCbor } from "../../../src/cbor/encode_cbor.ts";
 import { NativeSession } from "../../../src/protocols/native/native_session.ts";
 import { encodeFrame, readFrame } from "../../../src/protocols/native/wire/frame.ts";
@@ -41,7 +41,7 @@ function openSession(broker = new FakeBroker({ nowMs: () => 1_000 })) {
     );
     const reply = readFrame(bytesOf(slices).subarray(4));
     const decoded = decodeCbor(reply.payload, { depthMax: 64 });
-    if (isCborFault(decoded)) throw new Error(decoded.fault);
+    if (isCborError(decoded)) throw new Error(decoded.error);
     return { ...reply, value: decoded.value as Record<string, unknown> };
   };
   const ask = async (name: MessageName, value: CborInput) => await send(MESSAGE_TYPES[name], encodeCbor(value));
@@ -223,13 +223,13 @@ test("acks none is answered at once with nothing, acks all waits", async () => {
   const produce = { topic: "t", records: [{ value: "a" }] };
   deepEqual((await ask("produce", { ...produce, acks: "none" })).value, {});
   equal(broker.counters.recordsProduced, 0);
-  let isAnswered = false;
+  let hasResponded = false;
   const waiting = ask("produce", { ...produce, acks: "all" }).then((reply) => {
-    isAnswered = true;
+    hasResponded = true;
     return reply;
   });
   await ask("ping", {});
-  equal(isAnswered, false);
+  equal(hasResponded, false);
   open();
   equal((await waiting).type, 0x5382);
   deepEqual(broker.produceCalls.map((call) => call.acks), ["none", "all"]);
@@ -475,7 +475,7 @@ test("get by key: the wait ends with the connection", async () => {
   const first = ask("getByKey", { topic: "tables", key: bytes("k") });
   equal(waits, 1);
   session.endWaits();
-  const { code, retryable, facts } = (await first).value;
-  deepEqual([code, retryable, facts], ["key_index_behind", true, { appliedOffset: 3 }]);
+  const { code, retryable, details } = (await first).value;
+  deepEqual([code, retryable, details], ["key_index_behind", true, { appliedOffset: 3 }]);
   equal((await ask("getByKey", { topic: "tables", key: bytes("k") })).value["code"], "key_index_behind");
 });

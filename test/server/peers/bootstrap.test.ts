@@ -1,4 +1,4 @@
-/** How nodes find their cluster: over a simulated network, with crashes between all writes. */
+/** Tests cluster bootstrap over a simulated network, with crashes between all writes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { CrashMode } from "../../storage/faulty_disk.ts";
@@ -8,7 +8,7 @@ import { PeerWorld, type TestNode } from "./peer_world.ts";
 const LIST = "n1,n2,n3";
 const NAMES = ["n1", "n2", "n3"];
 
-/** The cluster that all are in, with their ids by their places in the list. */
+/** Asserts that all nodes are in one cluster with IDs in list order, and returns its ID. */
 function clusterOf(nodes: readonly TestNode[]): string {
   const clusters = new Set(nodes.map(({ node }) => node!.directory.clusterId));
   assert.equal(clusters.size, 1, `the nodes are in ${clusters.size} clusters`);
@@ -16,7 +16,7 @@ function clusterOf(nodes: readonly TestNode[]): string {
   return [...clusters][0]!;
 }
 
-test("three empty nodes found one cluster, whoever starts first, and are told where the others are", async () => {
+test("joinCluster() bootstraps one cluster from three empty nodes in any start order", async () => {
   for (const order of [["n1", "n2", "n3"], ["n3", "n2", "n1"], ["n2", "n1", "n3"]]) {
     const world = new PeerWorld();
     const nodes: TestNode[] = [];
@@ -33,18 +33,20 @@ test("three empty nodes found one cluster, whoever starts first, and are told wh
         "2@n2:9094",
         "3@n3:9094",
       ]);
-      assert.equal(node!.directory.isNew, true);
+      assert.equal(node!.directory.isNonceValid, true);
     }
   }
 });
 
-test("while a node is missing, the others say for whom they wait: once, and again every ten seconds", async () => {
+test("joinCluster() logs which node is missing, and repeats it every ten seconds", async () => {
   const world = new PeerWorld();
   const nodes = ["n1", "n2"].map((name) => world.start(name, LIST));
   await world.pass(25_000);
   for (const { lines, node } of nodes) {
     assert.equal(node, null);
-    const waiting = lines.filter((line) => line.includes("n3:9094 does not answer (name not found). A cluster begins"));
+    const waiting = lines.filter((line) =>
+      line.includes("n3:9094 is unreachable (name not found). A new cluster starts")
+    );
     assert.equal(waiting.length, 3, lines.join("\n"));
   }
   nodes.push(world.start("n3", LIST));
@@ -52,18 +54,18 @@ test("while a node is missing, the others say for whom they wait: once, and agai
   clusterOf(nodes);
 });
 
-test("lists that differ found no cluster, until they are the same", async () => {
+test("joinCluster() does not bootstrap until all node lists match", async () => {
   const world = new PeerWorld();
   const nodes = [world.start("n1", LIST), world.start("n2", "n2,n1,n3"), world.start("n3", LIST)];
   await world.pass(3_000);
   assert.ok(nodes.every(({ node }) => node === null));
-  assert.match(nodes[0]!.lines.join("\n"), /n2:9094 has another list: --cluster n2:9092,n1:9092,n3:9092/);
+  assert.match(nodes[0]!.lines.join("\n"), /n2:9094 has a different node list: --cluster n2:9092,n1:9092,n3:9092/);
   nodes[1] = world.start("n2", LIST, { disk: world.crash(nodes[1]!) });
   await world.until(() => nodes.every(({ node }) => node !== null), "a cluster");
   clusterOf(nodes);
 });
 
-test("a crash at any write of any node leaves one founding or none", async () => {
+test("joinCluster() bootstraps exactly one cluster despite a crash at any write", async () => {
   const modes: readonly CrashMode[] = bySize(["lost"], ["kill", "lost", "some"]);
   let crashes = 0;
   for (const mode of modes) {
@@ -79,7 +81,7 @@ test("a crash at any write of any node leaves one founding or none", async () =>
         nodes[at] = world.start(victim, LIST, { disk: world.crash(nodes[at]!, mode) });
         await world.until(() => nodes.every(({ node }) => node !== null), `a cluster after effect ${effects}`);
         const cluster = clusterOf(nodes);
-        // All lose their power together, and find the same cluster again without asking.
+        // After a simultaneous power loss, all nodes recover the same cluster from disk.
         const again = nodes.map((node) => world.start(node.name, LIST, { disk: world.crash(node, "lost") }));
         await world.until(() => again.every(({ node }) => node !== null));
         assert.equal(clusterOf(again), cluster);
@@ -89,7 +91,7 @@ test("a crash at any write of any node leaves one founding or none", async () =>
   assert.ok(crashes >= 3 * 10, `only ${crashes} crashes`);
 });
 
-test("a node that was in the cluster begins at once, also when nobody else is there", async () => {
+test("joinCluster() returns for an existing member even if all peers are down", async () => {
   const world = new PeerWorld();
   const nodes = await world.form(LIST);
   const disks = nodes.map((node) => world.crash(node));
@@ -99,22 +101,22 @@ test("a node that was in the cluster begins at once, also when nobody else is th
   assert.deepEqual(alone.node!.founders, nodes[0]!.node.founders);
 });
 
-test("an empty directory founds no second cluster: the others let it in as a new node, as soon as they can", async () => {
+test("joinCluster() joins an emptied node as a new member instead of bootstrapping a second cluster", async () => {
   for (const name of ["n1", "n3"]) {
     const world = new PeerWorld();
     const nodes = await world.form(LIST);
     world.crash(nodes[NAMES.indexOf(name)]!);
     const empty = world.start(name, LIST);
     await world.pass(1_000);
-    assert.match(empty.lines.join("\n"), /Waiting for a cluster: n\d:9094: Nobody is let in.*It asks again/);
+    assert.match(empty.lines.join("\n"), /Waiting for a cluster: n\d:9094: Joins are disabled.*Retrying/);
     assert.equal(empty.node, null);
     for (const { heard, node } of nodes) heard.nodes = node.founders;
     await world.until(() => empty.node !== null, "a place in the cluster");
     const { directory, founders } = empty.node!;
     assert.deepEqual([directory.clusterId, directory.nodeId], [nodes[1]!.node.directory.clusterId, 4]);
     assert.deepEqual(founders.map(({ id, address }) => `${id}@${address.host}`), ["1@n1", "2@n2", "3@n3", `4@${name}`]);
-    assert.match(empty.lines.join("\n"), /disk may not be mounted/);
-    // It knows where it belongs from now on, also when nobody else is there.
+    assert.match(empty.lines.join("\n"), /check that its disk is mounted/);
+    // The new identity is durable and is recovered even if all peers are down.
     const disk = world.crash(empty);
     for (const node of nodes) if (node.name !== name) world.crash(node);
     const again = world.start(name, LIST, { disk });
@@ -123,28 +125,28 @@ test("an empty directory founds no second cluster: the others let it in as a new
   }
 });
 
-test("a node whose list does not name it is told so, when there is a cluster", async () => {
+test("joinCluster() reports that a joining node is missing from its own list", async () => {
   const world = new PeerWorld();
   await world.form("n1");
   const outside = world.start("n4", "n1");
   await world.pass(500);
   assert.match(
     outside.lines.join("\n"),
-    /n1:9094 is in cluster \S+\. To let this node in, --cluster must name an address/,
+    /n1:9094 is in cluster \S+\. To join it, add this node's own address/,
   );
 });
 
-test("nodes of two clusters in one list are told so", async () => {
+test("joinCluster() rejects a list with nodes of two clusters", async () => {
   const world = new PeerWorld();
   const [first] = await world.form("n1");
   const [second] = await world.form("n2");
   const third = world.start("n3", LIST);
-  await world.until(() => third.failure !== null, "a refusal");
+  await world.until(() => third.failure !== null, "a rejection");
   const [one, other] = [first!, second!].map(({ node }) => node.directory.clusterId);
   assert.ok(third.failure!.message.startsWith(`n1:9094 is in cluster ${one} and n2:9094 in cluster ${other}: `));
 });
 
-test("a copy of a data directory is no node of its own", async () => {
+test("joinCluster() does not bootstrap with a copied data directory", async () => {
   const world = new PeerWorld();
   const first = world.start("n1", LIST);
   await world.pass(100);
@@ -154,7 +156,7 @@ test("a copy of a data directory is no node of its own", async () => {
   assert.match(nodes[2]!.lines.join("\n"), /n1:9094 and n2:9094 have the same data directory: one is a copy/);
 });
 
-test("two names of one node, or a list without it, found nothing", async () => {
+test("joinCluster() does not bootstrap if a node is listed twice or not at all", async () => {
   const world = new PeerWorld();
   const twice = world.start("n1", "n1:9092,n1:9092");
   await world.pass(500);
@@ -163,14 +165,14 @@ test("two names of one node, or a list without it, found nothing", async () => {
   const outside = world.start("n4", "n6");
   const other = world.start("n6", "n6,n4");
   await world.pass(500);
-  assert.match(outside.lines.join("\n"), /n6:9094 has another list: --cluster n6:9092,n4:9092; none of these/);
+  assert.match(outside.lines.join("\n"), /n6:9094 has a different node list: --cluster n6:9092,n4:9092; none of the/);
   assert.ok(one!.node !== null && other.node === null);
 });
 
-test("a node that waits for others ends when it is asked to, and its directory is free", async () => {
+test("joinCluster() stops waiting on shutdown and unlocks the data directory", async () => {
   const world = new PeerWorld();
-  const { promise: stopAsked, resolve: stop } = Promise.withResolvers<void>();
-  const waiting = world.start("n1", LIST, { stopAsked });
+  const { promise: shutdownRequested, resolve: stop } = Promise.withResolvers<void>();
+  const waiting = world.start("n1", LIST, { shutdownRequested });
   await world.pass(500);
   stop();
   await world.until(() => waiting.failure !== null);

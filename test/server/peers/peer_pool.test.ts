@@ -1,15 +1,15 @@
-/** Connections between nodes over a simulated network: what others hear, and what they hear when a node is gone. */
+/** Tests peer connections and failure detection over a simulated network. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../src/base/limits.ts";
-import { SPOILED } from "../../../src/bytes/buffer_pool.ts";
+import { POISON_BYTE } from "../../../src/bytes/buffer_pool.ts";
 import { type PeerEvents, RpcError } from "../../../src/cluster/peers.ts";
 import { bytesOf, textOf } from "./recording_peer.ts";
 import { PeerWorld } from "./peer_world.ts";
 
 const LIST = "n1,n2,n3";
 
-/** The answer, or why there is none. */
+/** Returns the response as text, or a description of the failure. */
 async function outcome(result: Promise<Uint8Array>): Promise<string> {
   try {
     return textOf(await result);
@@ -19,7 +19,7 @@ async function outcome(result: Promise<Uint8Array>): Promise<string> {
   }
 }
 
-/** What `work` gives while time passes. */
+/** Advances virtual time until `work` settles, and returns its result. */
 async function during<Value>(world: PeerWorld, work: Promise<Value>): Promise<Value> {
   let isDone = false;
   const note = (): void => void (isDone = true);
@@ -28,7 +28,7 @@ async function during<Value>(world: PeerWorld, work: Promise<Value>): Promise<Va
   return await work;
 }
 
-test("frames arrive in their order, and questions are answered, in both directions", async () => {
+test("PeerPool delivers frames in order and completes RPCs in both directions", async () => {
   const world = new PeerWorld();
   const [one, two] = await world.form(LIST);
   for (let at = 0; at < 100; at += 1) one!.node.peers.send(2, [bytesOf("frame "), bytesOf(String(at))]);
@@ -36,12 +36,12 @@ test("frames arrive in their order, and questions are answered, in both directio
   await world.until(() => two!.heard.frames.length === 100 && one!.heard.frames.length === 1);
   assert.deepEqual(two!.heard.frames, Array.from({ length: 100 }, (_, at) => `1: frame ${at}`));
   const large = "x".repeat(3_000_000);
-  const answers = [one!.node.peers.call(2, bytesOf(large), 10_000), two!.node.peers.call(1, bytesOf("small"), 10_000)];
-  assert.deepEqual(await during(world, Promise.all(answers.map(({ result }) => outcome(result)))), [large, "small"]);
+  const calls = [one!.node.peers.call(2, bytesOf(large), 10_000), two!.node.peers.call(1, bytesOf("small"), 10_000)];
+  assert.deepEqual(await during(world, Promise.all(calls.map(({ result }) => outcome(result)))), [large, "small"]);
   assert.equal(await outcome(one!.node.peers.call(7, bytesOf("?"), 10).result), "not sent: Node 7 is not known");
 });
 
-test("the memory of a frame is free when it has left, and where it came unless it is held", async () => {
+test("PeerPool releases frame memory after sending, and after receiving unless it is retained", async () => {
   const world = new PeerWorld();
   const [one, two] = await world.form(LIST);
   const came: Uint8Array[] = [];
@@ -52,10 +52,10 @@ test("the memory of a frame is free when it has left, and where it came unless i
   const sent = [1, 2, 3].map((byte) => new Uint8Array(600_000).fill(byte));
   for (const bytes of sent) one!.node.peers.send(2, [bytes], () => bytes.fill(0));
   await world.until(() => came.length === 3);
-  assert.deepEqual([...sent, ...came].map((bytes) => bytes.at(-1)), [0, 0, 0, 1, 2, SPOILED]);
+  assert.deepEqual([...sent, ...came].map((bytes) => bytes.at(-1)), [0, 0, 0, 1, 2, POISON_BYTE]);
 });
 
-test("a question that is cancelled is answered with what there is; one without an answer fails after its time", async () => {
+test("PeerPool returns the partial result of a canceled RPC and times out an RPC without a response", async () => {
   const world = new PeerWorld();
   const [one, two] = await world.form(LIST);
   const late = one!.node.peers.call(2, bytesOf("late"), 60_000);
@@ -63,19 +63,19 @@ test("a question that is cancelled is answered with what there is; one without a
   late.cancel();
   assert.equal(await during(world, outcome(late.result)), "what there was");
   const never = one!.node.peers.call(2, bytesOf("never"), 500);
-  assert.match(await during(world, outcome(never.result)), /^sent: n2:9094 did not answer within 500 ms$/);
-  // The other node need not go on for nobody.
+  assert.match(await during(world, outcome(never.result)), /^sent: n2:9094 did not respond within 500 ms$/);
+  // The timeout also cancels the request on the other node.
   await world.until(() => two!.heard.cancelled.includes("never"));
 });
 
-test("a node that ends is told as stopped, its questions fail, and it is connected again when it is back", async () => {
+test("PeerPool reports a crashed node as stopped, fails its RPCs and reconnects after a restart", async () => {
   const world = new PeerWorld();
   const [one, two, three] = await world.form(LIST);
   await world.pass(2_000);
   const open = one!.node.peers.call(2, bytesOf("never"), 60_000);
   await world.until(() => two!.heard.questions.length === 1);
   const disk = world.crash(two!);
-  assert.match(await during(world, outcome(open.result)), /^sent: The connection has ended/);
+  assert.match(await during(world, outcome(open.result)), /^sent: Connection closed/);
   await world.until(() => one!.heard.stopped.length === 1 && three!.heard.stopped.length === 1);
   assert.deepEqual([one!.heard.stopped, three!.heard.stopped], [[2], [2]]);
   assert.match(await outcome(one!.node.peers.call(2, bytesOf("x"), 10).result), /^not sent: Node 2 cannot be reached/);
@@ -88,7 +88,7 @@ test("a node that ends is told as stopped, its questions fail, and it is connect
   assert.deepEqual(one!.heard.stopped, [2]);
 });
 
-test("a node that was restarted so quickly that nobody was refused has stopped, too", async () => {
+test("PeerPool reports a stop even if the node restarts before a connection is refused", async () => {
   const world = new PeerWorld();
   const [one, two] = await world.form(LIST);
   const disk = world.crash(two!);
@@ -97,7 +97,7 @@ test("a node that was restarted so quickly that nobody was refused has stopped, 
   assert.deepEqual(one!.heard.stopped, [2]);
 });
 
-test("a node that falls silent is down, and not taken for stopped", async () => {
+test("PeerPool treats a silent node as down but not as stopped", async () => {
   const world = new PeerWorld();
   const [one, two] = await world.form(LIST);
   for (const other of ["n1", "n3"]) {
@@ -113,7 +113,7 @@ test("a node that falls silent is down, and not taken for stopped", async () => 
   assert.deepEqual([one!.heard.stopped, two!.heard.stopped], [[], []]);
 });
 
-test("questions wait for a node that is still starting; frames for it are lost, and it is told as connected later", async () => {
+test("PeerPool queues RPCs and drops frames for a starting node, and reports it connected later", async () => {
   const world = new PeerWorld();
   const [one, two] = await world.form("n1,n2");
   const disk = world.crash(two!);
@@ -123,7 +123,7 @@ test("questions wait for a node that is still starting; frames for it are lost, 
   assert.ok(one!.node.peers.isUp(2) && starting.node !== null);
   const early = one!.node.peers.call(2, bytesOf("early"), 60_000);
   one!.node.peers.send(2, [bytesOf("lost")]);
-  assert.equal(one!.node.peers.hasRoom(2), false);
+  assert.equal(one!.node.peers.hasCapacity(2), false);
   await world.pass(15_000);
   assert.deepEqual([starting.heard.questions, one!.heard.connected], [[], [2]]);
   starting.node!.begin(starting.heard);
@@ -134,7 +134,7 @@ test("questions wait for a node that is still starting; frames for it are lost, 
   assert.deepEqual(starting.heard.frames, ["1: heard"]);
 });
 
-test("a copy of a node's directory is refused while the node is up", async () => {
+test("PeerPool rejects a copy of a node's data directory while the node is up", async () => {
   const world = new PeerWorld();
   const [one, two] = await world.form(LIST);
   const copy = world.start("n9", LIST, { disk: two!.disk.crash("kill") });
@@ -150,14 +150,14 @@ test("a copy of a node's directory is refused while the node is up", async () =>
   await world.until(() => copy.heard.connected.length > 0);
 });
 
-test("a node of another cluster is refused, and both logs can say why", async () => {
+test("PeerPool rejects a node of another cluster and logs the reason", async () => {
   const world = new PeerWorld();
   const [one, two] = await world.form("n1,n2");
   world.crash(two!);
-  const [stranger] = await world.form("n2");
+  const [foreign] = await world.form("n2");
   one!.node.setNodes([{ id: 1, address: { host: "n1", port: 9094 } }, { id: 2, address: { host: "n2", port: 9094 } }]);
   await world.pass(10_000);
-  const clusters = [one!, stranger!].map(({ node }) => node.directory.clusterId);
+  const clusters = [one!, foreign!].map(({ node }) => node.directory.clusterId);
   assert.match(
     one!.lines.join("\n"),
     new RegExp(`cannot be reached: node 1 is in cluster ${clusters[1]}, node 1 in cluster ${clusters[0]}`),
@@ -165,23 +165,23 @@ test("a node of another cluster is refused, and both logs can say why", async ()
   assert.equal(one!.node.peers.isUp(2), false);
 });
 
-test("little waits for a node that takes nothing; the rest is refused", async () => {
+test("PeerPool bounds the data queued for a stalled node and rejects the rest", async () => {
   const world = new PeerWorld();
   const [one] = await world.form("n1,n2");
   world.networks.block("n1", "n2");
   const frame = new Uint8Array(1_000_000);
   let sent = 0;
-  for (; one!.node.peers.hasRoom(2) && sent < 1_000; sent += 1) one!.node.peers.send(2, [frame]);
+  for (; one!.node.peers.hasCapacity(2) && sent < 1_000; sent += 1) one!.node.peers.send(2, [frame]);
   assert.equal(sent, Math.ceil(LIMITS.peerUnsentBytesMax / (frame.length + 10)));
   const questions = Array.from({ length: 100 }, () => one!.node.peers.call(2, frame, 1_000));
   const outcomes = await during(world, Promise.all(questions.map(({ result }) => outcome(result))));
-  const refused = outcomes.filter((each) => each.startsWith("not sent: questions of"));
-  assert.equal(refused.length, 100 - Math.floor(LIMITS.peerCallsBytesMax / frame.length));
+  const rejected = outcomes.filter((each) => each.startsWith("not sent: Too many RPC bytes"));
+  assert.equal(rejected.length, 100 - Math.floor(LIMITS.peerCallsBytesMax / frame.length));
   world.networks.unblockAll();
-  await world.until(() => one!.node.peers.hasRoom(2));
+  await world.until(() => one!.node.peers.hasCapacity(2));
 });
 
-test("a closed node has closed everything, and the others know at once", async () => {
+test("PeerPool.close() is idempotent and the peers detect it immediately", async () => {
   const world = new PeerWorld();
   const [one, two] = await world.form("n1,n2");
   await two!.node.close();
@@ -190,7 +190,7 @@ test("a closed node has closed everything, and the others know at once", async (
   assert.deepEqual(two!.heard.stopped, []);
 });
 
-test("a node replies to a peer that its metadata does not list, at the address in the peer's hello", async () => {
+test("PeerPool dials an unlisted peer at the address in its hello", async () => {
   const world = new PeerWorld();
   const [one] = await world.form(LIST);
   const known = one!.node.founders.filter(({ id }) => id !== 3);

@@ -1,4 +1,4 @@
-/** Nodes that find each other over a simulated network, in virtual time, each with a disk that may lose its power. */
+/** Runs nodes on a simulated network in virtual time, each with a disk that can lose power. */
 import assert from "node:assert/strict";
 import { SimulatedClock } from "../../../adapters/simulation/clock.ts";
 import { immediateMacrotask } from "../../../adapters/simulation/macrotask.ts";
@@ -15,13 +15,13 @@ import type { Platform } from "../../../src/platform/platform.ts";
 import { type FormedNode, joinCluster } from "../../../src/server/peers/bootstrap.ts";
 import { type CrashMode, FaultyDisk } from "../../storage/faulty_disk.ts";
 import { SeededRandom } from "../../seeded_random.ts";
-import { Heard } from "./recording_peer.ts";
+import { RecordingPeer } from "./recording_peer.ts";
 
 export const addressesOf = (list: string): Address[] => list.split(",").map((each) => parseAddress(each)!);
 
 export interface TestProcess {
   readonly name: string;
-  /** Stops its timers and its connections, as SIGSTOP does. */
+  /** Can pause the process's timers and connections, like SIGSTOP. */
   readonly gate: ProcessEventQueue;
   readonly host: SimulatedHost;
   readonly clock: SimulatedClock;
@@ -29,11 +29,11 @@ export interface TestProcess {
   readonly platform: Platform;
 }
 
-/** One process of a node, from its start to its end. */
+/** One process lifetime of a node. */
 export interface TestNode extends TestProcess {
   readonly lines: string[];
-  readonly heard: Heard;
-  /** Set when it is in a cluster, or when it has given up. */
+  readonly heard: RecordingPeer;
+  /** `node` is set when `joinCluster` succeeds, and `failure` when it throws. */
   node: FormedNode | null;
   failure: Error | null;
 }
@@ -51,7 +51,7 @@ export class PeerWorld {
     this.networks = new SimulatedNetworks(this.scheduler, this.#random.stream("network"));
   }
 
-  /** What a new process on the host of this name has of the world. */
+  /** Creates the platform of a new process on the named host. */
   process(name: string, disk: FaultyDisk): TestProcess {
     this.#starts += 1;
     const gate = new ProcessEventQueue(this.scheduler);
@@ -73,38 +73,44 @@ export class PeerWorld {
     return { name, gate, host, clock, disk, platform };
   }
 
-  /** Starts a process on the host of this name. `begins`: it hears the others as soon as it is in a cluster. */
+  /** Starts a node on the named host. With `begins`, it handles peer events as soon as it is in a cluster. */
   start(
     name: string,
     list: string,
-    { disk = new FaultyDisk(), begins = true, stopAsked = new Promise<void>(() => {}) } = {},
+    { disk = new FaultyDisk(), begins = true, shutdownRequested = new Promise<void>(() => {}) } = {},
   ): TestNode {
     const lines: string[] = [];
-    const process: TestNode = { ...this.process(name, disk), lines, heard: new Heard(), node: null, failure: null };
+    const process: TestNode = {
+      ...this.process(name, disk),
+      lines,
+      heard: new RecordingPeer(),
+      node: null,
+      failure: null,
+    };
     const settings = settingsWith({ data: "/data", host: name, cluster: addressesOf(list) });
     const log = (_level: string, line: string): void => void lines.push(line);
-    joinCluster(process.platform, settings, { log, stopAsked }).then((node) => {
+    joinCluster(process.platform, settings, { log, shutdownRequested }).then((node) => {
       if (begins) node.begin(process.heard);
       process.node = node;
     }, (thrown: Error) => process.failure = thrown);
     return process;
   }
 
-  /** The process ends, or the machine loses its power: the disk as the next start finds it. */
+  /** Simulates a kill or a power loss, and returns the disk as the next start finds it. */
   crash({ host, clock, disk }: TestProcess, mode: CrashMode = "kill"): FaultyDisk {
     host.halt(mode === "kill" ? 0 : 60_000_000);
     clock.halt();
-    // What still runs of it changes nothing any more.
+    // Block any disk operation that the crashed process still attempts.
     disk.before = () => new Promise(() => {});
     return disk.crash(mode, this.#crashes);
   }
 
-  /** Lets time pass until it is so. */
-  async until(isSo: () => boolean, what = "what was waited for"): Promise<void> {
+  /** Advances virtual time until the condition holds, for at most two minutes. */
+  async until(condition: () => boolean, what = "the condition"): Promise<void> {
     const endUs = this.scheduler.nowUs + 120_000_000;
     await immediateMacrotask();
-    await this.scheduler.run(immediateMacrotask, () => isSo() || this.scheduler.nowUs > endUs);
-    assert.ok(isSo(), `After two minutes there is not ${what}`);
+    await this.scheduler.run(immediateMacrotask, () => condition() || this.scheduler.nowUs > endUs);
+    assert.ok(condition(), `Timed out after two minutes waiting for ${what}`);
   }
 
   async pass(durationMs: number): Promise<void> {
@@ -113,7 +119,7 @@ export class PeerWorld {
     await this.until(() => isOver);
   }
 
-  /** Starts all of the list on new disks, and waits for their cluster. */
+  /** Starts all listed nodes on empty disks and waits until they are connected as a cluster. */
   async form(list: string): Promise<(TestNode & { readonly node: FormedNode })[]> {
     const nodes = addressesOf(list).map(({ host }) => this.start(host, list));
     await this.until(() => nodes.every((each) => each.node !== null), "a cluster");

@@ -1,17 +1,17 @@
-/** Nodes over this machine's sockets: plain, and encrypted by a secret. */
+/** Tests peer connections over real sockets, in plaintext and with TLS. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { memoryDisk } from "../../../adapters/memory/disk.ts";
 import type { Address } from "../../../src/base/address.ts";
 import { settingsWith } from "../../../src/base/settings.ts";
 import type { Platform } from "../../../src/platform/platform.ts";
-import { makeSecret } from "../../../src/sasl/secret_file.ts";
+import { generateSecret } from "../../../src/sasl/secret_file.ts";
 import { type FormedNode, joinCluster } from "../../../src/server/peers/bootstrap.ts";
 import { currentPlatform } from "../../adapters/current.ts";
 import { freeClusterPorts } from "../../cluster/free_ports.ts";
-import { bytesOf, Heard, textOf } from "./recording_peer.ts";
+import { bytesOf, RecordingPeer, textOf } from "./recording_peer.ts";
 
-/** Over a disk in memory that has the secret file, if there is one. */
+/** Returns a platform with an in-memory disk that contains the secret file, if any. */
 async function platformWith(secret: string | null): Promise<Platform> {
   const disk = memoryDisk();
   if (secret !== null) {
@@ -31,7 +31,7 @@ interface Starting {
 
 async function start(cluster: readonly Address[], place: number, secret: string | null = null): Promise<Starting> {
   const lines: string[] = [];
-  const { promise: stopAsked, resolve: stop } = Promise.withResolvers<void>();
+  const { promise: shutdownRequested, resolve: stop } = Promise.withResolvers<void>();
   const { port } = cluster[place]!;
   const settings = settingsWith({
     data: "/data",
@@ -40,7 +40,7 @@ async function start(cluster: readonly Address[], place: number, secret: string 
     ...(secret === null ? {} : { secretFile: "/secret" }),
   });
   const log = (_level: string, line: string): void => void lines.push(line);
-  const node = joinCluster(await platformWith(secret), settings, { log, stopAsked });
+  const node = joinCluster(await platformWith(secret), settings, { log, shutdownRequested });
   node.catch(() => {});
   return { lines, node, stop };
 }
@@ -52,13 +52,13 @@ async function untilLine({ lines }: Starting, pattern: RegExp): Promise<void> {
 const clusterOf = async (count: number): Promise<Address[]> =>
   (await freeClusterPorts(currentPlatform().network, count)).map((port) => ({ host: "localhost", port }));
 
-/** Two nodes speak with each other, until one ends. */
+/** Connects two nodes, exchanges RPCs, and checks that closing one is detected. */
 async function speak(secrets: readonly (string | null)[]): Promise<void> {
   const cluster = await clusterOf(2);
   const [one, two] = await Promise.all(
     (await Promise.all(secrets.map((secret, place) => start(cluster, place, secret)))).map(({ node }) => node),
   );
-  const heard = [new Heard(), new Heard()] as const;
+  const heard = [new RecordingPeer(), new RecordingPeer()] as const;
   one!.begin(heard[0]);
   two!.begin(heard[1]);
   while (heard.some(({ connected }) => connected.length === 0)) await new Promise((resolve) => setTimeout(resolve, 5));
@@ -70,22 +70,22 @@ async function speak(secrets: readonly (string | null)[]): Promise<void> {
   await one!.close();
 }
 
-test("nodes of one machine need no secret", () => speak([null, null]));
+test("peers on one host connect without a secret", () => speak([null, null]));
 
-test("nodes with one secret speak over TLS, also while it is being changed", async () => {
+test("peers with a shared secret connect over TLS, also during rotation", async () => {
   const { random } = currentPlatform();
-  const [before, after] = [makeSecret(random), makeSecret(random)];
+  const [before, after] = [generateSecret(random), generateSecret(random)];
   await speak([before, before]);
   await speak([`${before}\n${after}`, `${after}\n${before}`]);
 });
 
-test("a node with another secret, or without one, is told so and gets nowhere", async () => {
+test("peers with a different or missing secret cannot connect, and the reason is logged", async () => {
   const { random } = currentPlatform();
-  const secret = makeSecret(random);
+  const secret = generateSecret(random);
   const cluster = await clusterOf(2);
-  for (const other of [makeSecret(random), null]) {
+  for (const other of [generateSecret(random), null]) {
     const nodes = await Promise.all([start(cluster, 0, secret), start(cluster, 1, other)]);
-    await untilLine(nodes[0]!, /does not answer \(it has another --secret-file, or none\)/);
+    await untilLine(nodes[0]!, /is unreachable \(its --secret-file is different or missing\)/);
     for (const { stop, node } of nodes) {
       stop();
       await assert.rejects(node, { code: "shutting_down" });
@@ -93,21 +93,21 @@ test("a node with another secret, or without one, is told so and gets nowhere", 
   }
 });
 
-test("a stranger who sends rubbish, too much or nothing is cut, and the port goes on", async () => {
+test("PeerListener closes connections that send invalid or too much data, and keeps serving", async () => {
   const { network } = currentPlatform();
   const cluster = await clusterOf(1);
   const starting = await start(cluster, 0);
   const node = await starting.node;
   const cases: [Uint8Array, RegExp][] = [
-    [bytesOf("GET / HTTP/1.1\r\n\r\n"), /ended: a frame of \d+ bytes is above the limit/],
-    [Uint8Array.of(0, 0, 0, 6, 0, 8, 0, 0, 0, 0), /ended: its first frame is of type 0x0008/],
-    [new Uint8Array([0, 1, 0, 0, ...new Uint8Array(70_000)]), /ended: it sent too much before it said who it is/],
+    [bytesOf("GET / HTTP/1.1\r\n\r\n"), /Closed peer connection .*: a frame of \d+ bytes is above the limit/],
+    [Uint8Array.of(0, 0, 0, 6, 0, 8, 0, 0, 0, 0), /unexpected first frame of type 0x0008/],
+    [new Uint8Array([0, 1, 0, 0, ...new Uint8Array(70_000)]), /sent too much data before the handshake/],
   ];
   for (const [bytes, line] of cases) {
-    const stranger = await network.connect({ host: "127.0.0.1", port: node.peerPort.port });
-    await stranger.write([bytes]).catch(() => {});
-    await stranger.read().catch(() => null);
-    stranger.close();
+    const foreign = await network.connect({ host: "127.0.0.1", port: node.peerPort.port });
+    await foreign.write([bytes]).catch(() => {});
+    await foreign.read().catch(() => null);
+    foreign.close();
     await untilLine(starting, line);
   }
   const hello = await network.connect({ host: "127.0.0.1", port: node.peerPort.port });

@@ -8,21 +8,21 @@ const [encoder, decoder] = [new TextEncoder(), new TextDecoder()];
 export const bytesOf = (text: string): Uint8Array => encoder.encode(text);
 export const textOf = (bytes: Uint8Array): string => decoder.decode(bytes);
 
-/** What a node hears from others, and its answers: `late` waits for its cancel, `never` for ever, the rest is an echo. */
-export class Heard implements PeerEvents {
+/** Records peer events and echoes RPCs, except that `late` responds only when canceled and `never` does not respond. */
+export class RecordingPeer implements PeerEvents {
   readonly frames: string[] = [];
   readonly questions: string[] = [];
   readonly cancelled: string[] = [];
   readonly connected: NodeId[] = [];
   readonly stopped: NodeId[] = [];
 
-  /** Those that are in the cluster, for newcomers; null: nobody is let in. */
+  /** The members to report to a joining node. Null rejects all joins. */
   nodes: readonly InitialVoter[] | null = null;
 
-  async onJoin(newcomer: JoiningNode): ReturnType<PeerEvents["onJoin"]> {
-    if (this.nodes === null) throw new SentinelError("not_leader", "Nobody is let in");
+  async onJoin(joining: JoiningNode): ReturnType<PeerEvents["onJoin"]> {
+    if (this.nodes === null) throw new SentinelError("not_leader", "Joins are disabled");
     const nodeId = this.nodes.length + 1;
-    return { nodeId, nodes: [...this.nodes, { id: nodeId, ...newcomer }] };
+    return { nodeId, nodes: [...this.nodes, { id: nodeId, ...joining }] };
   }
 
   onFrame(from: NodeId, frame: Uint8Array): void {

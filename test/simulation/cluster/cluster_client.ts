@@ -6,7 +6,7 @@ import type { ClusterWorld } from "./cluster_world.ts";
 import type { NodeHost } from "./node_host.ts";
 
 /** How long a client waits for an answer. */
-const ANSWER_MS_MAX = 5_000;
+const REQUEST_TIMEOUT_MS = 5_000;
 
 /** Nobody knows what became of the request. */
 export class NoAnswer extends Error {
@@ -39,7 +39,7 @@ export class ClusterClient {
     requests: readonly ((broker: BrokerApi) => Promise<Answer>)[],
   ): Promise<Promise<Answer>[]> {
     const { world } = this;
-    const endMs = world.scheduler.nowUs / 1_000 + ANSWER_MS_MAX;
+    const endMs = world.scheduler.nowUs / 1_000 + REQUEST_TIMEOUT_MS;
     await world.sleep(world.networks.delayUs() / 1_000);
     const { broker, process } = host;
     const isLost = world.networks.isBlocked(this.name, host.name);
@@ -50,11 +50,11 @@ export class ClusterClient {
       const { gate, disk } = process;
       // A stopped process reads it when it goes on.
       const answer = gate.isStopped ? new Promise<void>((go) => gate.pass(go)).then(() => work(api)) : work(api);
-      return this.#answerOf(host, settled(answer), disk.halted, endMs);
+      return this.#responseOf(host, settled(answer), disk.halted, endMs);
     });
   }
 
-  async #answerOf<Answer>(
+  async #responseOf<Answer>(
     host: NodeHost,
     work: Promise<Outcome<Answer>>,
     halted: Promise<void>,
@@ -64,7 +64,7 @@ export class ClusterClient {
     const outcome = await Promise.race([
       work,
       halted.then(() => "has died" as const),
-      world.sleep(ANSWER_MS_MAX).then(() => "does not answer" as const),
+      world.sleep(REQUEST_TIMEOUT_MS).then(() => "does not answer" as const),
     ]);
     if (typeof outcome === "string") return await this.#lose(`${host.name} ${outcome}`);
     await world.sleep(world.networks.delayUs() / 1_000);

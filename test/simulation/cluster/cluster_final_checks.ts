@@ -3,7 +3,7 @@
  * everything is read, once from whoever leads, and then again while each node in turn is stopped.
  */
 import { SentinelError } from "../../../src/base/errors.ts";
-import { TREE_DIRECTORY } from "../../../src/cluster/shared_lsm_store.ts";
+import { LSM_DIRECTORY } from "../../../src/cluster/shared_lsm_store.ts";
 import { METADATA_TOPIC } from "../../../src/cluster/partition_store.ts";
 import { isCorruption } from "../../../src/storage/corruption.ts";
 import { readAll } from "../../storage/log_fixture.ts";
@@ -87,7 +87,7 @@ async function exposeCorruption(world: ClusterWorld, host: NodeHost): Promise<vo
   const has = (name: string): boolean => quarantined.some((path) => path.startsWith(`${DATA_PATH}/${name}`));
   world.probes.sometimes("a corrupt replica was rebuilt", quarantined.length > 0);
   world.probes.sometimes("a corrupt metadata log was rebuilt", has(METADATA_TOPIC));
-  world.probes.sometimes("a corrupt LSM store was replaced", has(`${TREE_DIRECTORY}.`));
+  world.probes.sometimes("a corrupt LSM store was replaced", has(`${LSM_DIRECTORY}.`));
 }
 
 async function compareLogs({ hosts }: ClusterWorld): Promise<void> {

@@ -75,7 +75,7 @@ export class GroupCommitter {
       const error = take(await this.#client.call(host, question), host.name);
       if (error === null) return true;
       const refusal = new SentinelError(error, error);
-      if (!refusal.row.retryable) this.#client.world.violate("I30", `${host.name} refuses a group: ${error}`);
+      if (!refusal.definition.retryable) this.#client.world.violate("I30", `${host.name} refuses a group: ${error}`);
       this.lastFailure = `${host.name}: ${error}`;
     } catch (thrown) {
       this.lastFailure = `${host.name}: ${failureOf(thrown)}`;

@@ -40,7 +40,7 @@ export class PartitionReader {
           world.violate("I19", `${this.partition.name}: ${host.name} sent the control batch at ${batch.baseOffset}`);
         }
         const read = readRecords(batch, { from: this.next });
-        if (!Array.isArray(read)) return world.violate("I17", `${this.partition.name}: ${read.fault}`), null;
+        if (!Array.isArray(read)) return world.violate("I17", `${this.partition.name}: ${read.error}`), null;
         for (const { offset, value } of read) records.push({ offset, value: new TextDecoder().decode(value!) });
         this.next = batch.endOffset;
       }
@@ -54,7 +54,7 @@ export class PartitionReader {
     } catch (thrown) {
       const failure = failureOf(thrown);
       this.lastFailure = `${host.name}: ${failure}`;
-      if (failure instanceof SentinelError && !failure.row.retryable) {
+      if (failure instanceof SentinelError && !failure.definition.retryable) {
         world.violate(
           "I18",
           `${this.partition.name}: ${host.name} refuses to be read from ${from} on: ${failure.message}`,

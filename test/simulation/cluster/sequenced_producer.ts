@@ -129,7 +129,7 @@ export class SequencedProducer {
       return null;
     } catch (thrown) {
       const failure = failureOf(thrown);
-      if (failure instanceof NoAnswer || failure.row.retryable || this.#isDeleted) return failure;
+      if (failure instanceof NoAnswer || failure.definition.retryable || this.#isDeleted) return failure;
       // Those behind one that was refused are refused with it.
       if (failure.code !== "out_of_order_sequence" || isNext) {
         world.violate("I21", `${name}: ${node} refuses what was never acknowledged: ${failure.message}`);

@@ -99,12 +99,12 @@ export class TopicAdmin {
   }
 
   /** Asks until it is so: an answer may be lost, and a node may be behind. */
-  async #change(fault: string, work: (broker: BrokerApi) => Promise<void>, isSo: () => boolean): Promise<void> {
+  async #change(fault: string, work: (broker: BrokerApi) => Promise<void>, condition: () => boolean): Promise<void> {
     const { world } = this.#client;
     const endMs = world.nowMs + CHANGE_MS_MAX;
     let restartMs = world.nowMs + PATIENCE_MS;
     let lastFailure = "";
-    while (!isSo()) {
+    while (!condition()) {
       if (world.violation !== null) throw world.violation;
       if (world.nowMs > endMs) throw new Violation("I52", `${fault}: ${lastFailure}`);
       // He does what the log of a node asks for whose disk has failed.

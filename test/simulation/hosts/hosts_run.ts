@@ -77,9 +77,9 @@ export abstract class HostsRun extends SimulatedRun {
   }
 
   /** I52, liveness: tries until it is so. `detail` says what is wrong while it is not. */
-  async within(detail: string | (() => string), isSo: () => boolean | Promise<boolean>): Promise<void> {
+  async within(detail: string | (() => string), condition: () => boolean | Promise<boolean>): Promise<void> {
     const endMs = this.nowMs + WELL_MS_MAX;
-    while (!await isSo()) {
+    while (!await condition()) {
       if (this.nowMs > endMs) {
         throw new Violation("I52", `nothing stands in the way, and ${typeof detail === "string" ? detail : detail()}`);
       }

@@ -133,7 +133,7 @@ const decoder = new TextDecoder();
 /** None of a control batch. */
 export function recordsIn(batch: RecordBatch): (KeyValue & { readonly offset: Offset })[] {
   const records = batch.isControl ? [] : readRecords(batch, { from: 0 });
-  if (!Array.isArray(records)) throw new Violation("I36", `the batch at ${batch.baseOffset}: ${records.fault}`);
+  if (!Array.isArray(records)) throw new Violation("I36", `the batch at ${batch.baseOffset}: ${records.error}`);
   return records.map(({ offset, key, value }) => ({
     offset,
     key: decoder.decode(key!),

@@ -33,7 +33,7 @@ export const REPLICA_FAULTS: Faults<ReplicasWorld> = {
   },
   "lost replica": ({ world, host }) => {
     // The others must have all that it had, and be a majority.
-    if (world.members.length < 3 || !world.isWhole || [...world.victims].some((victim) => victim !== host)) return;
+    if (world.members.length < 3 || !world.isHealthy || [...world.victims].some((victim) => victim !== host)) return;
     world.probes.sometimes("a replica was made again");
     world.lostMs = world.nowMs;
     host.loseDisk();

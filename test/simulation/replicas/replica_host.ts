@@ -114,7 +114,7 @@ export class ReplicaHost extends Host<RunningReplica> {
     this.#toldEpoch = -1;
     let watched: WatchedReplica | null = null;
     const peers = {
-      hasRoom: (to: NodeId) => world.network.reaches(this, world.hostOf(to)),
+      hasCapacity: (to: NodeId) => world.network.reaches(this, world.hostOf(to)),
       send: (to: NodeId, slices: readonly Uint8Array[]) => {
         if (!disk.isHalted) this.#send(watched, to, joined(slices));
       },
@@ -175,7 +175,7 @@ export class ReplicaHost extends Host<RunningReplica> {
     await votes.put(GROUP.id, { ...votes.get(GROUP.id)!, integrity: "corrupt" });
     this.isCorrupt = false;
     for (const path of this.volume.filePaths()) if (!path.includes(NODE_STATE_FILE)) await disk.remove(path);
-    await (await engine.open(disk, log, { clock, isNew: true })).close();
+    await (await engine.open(disk, log, { clock, isNonceValid: true })).close();
     probes.sometimes("a corrupt replica was rebuilt");
     await votes.put(GROUP.id, { ...votes.get(GROUP.id)!, integrity: "suspect" });
   }
@@ -185,7 +185,7 @@ export class ReplicaHost extends Host<RunningReplica> {
     const { configuration: { engine, log }, members, random } = this.#world;
     this.#makes = null;
     const disk = new SimulatedDisk(this.volume);
-    await (await engine.open(disk, log, { clock: new YieldingClock(), isNew: true })).close();
+    await (await engine.open(disk, log, { clock: new YieldingClock(), isNonceValid: true })).close();
     const stored = when === "first" ? firstReplica(members) : newReplica(random);
     await (await this.#openVotes(disk, true)).put(GROUP.id, stored);
     this.#world.tell((checker) => checker.made?.({ node: this.node, incarnation: stored.incarnation }));
@@ -235,7 +235,7 @@ export class ReplicaHost extends Host<RunningReplica> {
     return (await this.#openVotes(new SimulatedDisk(image), false)).get(GROUP.id);
   }
 
-  #openVotes(disk: SimulatedDisk, isNew: boolean): Promise<NodeState> {
-    return NodeState.open(disk, this.#world.random, { path: DATA_PATH, directoryId: this.name, isNew });
+  #openVotes(disk: SimulatedDisk, isNonceValid: boolean): Promise<NodeState> {
+    return NodeState.open(disk, this.#world.random, { path: DATA_PATH, directoryId: this.name, isNonceValid });
   }
 }

@@ -63,6 +63,6 @@ export class ReplicaProducer {
   #refused(thrown: unknown): void {
     if (!(thrown instanceof SentinelError)) return this.#world.fail(thrown);
     this.lastFailure = thrown.message;
-    if (!thrown.row.retryable) this.#world.violate("I21", `a batch is refused for good: ${thrown.message}`);
+    if (!thrown.definition.retryable) this.#world.violate("I21", `a batch is refused for good: ${thrown.message}`);
   }
 }

@@ -2,7 +2,7 @@
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { LogSettings } from "../../../src/storage/partition_log.ts";
 import { COMPACTION } from "../../storage/compaction/compaction_fixture.ts";
-import { type LogEngine, SEGMENTS, treeEngine } from "../../storage/log_engines.ts";
+import { type LogEngine, lsmEngine, SEGMENTS } from "../../storage/log_engines.ts";
 import { SETTINGS } from "../../storage/log_fixture.ts";
 import { CORRUPTION, drawCorruption } from "../hosts/corruption.ts";
 import { drawHosts, type HostsConfiguration } from "../hosts/hosts_run.ts";
@@ -57,7 +57,7 @@ export function drawReplicas(random: SimulatedRandom, scenario: string): Replica
     producers: random.between(1, 3),
     thinkMs,
     trims: random.chance(1, 2),
-    engine: random.chance(1, 3) ? treeEngine("written") : SEGMENTS,
+    engine: random.chance(1, 3) ? lsmEngine("written") : SEGMENTS,
     log: {
       ...SETTINGS,
       segmentBytes: random.pick(isCompacted ? [500, 1_000] : [500, 1_500, 1_000_000]),

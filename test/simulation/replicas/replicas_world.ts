@@ -104,7 +104,7 @@ export class ReplicasWorld extends HostsRun {
   }
 
   /** Whether the members are the voters, no other change is under way, and each has all that is committed. */
-  get isWhole(): boolean {
+  get isHealthy(): boolean {
     const replicas = this.members.map((node) => this.hostOf(node).running?.watched);
     const names = replicas.map((replica) => replica?.name).sort().join();
     const last = this.ledger.committed.at(-1);

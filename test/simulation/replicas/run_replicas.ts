@@ -41,7 +41,7 @@ export async function playReplicas(world: ReplicasWorld): Promise<void> {
 }
 
 function becomeEqual(world: ReplicasWorld): Promise<void> {
-  return world.within(() => `the replicas on ${world.members} are not equal${world.describe()}`, () => world.isWhole);
+  return world.within(() => `the replicas on ${world.members} are not equal${world.describe()}`, () => world.isHealthy);
 }
 
 /** Does what the scrubber would: reads all of a log from the disk. The replica must then repair itself. */

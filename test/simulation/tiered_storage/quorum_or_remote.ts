@@ -9,7 +9,7 @@ import {
   type UploadedSegment,
 } from "../../../src/tiered_storage/manifests.ts";
 import { readRecords } from "../../../src/records/read_records.ts";
-import { isBatchFault, parseRecordBatch } from "../../../src/records/record_batch.ts";
+import { isBatchParseError, parseRecordBatch } from "../../../src/records/record_batch.ts";
 import type { PartitionHistory } from "../cluster/history.ts";
 import { DATA_PATH } from "../hosts/host.ts";
 import { Violation } from "../observation.ts";
@@ -72,7 +72,7 @@ function recordsIn(bytes: Uint8Array): string[] {
   const found: string[] = [];
   for (let position = 0;;) {
     const batch = parseRecordBatch(bytes, position, { verifyCrc: true, batchBytesMax: bytes.length });
-    if (isBatchFault(batch)) return found;
+    if (isBatchParseError(batch)) return found;
     const records = batch.isControl ? [] : readRecords(batch);
     if (Array.isArray(records)) {
       found.push(...records.map(({ offset, value }) => `${offset} ${decoder.decode(value!)}`));

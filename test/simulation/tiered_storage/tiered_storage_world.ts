@@ -38,7 +38,7 @@ export const BUCKET_PROBES = [
   "a cluster was restored",
 ];
 
-const LOOK_MS = 250;
+const POLL_INTERVAL_MS = 250;
 const RESTORE_FAULTS_MS = 6_000;
 
 export class BucketWorld extends ClusterWorld {
@@ -69,7 +69,7 @@ export class BucketWorld extends ClusterWorld {
   override look(): void {
     if (!this.#settings.restore) super.look();
     if (this.nowMs < this.#lookMs) return;
-    this.#lookMs = this.nowMs + LOOK_MS;
+    this.#lookMs = this.nowMs + POLL_INTERVAL_MS;
     const volumes = this.hosts.map(({ volume }) => volume);
     // A partition may be moved to a single node.
     const majority = this.probes.fired.has("move") ? 1 : 2;
@@ -95,7 +95,8 @@ export class BucketWorld extends ClusterWorld {
     this.#tiers.set(opened.broker, tier);
     await tier.start(opened.broker).catch((thrown: unknown) => {
       // A broker ends when its bucket has never worked.
-      this.hosts.find(({ name }) => name === settings.host)!.needsRestart ||= asSentinelError(thrown).row.retryable;
+      this.hosts.find(({ name }) => name === settings.host)!.needsRestart ||=
+        asSentinelError(thrown).definition.retryable;
       throw thrown;
     });
     return opened;

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { bytesOf, openTree, putText } from "../lsm_fixture.ts";
+import { bytesOf, openLsmStore, putText } from "../lsm_fixture.ts";
 
 test("deleteRange() gets its turn beside writers that never rest", async () => {
   const disk = new FaultyDisk();
-  const store = await openTree(disk, { syncMode: "written", memtableBytes: 1_000_000 });
+  const store = await openLsmStore(disk, { syncMode: "written", memtableBytes: 1_000_000 });
   await putText(store, "a1", "x");
   let deleted: Promise<unknown> | null = null;
   let isDone = false;

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { LsmStore } from "../../../src/storage/lsm/lsm_store.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { bytesOf, openTree, pairsOf, putText } from "../lsm_fixture.ts";
+import { bytesOf, openLsmStore, pairsOf, putText } from "../lsm_fixture.ts";
 import { bySize } from "../../test_size.ts";
 
 const RANGE = { from: bytesOf("b"), to: bytesOf("c") };
@@ -22,7 +22,7 @@ const outside = async (store: LsmStore): Promise<string[]> =>
 
 test("tables inside the range go without being read, and a walk that has begun goes on", async () => {
   const disk = new FaultyDisk();
-  const store = await openTree(disk, { blockCacheBytes: 0 });
+  const store = await openLsmStore(disk, { blockCacheBytes: 0 });
   await fill(store, 200, "old");
   await store.flush();
   await store.compact();
@@ -42,13 +42,13 @@ test("tables inside the range go without being read, and a walk that has begun g
   assert.ok(left > 0 && left < 100, `${left} keys were left`);
   assert.deepEqual(await pairsOf(store), expected);
   await store.close();
-  assert.deepEqual(await pairsOf(await openTree(disk)), expected);
+  assert.deepEqual(await pairsOf(await openLsmStore(disk)), expected);
 });
 
 test("it takes no table from a compaction that runs", async () => {
   for (let seed = 1; seed <= bySize(2, 12, 200); seed++) {
     const random = new SeededRandom(seed);
-    const store = await openTree(new FaultyDisk(), { level0Trigger: 2 });
+    const store = await openLsmStore(new FaultyDisk(), { level0Trigger: 2 });
     await fill(store, 120, "old");
     await fill(store, 60 + random.below(60), "new");
     const expected = await outside(store);
@@ -66,7 +66,7 @@ test("it takes no table from a compaction that runs", async () => {
 test("a crash after any effect of it leaves everything outside, and a tree that opens", async () => {
   const random = new SeededRandom(5);
   const disk = new FaultyDisk();
-  const store = await openTree(disk, { syncMode: "always" });
+  const store = await openLsmStore(disk, { syncMode: "always" });
   await fill(store, 100, "old");
   await store.flush();
   await store.compact();
@@ -79,7 +79,7 @@ test("a crash after any effect of it leaves everything outside, and a tree that 
   await store.deleteRange(RANGE);
   assert.ok(images.length > 10);
   for (const image of images) {
-    const again = await openTree(image, { syncMode: "always" });
+    const again = await openLsmStore(image, { syncMode: "always" });
     assert.deepEqual(await outside(again), expected);
     await again.deleteRange(RANGE);
     assert.deepEqual(await pairsOf(again), expected);
@@ -89,7 +89,7 @@ test("a crash after any effect of it leaves everything outside, and a tree that 
 
 test("a disk that takes no edit leaves every table", async () => {
   const disk = new FaultyDisk();
-  const store = await openTree(disk);
+  const store = await openLsmStore(disk);
   await fill(store, 100, "old");
   await store.flush();
   await store.compact();

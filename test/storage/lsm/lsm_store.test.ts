@@ -4,11 +4,11 @@ import type { SyncMode } from "../../../src/storage/lsm/options.ts";
 import { describeKeyValueStore } from "../../conformance/key_value_store.ts";
 import { currentPlatform } from "../../adapters/current.ts";
 import { makeTemporaryDirectory } from "../../adapters/temporary_directory.ts";
-import { openTree, SMALL_TREE, TREE_IDENTITY } from "../lsm_fixture.ts";
+import { LSM_IDENTITY, openLsmStore, SMALL_LSM_OPTIONS } from "../lsm_fixture.ts";
 
 for (const syncMode of ["none", "batch", "written", "always"] as const satisfies readonly SyncMode[]) {
   describeKeyValueStore(`LsmStore in memory, ${syncMode}`, async () => {
-    const store = await openTree(memoryDisk(), { syncMode });
+    const store = await openLsmStore(memoryDisk(), { syncMode });
     return { store, settle: () => settle(store), [Symbol.asyncDispose]: () => store.close() };
   });
 }
@@ -16,8 +16,8 @@ for (const syncMode of ["none", "batch", "written", "always"] as const satisfies
 describeKeyValueStore("LsmStore on files", async () => {
   const directory = await makeTemporaryDirectory();
   const { disk, clock } = currentPlatform();
-  const location = { disk, clock, directory: `${directory.path}/tree`, identity: TREE_IDENTITY };
-  const store = await LsmStore.open(location, { ...SMALL_TREE, syncMode: "always" });
+  const location = { disk, clock, directory: `${directory.path}/tree`, identity: LSM_IDENTITY };
+  const store = await LsmStore.open(location, { ...SMALL_LSM_OPTIONS, syncMode: "always" });
   return {
     store,
     settle: () => settle(store),

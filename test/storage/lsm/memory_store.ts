@@ -110,7 +110,7 @@ export class MemoryStore implements KeyValueStore {
       blockCacheHits: 0,
       blockCacheMisses: 0,
       blocksRead: 0,
-      tablesAsked: 0,
+      tablesProbed: 0,
       filterRejections: 0,
       filterFalsePositives: 0,
       snapshots: this.#snapshots.count,

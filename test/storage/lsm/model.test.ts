@@ -12,10 +12,10 @@ import { WriteBatch } from "../../../src/storage/write_batch.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { bySize } from "../../test_size.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { bytesOf, openTree, pairsOf, textOfBytes } from "../lsm_fixture.ts";
+import { bytesOf, openLsmStore, pairsOf, textOfBytes } from "../lsm_fixture.ts";
 
 const SEEDS = bySize(4, 60, 1_000);
-const SEEDS_OF_ONE_TEST = 4;
+const SEEDS_PER_TEST = 4;
 const STEPS = 120;
 /** Every effect and every scan of the first four seeds. A change of the code may change it; a runtime may not. */
 const TRACE = 965_457_372;
@@ -54,7 +54,7 @@ class Model {
   }
 
   async run(): Promise<void> {
-    this.#store = await openTree(this.#disk, this.#settings);
+    this.#store = await openLsmStore(this.#disk, this.#settings);
     for (let step = 0; step < STEPS; step++) await this.#step(this.#random.below(100));
     await this.#compare(this.#now);
     this.#releaseAll();
@@ -187,7 +187,7 @@ class Model {
     this.#releaseAll();
     await this.#store.close();
     this.#allDurable();
-    this.#store = await openTree(this.#disk, this.#settings);
+    this.#store = await openLsmStore(this.#disk, this.#settings);
     assert.equal(this.#store.report.records, 0);
   }
 
@@ -196,7 +196,7 @@ class Model {
     const sequence = this.#store.stats().sequence;
     for (const { operation, path } of this.#disk.effects) this.#note(`${operation} ${path}`);
     this.#disk = this.#disk.crash(this.#random.pick(["kill", "lost", "some"] as const), this.#random);
-    this.#store = await openTree(this.#disk, this.#settings);
+    this.#store = await openLsmStore(this.#disk, this.#settings);
     assert.ok(this.#store.stats().sequence > sequence, "I38: a sequence may be given twice");
     const found = (await pairsOf(this.#store)).join("\n");
     const at = this.#states.findLastIndex((pairs) => textOf(pairs) === found);
@@ -237,10 +237,10 @@ async function traceOf(seed: number): Promise<number> {
   return model.trace;
 }
 
-for (let first = 1; first <= SEEDS; first += SEEDS_OF_ONE_TEST) {
+for (let first = 1; first <= SEEDS; first += SEEDS_PER_TEST) {
   test(`a tree does what a map does, from seed ${first} on`, async () => {
     let trace = 0;
-    for (let seed = first; seed < first + SEEDS_OF_ONE_TEST; seed++) {
+    for (let seed = first; seed < first + SEEDS_PER_TEST; seed++) {
       trace = (Math.imul(trace, 31) + await traceOf(seed)) >>> 0;
     }
     // A seed is the same run on every runtime.

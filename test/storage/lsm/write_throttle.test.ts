@@ -13,7 +13,7 @@ import { WriteThrottle } from "../../../src/storage/lsm/write_throttle.ts";
 import { drive, startCrashProcess } from "../../crash/crash_process.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { bytesOf, openTree } from "../lsm_fixture.ts";
+import { bytesOf, openLsmStore } from "../lsm_fixture.ts";
 import { deepTest } from "../../test_size.ts";
 
 const KIBIBYTE = 1_024;
@@ -26,7 +26,7 @@ async function fill(): Promise<{ readonly waitsMs: number[]; readonly level0Max:
   const random = new SimulatedRandom(4);
   const timing = { cachedUs: 15_000, syncUs: 20_000, stallOneIn: 1_000, stallUs: 0 };
   const pace = new ScheduledLatency(scheduler, random.stream("disk"), timing);
-  const { platform } = startCrashProcess(new Volume(), { scheduler, random, pace });
+  const { platform } = startCrashProcess(new Volume(), { scheduler, random, latency: pace });
   const { disk, clock } = platform;
   const waitsMs: number[] = [];
   let level0Max = 0;
@@ -113,7 +113,7 @@ test("the work of compaction before level 0 follows from the levels' sizes", () 
 });
 
 test("a put that had to wait leaves those behind it answered at once", async () => {
-  const store = await openTree(new FaultyDisk(), { syncMode: "batch" });
+  const store = await openLsmStore(new FaultyDisk(), { syncMode: "batch" });
   let waited = 0;
   let number = 0;
   for (; waited === 0; number++) {

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { FaultyDisk } from "../faulty_disk.ts";
-import { openTree, pairsOf, putText } from "../lsm_fixture.ts";
+import { openLsmStore, pairsOf, putText } from "../lsm_fixture.ts";
 
 test("mode written: a write that is answered outlives a kill, and a power loss once sync() has answered", async () => {
   const disk = new FaultyDisk();
-  const store = await openTree(disk, { syncMode: "written" });
-  const kept = async (mode: "kill" | "lost"): Promise<string[]> => await pairsOf(await openTree(disk.crash(mode)));
+  const store = await openLsmStore(disk, { syncMode: "written" });
+  const kept = async (mode: "kill" | "lost"): Promise<string[]> => await pairsOf(await openLsmStore(disk.crash(mode)));
   const syncs = disk.count("sync", ".log");
   await putText(store, "a", "1");
   assert.deepEqual(await kept("kill"), ["a=1"]);
@@ -19,7 +19,7 @@ test("mode written: a write that is answered outlives a kill, and a power loss o
 
 test("mode written: a sync does not fail with another's write, and a write that fails is not seen", async () => {
   const disk = new FaultyDisk();
-  const store = await openTree(disk, { syncMode: "written" });
+  const store = await openLsmStore(disk, { syncMode: "written" });
   await putText(store, "a", "1");
   disk.failNext("write", "no_space", { suffix: ".log" });
   const refused = assert.rejects(async () => await putText(store, "b", "2"), /could not store it/);
@@ -28,5 +28,5 @@ test("mode written: a sync does not fail with another's write, and a write that 
   assert.equal(store.failure, null);
   await putText(store, "c", "3");
   assert.deepEqual(await pairsOf(store), ["a=1", "c=3"]);
-  assert.deepEqual(await pairsOf(await openTree(disk.crash("kill"))), ["a=1", "c=3"]);
+  assert.deepEqual(await pairsOf(await openLsmStore(disk.crash("kill"))), ["a=1", "c=3"]);
 });

@@ -21,9 +21,9 @@ import type { LogUnderTest } from "../../conformance/partition_log.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
 import { boundsOf, keyedBatch, YieldingClock } from "../compaction/compaction_fixture.ts";
 import { NOW_MS, readAll, settled, store as storeBatch } from "../log_fixture.ts";
-import { openTree } from "../lsm_fixture.ts";
+import { openLsmStore } from "../lsm_fixture.ts";
 import { keysOfKind } from "./counting_store.ts";
-import { openLsmLog, placeOf } from "./lsm_log_fixture.ts";
+import { locationOf, openLsmLog } from "./lsm_log_fixture.ts";
 
 const SEGMENT_KIND = 4;
 const TIME_KIND = 5;
@@ -56,10 +56,10 @@ describeLogCompaction(
   (settings) => underTest(new MemoryStore(() => NOW_MS), settings, 0),
 );
 describeLogCompaction("a log in a tree", async (settings) => {
-  return await underTest(await openTree(new FaultyDisk(), { syncMode: "always" }), settings, 0);
+  return await underTest(await openLsmStore(new FaultyDisk(), { syncMode: "always" }), settings, 0);
 });
 describeLogCompaction("a log in a tree with a tail cache", async (settings) => {
-  return await underTest(await openTree(new FaultyDisk(), { syncMode: "batch" }), settings, 100_000);
+  return await underTest(await openLsmStore(new FaultyDisk(), { syncMode: "batch" }), settings, 100_000);
 });
 
 test("many small segments become few, with the times of all, and sizes are right before and after a restart", async () => {
@@ -91,7 +91,7 @@ test("many small segments become few, with the times of all, and sizes are right
 
 test("a damaged batch ends the pass, and nothing is changed; a gap where nothing was compacted is damage", async () => {
   const store = new MemoryStore(() => NOW_MS);
-  const keys = new PartitionKeys(placeOf(store).topicId, 0);
+  const keys = new PartitionKeys(locationOf(store).topicId, 0);
   const log = await logOf(store, MERGING);
   for (const text of ["a=1", "b=1", "a=2"]) await append(log, text);
   await seal(log, MERGING);
@@ -116,7 +116,7 @@ test("a damaged batch ends the pass, and nothing is changed; a gap where nothing
 
 test("a full disk ends the pass, which leaves what it had not come to; the next pass goes through", async () => {
   const disk = new FaultyDisk();
-  const store = await openTree(disk, { syncMode: "always" });
+  const store = await openLsmStore(disk, { syncMode: "always" });
   const log = await logOf(store);
   for (const text of ["a=1", "a=2", "b=1", "c=1"]) await append(log, text);
   await settled(log);
@@ -132,7 +132,7 @@ test("a full disk ends the pass, which leaves what it had not come to; the next 
 test("a pass that ends between its changes and its segment is made good by the next, whatever its groups are", async () => {
   for (const segmentBytes of [1_000, 150, 1]) {
     const disk = new FaultyDisk();
-    const store = await openTree(disk, { syncMode: "always", memtableBytes: 1_000_000 });
+    const store = await openLsmStore(disk, { syncMode: "always", memtableBytes: 1_000_000 });
     let log = await logOf(store);
     for (const text of ["a=1", "b=1", "a=2", "b=2", "c=1"]) await append(log, text);
     await settled(log);
@@ -153,19 +153,19 @@ test("a pass that ends between its changes and its segment is made good by the n
 
 test("a store that fails under a pass fails the log, and what was written before is there after a restart", async () => {
   const disk = new FaultyDisk();
-  const store = await openTree(disk, { syncMode: "always" });
+  const store = await openLsmStore(disk, { syncMode: "always" });
   const log = await logOf(store);
   for (const text of ["a=1", "a=2", "b=1", "c=1"]) await append(log, text);
   disk.failNext("sync", "io", { suffix: ".log" });
   assert.equal((await compact(log)).outcome, "stopped");
   assert.notEqual(log.failure, null);
   await assert.rejects(log.flush());
-  const again = await logOf(await openTree(disk.crash("kill"), { syncMode: "always" }));
+  const again = await logOf(await openLsmStore(disk.crash("kill"), { syncMode: "always" }));
   assert.deepEqual((await lines(again)).slice(-3), ["1 a=2", "2 b=1", "3 c=1"]);
 });
 
 test("a close ends a pass that is under way", async () => {
-  const store = await openTree(new FaultyDisk(), { syncMode: "always" });
+  const store = await openLsmStore(new FaultyDisk(), { syncMode: "always" });
   const log = await logOf(store);
   for (let round = 0; round < 50; round++) await append(log, `k${round % 7}=${round}`);
   const compaction = compact(log);
@@ -178,7 +178,7 @@ test("a close ends a pass that is under way", async () => {
 });
 
 test("appends go on while a pass is under way, and wait for no more than a slice of it", async () => {
-  const store = await openTree(new FaultyDisk(), { syncMode: "always" });
+  const store = await openLsmStore(new FaultyDisk(), { syncMode: "always" });
   const log = await logOf(store, { ...MERGING, segmentBytes: 3_000 });
   for (let round = 0; round < 200; round++) await append(log, `k${round % 7}=${round}`);
   let isOver = false;
@@ -196,7 +196,7 @@ test("appends go on while a pass is under way, and wait for no more than a slice
 });
 
 test("a reader that began before a pass reads on through it, and sees each batch as it was or as it is", async () => {
-  const store = await openTree(new FaultyDisk(), { syncMode: "always" });
+  const store = await openLsmStore(new FaultyDisk(), { syncMode: "always" });
   const log = await logOf(store, MERGING);
   for (let round = 0; round < 100; round++) await append(log, `k${round % 3}=${round} only${round}=1`);
   await seal(log, MERGING);

@@ -14,7 +14,7 @@ import { bySize } from "../../test_size.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
 import { boundsOf, COMPACTION, keyedBatch, recordsOf, TOOLS, YieldingClock } from "../compaction/compaction_fixture.ts";
 import { NOW_MS, readAll, SETTINGS } from "../log_fixture.ts";
-import { openTree } from "../lsm_fixture.ts";
+import { openLsmStore } from "../lsm_fixture.ts";
 import { openLsmLog } from "./lsm_log_fixture.ts";
 
 const SEEDS = bySize(2, 30, 300);
@@ -155,7 +155,9 @@ const done = { read: 0, found: 0, compacted: 0, trimmed: 0, cut: 0 };
 for (let seed = 1; seed <= SEEDS; seed++) {
   test(`everything at once, seed ${seed}`, async () => {
     const random = new SeededRandom(seed);
-    const store = await openTree(new FaultyDisk(), { syncMode: random.pick(["always", "written", "batch"] as const) });
+    const store = await openLsmStore(new FaultyDisk(), {
+      syncMode: random.pick(["always", "written", "batch"] as const),
+    });
     const settings = {
       ...SETTINGS,
       segmentBytes: random.pick([300, 900]),

@@ -17,12 +17,12 @@ import { SeededRandom } from "../../seeded_random.ts";
 import { bySize, deepTest } from "../../test_size.ts";
 import { type CrashMode, FaultyDisk } from "../faulty_disk.ts";
 import { boundsOf, COMPACTION, TOOLS, YieldingClock } from "../compaction/compaction_fixture.ts";
-import { type LogEngine, type OpenEngine, SEGMENTS, treeEngine } from "../log_engines.ts";
+import { type LogEngine, lsmEngine, type OpenEngine, SEGMENTS } from "../log_engines.ts";
 import { DIRECTORY, NOW_MS, readAll, SETTINGS, textOf } from "../log_fixture.ts";
 
 /** The full size is 1,000. */
 const SEEDS = bySize(5, 60, 1_000);
-const SEEDS_OF_ONE_TEST = 10;
+const SEEDS_PER_TEST = 10;
 const STEPS = 80;
 const PRODUCERS = [1, 2, 3];
 const CODECS = [undefined, undefined, "snappy", "gzip"] as const;
@@ -42,8 +42,8 @@ class Side {
     return this.open.log;
   }
 
-  async start(settings: LogSettings, cacheBytes: number, isNew = false): Promise<void> {
-    this.open = await this.engine.open(this.disk, settings, { clock: this.clock, isNew, cacheBytes });
+  async start(settings: LogSettings, cacheBytes: number, isNonceValid = false): Promise<void> {
+    this.open = await this.engine.open(this.disk, settings, { clock: this.clock, isNonceValid, cacheBytes });
   }
 }
 
@@ -69,7 +69,7 @@ class Model {
   constructor(seed: number) {
     const random = new SeededRandom(seed);
     this.#random = random;
-    this.#tree = new Side(treeEngine(random.pick(["always", "written", "batch"] as const)));
+    this.#tree = new Side(lsmEngine(random.pick(["always", "written", "batch"] as const)));
     this.#trimsAnywhere = random.below(2) === 0;
     this.#isCompacted = !this.#trimsAnywhere && random.below(3) > 0;
     this.#cacheBytes = random.pick([0, 500, 100_000]);
@@ -293,9 +293,9 @@ const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 const done = new Map<string, number>();
 
-for (let first = 1; first <= SEEDS; first += SEEDS_OF_ONE_TEST) {
+for (let first = 1; first <= SEEDS; first += SEEDS_PER_TEST) {
   test(`both engines answer alike, from seed ${first} on`, async () => {
-    for (let seed = first; seed < first + SEEDS_OF_ONE_TEST && seed <= SEEDS; seed++) {
+    for (let seed = first; seed < first + SEEDS_PER_TEST && seed <= SEEDS; seed++) {
       const model = new Model(seed);
       try {
         await model.run();

@@ -8,7 +8,7 @@ import type { PartitionLog } from "../../../src/storage/partition_log.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { batchOf, NOW_MS, readAll, sequencedBatch, SETTINGS, store as storeBatch, textOf } from "../log_fixture.ts";
 import { CountingStore, keysOfKind } from "./counting_store.ts";
-import { openLsmLog, placeOf, SMALL_SEGMENTS } from "./lsm_log_fixture.ts";
+import { locationOf, openLsmLog, SMALL_SEGMENTS } from "./lsm_log_fixture.ts";
 
 const SEGMENT_KIND = 4;
 const TIME_KIND = 5;
@@ -101,7 +101,7 @@ test("no record of a segment or time outlives what it speaks of", async () => {
 
 test("a tree of the first form, without segments and times, opens and is brought into the new one", async () => {
   const store = new CountingStore();
-  const keys = new PartitionKeys(placeOf(store).topicId, 0);
+  const keys = new PartitionKeys(locationOf(store).topicId, 0);
   const batches = Array.from({ length: 60 }, (_, seed) => batchOf(seed, { records: 2, timestamp: 1_000 + seed }));
   for (const [at, batch] of batches.entries()) {
     batch.stamp(2 * at, at < 30 ? 1 : 3);

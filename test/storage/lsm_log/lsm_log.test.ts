@@ -9,11 +9,11 @@ import { describePartitionLog, type LogUnderTest } from "../../conformance/parti
 import { SeededRandom } from "../../seeded_random.ts";
 import { FaultyDisk } from "../faulty_disk.ts";
 import { batchOf, NOW_MS, readAll, SETTINGS, store as storeBatch, textOf } from "../log_fixture.ts";
-import { openTree } from "../lsm_fixture.ts";
+import { openLsmStore } from "../lsm_fixture.ts";
 import { keysOfKind } from "./counting_store.ts";
-import { openLsmLog, placeOf, SMALL_SEGMENTS } from "./lsm_log_fixture.ts";
+import { locationOf, openLsmLog, SMALL_SEGMENTS } from "./lsm_log_fixture.ts";
 
-async function makeLog(store: KeyValueStore, cacheBytes: number): Promise<LogUnderTest> {
+async function createTestLog(store: KeyValueStore, cacheBytes: number): Promise<LogUnderTest> {
   const open = () => openLsmLog(store, SMALL_SEGMENTS, { cacheBytes, commits: false });
   let log = await open();
   return {
@@ -29,14 +29,17 @@ async function makeLog(store: KeyValueStore, cacheBytes: number): Promise<LogUnd
   };
 }
 
-describePartitionLog("a log in a store in memory", () => makeLog(new MemoryStore(() => NOW_MS), 0));
-describePartitionLog("a log in a tree", async () => makeLog(await openTree(memoryDisk(), { syncMode: "always" }), 0));
+describePartitionLog("a log in a store in memory", () => createTestLog(new MemoryStore(() => NOW_MS), 0));
+describePartitionLog(
+  "a log in a tree",
+  async () => createTestLog(await openLsmStore(memoryDisk(), { syncMode: "always" }), 0),
+);
 describePartitionLog("a log in a tree with a tail cache", async () => {
-  return makeLog(await openTree(memoryDisk(), { syncMode: "written" }), 600);
+  return createTestLog(await openLsmStore(memoryDisk(), { syncMode: "written" }), 600);
 });
 
 test("partitions of one tree do not see each other, and a removed one is empty", async () => {
-  const store = await openTree(new FaultyDisk(), { syncMode: "always" });
+  const store = await openLsmStore(new FaultyDisk(), { syncMode: "always" });
   const logs = await Promise.all([0, 1, 2].map((partition) => openLsmLog(store, SMALL_SEGMENTS, { partition })));
   for (const [at, log] of logs.entries()) {
     for (let seed = 0; seed < 5; seed++) await storeBatch(log, batchOf(10 * at + seed));
@@ -46,7 +49,7 @@ test("partitions of one tree do not see each other, and a removed one is empty",
     await log.close();
     assert.ok(at < 3);
   }
-  await removePartitions(store, placeOf(store).topicId, 1, 2);
+  await removePartitions(store, locationOf(store).topicId, 1, 2);
   const [first, removed] = [await openLsmLog(store), await openLsmLog(store, SMALL_SEGMENTS, { partition: 1 })];
   assert.equal(first.endOffset, 5);
   assert.deepEqual([removed.startOffset, removed.endOffset, removed.sizeBytes], [0, 0, 0]);
@@ -55,7 +58,7 @@ test("partitions of one tree do not see each other, and a removed one is empty",
 for (const syncMode of ["written", "always"] as const) {
   test(`one sync of the tree serves appends to many partitions, mode ${syncMode}`, async () => {
     const disk = new FaultyDisk();
-    const store = await openTree(disk, { syncMode, memtableBytes: 1_000_000 });
+    const store = await openLsmStore(disk, { syncMode, memtableBytes: 1_000_000 });
     const logs = await Promise.all(
       Array.from({ length: 20 }, (_, partition) => openLsmLog(store, SMALL_SEGMENTS, { partition })),
     );
@@ -69,18 +72,18 @@ for (const syncMode of ["written", "always"] as const) {
 
 test("batches that were reported as written outlive a kill", async () => {
   const disk = new FaultyDisk();
-  const store = await openTree(disk, { syncMode: "written" });
+  const store = await openLsmStore(disk, { syncMode: "written" });
   const log = await openLsmLog(store);
   log.appendAsLeader(batchOf(1), 0);
   await log.flushToSystem();
   assert.deepEqual([log.writtenOffset, log.durableOffset], [1, 0]);
-  assert.equal((await openLsmLog(await openTree(disk.crash("kill")))).endOffset, 1);
-  assert.equal((await openLsmLog(await openTree(disk.crash("lost")))).endOffset, 0);
+  assert.equal((await openLsmLog(await openLsmStore(disk.crash("kill")))).endOffset, 1);
+  assert.equal((await openLsmLog(await openLsmStore(disk.crash("lost")))).endOffset, 0);
 });
 
 test("a full disk takes back what was not stored, and the log goes on with the same offset", async () => {
   const disk = new FaultyDisk();
-  const store = await openTree(disk, { syncMode: "always" });
+  const store = await openLsmStore(disk, { syncMode: "always" });
   const log = await openLsmLog(store);
   await storeBatch(log, batchOf(1), 3);
   disk.failNext("write", "no_space", { suffix: ".log" });
@@ -94,7 +97,7 @@ test("a full disk takes back what was not stored, and the log goes on with the s
 
 test("a full disk refuses a trim, and the log goes on as it was until there is room", async () => {
   const disk = new FaultyDisk();
-  const store = await openTree(disk, { syncMode: "always", memtableBytes: 1_000_000 });
+  const store = await openLsmStore(disk, { syncMode: "always", memtableBytes: 1_000_000 });
   const log = await openLsmLog(store);
   for (let seed = 0; seed < 40; seed++) await storeBatch(log, batchOf(seed), 2);
   const before = textOf(await readAll(log));
@@ -115,13 +118,13 @@ test("a full disk refuses a trim, and the log goes on as it was until there is r
 
 test("a truncation takes effect at once, and the store follows when it has room", async () => {
   const disk = new FaultyDisk();
-  const store = await openTree(disk, { syncMode: "always", memtableBytes: 1_000_000 });
+  const store = await openLsmStore(disk, { syncMode: "always", memtableBytes: 1_000_000 });
   const log = await openLsmLog(store, SMALL_SEGMENTS, { commits: false });
   for (let seed = 0; seed < 40; seed++) await storeBatch(log, batchOf(seed), 2);
   const refused: string[] = [];
   log.owner = {
     onProgress: () => {},
-    onWriteRefused: ({ message }) => void refused.push(message),
+    onWriteRejected: ({ message }) => void refused.push(message),
     onFailure: () => {},
   };
   disk.failNext("write", "no_space", { suffix: ".log" });
@@ -136,7 +139,7 @@ test("a truncation takes effect at once, and the store follows when it has room"
 
 test("a log opens where there is no room to remove what a crash has left below its start", async () => {
   const disk = new FaultyDisk();
-  const store = await openTree(disk, { syncMode: "always", memtableBytes: 1_000_000 });
+  const store = await openLsmStore(disk, { syncMode: "always", memtableBytes: 1_000_000 });
   const log = await openLsmLog(store);
   for (let seed = 0; seed < 40; seed++) await storeBatch(log, batchOf(seed));
   disk.failNext("write", "no_space", { suffix: ".log", skip: 1 });
@@ -150,7 +153,7 @@ test("a log opens where there is no room to remove what a crash has left below i
 });
 
 test("retention removes whole segments that are too old or too much, from the start on", async () => {
-  const store = await openTree(new FaultyDisk(), { syncMode: "always" });
+  const store = await openLsmStore(new FaultyDisk(), { syncMode: "always" });
   const batchBytes = batchOf(0).sizeBytes;
   const settings = { ...SETTINGS, segmentBytes: 2 * batchBytes };
   const log = await openLsmLog(store, settings);
@@ -171,7 +174,7 @@ test("retention removes whole segments that are too old or too much, from the st
 test("a crash after any effect of truncations and trims leaves a log without holes, within its bounds", async () => {
   const random = new SeededRandom(3);
   const disk = new FaultyDisk();
-  const store = await openTree(disk, { syncMode: "always" });
+  const store = await openLsmStore(disk, { syncMode: "always" });
   const log = await openLsmLog(store, SMALL_SEGMENTS, { commits: false });
   const images: { image: FaultyDisk; start: number; end: number }[] = [];
   let [start, end] = [0, 0];
@@ -191,7 +194,7 @@ test("a crash after any effect of truncations and trims leaves a log without hol
   }
   assert.ok(images.length > 150);
   for (const { image, start: startMin, end: endMin } of images.filter((_, at) => at % 3 === 0)) {
-    const reopened = await openLsmLog(await openTree(image, { syncMode: "always" }));
+    const reopened = await openLsmLog(await openLsmStore(image, { syncMode: "always" }));
     assert.ok(reopened.startOffset >= startMin && reopened.endOffset >= endMin, `${reopened.endOffset} of ${endMin}`);
     const found = reopened.endOffset === reopened.startOffset ? [] : await readAll(reopened);
     assert.equal(found.at(-1)?.endOffset ?? reopened.endOffset, reopened.endOffset);

@@ -18,7 +18,7 @@ export interface TreeLogOptions {
   readonly commits?: boolean;
 }
 
-export function placeOf(
+export function locationOf(
   store: KeyValueStore,
   { partition = 0, clock = new ManualClock() }: TreeLogOptions = {},
 ): TreeLogPlace {
@@ -32,5 +32,5 @@ export async function openLsmLog(
   options: TreeLogOptions = {},
 ): Promise<PartitionLog> {
   const budgets = { tail: new TailCacheBudget(options.cacheBytes ?? 0), producers: new ProducerBudget() };
-  return own(await openOwnerless(placeOf(store, options), settings, budgets), options.commits);
+  return own(await openOwnerless(locationOf(store, options), settings, budgets), options.commits);
 }

@@ -122,7 +122,7 @@ export class GroupLeases {
     this.#waiting.push((failure, later) => {
       if (failure !== null) {
         for (const { leased, lease } of leases) {
-          leased.takeBack(lease, later);
+          leased.rollBack(lease, later);
           this.#noteChange(leased);
         }
       }

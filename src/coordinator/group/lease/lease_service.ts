@@ -208,7 +208,7 @@ export class LeaseService implements LeasesApi {
     assertFree(machine, groupId);
     const targets = await this.#targets(request.topics);
     this.#assertRoom(machine, groupId, targets);
-    const bytesMax = request.memory?.take(request.bytesMax) ?? request.bytesMax;
+    const bytesMax = request.memory?.handleFrame(request.bytesMax) ?? request.bytesMax;
     const room: Room = { recordsLeft: request.recordsMax, bytesLeft: bytesMax, hasLastAttempt: false };
     const found: Found[] = [];
     const failures: SentinelError[] = [];

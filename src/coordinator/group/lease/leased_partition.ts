@@ -146,7 +146,7 @@ export class LeasedPartition {
   }
 
   /** The worker was never told of this lease: it is free, and does not count as an attempt. */
-  takeBack({ generation }: Lease, now: Now): void {
+  rollBack({ generation }: Lease, now: Now): void {
     const lease = this.#leases.get(generation);
     if (lease === undefined) return;
     lease.attempt -= 1;

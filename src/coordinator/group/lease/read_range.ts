@@ -4,7 +4,7 @@ import { type Offset, partitionName } from "../../../base/ids.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import type { Compression } from "../../../platform/compression.ts";
 import { decompressRecords } from "../../../records/compressed_batch.ts";
-import { isRecordsFault, readRecords } from "../../../records/read_records.ts";
+import { isRecordsDecodeError, readRecords } from "../../../records/read_records.ts";
 import type { StoredRecord } from "../../../records/record.ts";
 import type { RecordBatch } from "../../../records/record_batch.ts";
 import type { ReadableLog } from "../../runtime/partition_client.ts";
@@ -67,9 +67,9 @@ async function recordsOf(
       ? options
       : { ...options, plain: await decompressRecords(batch, compression, LIMITS.decompressedBytesMax) },
   );
-  if (!isRecordsFault(records)) return records.filter(({ offset }) => offset < to);
+  if (!isRecordsDecodeError(records)) return records.filter(({ offset }) => offset < to);
   const where = partitionName(log.topic, log.partition);
-  throw new SentinelError("corrupt_batch", `${where}, batch at offset ${batch.baseOffset}: ${records.fault}`);
+  throw new SentinelError("corrupt_batch", `${where}, batch at offset ${batch.baseOffset}: ${records.error}`);
 }
 
 function contentBytes({ key, value, headers }: StoredRecord): number {

@@ -7,17 +7,17 @@ import {
   type Frame,
   FRAME_TYPES,
   HTTP2_ERRORS,
+  type Http2Error,
+  http2Error,
   type Http2ErrorName,
-  type Http2Fault,
-  http2Fault,
   Http2FrameReader,
-  isHttp2Fault,
+  isHttp2Error,
   readUint31,
   readUint32,
 } from "./http2_frame.ts";
 import { Http2Output } from "./http2_output.ts";
 import { Http2Stream } from "./http2_stream.ts";
-import { faultInRequest, faultInTrailers } from "./request_headers.ts";
+import { validateRegularFields, validateRequestHeaders } from "./request_headers.ts";
 
 export type Http2Limits = {
   readonly [
@@ -37,12 +37,15 @@ export type Http2Limits = {
 export interface Http2ConnectionOptions {
   readonly limits: Http2Limits;
   readonly monotonicMs: () => number;
-  /** A request begins; the handler sets the stream's `receiver`. False: refused, so that its caller may try again. */
+  /**
+   * Called for each new request, and sets the stream's `receiver`. Returning false resets the stream with
+   * REFUSED_STREAM, which the client may retry.
+   */
   readonly onRequest: (stream: Http2Stream) => boolean;
-  /** There is something to take from `output`. */
+  /** Called when data is available from `output`. */
   readonly onOutput: () => void;
-  /** The peer has broken a rule, and the connection ends. */
-  readonly onFault?: (fault: Http2Fault) => void;
+  /** Called when the connection is closed because the peer violated the protocol or a limit. */
+  readonly onProtocolError?: (error: Http2Error) => void;
 }
 
 const SETTINGS = {
@@ -53,17 +56,17 @@ const SETTINGS = {
   frameSizeMax: 5,
   headerListSizeMax: 6,
 } as const;
-/** What the objects of a stream take. */
+/** The estimated memory overhead of a stream. */
 const STREAM_BYTES = 512;
 const SETTING_BYTES = 6;
 const WINDOW_MAX = 0x7fff_ffff;
-/** Streams have windows of their own; the connection's is so wide that it never stops one, and opened again at half. */
+/** Flow control is done per stream. The connection window is large enough never to block, and is refilled at half. */
 const CONNECTION_WINDOW_BYTES = 0x4000_0000;
-/** The protocol's first window of a connection, which a setting does not change. */
+/** The initial connection window, which SETTINGS cannot change (RFC 9113, section 6.9.2). */
 const FIRST_WINDOW_BYTES = 65_535;
 const EMPTY = new Uint8Array(0);
 
-/** A header block that did not fit into its first frame. */
+/** A header block that is awaiting CONTINUATION frames. */
 interface HeaderBlock {
   readonly streamId: number;
   readonly isLast: boolean;
@@ -72,29 +75,32 @@ interface HeaderBlock {
 }
 
 /**
- * The server's half of HTTP/2 (RFC 9113), without a socket: bytes go into `receive`, bytes come out of `output`. Total:
- * whatever comes, it answers, resets a stream, or says GOAWAY and `isOver`. It has what gRPC needs: no push, no
- * priorities, no upgrade from HTTP/1.
+ * The server side of an HTTP/2 connection (RFC 9113). It performs no I/O: bytes are passed to `receive` and taken from
+ * `output`. Invalid input never throws. It either resets the stream, or sends GOAWAY and sets `isOver`. Only what gRPC
+ * needs is implemented, so there is no server push, prioritization or upgrade from HTTP/1.1.
  *
- * It is ours because Bun's `node:http2`, on which every library stands, misses that a peer widens its window while
- * streams are open, and stalls for ever; Go's clients do that by default.
+ * Existing libraries are built on `node:http2`, and Bun's implementation of it stalls forever if the peer enlarges its
+ * window while streams are open, which Go clients do by default.
  */
 export class Http2Connection {
   readonly output: Http2Output;
-  /** Nothing is read any more; the connection closes when its output is taken. */
+  /** Whether no more input is read. The connection closes once the remaining output has been taken. */
   isOver = false;
   readonly #options: Http2ConnectionOptions;
   readonly #reader: Http2FrameReader;
   readonly #hpack: HpackReader;
   readonly #streams = new Map<number, Http2Stream>();
   #headerBytes = 0;
-  /** Streams that ended last, and whether the peer has ended its side: what it sent before it knew of ours is no fault. */
+  /**
+   * Recently closed streams, and whether the peer had closed its side. If it had not, late frames are not an error
+   * because they may have been sent before the peer saw the stream close.
+   */
   readonly #ended = new Map<number, boolean>();
   #lastStreamId = 0;
   #block: HeaderBlock | null = null;
-  #isSettled = false;
+  #hasPeerSettings = false;
   #isEnding = false;
-  /** Of all streams, since the window was opened. */
+  /** DATA bytes received on all streams since the connection window was last refilled. */
   #receivedBytes = 0;
   #resets = 0;
   #resetsSinceMs = 0;
@@ -121,29 +127,29 @@ export class Http2Connection {
     return this.#streams.size;
   }
 
-  /** Bytes that came and are no whole frame or header block yet. */
+  /** Buffered bytes of an incomplete frame or header block. */
   get heldBytes(): number {
     return this.#reader.heldBytes + (this.#block?.sizeBytes ?? 0);
   }
 
-  /** What the open streams take, with their headers. */
+  /** The memory used by open streams, including their headers. */
   get streamBytes(): number {
     return this.#streams.size * STREAM_BYTES + this.#headerBytes;
   }
 
-  /** The chunk is not looked at after the call. */
+  /** The chunk is not retained after this call returns. */
   receive(chunk: Uint8Array): void {
     if (this.isOver) return;
     this.#reader.push(chunk);
     while (!this.isOver) {
       const frame = this.#reader.next();
       if (frame === null) return;
-      const fault = isHttp2Fault(frame) ? frame : this.#take(frame);
-      if (fault !== null) this.fail(fault);
+      const error = isHttp2Error(frame) ? frame : this.#onFrame(frame);
+      if (error !== null) this.fail(error);
     }
   }
 
-  /** No new streams; `isOver` when those that are open have ended. */
+  /** Starts a graceful shutdown. Sends GOAWAY and sets `isOver` once the open streams have ended. */
   finish(): void {
     if (this.#isEnding || this.isOver) return;
     this.#isEnding = true;
@@ -151,20 +157,20 @@ export class Http2Connection {
     this.#endIfDone();
   }
 
-  /** Says why, and ends all streams. */
-  fail(fault: Http2Fault): void {
+  /** Sends GOAWAY with the error and closes all streams. */
+  fail(error: Http2Error): void {
     if (this.isOver) return;
-    this.#options.onFault?.(fault);
-    this.#goAway(fault.error, fault.detail);
+    this.#options.onProtocolError?.(error);
+    this.#goAway(error.error, error.detail);
     this.close();
   }
 
-  /** The peer asks whether we live, or we whether it does: any answer counts. */
+  /** Sends a keepalive PING. Any data from the peer counts as a response. */
   ping(): void {
     this.output.frame("ping", 0, 0, new Uint8Array(8));
   }
 
-  /** The connection is gone. */
+  /** Stops reading and aborts all streams. */
   close(): void {
     this.isOver = true;
     for (const stream of [...this.#streams.values()]) this.#drop(stream);
@@ -182,54 +188,54 @@ export class Http2Connection {
     if (this.#isEnding && this.#streams.size === 0) this.isOver = true;
   }
 
-  #take(frame: Frame): Http2Fault | null {
+  #onFrame(frame: Frame): Http2Error | null {
     const { type, streamId } = frame;
     if (this.#block !== null && type !== FRAME_TYPES.continuation) {
-      return http2Fault("PROTOCOL_ERROR", "A header block was not continued");
+      return http2Error("PROTOCOL_ERROR", "Expected a CONTINUATION frame");
     }
-    if (!this.#isSettled && type !== FRAME_TYPES.settings) {
-      return http2Fault("PROTOCOL_ERROR", "The first frame is not SETTINGS");
+    if (!this.#hasPeerSettings && type !== FRAME_TYPES.settings) {
+      return http2Error("PROTOCOL_ERROR", "The first frame is not SETTINGS");
     }
-    const fault = faultInForm(frame);
-    if (fault !== null) return fault;
+    const error = validateFrame(frame);
+    if (error !== null) return error;
     switch (type) {
       case FRAME_TYPES.data:
-        return this.#takeData(frame);
+        return this.#onData(frame);
       case FRAME_TYPES.headers:
-        return this.#takeHeaders(frame);
+        return this.#onHeaders(frame);
       case FRAME_TYPES.continuation:
         return this.#continueBlock(frame);
       case FRAME_TYPES.priority:
         return readUint31(frame.payload, 0) === streamId ? dependsOnItself(streamId) : null;
       case FRAME_TYPES.reset:
-        return this.#takeReset(streamId);
+        return this.#onReset(streamId);
       case FRAME_TYPES.settings:
-        return this.#takeSettings(frame);
+        return this.#onSettings(frame);
       case FRAME_TYPES.pushPromise:
-        return http2Fault("PROTOCOL_ERROR", "A client sent PUSH_PROMISE");
+        return http2Error("PROTOCOL_ERROR", "A client sent PUSH_PROMISE");
       case FRAME_TYPES.ping:
         if ((frame.flags & FLAGS.ack) === 0) this.output.frame("ping", FLAGS.ack, 0, frame.payload);
         return null;
       case FRAME_TYPES.windowUpdate:
-        return this.#takeWindowUpdate(frame);
+        return this.#onWindowUpdate(frame);
       default:
-        // GOAWAY: the peer will open no more. Types that we do not know are ignored.
+        // GOAWAY needs no action because the peer opens no more streams. Unknown frame types are ignored.
         return null;
     }
   }
 
-  #takeData(frame: Frame): Http2Fault | null {
+  #onData(frame: Frame): Http2Error | null {
     const { streamId, payload } = frame;
-    // Padding counts, too.
+    // Padding counts toward flow control.
     this.#receivedBytes += payload.length;
     if (this.#receivedBytes >= CONNECTION_WINDOW_BYTES / 2) {
       this.output.numberFrame("windowUpdate", 0, this.#receivedBytes);
       this.#receivedBytes = 0;
     }
     const data = withoutPadding(frame);
-    if (data === null) return http2Fault("PROTOCOL_ERROR", "The padding is longer than its frame");
+    if (data === null) return http2Error("PROTOCOL_ERROR", "Padding exceeds the frame length");
     const stream = this.#streams.get(streamId);
-    if (stream === undefined) return this.#takeLate(streamId);
+    if (stream === undefined) return this.#onDataForClosedStream(streamId);
     if (!stream.isRemoteOpen) return this.#resetStream(stream, "STREAM_CLOSED");
     stream.receiveWindow -= payload.length;
     if (stream.receiveWindow < 0) return this.#resetStream(stream, "FLOW_CONTROL_ERROR");
@@ -241,65 +247,65 @@ export class Http2Connection {
     return null;
   }
 
-  /** For a stream that is not open. */
-  #takeLate(streamId: number): Http2Fault | null {
-    if (streamId > this.#lastStreamId) return http2Fault("PROTOCOL_ERROR", `Stream ${streamId} was not opened`);
+  /** Handles DATA on a stream that is closed or was never opened. */
+  #onDataForClosedStream(streamId: number): Http2Error | null {
+    if (streamId > this.#lastStreamId) return http2Error("PROTOCOL_ERROR", `Stream ${streamId} was not opened`);
     if (this.#ended.get(streamId) === true) this.output.reset(streamId, "STREAM_CLOSED");
     return null;
   }
 
-  #takeHeaders(frame: Frame): Http2Fault | null {
+  #onHeaders(frame: Frame): Http2Error | null {
     const { streamId, flags } = frame;
     let part = withoutPadding(frame);
     if (part !== null && (flags & FLAGS.priority) !== 0) {
       if (part.length >= 5 && readUint31(part, 0) === streamId) return dependsOnItself(streamId);
       part = part.length < 5 ? null : part.subarray(5);
     }
-    if (part === null) return http2Fault("PROTOCOL_ERROR", "The padding is longer than its frame");
+    if (part === null) return http2Error("PROTOCOL_ERROR", "Padding exceeds the frame length");
     const isLast = (flags & FLAGS.endStream) !== 0;
-    if ((flags & FLAGS.endHeaders) !== 0) return this.#takeBlock(streamId, isLast, part);
+    if ((flags & FLAGS.endHeaders) !== 0) return this.#onHeaderBlock(streamId, isLast, part);
     this.#block = { streamId, isLast, parts: [part.slice()], sizeBytes: part.length };
     return null;
   }
 
-  #continueBlock({ streamId, flags, payload }: Frame): Http2Fault | null {
+  #continueBlock({ streamId, flags, payload }: Frame): Http2Error | null {
     const { http2HeaderBlockBytesMax, http2ContinuationsMax } = this.#options.limits;
     const block = this.#block;
     if (block === null || block.streamId !== streamId) {
-      return http2Fault("PROTOCOL_ERROR", "CONTINUATION continues nothing");
+      return http2Error("PROTOCOL_ERROR", "Unexpected CONTINUATION frame");
     }
     block.parts.push(payload.slice());
     block.sizeBytes += payload.length;
     if (block.sizeBytes > http2HeaderBlockBytesMax || block.parts.length - 1 > http2ContinuationsMax) {
-      return http2Fault(
+      return http2Error(
         "ENHANCE_YOUR_CALM",
-        `A header block is above ${http2HeaderBlockBytesMax} bytes or ${http2ContinuationsMax} continuations`,
+        `Header block exceeds ${http2HeaderBlockBytesMax} bytes or ${http2ContinuationsMax} CONTINUATION frames`,
       );
     }
     if ((flags & FLAGS.endHeaders) === 0) return null;
     this.#block = null;
-    return this.#takeBlock(streamId, block.isLast, concatBytes(block.parts));
+    return this.#onHeaderBlock(streamId, block.isLast, concatBytes(block.parts));
   }
 
-  #takeBlock(streamId: number, isLast: boolean, block: Uint8Array): Http2Fault | null {
-    // Read whatever becomes of the stream: the next blocks build on it.
+  #onHeaderBlock(streamId: number, isLast: boolean, block: Uint8Array): Http2Error | null {
+    // Decode the block even if the stream is rejected, because later blocks depend on the HPACK state.
     const list = this.#hpack.read(block);
-    if (isHttp2Fault(list)) return list;
+    if (isHttp2Error(list)) return list;
     const stream = this.#streams.get(streamId);
-    if (stream !== undefined) return this.#takeTrailers(stream, isLast, list.fields);
+    if (stream !== undefined) return this.#onTrailers(stream, isLast, list.fields);
     if (streamId <= this.#lastStreamId) {
-      const isPeersFault = this.#ended.get(streamId);
-      // It was on its way when we ended the stream.
-      if (isPeersFault === false) return null;
-      const error = isPeersFault === true ? "STREAM_CLOSED" : "PROTOCOL_ERROR";
-      return http2Fault(error, `Stream ${streamId} cannot be opened again`);
+      const wasClosedByPeer = this.#ended.get(streamId);
+      // The frame was already in flight when the server closed the stream.
+      if (wasClosedByPeer === false) return null;
+      const error = wasClosedByPeer === true ? "STREAM_CLOSED" : "PROTOCOL_ERROR";
+      return http2Error(error, `Stream ${streamId} cannot be reopened`);
     }
-    if (streamId % 2 === 0) return http2Fault("PROTOCOL_ERROR", `A client cannot open stream ${streamId}`);
+    if (streamId % 2 === 0) return http2Error("PROTOCOL_ERROR", `Client stream id ${streamId} must be odd`);
     this.#lastStreamId = streamId;
     return this.#open(streamId, isLast, list);
   }
 
-  #open(streamId: number, isLast: boolean, { fields, sizeBytes }: HeaderList): Http2Fault | null {
+  #open(streamId: number, isLast: boolean, { fields, sizeBytes }: HeaderList): Http2Error | null {
     const { limits, onRequest } = this.#options;
     const stream = new Http2Stream({
       id: streamId,
@@ -311,20 +317,20 @@ export class Http2Connection {
     });
     this.#streams.set(streamId, stream);
     this.#headerBytes += stream.headerBytes;
-    const isWhole = sizeBytes <= limits.http2HeaderListBytesMax;
-    if (isWhole && (faultInRequest(fields) !== null || (isLast && !stream.countBody(0, true)))) {
+    const isComplete = sizeBytes <= limits.http2HeaderListBytesMax;
+    if (isComplete && (validateRequestHeaders(fields) !== null || (isLast && !stream.countBody(0, true)))) {
       return this.#resetStream(stream, "PROTOCOL_ERROR");
     }
     if (isLast) stream.isRemoteOpen = false;
-    const isRefused = this.#isEnding || this.#streams.size > limits.grpcCallsMax || !onRequest(stream);
-    if (isRefused) return this.#resetStream(stream, "REFUSED_STREAM");
+    const isRejected = this.#isEnding || this.#streams.size > limits.grpcCallsMax || !onRequest(stream);
+    if (isRejected) return this.#resetStream(stream, "REFUSED_STREAM");
     if (isLast && stream.isOpen) stream.receiver.onEnd();
     return null;
   }
 
-  #takeTrailers(stream: Http2Stream, isLast: boolean, fields: readonly HeaderField[]): Http2Fault | null {
+  #onTrailers(stream: Http2Stream, isLast: boolean, fields: readonly HeaderField[]): Http2Error | null {
     if (!stream.isRemoteOpen) return this.#resetStream(stream, "STREAM_CLOSED");
-    if (!isLast || faultInTrailers(fields) !== null || !stream.countBody(0, true)) {
+    if (!isLast || validateRegularFields(fields) !== null || !stream.countBody(0, true)) {
       return this.#resetStream(stream, "PROTOCOL_ERROR");
     }
     stream.isRemoteOpen = false;
@@ -332,8 +338,8 @@ export class Http2Connection {
     return null;
   }
 
-  #takeReset(streamId: number): Http2Fault | null {
-    if (streamId > this.#lastStreamId) return http2Fault("PROTOCOL_ERROR", `Stream ${streamId} was not opened`);
+  #onReset(streamId: number): Http2Error | null {
+    if (streamId > this.#lastStreamId) return http2Error("PROTOCOL_ERROR", `Stream ${streamId} was not opened`);
     const stream = this.#streams.get(streamId);
     if (stream === undefined) return null;
     stream.isRemoteOpen = false;
@@ -341,25 +347,27 @@ export class Http2Connection {
     return this.#countReset();
   }
 
-  #takeSettings({ flags, payload }: Frame): Http2Fault | null {
-    this.#isSettled = true;
+  #onSettings({ flags, payload }: Frame): Http2Error | null {
+    this.#hasPeerSettings = true;
     if ((flags & FLAGS.ack) !== 0) return null;
     const { http2SettingsMax } = this.#options.limits;
     if (payload.length > http2SettingsMax * SETTING_BYTES) {
-      return http2Fault("ENHANCE_YOUR_CALM", `A frame has more than ${http2SettingsMax} settings`);
+      return http2Error("ENHANCE_YOUR_CALM", `SETTINGS frame has more than ${http2SettingsMax} entries`);
     }
     const windowBefore = this.output.streamWindow;
     for (let at = 0; at < payload.length; at += SETTING_BYTES) {
       const setting = (payload[at]! << 8) | payload[at + 1]!;
       const value = readUint32(payload, at + 2);
       if (setting === SETTINGS.enablePush && value > 1) {
-        return http2Fault("PROTOCOL_ERROR", `ENABLE_PUSH is ${value}`);
+        return http2Error("PROTOCOL_ERROR", `Invalid ENABLE_PUSH value ${value}`);
       } else if (setting === SETTINGS.initialWindowSize) {
-        if (value > WINDOW_MAX) return http2Fault("FLOW_CONTROL_ERROR", `A window of ${value} bytes is too large`);
+        if (value > WINDOW_MAX) return http2Error("FLOW_CONTROL_ERROR", `INITIAL_WINDOW_SIZE ${value} is too large`);
         this.output.streamWindow = value;
       } else if (setting === SETTINGS.frameSizeMax) {
-        if (value < 16_384 || value > 16_777_215) return http2Fault("PROTOCOL_ERROR", `MAX_FRAME_SIZE is ${value}`);
-        // Larger frames would hold up the other streams.
+        if (value < 16_384 || value > 16_777_215) {
+          return http2Error("PROTOCOL_ERROR", `Invalid MAX_FRAME_SIZE ${value}`);
+        }
+        // Larger frames would delay the other streams.
         this.output.frameBytesMax = Math.min(value, 65_536);
       }
     }
@@ -368,29 +376,29 @@ export class Http2Connection {
     return null;
   }
 
-  #takeWindowUpdate({ streamId, payload }: Frame): Http2Fault | null {
+  #onWindowUpdate({ streamId, payload }: Frame): Http2Error | null {
     const bytes = readUint31(payload, 0);
     if (streamId === 0) {
-      if (bytes === 0) return http2Fault("PROTOCOL_ERROR", "The window grows by nothing");
+      if (bytes === 0) return http2Error("PROTOCOL_ERROR", "WINDOW_UPDATE with a zero increment");
       this.output.widen(bytes);
-      return this.output.window > WINDOW_MAX ? http2Fault("FLOW_CONTROL_ERROR", "The window is too large") : null;
+      return this.output.window > WINDOW_MAX ? http2Error("FLOW_CONTROL_ERROR", "Connection window overflow") : null;
     }
-    if (streamId > this.#lastStreamId) return http2Fault("PROTOCOL_ERROR", `Stream ${streamId} was not opened`);
+    if (streamId > this.#lastStreamId) return http2Error("PROTOCOL_ERROR", `Stream ${streamId} was not opened`);
     const stream = this.#streams.get(streamId);
     if (stream === undefined) return null;
     if (bytes === 0) return this.#resetStream(stream, "PROTOCOL_ERROR");
     return stream.widen(bytes) ? null : this.#resetStream(stream, "FLOW_CONTROL_ERROR");
   }
 
-  /** The peer's fault in one stream: the others go on. */
-  #resetStream(stream: Http2Stream, error: Http2ErrorName): Http2Fault | null {
+  /** Handles a stream error (RFC 9113, section 5.4.2). Other streams are not affected. */
+  #resetStream(stream: Http2Stream, error: Http2ErrorName): Http2Error | null {
     this.output.reset(stream.id, error);
     this.#drop(stream);
     return error === "REFUSED_STREAM" ? null : this.#countReset();
   }
 
-  /** Requests that are given up as soon as they are made cost us more than the peer. */
-  #countReset(): Http2Fault | null {
+  /** Limits the rate of resets, which cost the server more than the peer (Rapid Reset, CVE-2023-44487). */
+  #countReset(): Http2Error | null {
     const { http2ResetsMax, http2ResetsMs } = this.#options.limits;
     const nowMs = this.#options.monotonicMs();
     if (nowMs - this.#resetsSinceMs >= http2ResetsMs) {
@@ -400,13 +408,13 @@ export class Http2Connection {
     this.#resets += 1;
     return this.#resets <= http2ResetsMax
       ? null
-      : http2Fault("ENHANCE_YOUR_CALM", `More than ${http2ResetsMax} streams were reset in ${http2ResetsMs} ms`);
+      : http2Error("ENHANCE_YOUR_CALM", `More than ${http2ResetsMax} streams were reset in ${http2ResetsMs} ms`);
   }
 
   #drop(stream: Http2Stream): void {
     const { receiver } = stream;
     stream.close();
-    receiver.onGone();
+    receiver.onAbort();
   }
 
   #forget(stream: Http2Stream): void {
@@ -419,17 +427,17 @@ export class Http2Connection {
   }
 }
 
-/** What the frame's type says of its stream and its length. */
-function faultInForm({ type, flags, streamId, payload }: Frame): Http2Fault | null {
+/** Validates a frame's stream id and length against its type. */
+function validateFrame({ type, flags, streamId, payload }: Frame): Http2Error | null {
   const { data, headers, priority, reset, settings, ping, goAway, windowUpdate, continuation } = FRAME_TYPES;
   const ofStream: readonly number[] = [data, headers, priority, reset, continuation];
   const ofConnection: readonly number[] = [settings, ping, goAway];
   if (streamId === 0 ? ofStream.includes(type) : ofConnection.includes(type)) {
-    return http2Fault("PROTOCOL_ERROR", `A frame of type ${type} came on stream ${streamId}`);
+    return http2Error("PROTOCOL_ERROR", `Frame type ${type} is not allowed on stream ${streamId}`);
   }
   const { length } = payload;
   const isAck = type === settings && (flags & FLAGS.ack) !== 0;
-  const isRight = type === priority
+  const isValidLength = type === priority
     ? length === 5
     : type === reset || type === windowUpdate
     ? length === 4
@@ -438,10 +446,10 @@ function faultInForm({ type, flags, streamId, payload }: Frame): Http2Fault | nu
     : type === goAway
     ? length >= 8
     : type !== settings || (isAck ? length === 0 : length % SETTING_BYTES === 0);
-  return isRight ? null : http2Fault("FRAME_SIZE_ERROR", `A frame of type ${type} has ${length} bytes`);
+  return isValidLength ? null : http2Error("FRAME_SIZE_ERROR", `Invalid length ${length} for frame type ${type}`);
 }
 
-/** Null: the padding is longer than the frame. */
+/** Returns the payload without its padding, or null if the padding exceeds the frame. */
 function withoutPadding({ flags, payload }: Frame): Uint8Array | null {
   if ((flags & FLAGS.padded) === 0) return payload;
   const padding = payload[0];
@@ -449,6 +457,6 @@ function withoutPadding({ flags, payload }: Frame): Uint8Array | null {
   return payload.subarray(1, payload.length - padding);
 }
 
-function dependsOnItself(streamId: number): Http2Fault {
-  return http2Fault("PROTOCOL_ERROR", `Stream ${streamId} depends on itself`);
+function dependsOnItself(streamId: number): Http2Error {
+  return http2Error("PROTOCOL_ERROR", `Stream ${streamId} depends on itself`);
 }

@@ -1,10 +1,10 @@
 /**
- * HTTP/2's frames (RFC 9113, section 4): length u24, type u8, flags u8, stream id u31, then the payload. The connection
- * begins with the preface.
+ * HTTP/2 framing (RFC 9113, section 4). After the connection preface, each frame consists of length (u24), type (u8),
+ * flags (u8), stream id (u31) and payload.
  */
 import type { ByteWriter } from "../../../bytes/byte_writer.ts";
 
-/** HTTP/2's error codes (RFC 9113, section 7), as they stand in RST_STREAM and GOAWAY. */
+/** The error codes of RST_STREAM and GOAWAY frames (RFC 9113, section 7). */
 export const HTTP2_ERRORS = {
   NO_ERROR: 0,
   PROTOCOL_ERROR: 1,
@@ -20,13 +20,13 @@ export const HTTP2_ERRORS = {
 
 export type Http2ErrorName = keyof typeof HTTP2_ERRORS;
 
-/** Why a connection must end: the peer broke a rule of the protocol, or a bound of ours. */
-export interface Http2Fault {
+/** A connection error: the peer violated the protocol or exceeded a limit. */
+export interface Http2Error {
   readonly error: Http2ErrorName;
   readonly detail: string;
 }
 
-export function http2Fault(error: Http2ErrorName, detail: string): Http2Fault {
+export function http2Error(error: Http2ErrorName, detail: string): Http2Error {
   return { error, detail };
 }
 
@@ -55,36 +55,38 @@ export interface Frame {
   readonly type: number;
   readonly flags: number;
   readonly streamId: number;
-  /** A view, until the next `push`. */
+  /** A view that is valid until the next `push`. */
   readonly payload: Uint8Array;
 }
 
-/** Whether a connection whose first bytes are these speaks HTTP/2: as the length of another frame they are 1.3 GB. */
+/**
+ * Detects HTTP/2 from a connection's first byte. Read as a Kafka or native frame length, the preface would be 1.3 GB.
+ */
 export function beginsHttp2(bytes: Uint8Array): boolean {
   return bytes[0] === PREFACE.charCodeAt(0);
 }
 
 /**
- * Finds the frames in a stream that was cut anywhere. Give it a chunk with `push`, then call `next` until it answers
- * null. It holds no more than one frame.
+ * Splits a byte stream into frames, regardless of chunk boundaries. Call `push` with a chunk, then call `next` until it
+ * returns null. At most one partial frame is buffered.
  */
 export class Http2FrameReader {
   readonly #frameBytesMax: number;
   #bytes: Uint8Array = EMPTY;
   #at = 0;
-  #isGreeted = false;
+  #hasPreface = false;
 
-  /** `frameBytesMax`: of a payload. */
+  /** `frameBytesMax` limits the payload size. */
   constructor(frameBytesMax: number) {
     this.#frameBytesMax = frameBytesMax;
   }
 
-  /** Bytes that came and are no whole frame yet. */
+  /** Buffered bytes of an incomplete frame. */
   get heldBytes(): number {
     return this.#bytes.length - this.#at;
   }
 
-  /** The chunk is not looked at any more once `next` has answered null. */
+  /** The chunk is no longer referenced once `next` has returned null. */
   push(chunk: Uint8Array): void {
     const left = this.heldBytes;
     if (left === 0) {
@@ -98,18 +100,18 @@ export class Http2FrameReader {
     this.#at = 0;
   }
 
-  next(): Frame | Http2Fault | null {
-    if (!this.#isGreeted) {
-      const fault = this.#readPreface();
-      if (fault !== null) return fault;
-      if (!this.#isGreeted) return this.#keepRest();
+  next(): Frame | Http2Error | null {
+    if (!this.#hasPreface) {
+      const error = this.#readPreface();
+      if (error !== null) return error;
+      if (!this.#hasPreface) return this.#keepRest();
     }
     const bytes = this.#bytes;
     const at = this.#at;
     if (bytes.length - at < FRAME_HEADER_BYTES) return this.#keepRest();
     const length = (bytes[at]! << 16) | (bytes[at + 1]! << 8) | bytes[at + 2]!;
     if (length > this.#frameBytesMax) {
-      return http2Fault("FRAME_SIZE_ERROR", `A frame of ${length} bytes is above the limit of ${this.#frameBytesMax}`);
+      return http2Error("FRAME_SIZE_ERROR", `Frame of ${length} bytes exceeds the limit of ${this.#frameBytesMax}`);
     }
     const end = at + FRAME_HEADER_BYTES + length;
     if (bytes.length < end) return this.#keepRest();
@@ -122,15 +124,15 @@ export class Http2FrameReader {
     };
   }
 
-  #readPreface(): Http2Fault | null {
+  #readPreface(): Http2Error | null {
     const count = Math.min(PREFACE.length, this.#bytes.length);
     for (let at = 0; at < count; at++) {
       if (this.#bytes[at] !== PREFACE.charCodeAt(at)) {
-        return http2Fault("PROTOCOL_ERROR", "The connection does not begin with the preface of HTTP/2");
+        return http2Error("PROTOCOL_ERROR", "Invalid HTTP/2 connection preface");
       }
     }
     if (count === PREFACE.length) {
-      this.#isGreeted = true;
+      this.#hasPreface = true;
       this.#at = count;
     }
     return null;
@@ -143,8 +145,8 @@ export class Http2FrameReader {
   }
 }
 
-export function isHttp2Fault(answer: object | null): answer is Http2Fault {
-  return answer !== null && "error" in answer;
+export function isHttp2Error(value: object | null): value is Http2Error {
+  return value !== null && "error" in value;
 }
 
 export function writeFrameHeader(
@@ -161,7 +163,7 @@ export function writeFrameHeader(
   writer.uint32(streamId);
 }
 
-/** The top bit is reserved, and ignored. */
+/** Ignores the reserved top bit. */
 export function readUint31(bytes: Uint8Array, at: number): number {
   return readUint32(bytes, at) & 0x7fff_ffff;
 }

@@ -2,25 +2,25 @@ import { ByteWriter } from "../../../bytes/byte_writer.ts";
 import { encodeHeaders, type HeaderField } from "./hpack.ts";
 import { FLAGS, type FrameTypeName, HTTP2_ERRORS, type Http2ErrorName, writeFrameHeader } from "./http2_frame.ts";
 
-/** Both windows and frames begin with these (RFC 9113, sections 6.5.2 and 6.9.2). */
+/** The initial window size and maximum frame size (RFC 9113, sections 6.5.2 and 6.9.2). */
 const WINDOW_BYTES = 65_535;
 const FRAME_BYTES = 16_384;
 
-/** A stream with bytes for the peer. */
+/** A stream that has data to send. */
 export interface DataSource {
   readonly id: number;
-  /** The next bytes, at most so many; null: the stream's window is used up. */
-  cut(bytesMax: number): Uint8Array | null;
-  /** Whether more is to come at once; false also when all was sent. */
+  /** Returns up to `bytesMax` bytes, or null if the stream's window is exhausted. */
+  nextChunk(bytesMax: number): Uint8Array | null;
+  /** Called after a chunk was framed. Returns whether more data can be sent immediately. */
   advance(): boolean;
 }
 
 /**
- * What goes out on one connection. Nothing is cut into frames before the socket wants it: messages wait in their streams,
- * which take turns, frame by frame. Other frames are small and go first; `unsentBytes` are theirs.
+ * The output queue of one connection. Messages stay in their streams until the socket can accept data, and are then
+ * split into DATA frames round-robin. All other frames are small and are sent first. `unsentBytes` counts only those.
  */
 export class Http2Output {
-  /** What the peer takes of all streams together, and of a new stream; the largest frame that it takes. */
+  /** The peer's limits: its connection window, its initial stream window and its maximum frame size. */
   window: number = WINDOW_BYTES;
   streamWindow: number = WINDOW_BYTES;
   frameBytesMax: number = FRAME_BYTES;
@@ -28,7 +28,7 @@ export class Http2Output {
   readonly #ready = new Set<DataSource>();
   readonly #onOutput: () => void;
 
-  /** `onOutput`: there is something to take. */
+  /** `onOutput` is called when data is available from `take`. */
   constructor(onOutput: () => void) {
     this.#onOutput = onOutput;
   }
@@ -43,14 +43,14 @@ export class Http2Output {
     this.#onOutput();
   }
 
-  /** A frame whose payload is one number. */
+  /** Queues a frame whose payload is a single u32. */
   numberFrame(type: "windowUpdate" | "reset", streamId: number, value: number): void {
     writeFrameHeader(this.#frames, type, 0, streamId, 4);
     this.#frames.uint32(value);
     this.#onOutput();
   }
 
-  /** Our header blocks are shorter than the smallest frame. */
+  /** Queues a HEADERS frame. The server's header blocks always fit in one frame. */
   headers(streamId: number, fields: readonly HeaderField[], isLast: boolean): void {
     this.frame("headers", FLAGS.endHeaders | (isLast ? FLAGS.endStream : 0), streamId, encodeHeaders(fields));
   }
@@ -59,7 +59,7 @@ export class Http2Output {
     this.numberFrame("reset", streamId, HTTP2_ERRORS[error]);
   }
 
-  /** The stream has bytes, and may have room for them. */
+  /** Schedules a stream that has data to send. Its window may still be exhausted. */
   add(source: DataSource): void {
     this.#ready.add(source);
     if (this.window > 0) this.#onOutput();
@@ -69,13 +69,13 @@ export class Http2Output {
     this.#ready.delete(source);
   }
 
-  /** The peer takes more. */
+  /** Applies a WINDOW_UPDATE for the connection. */
   widen(bytes: number): void {
     this.window += bytes;
     if (this.#ready.size > 0) this.#onOutput();
   }
 
-  /** The next frames, about `bytesMax` of them at most; empty: there is nothing that the peer would take. */
+  /** Returns up to about `bytesMax` bytes of frames. The result is empty if nothing can be sent now. */
   take(bytesMax: number): Uint8Array[] {
     const slices: Uint8Array[] = [];
     let left = bytesMax;
@@ -86,9 +86,9 @@ export class Http2Output {
     }
     for (const source of this.#ready) {
       if (left <= 0 || this.window <= 0) break;
-      // Behind the others, if it has more.
+      // A stream with more data is re-added at the back of the queue.
       this.#ready.delete(source);
-      const payload = source.cut(Math.min(left, this.window, this.frameBytesMax));
+      const payload = source.nextChunk(Math.min(left, this.window, this.frameBytesMax));
       if (payload === null) continue;
       const header = new ByteWriter(16);
       writeFrameHeader(header, "data", 0, source.id, payload.length);

@@ -5,38 +5,38 @@ import type { DataSource, Http2Output } from "./http2_output.ts";
 
 /** The handler of a request. */
 export interface StreamReceiver {
-  /** The next bytes of the request; a view that is valid during the call. */
+  /** Receives the next bytes of the request body. The view is valid only during the call. */
   onData(bytes: Uint8Array): void;
-  /** The request is complete. */
+  /** Called when the request is complete. */
   onEnd(): void;
-  /** The peer has given it up, or is gone: nothing can be sent any more. Not told after `end` or `reset`. */
-  onGone(): void;
+  /** Called when the stream is aborted and nothing more can be sent. Not called after `end` or `reset`. */
+  onAbort(): void;
 }
 
-/** Its handler has ended. */
-export const NOBODY: StreamReceiver = { onData: () => {}, onEnd: () => {}, onGone: () => {} };
+/** A receiver that ignores all events. */
+export const NULL_RECEIVER: StreamReceiver = { onData: () => {}, onEnd: () => {}, onAbort: () => {} };
 
-/** One request and its answer. The answer is headers, any number of messages one at a time, and trailers. */
+/** One request and its response. A response consists of headers, any number of messages, and trailers. */
 export class Http2Stream implements DataSource {
   readonly id: number;
   readonly headers: readonly HeaderField[];
-  /** Of `headers`, those beyond the bound too. */
+  /** The size of the request's header list, including fields that were dropped for exceeding the limit. */
   readonly headerBytes: number;
-  receiver: StreamReceiver = NOBODY;
+  receiver: StreamReceiver = NULL_RECEIVER;
   /** Whether the peer may still send. */
   isRemoteOpen = true;
   isOpen = true;
-  /** Bytes that the peer may send now. */
+  /** The number of bytes that the peer may currently send. */
   receiveWindow: number;
   readonly #output: Http2Output;
   readonly #onClosed: (stream: Http2Stream) => void;
-  /** What the peer has let us send beyond the first window, less what we have sent. */
+  /** The WINDOW_UPDATE increments received, minus the bytes sent. The send window is this plus the initial window. */
   #credit = 0;
   #bodyBytes = 0;
   #message: Uint8Array | null = null;
   #sentBytes = 0;
   #settle: (isSent: boolean) => void = () => {};
-  /** They follow the message that is on its way. */
+  /** Trailers that are waiting for a partially sent message to complete. */
   #trailers: readonly HeaderField[] | null = null;
 
   constructor(
@@ -61,7 +61,7 @@ export class Http2Stream implements DataSource {
     return this.#output.streamWindow + this.#credit;
   }
 
-  /** Bytes of the message that the peer has not taken. */
+  /** The bytes of the current message that have not been sent yet. */
   get unsentBytes(): number {
     return this.#message === null ? 0 : this.#message.length - this.#sentBytes;
   }
@@ -70,9 +70,12 @@ export class Http2Stream implements DataSource {
     if (this.isOpen) this.#output.headers(this.id, fields, false);
   }
 
-  /** Resolves when the socket got the last byte, to false when that will never be. One at a time. */
+  /**
+   * Resolves to true once the last byte is passed to the socket, or to false if the stream closes first. Only one
+   * `send` may be pending.
+   */
   send(message: Uint8Array): Promise<boolean> {
-    assert(this.#message === null && message.length > 0, "One message at a time, and none without a byte");
+    assert(this.#message === null && message.length > 0, "A send is already pending, or the message is empty");
     if (!this.isOpen || this.#trailers !== null) return Promise.resolve(false);
     this.#message = message;
     this.#sentBytes = 0;
@@ -82,7 +85,10 @@ export class Http2Stream implements DataSource {
     });
   }
 
-  /** The end of the answer, and trailers if any. A message of which nothing was sent is dropped; one that was begun goes first. */
+  /**
+   * Ends the response, with optional trailers. A partially sent message is completed first, and an unsent one is
+   * dropped.
+   */
   end(trailers: readonly HeaderField[]): void {
     if (!this.isOpen || this.#trailers !== null) return;
     if (this.#message !== null && this.#sentBytes > 0) {
@@ -91,7 +97,7 @@ export class Http2Stream implements DataSource {
     }
     if (trailers.length > 0) this.#output.headers(this.id, trailers, true);
     else this.#output.frame("data", FLAGS.endStream, this.id, new Uint8Array(0));
-    // The rest of the request is not wanted.
+    // Stop the client from sending the rest of the request (RFC 9113, section 8.1).
     if (this.isRemoteOpen) this.#output.reset(this.id, "NO_ERROR");
     this.close();
   }
@@ -102,7 +108,7 @@ export class Http2Stream implements DataSource {
     this.close();
   }
 
-  /** Counts the request's body; false when the peer has said another length than it sends. */
+  /** Counts request body bytes. Returns false if they do not match the `content-length` header. */
   countBody(bytes: number, isLast: boolean): boolean {
     this.#bodyBytes += bytes;
     const declared = this.headers.find(([name]) => name === "content-length")?.[1];
@@ -110,26 +116,26 @@ export class Http2Stream implements DataSource {
     return isLast ? this.#bodyBytes === Number(declared) : this.#bodyBytes <= Number(declared);
   }
 
-  /** Lets the peer send up to `bytes` from now on. */
+  /** Raises the receive window to `bytes`. */
   allow(bytes: number): void {
     if (!this.isOpen || !this.isRemoteOpen || this.receiveWindow >= bytes) return;
     this.#output.numberFrame("windowUpdate", this.id, bytes - this.receiveWindow);
     this.receiveWindow = bytes;
   }
 
-  /** The peer takes so much more; false when that is beyond what a window can be. */
+  /** Applies a WINDOW_UPDATE. Returns false if the window overflows. */
   widen(bytes: number): boolean {
     this.#credit += bytes;
     this.wake();
     return this.window <= 0x7fff_ffff;
   }
 
-  /** The window may have grown. */
+  /** Reschedules the current message after the window may have grown. */
   wake(): void {
     if (this.#message !== null && this.window > 0) this.#output.add(this);
   }
 
-  cut(bytesMax: number): Uint8Array | null {
+  nextChunk(bytesMax: number): Uint8Array | null {
     const bytes = Math.min(bytesMax, this.window, this.unsentBytes);
     if (bytes <= 0) return null;
     const start = this.#sentBytes;
@@ -148,7 +154,7 @@ export class Http2Stream implements DataSource {
     return false;
   }
 
-  /** It is over, for whatever reason. */
+  /** Closes the stream and resolves a pending `send` to false. */
   close(): void {
     if (!this.isOpen) return;
     this.isOpen = false;

@@ -1,17 +1,17 @@
 /**
- * HPACK's Huffman code (RFC 7541, appendix B). It is canonical: codes of one length ascend with their symbols, so the
- * lengths alone say it.
+ * HPACK's Huffman code (RFC 7541, appendix B). The code is canonical (codes of equal length are in symbol order), so it
+ * can be rebuilt from the code lengths alone.
  */
 
-/** Bits of the code of each byte, 0 to 255, as a digit in base 36. */
+/** The code length in bits for each byte from 0 to 255, as one base-36 digit each. */
 const CODE_BITS = "dnsssssssoussussssssssusssssssss6aacd68baa8b8666555666666678f6cad67777777777777777777777878djde6" +
   "f56565666577666567655677777fbeds" +
   "kmkkmmmnmnnnnnonoomnonnnnlmnmnnomlkmmnnlnmmolmnnllmlnmnnkmmmnmmnqqkjmnmpqqqrrqopjlqrrqrollqqsrrrkoklmllnmmppooqnqrqqrrrrrsrrrrrq";
 const BITS_MAX = 30;
-/** The end-of-string code, all ones, is no byte: it may only pad, by less than a byte. */
+/** The EOS code (all ones) may appear only as padding of less than one byte. */
 const PADDING_BITS_MAX = 7;
 
-/** Bytes by the length of their codes, then by value; where each length begins, and its first code. */
+/** The symbols sorted by code length and then by value, and for each length its first index and first code. */
 const SYMBOLS: Uint8Array = new Uint8Array(256);
 const FIRST_INDEX: Uint16Array = new Uint16Array(BITS_MAX + 2);
 const FIRST_CODE: Uint32Array = new Uint32Array(BITS_MAX + 2);
@@ -28,7 +28,7 @@ const FIRST_CODE: Uint32Array = new Uint32Array(BITS_MAX + 2);
   FIRST_INDEX[BITS_MAX + 1] = index;
 }
 
-/** The text, a character for each byte, or null when the bytes are no Huffman code or badly padded. */
+/** Decodes to a Latin-1 string. Returns null if the code or the padding is invalid. */
 export function decodeHuffman(bytes: Uint8Array): string | null {
   const characters: string[] = [];
   let code = 0;
@@ -38,9 +38,9 @@ export function decodeHuffman(bytes: Uint8Array): string | null {
       code = code * 2 + ((byte >> shift) & 1);
       bits += 1;
       if (bits > BITS_MAX) return null;
-      const place = code - FIRST_CODE[bits]!;
-      if (place < 0 || place >= FIRST_INDEX[bits + 1]! - FIRST_INDEX[bits]!) continue;
-      characters.push(String.fromCharCode(SYMBOLS[FIRST_INDEX[bits]! + place]!));
+      const rank = code - FIRST_CODE[bits]!;
+      if (rank < 0 || rank >= FIRST_INDEX[bits + 1]! - FIRST_INDEX[bits]!) continue;
+      characters.push(String.fromCharCode(SYMBOLS[FIRST_INDEX[bits]! + rank]!));
       code = 0;
       bits = 0;
     }

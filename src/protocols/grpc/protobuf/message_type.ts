@@ -1,10 +1,10 @@
 /**
- * Protocol Buffers' messages as data (proto3): the reader, the writer and the descriptors for reflection all go by one
- * declaration. It has the kinds of fields that our services use.
+ * Declarations of Protocol Buffers (proto3) messages as data. The decoder, the encoder and the reflection descriptors
+ * all use the same declaration. Only the field types that the gRPC services need are supported.
  */
 export type ScalarKind = "bytes" | "string" | "int32" | "int64" | "bool";
 
-/** `name`: without the package; a nested one is `Outer.Inner`. The first value is 0. */
+/** `name` excludes the package, and is `Outer.Inner` for a nested enum. The first value must be 0. */
 export interface EnumType {
   readonly name: string;
   readonly values: Readonly<Record<string, number>>;
@@ -13,7 +13,7 @@ export interface EnumType {
 export interface MessageType<Fields extends FieldTable = FieldTable> {
   readonly name: string;
   readonly fields: Fields;
-  /** The same as a list. */
+  /** `fields` as a list of entries. */
   readonly list: readonly (readonly [name: string, field: Field])[];
 }
 
@@ -21,8 +21,9 @@ export interface MessageType<Fields extends FieldTable = FieldTable> {
 export type FieldKind = ScalarKind | EnumType | MessageType<any>;
 
 /**
- * `one`: absent is the same as zero or empty. `maybe`: absent is `undefined`; messages are so, and members of a `oneof`.
- * `many`: repeated.
+ * - `one`: implicit presence. An absent field reads as zero or empty.
+ * - `maybe`: explicit presence, for message fields and `oneof` members. An absent field reads as `undefined`.
+ * - `many`: a repeated field.
  */
 export type FieldRule = "one" | "maybe" | "many";
 
@@ -30,7 +31,7 @@ export interface Field<Kind extends FieldKind = FieldKind, Rule extends FieldRul
   readonly number: number;
   readonly kind: Kind;
   readonly rule: Rule;
-  /** The `oneof` that it is a member of. */
+  /** The name of the `oneof` that contains this field. */
   readonly oneof?: string;
 }
 
@@ -50,10 +51,10 @@ type FieldValue<Of> = Of extends Field<infer Kind, infer Rule> ? Rule extends "m
   : ValueOf<Kind>
   : never;
 
-/** A message as it is read: every field is there. */
+/** A decoded message, which has a property for every field. */
 export type Message<Fields extends FieldTable> = { readonly [Name in keyof Fields]: FieldValue<Fields[Name]> };
 
-/** A message to be written: what is left out is absent. */
+/** A message to encode. Omitted fields are not written. */
 export type MessageInput<Fields extends FieldTable> = {
   readonly [Name in keyof Fields]?: Fields[Name] extends Field<infer Kind, infer Rule>
     ? (Rule extends "many" ? readonly InputOf<Kind>[] : InputOf<Kind>) | undefined
@@ -90,7 +91,7 @@ export function isMessage(kind: FieldKind): kind is MessageType {
   return typeof kind === "object" && "fields" in kind;
 }
 
-/** How a field's bytes are found by who does not know it: as a varint, or as a length and so many bytes. */
+/** Protobuf wire types, which let a decoder skip fields that it does not know. */
 export const WIRE_TYPES = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const;
 
 export function wireTypeOf(kind: FieldKind): number {

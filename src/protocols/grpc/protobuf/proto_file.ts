@@ -1,4 +1,4 @@
-/** A `.proto` file as data, and as the `FileDescriptorProto` by which generic clients learn our messages. */
+/** A `.proto` file as data, and its encoding as a `FileDescriptorProto` for server reflection. */
 import {
   type EnumType,
   type FieldKind,
@@ -25,15 +25,15 @@ export interface ServiceType {
 }
 
 export interface ProtoFile {
-  /** The path by which others import it. */
+  /** The file's import path. */
   readonly name: string;
   readonly package: string;
-  /** Nested types stand behind their outer one. */
+  /** Nested types are listed after their enclosing type. */
   readonly types: readonly (MessageType | EnumType)[];
   readonly service: ServiceType;
 }
 
-/** The names by which reflection finds a file: its service, its methods and its types. */
+/** Returns the fully qualified names of a file's service, methods and types, for lookup by reflection. */
 export function symbolsOf(file: ProtoFile): string[] {
   const { name, methods } = file.service;
   const symbols = [
@@ -44,7 +44,7 @@ export function symbolsOf(file: ProtoFile): string[] {
   return symbols.map((symbol) => `${file.package}.${symbol}`);
 }
 
-// google/protobuf/descriptor.proto, as far as we write it.
+// The subset of google/protobuf/descriptor.proto that is needed here.
 const ENUM_VALUE = message("EnumValueDescriptorProto", { name: one(1, "string"), number: maybe(2, "int32") });
 const ENUM = message("EnumDescriptorProto", { name: one(1, "string"), value: many(2, ENUM_VALUE) });
 const FIELD = message("FieldDescriptorProto", {

@@ -10,32 +10,34 @@ import {
   wireTypeOf,
 } from "./message_type.ts";
 
-export interface MessageFault {
-  readonly fault: string;
+export interface MessageError {
+  readonly decodeError: string;
 }
 
 /**
- * The message, with every field of its type; byte strings are views. Total: any bytes give a message or a fault. Fields
- * that the type does not have are left out, as Protocol Buffers demand. `itemsMax`: of all repeated fields together; an
- * item may be two bytes long, and is an object of dozens.
+ * Decodes a message. Absent fields get their defaults, unknown fields are skipped, and `bytes` fields are views of the
+ * input. Malformed input returns an error rather than throwing.
+ *
+ * `itemsMax` limits the total number of items in all repeated fields, because an item of two bytes on the wire can
+ * decode to an object of dozens of bytes.
  */
 export function readMessage<Fields extends FieldTable>(
   type: MessageType<Fields>,
   bytes: Uint8Array,
   itemsMax: number,
-): Message<Fields> | MessageFault {
+): Message<Fields> | MessageError {
   const reader = new ByteReader(bytes);
-  const read = new MessageReading(itemsMax).read(type, reader);
-  return reader.fault === null ? read as Message<Fields> : { fault: `${type.name}: ${reader.fault}` };
+  const read = new MessageDecoder(itemsMax).read(type, reader);
+  return reader.error === null ? read as Message<Fields> : { decodeError: `${type.name}: ${reader.error}` };
 }
 
-export function isMessageFault(answer: object): answer is MessageFault {
-  return "fault" in answer;
+export function isMessageError(value: object): value is MessageError {
+  return "decodeError" in value;
 }
 
 type Values = Record<string, unknown>;
 
-class MessageReading {
+class MessageDecoder {
   readonly #itemsMax: number;
   #items = 0;
 
@@ -43,10 +45,10 @@ class MessageReading {
     this.#itemsMax = itemsMax;
   }
 
-  /** The faults of messages inside are the reader's too. */
+  /** Errors in nested messages are propagated to `reader`. */
   read(type: MessageType, reader: ByteReader): Values {
     const values: Values = {};
-    for (const [name, field] of type.list) values[name] = absent(field);
+    for (const [name, field] of type.list) values[name] = defaultValue(field);
     while (reader.left > 0) {
       const tag = reader.unsignedVarint();
       const wireType = tag & 7;
@@ -58,16 +60,16 @@ class MessageReading {
   }
 
   #readField(reader: ByteReader, wireType: number, field: Field, name: string, values: Values): void {
-    const isPacked = field.rule === "many" && wireType === WIRE_TYPES.bytes &&
+    const acceptsGzip = field.rule === "many" && wireType === WIRE_TYPES.bytes &&
       wireTypeOf(field.kind) === WIRE_TYPES.varint;
-    if (!isPacked && wireType !== wireTypeOf(field.kind)) return skip(reader, wireType);
+    if (!acceptsGzip && wireType !== wireTypeOf(field.kind)) return skip(reader, wireType);
     if (field.rule !== "many") {
       values[name] = this.#value(reader, field.kind);
       return;
     }
     const items = values[name] as unknown[];
-    const end = isPacked ? reader.unsignedVarint() + reader.at : reader.at + 1;
-    while (reader.at < end && reader.fault === null) {
+    const end = acceptsGzip ? reader.unsignedVarint() + reader.at : reader.at + 1;
+    while (reader.at < end && reader.error === null) {
       if (++this.#items > this.#itemsMax) reader.fail(`More than ${this.#itemsMax} items`);
       else items.push(this.#value(reader, field.kind));
     }
@@ -79,7 +81,7 @@ class MessageReading {
     if (isMessage(kind)) {
       const inner = new ByteReader(reader.take(reader.unsignedVarint()));
       const value = this.read(kind, inner);
-      if (inner.fault !== null) reader.fail(`${kind.name}: ${inner.fault}`);
+      if (inner.error !== null) reader.fail(`${kind.name}: ${inner.error}`);
       return value;
     }
     const value = readVarint64(reader);
@@ -88,7 +90,7 @@ class MessageReading {
   }
 }
 
-function absent({ rule, kind }: Field): unknown {
+function defaultValue({ rule, kind }: Field): unknown {
   if (rule === "many") return [];
   if (rule === "maybe") return undefined;
   if (kind === "bytes") return new Uint8Array(0);
@@ -102,10 +104,10 @@ function skip(reader: ByteReader, wireType: number): void {
   else if (wireType === WIRE_TYPES.bytes) reader.skip(reader.unsignedVarint());
   else if (wireType === WIRE_TYPES.fixed64) reader.skip(8);
   else if (wireType === WIRE_TYPES.fixed32) reader.skip(4);
-  else reader.fail(`The wire type ${wireType}`);
+  else reader.fail(`Unsupported wire type ${wireType}`);
 }
 
-/** At most ten bytes, as a signed number. */
+/** Reads a varint of up to ten bytes as a signed 64-bit integer. */
 function readVarint64(reader: ByteReader): bigint {
   let value = 0n;
   for (let shift = 0n; shift < 70n; shift += 7n) {
@@ -114,6 +116,6 @@ function readVarint64(reader: ByteReader): bigint {
     value |= BigInt(byte & 127) << shift;
     if (byte < 128) return BigInt.asIntN(64, value);
   }
-  reader.fail("A varint has more than 64 bits");
+  reader.fail("Varint exceeds 64 bits");
   return 0n;
 }

@@ -11,7 +11,7 @@ import {
   wireTypeOf,
 } from "./message_type.ts";
 
-/** Zero and empty are left out, where that says the same. */
+/** Encodes a message. Fields with implicit presence are omitted if they have the default value. */
 export function writeMessage<Fields extends FieldTable>(
   writer: ByteWriter,
   type: MessageType<Fields>,
@@ -46,7 +46,7 @@ function writeItems(writer: ByteWriter, { number, kind }: Field, items: readonly
     }
     return;
   }
-  // Numbers are packed.
+  // Repeated numeric fields use the packed encoding.
   const packed = new ByteWriter(16);
   for (const item of items) writeValue(packed, kind, item);
   writer.unsignedVarint((number << 3) | WIRE_TYPES.bytes);
@@ -72,7 +72,7 @@ function writeBytes(writer: ByteWriter, bytes: Uint8Array): void {
   writer.bytes(bytes);
 }
 
-/** A negative number takes ten bytes. */
+/** A negative number is encoded in ten bytes. */
 function writeVarint64(writer: ByteWriter, value: bigint): void {
   let rest = BigInt.asUintN(64, value);
   for (; rest > 0xffff_ffffn; rest >>= 7n) writer.uint8(Number(rest & 127n) | 128);

@@ -12,7 +12,7 @@ export const clusterStatusReply = z.lazy(() =>
     nodes: z.array(z.object({ id: nodeId, downMs: z.int().nullable(), isLeaving: z.boolean() })),
     viewAgeMs: z.int(),
     moves,
-    troubles: z.array(z.object({ ...place, node: nodeId, detail: text })),
+    problems: z.array(z.object({ ...place, node: nodeId, detail: text })),
   })
 );
 

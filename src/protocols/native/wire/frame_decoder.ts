@@ -137,7 +137,7 @@ export class FrameDecoder {
     larger.set(this.#body.subarray(0, this.#bodyFilled));
     this.#bodyLease?.release();
     this.#body = larger;
-    this.#bodyLease = pooled?.lease ?? null;
+    this.#bodyLease = pooled?.refCount ?? null;
   }
 
   /** The chunk is used up; bodies that lie in it hold it for themselves. */

@@ -2,7 +2,7 @@
 import type { z } from "zod";
 import { type FieldError, SentinelError } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
-import { decodeCbor, isCborFault } from "../../../cbor/decode_cbor.ts";
+import { decodeCbor, isCborError } from "../../../cbor/decode_cbor.ts";
 import { type CborInput, encodeCbor } from "../../../cbor/encode_cbor.ts";
 
 /** A payload before it is bytes. */
@@ -21,8 +21,8 @@ export function readPayload<Schema extends z.ZodType>(
   itemsMax: number = LIMITS.bodyItemsMax,
 ): z.output<Schema> {
   const decoded = decodeCbor(payload, { depthMax: LIMITS.bodyDepthMax, itemsMax });
-  if (isCborFault(decoded)) {
-    throw new SentinelError("invalid_request", `The payload is not a CBOR map: ${decoded.fault}`);
+  if (isCborError(decoded)) {
+    throw new SentinelError("invalid_request", `The payload is not a CBOR map: ${decoded.error}`);
   }
   const value = decoded.value;
   if (typeof value !== "object" || value === null || Array.isArray(value) || value instanceof Uint8Array) {

@@ -15,7 +15,7 @@ export const helloReply = z.lazy(() =>
     /** Empty until the client has signed in, where it must. */
     clusterId: text,
     /** Whether the client must sign in before anything else. */
-    asksCredentials: z.boolean().default(false),
+    authRequired: z.boolean().default(false),
     limits: z.object({ frameBytesMax: count, recordsMax: count }),
   })
 );
@@ -73,7 +73,7 @@ export const describeTopicReply = z.lazy(() =>
         highWatermark: count,
         bytes: count,
         offline: text.optional(),
-        damaged: text.optional(),
+        corruption: text.optional(),
       }),
     ),
   })
@@ -90,7 +90,7 @@ export const errorReply = z.lazy(() =>
     kafkaError: int32.nullable(),
     retryable: z.boolean(),
     errors: z.array(z.object({ pointer: text, detail: text })).optional(),
-    facts: z.record(z.string(), z.union([z.number(), z.string()])).optional(),
+    details: z.record(z.string(), z.union([z.number(), z.string()])).optional(),
   })
 );
 

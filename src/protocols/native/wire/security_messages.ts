@@ -58,8 +58,8 @@ export const removeUserRequest = z.object({ user: text });
 export const createAclsRequest = z.object({ acls: aclsSchema });
 
 export const listAclsRequest = z.object({ filter: aclFilterSchema.default({}) });
-/** `usersNeedAcls`: whether users may do only what ACLs allow, which is so since the first one was made. */
-export const listAclsReply = z.lazy(() => z.object({ acls: z.array(aclSchema), usersNeedAcls: z.boolean() }));
+/** `aclsEnforced`: whether users may do only what ACLs allow, which is so since the first one was made. */
+export const listAclsReply = z.lazy(() => z.object({ acls: z.array(aclSchema), aclsEnforced: z.boolean() }));
 
 /** One ACL that several filters find is in the reply once. */
 export const deleteAclsRequest = z.lazy(() =>

@@ -2,11 +2,11 @@ import { deepEqual, equal, match, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { decodeHex } from "../../../bytes/hex.ts";
 import { encodeHeaders, type HeaderField, HpackReader } from "../../../../src/protocols/grpc/http2/hpack.ts";
-import { isHttp2Fault } from "../../../../src/protocols/grpc/http2/http2_frame.ts";
+import { isHttp2Error } from "../../../../src/protocols/grpc/http2/http2_frame.ts";
 
 function read(reader: HpackReader, hex: string): string {
   const list = reader.read(decodeHex(hex.replaceAll(" ", ""))!);
-  if (isHttp2Fault(list)) return `${list.error}: ${list.detail}`;
+  if (isHttp2Error(list)) return `${list.error}: ${list.detail}`;
   return list.fields.map((field) => field.join(": ")).join("\n");
 }
 
@@ -53,7 +53,7 @@ test("encodeHeaders writes what HpackReader reads, long values too", () => {
     "",
   ]];
   const list = new HpackReader(16_384).read(encodeHeaders(fields));
-  ok(!isHttp2Fault(list));
+  ok(!isHttp2Error(list));
   deepEqual(list.fields, fields);
 });
 
@@ -85,9 +85,9 @@ test("HpackReader keeps no more fields than its bound, and goes on with the tabl
     ...new Uint8Array(1_000).fill(0xbe),
   ]);
   const list = reader.read(block);
-  ok(!isHttp2Fault(list));
+  ok(!isHttp2Error(list));
   equal(list.fields.length, 0);
   equal(list.sizeBytes, 1_001 * 4_033);
   const next = reader.read(Uint8Array.of(0xbe));
-  equal(isHttp2Fault(next) ? 0 : next.sizeBytes, 4_033);
+  equal(isHttp2Error(next) ? 0 : next.sizeBytes, 4_033);
 });

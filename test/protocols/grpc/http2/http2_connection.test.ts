@@ -23,7 +23,7 @@ function open(limits: Partial<Http2Limits> = {}, settings: Iterable<number> = []
       stream.receiver = {
         onData: (bytes) => void events.push(`${stream.id} data ${bytes.length}`),
         onEnd: () => void events.push(`${stream.id} end`),
-        onGone: () => void events.push(`${stream.id} gone`),
+        onAbort: () => void events.push(`${stream.id} gone`),
       };
       return true;
     },

@@ -11,7 +11,7 @@ import {
   message,
   one,
 } from "../../../../src/protocols/grpc/protobuf/message_type.ts";
-import { isMessageFault, readMessage } from "../../../../src/protocols/grpc/protobuf/read_message.ts";
+import { isMessageError, readMessage } from "../../../../src/protocols/grpc/protobuf/read_message.ts";
 import { messageBytes } from "../../../../src/protocols/grpc/protobuf/write_message.ts";
 import { SENTINEL_FILE } from "../../../../src/protocols/grpc/sentinel_proto.ts";
 
@@ -56,7 +56,7 @@ test("readMessage fills in what is absent, skips what it does not know, and take
     decodeHex("3801" + "3802" + "a00605" + "a206026162" + "a50600000000" + "a1060000000000000000")!,
     10,
   );
-  ok(!isMessageFault(read));
+  ok(!isMessageError(read));
   deepEqual([read.numbers, read.number, read.large, read.text, read.inner, read.present], [
     [1, 2],
     0,
@@ -80,9 +80,9 @@ test("readMessage refuses what is cut off, groups, long varints, and too many it
   ];
   for (const [hex, expected] of wrong) {
     const read = readMessage(ALL, decodeHex(hex)!, 2);
-    match(isMessageFault(read) ? read.fault : "a message", expected, hex);
+    match(isMessageError(read) ? read.decodeError : "a message", expected, hex);
   }
-  ok(!isMessageFault(readMessage(ALL, decodeHex("42004200")!, 2)));
+  ok(!isMessageError(readMessage(ALL, decodeHex("42004200")!, 2)));
 });
 
 test("proto/sentinel.proto says the same as our declarations", () => {

@@ -64,7 +64,7 @@ export function sessionOf(broker: BrokerApi, nodeId: NodeId, clock: Clock, inter
     const bytes = concatBytes([...slices!]).subarray(4 + (api.response.isFlexible(version) ? 5 : 4));
     const reader = new SchemaReader(bytes);
     const answer = api.response.read(reader, version);
-    equal(reader.fault, null);
+    equal(reader.error, null);
     equal(reader.left, 0);
     return answer as never;
   };

@@ -54,7 +54,7 @@ async function ask<Q extends AnySchema, A extends AnySchema>(
   const bytes = concatBytes([...slices!]).subarray(4 + (api.request.isFlexible(version) ? 5 : 4));
   const reader = new SchemaReader(bytes);
   const answer = api.response.read(reader, version) as MessageValue<A>;
-  assert.equal(reader.fault, null);
+  assert.equal(reader.error, null);
   assert.equal(reader.left, 0);
   return answer;
 }

@@ -17,7 +17,7 @@ import { incrementalAlterConfigsApi } from "../../../../src/protocols/kafka/wire
 import { offsetCommitApi } from "../../../../src/protocols/kafka/wire/messages/offset_commit.ts";
 import { offsetFetchApi } from "../../../../src/protocols/kafka/wire/messages/offset_fetch.ts";
 import { offsetCommitValue } from "../../../../src/schema/internal/offset_commit.ts";
-import { isSchemaFault } from "../../../../src/schema/message_schema.ts";
+import { isSchemaError } from "../../../../src/schema/message_schema.ts";
 import { produce } from "../../../broker/broker_fixture.ts";
 import { type AdminSession, openAdminSession } from "./admin_session.ts";
 
@@ -115,7 +115,7 @@ test("encodeGroupRecord stores a negative offset so that version 0.2.0 loads and
   };
   const encoded = encodeGroupRecord({ type: "offset", group: "g", topic: "orders", partition: 0, value });
   const stored = offsetCommitValue.decodeVersioned(encoded.value!);
-  ok(!isSchemaFault(stored));
+  ok(!isSchemaError(stored));
   deepEqual([stored.offset, stored.topicId], [2, "_____________________w"]);
 });
 

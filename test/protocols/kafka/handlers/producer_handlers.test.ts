@@ -36,7 +36,7 @@ async function ask<Q extends AnySchema, A extends AnySchema>(
   const bytes = concatBytes([...slices!]).subarray(4 + (api.request.isFlexible(version) ? 5 : 4));
   const reader = new SchemaReader(bytes);
   const answer = api.response.read(reader, version) as Record<string, unknown>;
-  equal(reader.fault, null);
+  equal(reader.error, null);
   equal(reader.left, 0);
   return answer;
 }

@@ -8,11 +8,11 @@ import type { CreateTopicsRequest } from "../../../../src/protocols/kafka/wire/m
 import { deleteTopicsApi } from "../../../../src/protocols/kafka/wire/messages/delete_topics.ts";
 import { type AdminSession, openAdminSession } from "./admin_session.ts";
 
-type AskedTopic = CreateTopicsRequest["topics"][number];
+type RequestedTopic = CreateTopicsRequest["topics"][number];
 const NO_ID = "AAAAAAAAAAAAAAAAAAAAAA";
 const OTHER_ID = "AAAAAAAAAAAAAAAAAAAABQ";
 
-const topic = (name: string, more: Partial<AskedTopic> = {}): AskedTopic => ({
+const topic = (name: string, more: Partial<RequestedTopic> = {}): RequestedTopic => ({
   name,
   numPartitions: 1,
   replicationFactor: 1,
@@ -20,19 +20,19 @@ const topic = (name: string, more: Partial<AskedTopic> = {}): AskedTopic => ({
   configs: [],
   ...more,
 });
-const assigned = (name: string, ...partitions: readonly (readonly [number, readonly number[]])[]): AskedTopic =>
+const assigned = (name: string, ...partitions: readonly (readonly [number, readonly number[]])[]): RequestedTopic =>
   topic(name, {
     numPartitions: -1,
     replicationFactor: -1,
     assignments: partitions.map(([partitionIndex, brokerIds]) => ({ partitionIndex, brokerIds })),
   });
-const configured = (name: string, ...configs: readonly (readonly [string, string | null])[]): AskedTopic =>
+const configured = (name: string, ...configs: readonly (readonly [string, string | null])[]): RequestedTopic =>
   topic(name, { configs: configs.map(([key, value]) => ({ name: key, value })) });
 
 /** Name, number and text of each answer, by name. */
 async function create(
   session: AdminSession,
-  topics: readonly AskedTopic[],
+  topics: readonly RequestedTopic[],
   options: { readonly timeoutMs?: number; readonly validateOnly?: boolean; readonly version?: number } = {},
 ): Promise<Record<string, readonly [number, string | null]>> {
   const { timeoutMs = 1_000, validateOnly = false, version = 7 } = options;
@@ -84,7 +84,7 @@ test("CreateTopics says in Kafka's words what is wrong with each topic, and make
   await session.broker.createTopic("co.l");
   const both = "A manual partition assignment was specified, but";
   const includes = "The manual partition assignment includes";
-  const wrong: readonly (readonly [AskedTopic, number, string | RegExp])[] = [
+  const wrong: readonly (readonly [RequestedTopic, number, string | RegExp])[] = [
     [topic("there"), 36, "Topic 'there' already exists."],
     [topic("co_l"), 17, "Topic 'co_l' collides with existing topic: co.l"],
     [topic(""), 17, "Topic name is invalid: the empty string is not allowed"],
@@ -243,11 +243,11 @@ test("CreateTopics is answered when its time is over, and the topic is made all 
   };
   const answer = create(session, [topic("slow")], { timeoutMs: 50 });
   await reached.promise;
-  let isAnswered = false;
-  void answer.then(() => isAnswered = true);
+  let hasResponded = false;
+  void answer.then(() => hasResponded = true);
   session.clock.advance(49);
   await new Promise((resolve) => setImmediate(resolve));
-  equal(isAnswered, false);
+  equal(hasResponded, false);
   session.clock.advance(1);
   deepEqual(await answer, { slow: [7, null] });
   held.resolve();

@@ -1,7 +1,7 @@
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { encodeFrame, readFrame } from "../../../../src/protocols/native/wire/frame.ts";
-import { BufferPool, SPOILED } from "../../../../src/bytes/buffer_pool.ts";
+import { BufferPool, POISON_BYTE } from "../../../../src/bytes/buffer_pool.ts";
 import { RefCount } from "../../../../src/bytes/ref_count.ts";
 import { FrameDecoder, isFrameFault } from "../../../../src/protocols/native/wire/frame_decoder.ts";
 
@@ -104,7 +104,7 @@ test("FrameDecoder allocates by what came and not by what was declared", () => {
 /** A chunk of the stream whose memory is overwritten when nobody holds it. */
 function leased(chunk: Uint8Array): { readonly chunk: Uint8Array; readonly lease: RefCount } {
   const own = chunk.slice();
-  return { chunk: own, lease: new RefCount(() => own.fill(SPOILED)) };
+  return { chunk: own, lease: new RefCount(() => own.fill(POISON_BYTE)) };
 }
 
 test("FrameDecoder holds a chunk for itself while it reads it, and once for each body that lies in it", () => {
@@ -121,19 +121,19 @@ test("FrameDecoder holds a chunk for itself while it reads it, and once for each
   firstLease!.release();
   deepEqual(second.slice(), frames[1]!.slice(4));
   secondLease!.release();
-  ok(chunk.every((byte) => byte === SPOILED));
+  ok(chunk.every((byte) => byte === POISON_BYTE));
 });
 
 test("FrameDecoder gives a chunk back as soon as it is copied, and a body's buffer when its lease ends", () => {
   const payload = new Uint8Array(900_000).map((_, index) => index % 251);
   const stream = joined(...encodeFrame(0x5302, 1, payload), ...encodeFrame(0x5302, 2, payload));
-  const buffers = new BufferPool({ spoils: true });
+  const buffers = new BufferPool({ poisons: true });
   const decoder = new FrameDecoder({ bodyBytesMax: 1_000_000, buffers });
   const bodies: { body: Uint8Array; lease: RefCount }[] = [];
   let spoiled = 0;
   for (let at = 0; at < stream.length; at += 99_999) {
     const chunk = stream.slice(at, at + 99_999);
-    decoder.push(chunk, new RefCount(() => (chunk.fill(SPOILED), spoiled += 1)));
+    decoder.push(chunk, new RefCount(() => (chunk.fill(POISON_BYTE), spoiled += 1)));
     for (let body = decoder.next(); body !== null; body = decoder.next()) {
       if (!isFrameFault(body)) bodies.push({ body, lease: decoder.lease! });
     }
@@ -142,6 +142,6 @@ test("FrameDecoder gives a chunk back as soon as it is copied, and a body's buff
   equal(bodies.length, 2);
   for (const { body } of bodies) deepEqual(body.slice(6), payload);
   bodies[0]!.lease.release();
-  ok(bodies[0]!.body.every((byte) => byte === SPOILED));
+  ok(bodies[0]!.body.every((byte) => byte === POISON_BYTE));
   deepEqual(bodies[1]!.body.slice(6), payload);
 });
