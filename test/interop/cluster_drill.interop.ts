@@ -24,7 +24,7 @@ async function drill(kind: ProgramKind): Promise<void> {
     `cd '${path}' && ${variables} timeout -s KILL ${HANG_MS_MAX / 1_000 - 1} sh drill`,
   );
   assert.equal(code, 0, out + errors);
-  assert.match(out, /without these nodes: 2, 3\n[^]*^Done\. Start node 1/m);
+  assert.match(out, /without these nodes: 2, 3\n[^]*^Recovery complete\. Start node 1/m);
   // The record may have been on the two lost disks alone. Then it was not promised.
   assert.match(out, /^drill +0 +from offset [1-9]/m.test(out) ? /^before\nafter$/m : /^after$/m);
 }

@@ -4,9 +4,9 @@ import { SETTINGS, settingsWith } from "../../src/base/settings.ts";
 import { variableOf } from "../../src/cli/flags.ts";
 import { DYNAMIC_BROKER_CONFIGS } from "../../src/metadata/dynamic_broker_configs.ts";
 import {
+  type ConfigDefinition,
   INT32_MAX,
   INT32_MIN,
-  type SettingRow,
   type SettingType,
   TOPIC_SETTINGS,
 } from "../../src/metadata/topic_config_definitions.ts";
@@ -39,7 +39,7 @@ const DEFAULT_FLAGS: Readonly<Record<string, string>> = {
 
 /** The topic configs that have an effect, or those that are accepted only for compatibility with Kafka. */
 export function topicConfigs(kind: "effective" | "compatibility"): string {
-  const rows = Object.entries<SettingRow>(TOPIC_SETTINGS)
+  const rows = Object.entries<ConfigDefinition>(TOPIC_SETTINGS)
     .filter(([, { isKept = false }]) => isKept === (kind === "compatibility"))
     .map(([name, definition]) => [
       code(name),
@@ -52,7 +52,7 @@ export function topicConfigs(kind: "effective" | "compatibility"): string {
 
 export function dynamicBrokerConfigs(): string {
   const rows = [...DYNAMIC_BROKER_CONFIGS].map(([name, topicConfig]) => {
-    const definition: SettingRow = TOPIC_SETTINGS[topicConfig];
+    const definition: ConfigDefinition = TOPIC_SETTINGS[topicConfig];
     return [code(name), code(topicConfig) + (definition.isKept ? " (no effect)" : ""), defaultCell(definition.default)];
   });
   return table(["Broker config", "Sets the default of topic config", "Default"], rows);

@@ -23,8 +23,8 @@ export function prose(text: string): string {
 }
 
 /**
- * Replaces the content between the `BEGIN GENERATED name` and `END GENERATED name` comments of a page. The formatter is
- * told to skip the content, so that an up-to-date page is byte for byte equal to the generator's output.
+ * Replaces the content between the `BEGIN GENERATED name` and `END GENERATED name` comments of a page. The formatter
+ * skips the content, so that an up-to-date page is byte for byte equal to the generator's output.
  */
 export function replaceRegion(page: string, name: string, content: string): string {
   const begin = `<!-- BEGIN GENERATED ${name}: do not edit, run "npm run docs" -->`;
