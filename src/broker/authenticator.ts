@@ -23,8 +23,8 @@ import { ADMIN } from "../sasl/secret_file.ts";
 import { aclAuthorizer, allowAll, type Authorizer, denyAll, describePrincipal } from "../security/authorizer.ts";
 import type { SecurityStore } from "../security/security_store.ts";
 import type { TokenEntry, UserEntry } from "../security/security_table.ts";
-import { AuthorizedBroker } from "./authorized_broker.ts";
 import type { BrokerApi } from "./broker_api.ts";
+import type { CallerDispatcher, Dispatcher } from "./dispatcher.ts";
 
 const SALT_BYTES = 16;
 
@@ -46,7 +46,7 @@ export interface RequestCaller {
 }
 
 export interface AuthenticatorOptions {
-  readonly broker: BrokerApi;
+  readonly broker: Dispatcher;
   readonly access: SecurityStore;
   readonly platform: Pick<Platform, "clock" | "random" | "pbkdf2">;
   /** The administrator's passwords, the one to use first; empty when no credentials are needed. */
@@ -59,11 +59,11 @@ export class Authenticator {
   /** Whether callers need credentials. */
   readonly asks: boolean;
   /** The broker for a caller that has shown none. */
-  readonly anonymous: AuthorizedBroker;
+  readonly anonymous: CallerDispatcher;
   readonly #options: AuthenticatorOptions;
-  readonly #admin: AuthorizedBroker;
+  readonly #admin: CallerDispatcher;
   /** Views of tokens: one for each entry, made when it is first used. */
-  readonly #views = new WeakMap<TokenEntry, AuthorizedBroker>();
+  readonly #views = new WeakMap<TokenEntry, CallerDispatcher>();
   readonly #adminCredentials: ReadonlyMap<ScramMechanism, ScramCredential>;
   /** Of this process: hides which users there are, and passwords that were right before. */
   readonly #key: Uint8Array;
@@ -107,12 +107,12 @@ export class Authenticator {
   }
 
   /** The same entrance to another face of the same broker. */
-  to(broker: BrokerApi): Authenticator {
+  to(broker: Dispatcher): Authenticator {
     return new Authenticator({ ...this.#options, broker }, this.#adminCredentials, this.#key);
   }
 
   /** The broker for the owner of a token. Fails with `unauthenticated`, or with `Access.doubt`. */
-  byToken(token: string): AuthorizedBroker {
+  byToken(token: string): CallerDispatcher {
     const { access } = this.#options;
     const entry = access.tokenOf(token);
     if (entry === undefined) throw new SentinelError("unauthenticated", "The token is not one of this broker's");
@@ -131,7 +131,7 @@ export class Authenticator {
    * The broker for a user who has proved to be this one, and whose connection comes from `address`. Fails with
    * `unauthenticated` when it is gone by now.
    */
-  byUser(name: string, address: string): AuthorizedBroker {
+  byUser(name: string, address: string): CallerDispatcher {
     if (name === ADMIN) return this.#admin;
     const { access } = this.#options;
     const gone = (): SentinelError | null =>
@@ -154,7 +154,7 @@ export class Authenticator {
    * The broker for a user whom a client certificate names. The authority that signed it has said who it is, so that the user
    * need not be known here.
    */
-  byCertificate(name: string, address: string): AuthorizedBroker {
+  byCertificate(name: string, address: string): CallerDispatcher {
     const { access } = this.#options;
     return this.#viewOf(this.#userRights(name, address, () => access.notReadyError), access);
   }
@@ -187,10 +187,10 @@ export class Authenticator {
     return isRight;
   }
 
-  #viewOf(rights: Authorizer, quotas?: SecurityStore): AuthorizedBroker {
+  #viewOf(rights: Authorizer, quotas?: SecurityStore): CallerDispatcher {
     const { broker, onDone } = this.#options;
     const audit = (what: string): void => onDone?.(`${describePrincipal(rights.principal)} ${what}`);
-    return new AuthorizedBroker(broker, { ...rights, audit }, quotas, this.#pending);
+    return broker.forCaller({ ...rights, audit }, quotas, this.#pending);
   }
 
   /** By the ACLs that there are at each call: they are looked up again when one has changed. */

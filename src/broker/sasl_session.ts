@@ -7,7 +7,7 @@ import { decodeUtf8 } from "../bytes/utf8.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
 import { SCRAM_MECHANISMS, type ScramMechanism, ScramServer } from "../sasl/scram.ts";
-import type { AuthorizedBroker } from "./authorized_broker.ts";
+import type { CallerDispatcher } from "./dispatcher.ts";
 import type { Authenticator } from "./authenticator.ts";
 
 const NONCE_BYTES = 18;
@@ -39,7 +39,7 @@ export class SaslSession {
   readonly mechanisms: readonly string[];
   readonly #services: SignInServices;
   readonly #address: string;
-  #broker: AuthorizedBroker;
+  #broker: CallerDispatcher;
   #exchange: Exchange | null = null;
   #isDone = false;
   #hasSignedIn = false;
@@ -54,7 +54,7 @@ export class SaslSession {
   }
 
   /** The broker as this connection may use it now. */
-  get broker(): AuthorizedBroker {
+  get broker(): CallerDispatcher {
     return this.#broker;
   }
 

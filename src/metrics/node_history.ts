@@ -1,7 +1,7 @@
 /** What this node did in the last hour, in steps of two seconds: what a dashboard draws when it is opened. */
 import { LIMITS } from "../base/limits.ts";
 import type { TimestampMs } from "../base/ids.ts";
-import type { BrokerApi } from "../broker/broker_api.ts";
+import type { NodeStats } from "../broker/operations/cluster.ts";
 import type { LatencyHistogram } from "../partitions/counters.ts";
 import type { BrokerCounters } from "../partitions/types.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
@@ -23,7 +23,7 @@ export interface HistoryStep {
 
 export interface NodeHistoryOptions {
   readonly clock: Clock;
-  readonly broker: Pick<BrokerApi, "counters" | "produceLatency">;
+  readonly broker: Pick<NodeStats, "counters" | "produceLatency">;
   readonly eventLoop: EventLoopDelay;
 }
 

@@ -1,5 +1,5 @@
 /** Metrics of the process and of what lies under it. Their number does not depend on what is stored. */
-import type { BrokerApi } from "../broker/broker_api.ts";
+import type { NodeStats } from "../broker/operations/cluster.ts";
 import type { LatencyHistogram, ProduceStageLatencies } from "../partitions/counters.ts";
 import type { RequestLatencies } from "./request_latencies.ts";
 import type { LogDirectoryDescription } from "../partitions/types.ts";
@@ -67,7 +67,7 @@ function diskFamilies(disk: LogDirectoryDescription | undefined): string {
 }
 
 /** Of the node's tree; nothing where there is none. */
-export function lsmFamilies(stats: ReturnType<BrokerApi["treeStats"]>): string {
+export function lsmFamilies(stats: NodeStats["lsm"]): string {
   if (stats === null) return "";
   const levels = stats.levels.map((level, index) => [{ level: index }, level] as const);
   return gauge("sentinel_tree_memtable_bytes", "Accounted bytes of the tree's newest memtable", stats.memtableBytes) +

@@ -41,8 +41,8 @@ export function renderMetrics(
 }
 
 function brokerFamilies(broker: BrokerApi, extra: MetricsExtra): string {
-  const { counters, produceLatency, fetchLatency } = broker;
-  const uptimeSeconds = Math.max(0, extra.nowMonotonicMs - broker.startedMonotonicMs) / 1_000;
+  const { counters, produceLatency, fetchLatency, produceStages, startedMonotonicMs, lsm } = broker.nodeStats();
+  const uptimeSeconds = Math.max(0, extra.nowMonotonicMs - startedMonotonicMs) / 1_000;
   return family("sentinel_uptime_seconds", "gauge", "Time since server started", uptimeSeconds.toFixed(2)) +
     counter("sentinel_messages_produced_total", "Total messages produced", counters.recordsProduced) +
     counter("sentinel_messages_consumed_total", "Total messages consumed", counters.recordsConsumed) +
@@ -57,7 +57,7 @@ function brokerFamilies(broker: BrokerApi, extra: MetricsExtra): string {
     ]) +
     histograms("sentinel_fetch_duration_seconds", "Time from a fetch request to its answer", [[{}, fetchLatency]]) +
     httpFamilies(extra) + clusterFamilies(broker.describeCluster()) +
-    (extra.node === undefined ? "" : nodeFamilies(extra.node, broker.stepTimes)) +
+    (extra.node === undefined ? "" : nodeFamilies(extra.node, produceStages)) +
     gauge("sentinel_idempotency_keys", "Idempotency keys that are kept", counters.idempotencyKeys) +
     counter(
       "sentinel_idempotency_replays_total",
@@ -65,7 +65,7 @@ function brokerFamilies(broker: BrokerApi, extra: MetricsExtra): string {
       counters.idempotencyReplays,
     ) +
     compactionFamilies(counters) + scrubFamilies(counters) + bucketFamilies(counters) + keyFamilies(counters) +
-    lsmFamilies(broker.treeStats());
+    lsmFamilies(lsm);
 }
 
 function httpFamilies({ httpRequestsInWork, httpWaits, httpAnswerBytes }: MetricsExtra): string {

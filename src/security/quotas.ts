@@ -2,7 +2,6 @@
  * The quotas of clients, and what is used of them on this node. As in Kafka, the most exact quota counts: a user with a
  * client id before the user, the user before its client id, a name before everybody.
  */
-import type { Pending } from "../base/async.ts";
 import { type Quota, type QuotaChange, type QuotaEntity, type QuotaKey, quotaSchema } from "../base/quota.ts";
 import { SentinelError } from "../base/errors.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -53,24 +52,6 @@ export function workWithin<Result>(allowance: ClientQuota, task: () => Result): 
   const refused = quotaError(allowance, "request_percentage");
   if (refused !== null) throw refused;
   return allowance.work(task);
-}
-
-/** Reads for a caller, and counts what that has brought. */
-export function metered<Result>(
-  allowance: ClientQuota,
-  read: () => Pending<Result>,
-  bytesOf: (result: Result) => number,
-): Pending<Result> {
-  if (!allowance.isLimited("consumer_byte_rate")) return read();
-  const refused = quotaError(allowance, "consumer_byte_rate");
-  if (refused !== null) return { result: Promise.reject(refused), cancel: () => {} };
-  const pending = read();
-  const counted = async (): Promise<Result> => {
-    const result = await pending.result;
-    allowance.use("consumer_byte_rate", bytesOf(result));
-    return result;
-  };
-  return { result: counted(), cancel: () => pending.cancel() };
 }
 
 export function sum(numbers: readonly number[]): number {

@@ -249,7 +249,7 @@ class ServerParts implements Server {
     this.#bucket = bucket;
     const { clock } = platform;
     this.#eventLoop = new EventLoopDelay(clock);
-    this.#history = new NodeHistory({ clock, broker, eventLoop: this.#eventLoop });
+    this.#history = new NodeHistory({ clock, broker: broker.nodeStats(), eventLoop: this.#eventLoop });
   }
 
   get binary(): Address {

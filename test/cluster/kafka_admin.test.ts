@@ -1,7 +1,8 @@
 /** Kafka admin operations on a cluster, where the client may reach any node. */
 import { deepEqual, equal, rejects } from "node:assert/strict";
 import { test } from "node:test";
-import { NodeService } from "../../src/broker/node_service.ts";
+import { SentinelError } from "../../src/base/errors.ts";
+import { CLUSTER_RPCS } from "../../src/broker/operations/cluster.ts";
 import { metadataApi } from "../../src/protocols/kafka/wire/messages/metadata.ts";
 import { sessionOf } from "../protocols/kafka/handlers/admin_session.ts";
 import { sequencedBatch } from "../storage/log_fixture.ts";
@@ -76,14 +77,15 @@ test("alterBrokerConfig applies a cluster-wide config to every node and a per-no
 test("changes that an older node would mishandle are rejected during a rolling upgrade", async () => {
   const world = new OperatedWorld();
   const { broker } = (await world.found("n1,n2,n3"))[1];
-  const probe = Object.getOwnPropertyDescriptor(NodeService.prototype, "probeUpgraded")!;
-  Reflect.deleteProperty(NodeService.prototype, "probeUpgraded");
+  const { handle } = CLUSTER_RPCS.probeUpgraded;
+  const respondAsOlderNode = () => Promise.reject(new SentinelError("unsupported_version", "Unknown RPC"));
+  Object.assign(CLUSTER_RPCS.probeUpgraded, { handle: respondAsOlderNode });
   try {
     await rejects(world.done(broker.alterBrokerConfig(LONGER_RETENTION)), /node 2 runs an older version/);
     const config = { "max.message.bytes": "104857600" };
     await rejects(world.done(broker.createTopic("orders", { config })), /node 2 runs an older version/);
   } finally {
-    Object.defineProperty(NodeService.prototype, "probeUpgraded", probe);
+    Object.assign(CLUSTER_RPCS.probeUpgraded, { handle });
   }
 });
 

@@ -4,7 +4,7 @@ import { PlatformError } from "../../src/base/errors.ts";
 import { LIMITS } from "../../src/base/limits.ts";
 import type { Settings } from "../../src/base/settings.ts";
 import type { Broker } from "../../src/broker/broker.ts";
-import { NodeService } from "../../src/broker/node_service.ts";
+import { CLUSTER_RPCS } from "../../src/broker/operations/cluster.ts";
 import type { FetchRequest } from "../../src/partitions/types.ts";
 import { createHttpApp } from "../../src/http/app.ts";
 import { produceApi } from "../../src/protocols/kafka/wire/messages/produce.ts";
@@ -265,14 +265,16 @@ deepTest("a partition comes back while its node hears that it may remove the rep
   const { world, first, second, third } = await begin();
   const asked = Promise.withResolvers<void>();
   const answered = Promise.withResolvers<void>();
-  const { hasReleased } = NodeService.prototype;
-  NodeService.prototype.hasReleased = async function (...args) {
-    NodeService.prototype.hasReleased = hasReleased;
-    const isReleased = await hasReleased.apply(this, args);
+  const operation = CLUSTER_RPCS.isReplicaRemoved;
+  const { handle } = operation;
+  const delayed: typeof handle = async (...args) => {
+    Object.assign(operation, { handle });
+    const isRemoved = await handle(...args);
     asked.resolve();
     await answered.promise;
-    return isReleased;
+    return isRemoved;
   };
+  Object.assign(operation, { handle: delayed });
   await world.done(first.broker.placement.reassign("orders", [[0, [first, second].map(idOf)]]));
   await world.done(asked.promise);
   await world.done(third.broker.placement.reassign("orders", [[0, [1, 2, 3]]]));

@@ -30,7 +30,7 @@ deepTest(
     await untilSum(cluster, "sentinel_raft_under_replicated_partitions", isAll);
     deepEqual(await samples(cluster, "sentinel_nodes_down"), [1, 1]);
     await httpFace(cluster.broker(1)).json("POST", "/v1/topics/orders/records", Array(100).fill({ value: 1 }));
-    ok(cluster.brokers.some(({ stepTimes }) => stepTimes.replicate.count === 1));
+    ok(cluster.brokers.some((broker) => broker.nodeStats().produceStages.replicate.count === 1));
     await untilSum(cluster, 'sentinel_raft_follower_lag{follower="3"}', (lag) => lag >= 100);
     await cluster.startNode(3);
     await untilSum(cluster, "sentinel_raft_follower_lag", (lag) => lag === 0);
@@ -50,7 +50,7 @@ deepTest("a group's lag is right where its coordinator has no replica, and a nod
   }
   await untilSum(cluster, "sentinel_group_lag{", (lag) => lag === 3 * 4);
   deepEqual(await samples(cluster, "sentinel_partition_high_watermark"), [5, 5, 5]);
-  equal(cluster.controller.stepTimes.replicate.count, 0);
+  equal(cluster.controller.nodeStats().produceStages.replicate.count, 0);
 });
 
 deepTest("an election does not make a group late", async () => {

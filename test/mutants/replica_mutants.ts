@@ -66,8 +66,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     "return true;",
   ]),
   mutant("access: a node that starts goes by the rights that it has on its disk", "cluster-access", [
-    "src/broker/broker.ts",
-    "this.accounts.rejectUntil(() => this.#changes.catchUp());",
+    "src/broker/broker_node.ts",
+    "this.security.rejectUntil(() => this.controllerClient.catchUp());",
     "",
   ]),
   mutant("access: an open connection keeps its first rules", "cluster-access", [
@@ -77,8 +77,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("a call that was passed on is passed on again", "cluster-moves", [
     "src/broker/forwarding/forwarder.ts",
-    "return perform(service, method, args as never);",
-    `return begin(() => perform(service, method, args as never)).result
+    "return this.#handle(method, args);",
+    `return startCancelable(() => this.#handle(method, args)).result
       .catch(() => this.call(this.node % 3 + 1, method, args, 100).result);`,
   ]),
   mutant("a vote is sent before it is stored", "replicas", [

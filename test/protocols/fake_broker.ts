@@ -5,7 +5,7 @@ import { SentinelError } from "../../src/base/errors.ts";
 import { NO_ACCESS } from "../broker/stub_security.ts";
 import { NO_GROUPS } from "../broker/stub_groups.ts";
 import type { GroupsApi } from "../../src/coordinator/group/groups_api.ts";
-import type { PlacementApi } from "../../src/metadata/cluster_status.ts";
+import type { NodeStats } from "../../src/broker/operations/cluster.ts";
 import type { BrokerApi } from "../../src/broker/broker_api.ts";
 import type { KeyIndexProgress, KeyLookup, KeyLookupRequest, KeysApi } from "../../src/partitions/key_index/types.ts";
 import { describeTopicConfig } from "../../src/metadata/describe_config.ts";
@@ -70,7 +70,8 @@ export class FakeBroker implements BrokerApi {
   readonly startedMonotonicMs = 0;
   groups: GroupsApi = NO_GROUPS;
   readonly access = NO_ACCESS;
-  readonly placement: PlacementApi = {
+  readonly placement: BrokerApi["placement"] = {
+    describe: () => new Map(),
     electPreferred: async () => "leads_already",
     reassign: async () => {},
     moves: () => [],
@@ -330,6 +331,11 @@ export class FakeBroker implements BrokerApi {
     return log.logStart;
   }
 
+  async deleteRecords(topic: string, partition: PartitionId, before: Offset | "latest"): Promise<Offset> {
+    const offset = before === "latest" ? (await this.offsetFor(topic, partition, before)).offset : before;
+    return await this.deleteRecordsBefore(topic, partition, offset);
+  }
+
   async createTopic(name: string, options: CreateTopicOptions = {}): Promise<TopicWithState> {
     if (this.topics.has(name)) throw new SentinelError("topic_exists", `topic ${name} exists`);
     this.#make(name, options.partitions);
@@ -438,8 +444,13 @@ export class FakeBroker implements BrokerApi {
     return { path: "/memory", totalBytes: null, usableBytes: null };
   }
 
-  treeStats(): null {
-    return null;
+  describeLocalReplicas(names: readonly string[] | null): ReadonlyMap<string, readonly PartitionState[]> {
+    return new Map((names ?? this.topicNames()).map((name) => [name, this.ownPartitions(name)]));
+  }
+
+  nodeStats(): NodeStats {
+    const { counters, produceLatency, fetchLatency, stepTimes: produceStages, startedMonotonicMs } = this;
+    return { counters, produceLatency, fetchLatency, produceStages, startedMonotonicMs, lsm: null };
   }
 
   describeCluster(): ClusterDescription {

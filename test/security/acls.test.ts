@@ -4,7 +4,7 @@ import { type Acl, CLUSTER } from "../../src/base/acl_rule.ts";
 import { LIMITS } from "../../src/base/limits.ts";
 import { SecurityStore } from "../../src/security/security_store.ts";
 import { Authenticator } from "../../src/broker/authenticator.ts";
-import type { AuthorizedBroker } from "../../src/broker/authorized_broker.ts";
+import type { CallerDispatcher } from "../../src/broker/dispatcher.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { bySize } from "../test_size.ts";
@@ -19,7 +19,7 @@ function gateOf({ broker, clock }: OpenedBroker): Promise<Authenticator> {
 }
 
 /** A client whose certificate says who it is: users need no password then. */
-const clientOf = (gate: Authenticator, user: string, address = HERE): AuthorizedBroker =>
+const clientOf = (gate: Authenticator, user: string, address = HERE): CallerDispatcher =>
   gate.byCertificate(user, address);
 
 test("until there is an ACL users may do all but give rights; from the first one on only what ACLs allow", async () => {

@@ -3,7 +3,6 @@ import { deepEqual, equal, match, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import type { AclRule } from "../../src/base/acl_rule.ts";
 import { LIMITS } from "../../src/base/limits.ts";
-import { AuthorizedBroker } from "../../src/broker/authorized_broker.ts";
 import { aclAuthorizer } from "../../src/security/authorizer.ts";
 import type { Broker } from "../../src/broker/broker.ts";
 import { parseLeaseToken } from "../../src/coordinator/group/lease/types.ts";
@@ -31,7 +30,7 @@ function leasesOf(broker: Broker, ...grants: readonly string[]): LeasesApi {
     ...grants.map((grant) => allow("topic", ...grant.split(" ") as [string, string])),
   ];
   const rights = aclAuthorizer(() => rules, { kind: "user", name: "app" }, () => null);
-  return new AuthorizedBroker(broker.routed, rights, broker.accounts).groups.leases;
+  return broker.routed.forCaller(rights, broker.accounts).groups.leases;
 }
 
 /** Leases the next record and returns it. */

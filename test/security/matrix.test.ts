@@ -1,6 +1,6 @@
 /**
  * Principal × operation × resource, over every API, message, method and route: who may do everything but one thing is
- * refused exactly where `needs.ts` says that this thing is needed.
+ * refused exactly where `required_acls.ts` says that this thing is needed.
  */
 import { deepEqual } from "node:assert/strict";
 import { test } from "node:test";
@@ -15,7 +15,7 @@ import {
   type Resource,
   RESOURCES,
 } from "../../src/base/acl_rule.ts";
-import type { AuthorizedBroker } from "../../src/broker/authorized_broker.ts";
+import type { CallerDispatcher } from "../../src/broker/dispatcher.ts";
 import { Authenticator } from "../../src/broker/authenticator.ts";
 import { KAFKA_HANDLERS } from "../../src/protocols/kafka/handlers.ts";
 import type { MessageName } from "../../src/protocols/native/wire/message_types.ts";
@@ -57,7 +57,7 @@ function allBut(operation: Operation, resource: Resource): AclRule[] {
 interface Question {
   readonly name: string;
   readonly needs: readonly string[];
-  isDenied(view: AuthorizedBroker, topicId: string): Promise<boolean>;
+  isDenied(view: CallerDispatcher, topicId: string): Promise<boolean>;
 }
 
 const QUESTIONS: readonly Question[] = [
@@ -92,7 +92,7 @@ const QUESTIONS: readonly Question[] = [
 /** Where somebody without this right is not refused, but told less, or as if there were no such topic. */
 const TOLD_LESS: Readonly<Record<string, readonly string[]>> = {
   "describe topic": [
-    ...["DeleteTopics", "DescribeLogDirs", "Fetch", "ListConfigResources", "OffsetCommit"].map(kafka),
+    ...["DeleteTopics", "Fetch", "ListConfigResources", "OffsetCommit"].map(kafka),
     ...["OffsetFetch", "Produce"].map(kafka),
     "native committedOffsets",
     "gRPC /sentinel.Sentinel/FetchMetadata",

@@ -1,8 +1,8 @@
 import { deepEqual, equal, match, ok } from "node:assert/strict";
 import { test } from "node:test";
-import { AuthorizedBroker } from "../../src/broker/authorized_broker.ts";
 import { aclAuthorizer, type Authorizer } from "../../src/security/authorizer.ts";
-import type { BrokerApi } from "../../src/broker/broker_api.ts";
+import { CLIENT_OPERATIONS } from "../../src/broker/broker_api.ts";
+import { listOperations } from "../../src/broker/dispatcher.ts";
 import type { FetchRequest } from "../../src/partitions/types.ts";
 import { GRPC_METHODS } from "../../src/protocols/grpc/grpc_methods.ts";
 import { KAFKA_HANDLERS } from "../../src/protocols/kafka/handlers.ts";
@@ -15,29 +15,25 @@ import { recordingRights } from "./recording_authorizer.ts";
 /** Of random requests for one API, until all that it can need was asked for. */
 const ROUNDS_MAX = 20;
 
-/** What the broker itself was called for. */
-function watched(broker: BrokerApi, calls: Set<string>): BrokerApi {
-  const watch = <Target extends object>(target: Target, prefix: string): Target =>
-    new Proxy(target, {
-      get(from, name) {
-        const value: unknown = Reflect.get(from, name, from);
-        if (name === "groups" || name === "keys" || name === "access") return watch(value as object, `${name}.`);
-        if (typeof value !== "function") calls.add(`${prefix}${String(name)}`);
-        else {
-          return (...args: unknown[]): unknown => {
-            // A request that names no partition or no topic asks for nothing.
-            const isEmpty = (name === "fetch" && (args[0] as FetchRequest).partitions.length === 0) ||
-              (name === "partitionStates" && (args[0] as readonly string[]).length === 0);
-            if (!isEmpty) {
-              calls.add(`${prefix}${String(name)}`);
-            }
-            return value.apply(from, args);
-          };
-        }
-        return value;
-      },
-    });
-  return watch(broker, "");
+/** Adds to `calls` the name of each operation whose `handle` runs during `request`. */
+async function watched<Result>(calls: Set<string>, request: () => Promise<Result>): Promise<Result> {
+  const originals = listOperations(CLIENT_OPERATIONS).map(([name, operation]) => {
+    const { handle } = operation;
+    const watching: typeof handle = (node, ...args) => {
+      // A request that names no partition or topic needs no ACL.
+      const isEmpty = (name === "fetch" && (args[0] as FetchRequest).partitions.length === 0) ||
+        (name === "partitionStates" && (args[0] as readonly string[]).length === 0);
+      if (!isEmpty) calls.add(name);
+      return handle(node, ...args);
+    };
+    Object.assign(operation, { handle: watching });
+    return { operation, handle };
+  });
+  try {
+    return await request();
+  } finally {
+    for (const { operation, handle } of originals) Object.assign(operation, { handle });
+  }
 }
 
 /** Calls whose answers are empty for a caller without rights, or are for everybody. */
@@ -51,7 +47,6 @@ const OPEN = new Set([
   "groups.list",
   "groups.ownLags",
   "groups.ownPositions",
-  "partitionCount",
   "learnTopics",
 ]);
 
@@ -74,8 +69,8 @@ test("every Kafka API needs what its row says, and without it does not reach the
       await restoreOrders(broker);
       const { topicId } = broker.describeTopic("orders")!;
       for (let version = versions.min; version <= versions.max; version += 1) {
-        await askKafka(new AuthorizedBroker(watched(broker, calls), nothing()), api, version, random, topicId);
-        const view = new AuthorizedBroker(broker, rights);
+        await watched(calls, () => askKafka(broker.forCaller(nothing()), api, version, random, topicId));
+        const view = broker.forCaller(rights);
         // What a caller is told of its rights is no right that the request needs.
         view.access.allowed = (operations) => operations;
         await askKafka(view, api, version, random, topicId);
@@ -93,10 +88,10 @@ test("every native message needs what its row says, and without it does not reac
   for (const name of Object.keys(NATIVE_NEEDS) as MessageName[]) {
     await restoreOrders(broker);
     const calls = new Set<string>();
-    await askNative(new AuthorizedBroker(watched(broker, calls), nothing()), name);
+    await watched(calls, () => askNative(broker.forCaller(nothing()), name));
     onlyOpen(calls, name);
     const rights = recordingRights();
-    await askNative(new AuthorizedBroker(broker, rights), name);
+    await askNative(broker.forCaller(rights), name);
     deepEqual([...rights.asked].sort(), NATIVE_NEEDS[name], name);
   }
 });
@@ -106,10 +101,10 @@ test("every gRPC method needs what its row says, and without it does not reach t
   await using opened = await openOrders();
   for (const [path, needs] of Object.entries(GRPC_NEEDS)) {
     const calls = new Set<string>();
-    const refused = await askGrpc(new AuthorizedBroker(watched(opened.broker, calls), nothing()), path);
+    const refused = await watched(calls, () => askGrpc(opened.broker.forCaller(nothing()), path));
     onlyOpen(calls, path);
     const rights = recordingRights();
-    const status = await askGrpc(new AuthorizedBroker(opened.broker, rights), path);
+    const status = await askGrpc(opened.broker.forCaller(rights), path);
     deepEqual([...rights.asked].sort(), needs, path);
     if (!path.endsWith("Watch")) equal(status, "0", path);
     // Metadata name the topic with its error.
@@ -127,10 +122,10 @@ test("every HTTP route needs what its row says, and without it does not reach th
   for (const [route, needs] of Object.entries(HTTP_NEEDS)) {
     await restoreOrders(broker);
     const calls = new Set<string>();
-    const refused = await askHttp(new AuthorizedBroker(watched(broker, calls), nothing()), route);
+    const refused = await watched(calls, () => askHttp(broker.forCaller(nothing()), route));
     onlyOpen(calls, route);
     const rights = recordingRights();
-    const status = await askHttp(new AuthorizedBroker(broker, rights), route);
+    const status = await askHttp(broker.forCaller(rights), route);
     deepEqual([...rights.asked].sort(), needs, route);
     // There is no such key, and no token or ACL: this broker asks nobody.
     ok(status < 300 || /\/(?:keys|tokens|acls)/.test(route), `${route}: ${status}`);

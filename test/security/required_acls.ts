@@ -1,15 +1,18 @@
 /**
- * What each way in must need, written down a second time and apart from the rules in `src/broker/access/`: a test holds
- * one against the other. An API, a message or a route without a row here fails it.
+ * The ACLs that each Kafka API, native message, gRPC method and HTTP route checks. The list is independent of the operation
+ * table in `src/broker/operations/`, and tests compare the two. They fail for an API or route that is not listed here.
  */
 
-/** By the API's name. */
-export const KAFKA_NEEDS: Readonly<Record<string, readonly string[]>> = {
-  Produce: ["describe topic", "write topic"],
-  Fetch: ["describe topic", "read topic"],
+/**
+ * By API name, from "Operations and Resources on Protocols" in Kafka's security documentation. It omits the ACLs for
+ * transactions and for inter-broker requests. Where Kafka accepts either of two ACLs, it lists the one on the topic or group.
+ */
+const KAFKA_DOCUMENTED: Readonly<Record<string, readonly string[]>> = {
+  Produce: ["write topic"],
+  Fetch: ["read topic"],
   ListOffsets: ["describe topic"],
   Metadata: ["create topic", "describe topic"],
-  OffsetCommit: ["describe topic", "read group", "read topic"],
+  OffsetCommit: ["read group", "read topic"],
   OffsetFetch: ["describe group", "describe topic"],
   FindCoordinator: ["describe group"],
   JoinGroup: ["read group"],
@@ -18,29 +21,30 @@ export const KAFKA_NEEDS: Readonly<Record<string, readonly string[]>> = {
   SyncGroup: ["read group"],
   DescribeGroups: ["describe group"],
   ListGroups: ["describe group"],
-  // These three are how a client gets in.
+  // Clients send these three before they are authenticated.
   ApiVersions: [],
   SaslHandshake: [],
   SaslAuthenticate: [],
   CreateTopics: ["create topic"],
-  DeleteTopics: ["delete topic", "describe topic"],
-  DeleteRecords: ["delete topic", "describe topic", "describe_configs topic"],
+  DeleteTopics: ["delete topic"],
+  DeleteRecords: ["delete topic"],
+  // The documentation lists IdempotentWrite on the cluster. Since KIP-679, Write on any topic is also sufficient.
   InitProducerId: ["write topic"],
   OffsetForLeaderEpoch: ["describe topic"],
   DescribeConfigs: ["describe_configs cluster", "describe_configs topic"],
-  AlterConfigs: ["alter_configs cluster", "alter_configs topic", "describe topic"],
-  IncrementalAlterConfigs: ["alter_configs cluster", "alter_configs topic", "describe topic"],
-  DescribeLogDirs: ["describe cluster", "describe topic"],
-  CreatePartitions: ["alter topic", "describe topic"],
+  AlterConfigs: ["alter_configs cluster", "alter_configs topic"],
+  IncrementalAlterConfigs: ["alter_configs cluster", "alter_configs topic"],
+  DescribeLogDirs: ["describe cluster"],
+  CreatePartitions: ["alter topic"],
   DeleteGroups: ["delete group"],
   OffsetDelete: ["delete group", "read topic"],
   DescribeProducers: ["read topic"],
-  ListConfigResources: ["describe topic"],
-  ElectLeaders: ["alter cluster", "describe topic"],
-  AlterPartitionReassignments: ["alter cluster", "describe cluster", "describe topic"],
+  ListConfigResources: ["describe_configs cluster"],
+  // The documentation lists ClusterAction, but KIP-183 and Kafka's controller require Alter.
+  ElectLeaders: ["alter cluster"],
+  AlterPartitionReassignments: ["alter cluster"],
   ListPartitionReassignments: ["describe cluster"],
-  // The addresses of the nodes, for everybody who may do anything.
-  DescribeCluster: [],
+  DescribeCluster: ["describe cluster"],
   DescribeTopicPartitions: ["describe topic"],
   DescribeUserScramCredentials: ["describe cluster"],
   AlterUserScramCredentials: ["alter cluster"],
@@ -50,6 +54,23 @@ export const KAFKA_NEEDS: Readonly<Record<string, readonly string[]>> = {
   DescribeClientQuotas: ["describe_configs cluster"],
   AlterClientQuotas: ["alter_configs cluster"],
 };
+
+/** The APIs for which Sentinel's checks differ from Kafka's documentation. */
+const KAFKA_DIFFERENCES: Readonly<Record<string, readonly string[]>> = {
+  // These also check Describe on the topic, to look it up by name or id. The documented ACL implies Describe, so the
+  // additional check matters only if Describe is denied explicitly.
+  Produce: ["describe topic", "write topic"],
+  Fetch: ["describe topic", "read topic"],
+  OffsetCommit: ["describe topic", "read group", "read topic"],
+  DeleteTopics: ["delete topic", "describe topic"],
+  CreatePartitions: ["alter topic", "describe topic"],
+  // It lists the topics that the caller may describe.
+  ListConfigResources: ["describe topic"],
+  // Every authenticated client may read the addresses of the nodes, which Metadata also returns.
+  DescribeCluster: [],
+};
+
+export const KAFKA_NEEDS = { ...KAFKA_DOCUMENTED, ...KAFKA_DIFFERENCES };
 
 /** By the message's name. */
 export const NATIVE_NEEDS: Readonly<Record<string, readonly string[]>> = {

@@ -1,6 +1,6 @@
 /**
- * Has things done on the node that can do them: this one or another. A call from another node is served here or
- * refused, never forwarded.
+ * Runs an operation on the node responsible for it (partition leader, coordinator or controller), locally or by RPC.
+ * A request is forwarded at most once: a node that receives a forwarded request either handles it or rejects it.
  */
 import { formatAddress } from "../../base/address.ts";
 import type { Pending } from "../../base/async.ts";
@@ -8,50 +8,59 @@ import { asSentinelError, type ErrorCode, SentinelError } from "../../base/error
 import type { NodeId, Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { ClusterView } from "../../cluster/cluster_view.ts";
-import type { MetadataLog } from "../../metadata/metadata_log.ts";
 import { type Peers, type PendingCall, RpcError } from "../../cluster/peers.ts";
+import type { MetadataLog } from "../../metadata/metadata_log.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { decodeCall, decodeOutcome, encodeCall, encodeOutcome, type RpcResponse } from "./rpc_codec.ts";
-import { NodeService } from "../node_service.ts";
 
-export type MethodName = keyof NodeService;
-export type Arguments<Method extends MethodName> = Parameters<NodeService[Method]>;
-type Returned<Method extends MethodName> = Awaited<ReturnType<NodeService[Method]>>;
-export type Answer<Method extends MethodName> = Returned<Method> extends Pending<infer Result> ? Result
-  : Returned<Method>;
+/** A method that nodes serve to each other. */
+export interface RpcMethod {
+  /** Returns a promise, or a `Pending` if the caller can cancel the wait. */
+  handle(args: readonly unknown[]): unknown;
+  /** Whether the calling node must apply the responding node's metadata before it returns the result. */
+  readonly awaitsMetadata: boolean;
+  /** Whether a node may serve the method before it has applied the calling node's metadata. */
+  readonly allowsStaleMetadata: boolean;
+}
 
-/** The node that can serve a call now. */
+/** Finds the node that is currently responsible for a request. */
 export interface RouteTarget {
-  /** What has this owner, for the caller to read. */
-  readonly of: string;
-  /** Null when no such node is known. */
+  /** Names the partition, group or cluster at the start of an error message. */
+  readonly name: string;
+  /** Returns null if no such node is known. It is called again before each attempt. */
   node(): NodeId | null;
 }
 
-export interface AskOptions {
-  /** Whether the call may be repeated after an unknown outcome, because it is idempotent. */
+export interface ForwardOptions {
+  /** Whether the call may be retried when its outcome is unknown. */
   readonly idempotent: boolean;
-  /** This node changes and keeps the arguments when it does it, as a log does with a batch: they cannot be sent again. */
+  /** Set if a local attempt modifies and keeps the arguments, as a log does with a batch, so they cannot be resent. */
   readonly keepsArguments?: boolean;
-  /** For how long the answer may be waited for by itself. Default: it comes at once. */
+  /** How long the method may wait by design, as in a long poll. Defaults to 0. */
   readonly waitMs?: number;
+}
+
+export interface FailedCall {
+  readonly node: NodeId;
+  readonly error: unknown;
 }
 
 export interface ForwarderOptions {
   readonly node: NodeId;
-  /** Null: this node is alone. */
+  /** Null on a standalone broker. */
   readonly peers: Pick<Peers, "call"> | null;
   readonly metadata: Pick<MetadataLog, "appliedOffset" | "whenApplied">;
   readonly view?: Pick<ClusterView, "nodes" | "down"> | undefined;
   readonly clock: Clock;
-  readonly service: NodeService;
+  /** The methods by their name on the wire. */
+  readonly methods: ReadonlyMap<string, RpcMethod>;
 }
 
 export class Forwarder {
   readonly node: NodeId;
   readonly #options: ForwarderOptions;
   #isStopping = false;
-  /** Set when the broker closes: it hears of no new leader, so calls are not tried again. */
+  /** Set when the broker closes. It learns of no new leaders after that, so calls are no longer retried. */
   isClosed = false;
 
   constructor(options: ForwarderOptions) {
@@ -59,84 +68,68 @@ export class Forwarder {
     this.node = options.node;
   }
 
-  /** From now on other nodes are told to ask elsewhere. */
+  /** Rejects all further RPCs with `not_leader`, so that other nodes retry them on the next leader. */
   stop(): void {
     this.#isStopping = true;
   }
 
   /**
-   * Asks the owner, and whoever owns it next, until it is done or refused. Fails with `not_leader` when no node could
-   * be asked for `forwardTimeoutMs`, and with `timed_out` and the fact `outcome: "unknown"` when the answer was lost.
+   * Calls the target, and retries on its successors until one of them completes or rejects the request. Canceling the
+   * result ends a long poll, on whichever node it is waiting.
+   *
+   * Fails with `not_leader` if no node accepts the request within `forwardTimeoutMs`. Fails with `timed_out` and the
+   * detail `outcome: "unknown"` if the response was lost and the request cannot be retried.
    */
-  forward<Method extends MethodName>(
-    owner: RouteTarget,
-    method: Method,
-    args: Arguments<Method>,
-    options: AskOptions,
-  ): Promise<Answer<Method>> {
-    return this.askWaiting(owner, method, args, options).result;
-  }
-
-  /** The same for what waits by itself: `cancel` ends that wait, wherever it is. */
-  askWaiting<Method extends MethodName>(
-    owner: RouteTarget,
-    method: Method,
-    args: Arguments<Method>,
-    options: AskOptions,
-  ): Pending<Answer<Method>> {
-    let call: Pending<unknown> | null = null;
-    let isCancelled = false;
+  forward(target: RouteTarget, method: string, args: readonly unknown[], options: ForwardOptions): Pending<unknown> {
+    let current: Pending<unknown> | null = null;
+    let isCanceled = false;
     const cancel = (): void => {
-      isCancelled = true;
-      call?.cancel();
+      isCanceled = true;
+      current?.cancel();
     };
-    const begin = (node: NodeId, msMax: number): Promise<Answer<Method>> => {
-      const begun = this.call(node, method, args, msMax);
-      call = begun;
-      if (isCancelled) begun.cancel();
-      return begun.result;
+    const attempt = (node: NodeId, timeoutMs: number): Promise<unknown> => {
+      const call = current = this.call(node, method, args, timeoutMs);
+      if (isCanceled) call.cancel();
+      return call.result;
     };
-    return { result: this.#untilDone(owner, begin, options), cancel };
+    return { result: this.#retry(target, attempt, options), cancel };
   }
 
-  async #untilDone<Result>(
-    owner: RouteTarget,
-    begin: (node: NodeId, msMax: number) => Promise<Result>,
-    { idempotent, keepsArguments = false, waitMs = 0 }: AskOptions,
-  ): Promise<Result> {
+  async #retry(
+    target: RouteTarget,
+    attempt: (node: NodeId, timeoutMs: number) => Promise<unknown>,
+    { idempotent, keepsArguments = false, waitMs = 0 }: ForwardOptions,
+  ): Promise<unknown> {
     const { clock, peers } = this.#options;
-    if (peers === null) return await begin(this.node, 0);
+    if (peers === null) return await attempt(this.node, 0);
     const deadlineMs = clock.monotonicMs() + LIMITS.forwardTimeoutMs;
     while (true) {
-      const node = owner.node();
-      let refusal = `${owner.of} has no leader now`;
+      const node = target.node();
+      let reason = `${target.name} has no leader`;
       if (node !== null) {
         try {
-          return await begin(node, waitMs + deadlineMs - clock.monotonicMs());
+          return await attempt(node, waitMs + deadlineMs - clock.monotonicMs());
         } catch (thrown) {
-          const isUnknown = isOutcomeUnknown(thrown) || (node !== this.node && isStopping(thrown));
-          const isSpent = keepsArguments && node === this.node;
-          if (isUnknown && (!idempotent || isSpent)) throw unknownOutcome(thrown as Error);
+          const isUnknown = isOutcomeUnknown(thrown) || (node !== this.node && isShuttingDown(thrown));
+          const areArgumentsUsed = keepsArguments && node === this.node;
+          if (isUnknown && (!idempotent || areArgumentsUsed)) throw unknownOutcome(thrown as Error);
           if (!isUnknown && !isWrongNode(thrown)) throw thrown;
-          refusal = (thrown as Error).message;
+          reason = (thrown as Error).message;
         }
       }
-      if (this.isClosed || clock.monotonicMs() + LIMITS.ownerRetryMs >= deadlineMs) throw this.unavailable(refusal);
-      await this.pause();
+      if (this.isClosed || clock.monotonicMs() + LIMITS.ownerRetryMs >= deadlineMs) throw this.unavailable(reason);
+      await this.backOff();
     }
   }
 
-  /** Resolves when the nodes that are up know the metadata as far as this one, or after `metadataLagMsMax`. */
-  async whenOthersKnow(): Promise<void> {
-    // No question is answered before that, and this one costs nothing.
+  /** Resolves when every node that is up has applied the metadata that this node has, or after `metadataLagMsMax`. */
+  async waitForOthersToCatchUp(): Promise<void> {
+    // A node catches up before it serves an RPC, and this RPC does nothing for an empty list of topics.
     await this.callOthers("ownPartitions", [[]]);
   }
 
   /** Calls every other node that is up, waiting `metadataLagMsMax` at most. Returns the calls that failed. */
-  async callOthers<Method extends MethodName>(
-    method: Method,
-    args: Arguments<Method>,
-  ): Promise<{ readonly node: NodeId; readonly error: unknown }[]> {
+  async callOthers(method: string, args: readonly unknown[]): Promise<FailedCall[]> {
     const others = this.#options.view?.nodes.filter(({ id }) => id !== this.node) ?? [];
     const failures = await Promise.all(
       others.map(({ id: node }) =>
@@ -146,69 +139,71 @@ export class Forwarder {
     return failures.flat();
   }
 
-  /** `not_leader`, with the nodes that are down. */
+  /** Returns a `not_leader` error that also lists the nodes that are down. */
   unavailable(detail: string): SentinelError {
     const down = this.#options.view?.down.map((node) => `node ${node.id} (${formatAddress(node)})`) ?? [];
     return new SentinelError("not_leader", down.length === 0 ? detail : `${detail}. Down: ${down.join(", ")}`);
   }
 
-  /** Asks one node, once. Fails with what it refuses, or with `RpcError`. */
-  call<Method extends MethodName>(
-    node: NodeId,
-    method: Method,
-    args: Arguments<Method>,
-    timeoutMs: number,
-  ): Pending<Answer<Method>> {
-    const { peers, service, metadata } = this.#options;
-    if (node === this.node) return begin(() => perform(service, method, args)) as Pending<Answer<Method>>;
-    if (peers === null) return begin(() => Promise.reject(new RpcError(`There is no node ${node}`, false)));
+  /** Calls one node, without retrying. Fails with that node's error, or with `RpcError` if no response arrives. */
+  call(node: NodeId, method: string, args: readonly unknown[], timeoutMs: number): Pending<unknown> {
+    const { peers, methods, metadata } = this.#options;
+    if (node === this.node) return startCancelable(() => this.#handle(method, args));
+    if (peers === null) {
+      return startCancelable(() => Promise.reject(new RpcError(`Node ${node} does not exist`, false)));
+    }
     const request = encodeCall({ method, args, metadataOffset: metadata.appliedOffset });
     const pending = peers.call(node, request, Math.max(1, Math.ceil(timeoutMs)));
-    const handleRpc = async (): Promise<Answer<Method>> => {
-      const outcome = decodeOutcome(await pending.result);
-      if ("error" in outcome) throw outcome.error;
-      // This node applies the change before it answers the caller.
-      if (CHANGES.has(method) && !(await this.#knows(outcome.metadataOffset, timeoutMs))) {
-        const detail = `Node ${this.node} does not know yet what node ${node} has changed`;
+    const receive = async (): Promise<unknown> => {
+      const response = decodeOutcome(await pending.result);
+      if ("error" in response) throw response.error;
+      // The client must be able to read its own change from this node.
+      if (methods.get(method)?.awaitsMetadata && !(await this.#waitForMetadata(response.metadataOffset, timeoutMs))) {
+        const detail = `Timed out waiting for node ${this.node} to apply the metadata change from node ${node}`;
         throw new SentinelError("timed_out", detail, { facts: { outcome: "unknown" } });
       }
-      return outcome.value as Answer<Method>;
+      return response.value;
     };
-    return { result: handleRpc(), cancel: () => pending.cancel() };
+    return { result: receive(), cancel: () => pending.cancel() };
   }
 
-  /** Does what another node asks for. Never fails. */
+  /** Serves an RPC from another node. The result never rejects, because errors are encoded in the response. */
   handleRpc(request: Uint8Array): PendingCall {
-    const { metadata, service } = this.#options;
-    const pending = begin(async () => {
-      if (this.#isStopping) throw new SentinelError("not_leader", `Node ${this.node} is stopping`);
+    const { metadata, methods } = this.#options;
+    const pending = startCancelable(async () => {
+      if (this.#isStopping) throw new SentinelError("not_leader", `Node ${this.node} is shutting down`);
       const { method, args, metadataOffset } = decodeCall(request);
-      // A node must be able to report that its metadata log is corrupt.
-      if (method !== "ownTroubles" && !(await this.#knows(metadataOffset, LIMITS.metadataLagMsMax))) {
-        throw new SentinelError("not_leader", `Node ${this.node} does not know yet what the caller knows`);
+      const mustCatchUp = methods.get(method)?.allowsStaleMetadata !== true;
+      if (mustCatchUp && !(await this.#waitForMetadata(metadataOffset, LIMITS.metadataLagMsMax))) {
+        throw new SentinelError("not_leader", `Node ${this.node} has not caught up with the calling node's metadata`);
       }
-      if (isMethod(method)) return perform(service, method, args as never);
-      throw new SentinelError("unsupported_version", `Node ${this.node} does not know how to do ${method}`);
+      return this.#handle(method, args);
     });
-    const outcome = async (): Promise<Uint8Array> => {
-      let answered: RpcResponse;
+    const respond = async (): Promise<Uint8Array> => {
+      let response: RpcResponse;
       try {
-        answered = { value: await pending.result, metadataOffset: metadata.appliedOffset };
+        response = { value: await pending.result, metadataOffset: metadata.appliedOffset };
       } catch (thrown) {
-        answered = { error: asSentinelError(thrown) };
+        response = { error: asSentinelError(thrown) };
       }
-      return encodeOutcome(answered);
+      return encodeOutcome(response);
     };
-    return { result: outcome(), cancel: pending.cancel };
+    return { result: respond(), cancel: pending.cancel };
   }
 
-  /** Some time in which another node may be elected. */
-  pause(): Promise<void> {
+  /** Waits before a retry, to give an election time to complete. */
+  backOff(): Promise<void> {
     return new Promise((resolve) => void this.#options.clock.after(LIMITS.ownerRetryMs, resolve));
   }
 
-  /** Whether this node gets to know the changes of the metadata below `offset` in time. */
-  async #knows(offset: Offset, timeoutMs: number): Promise<boolean> {
+  #handle(name: string, args: readonly unknown[]): unknown {
+    const method = this.#options.methods.get(name);
+    if (method !== undefined) return method.handle(args);
+    throw new SentinelError("unsupported_version", `Node ${this.node} does not support the ${name} RPC`);
+  }
+
+  /** Returns whether this node applies every metadata record before `offset` within the timeout. */
+  async #waitForMetadata(offset: Offset, timeoutMs: number): Promise<boolean> {
     const { metadata, clock } = this.#options;
     if (offset <= metadata.appliedOffset) return true;
     return await new Promise<boolean>((resolve, reject) => {
@@ -221,46 +216,19 @@ export class Forwarder {
   }
 }
 
-/** What changes the metadata. */
-const CHANGES: ReadonlySet<MethodName> = new Set<MethodName>([
-  "createTopic",
-  "getOrCreateTopic",
-  "deleteTopic",
-  "alterTopic",
-  "alterBrokerConfig",
-  "reassign",
-  "removeNode",
-  "createToken",
-  "revokeToken",
-  "setPasswords",
-  "removePasswords",
-  "createAcls",
-  "deleteAcls",
-  "alterQuotas",
-  "learnMetadata",
-]);
-
-function perform<Method extends MethodName>(service: NodeService, method: Method, args: Arguments<Method>): unknown {
-  return (service[method] as (...all: Arguments<Method>) => unknown).apply(service, args);
-}
-
-function isMethod(name: string): name is MethodName {
-  return name !== "constructor" && Object.hasOwn(NodeService.prototype, name);
-}
-
-/** Runs work that may be a wait by itself, which `cancel` then ends. */
-function begin<Result>(work: () => unknown): Pending<Result> {
+/** Calls `work` synchronously. If it produces a `Pending`, canceling the returned one cancels that too. */
+function startCancelable(work: () => unknown): Pending<unknown> {
   let inner: Pending<unknown> | null = null;
-  let isCancelled = false;
-  const run = async (): Promise<Result> => {
-    const begun = await work();
-    if (!isPending(begun)) return begun as Result;
-    inner = begun;
-    if (isCancelled) inner.cancel();
-    return await inner.result as Result;
+  let isCanceled = false;
+  const run = async (): Promise<unknown> => {
+    const started = await work();
+    if (!isPending(started)) return started;
+    inner = started;
+    if (isCanceled) inner.cancel();
+    return await inner.result;
   };
   const cancel = (): void => {
-    isCancelled = true;
+    isCanceled = true;
     inner?.cancel();
   };
   return { result: run(), cancel };
@@ -270,16 +238,16 @@ function isPending(value: unknown): value is Pending<unknown> {
   return typeof value === "object" && value !== null && "result" in value && "cancel" in value;
 }
 
-const ELSEWHERE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const WRONG_NODE_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   "not_leader",
   "not_coordinator",
   "coordinator_loading",
 ]);
 
-/** Another node can do it, or this one soon, and it has not been done. */
+/** Returns whether the request certainly had no effect, and may succeed on another node or on the same node later. */
 export function isWrongNode(thrown: unknown): boolean {
   if (thrown instanceof RpcError) return !thrown.wasSent;
-  return thrown instanceof SentinelError && ELSEWHERE.has(thrown.code) && thrown.facts["outcome"] !== "unknown";
+  return thrown instanceof SentinelError && WRONG_NODE_CODES.has(thrown.code) && thrown.facts["outcome"] !== "unknown";
 }
 
 function isOutcomeUnknown(thrown: unknown): boolean {
@@ -287,12 +255,12 @@ function isOutcomeUnknown(thrown: unknown): boolean {
   return thrown instanceof SentinelError && thrown.facts["outcome"] === "unknown";
 }
 
-/** The node has stopped before it could tell. */
-function isStopping(thrown: unknown): boolean {
+/** A node that shuts down during a request cannot report whether the request took effect. */
+function isShuttingDown(thrown: unknown): boolean {
   return thrown instanceof SentinelError && thrown.code === "shutting_down";
 }
 
 function unknownOutcome(thrown: Error): SentinelError {
-  const detail = `It is unknown whether the request was done: ${thrown.message}`;
+  const detail = `The request may or may not have been applied: ${thrown.message}`;
   return new SentinelError("timed_out", detail, { facts: { outcome: "unknown" }, cause: thrown });
 }

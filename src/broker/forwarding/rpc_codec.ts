@@ -7,6 +7,7 @@ import type { Offset } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { type CborValue, decodeCbor, isCborError } from "../../cbor/decode_cbor.ts";
 import { type CborInput, encodeCbor } from "../../cbor/encode_cbor.ts";
+import type { ReadMemory } from "../../partitions/types.ts";
 import { parseRecordBatch, RecordBatch } from "../../records/record_batch.ts";
 
 export interface RpcRequest {
@@ -94,7 +95,7 @@ function objectToCbor(value: object): CborInput {
 /** Callbacks and budgets of memory are of this process, and nothing to be told. */
 function isData(member: unknown): boolean {
   if (typeof member !== "object" || member === null) return member !== undefined && typeof member !== "function";
-  return !("take" in member && typeof member.take === "function");
+  return typeof (member as Partial<ReadMemory>).giveBack !== "function";
 }
 
 function fromCbor(value: CborValue): unknown {
@@ -121,7 +122,7 @@ function entriesOf(value: CborValue | undefined): [CborValue, CborValue][] {
 /** Its records are checked where they are stored or read. */
 function batchOf(bytes: Uint8Array): RecordBatch {
   const batch = parseRecordBatch(bytes, 0, { verifyCrc: false, batchBytesMax: LIMITS.frameBytesMax });
-  if ("fault" in batch) throw unreadable(`a batch is none: ${batch.detail}`);
+  if (!(batch instanceof RecordBatch)) throw unreadable(`a batch is none: ${batch.detail}`);
   if (batch.sizeBytes !== bytes.length) throw unreadable("a batch is shorter than its bytes");
   return batch;
 }

@@ -9,7 +9,9 @@ import type { FetchedPartition, FetchPartition, FetchRequest } from "../../parti
 import { type Forwarder, isWrongNode } from "./forwarder.ts";
 
 export interface ScatterFetchOptions {
-  readonly calls: Forwarder;
+  readonly forwarder: Forwarder;
+  /** Sends one fetch to one node, which may be this one. */
+  readonly fetchFrom: (leader: NodeId, request: FetchRequest) => Pending<readonly FetchedPartition[]>;
   readonly clock: Clock;
   /** Null: no leader is known now. */
   readonly leaderOf: (partition: FetchPartition) => NodeId | null;
@@ -39,20 +41,20 @@ export class ScatterFetch {
   }
 
   async run(): Promise<readonly FetchedPartition[]> {
-    const { clock, calls } = this.#options;
+    const { clock, forwarder } = this.#options;
     const startedMs = clock.monotonicMs();
     while (true) {
       const passedMs = clock.monotonicMs() - startedMs;
       const answer = await this.#fetchOnce(Math.max(0, this.#request.waitMs - passedMs));
       const isOver = clock.monotonicMs() - startedMs >= Math.max(this.#request.waitMs, LIMITS.forwardTimeoutMs);
-      const isComplete = !answer.some(isAway) || answer.some(({ batches }) => batches.length > 0);
-      if (isComplete || isOver || this.#isCancelled || calls.isClosed) {
+      const isWhole = !answer.some(isAway) || answer.some(({ batches }) => batches.length > 0);
+      if (isWhole || isOver || this.#isCancelled || forwarder.isClosed) {
         return withinBytes(answer, this.#request.maxBytes);
       }
       this.#partitions = this.#partitions.map((partition, at) =>
         answer[at]!.error === undefined ? { ...partition, offset: answer[at]!.offset } : partition
       );
-      await calls.pause();
+      await forwarder.backOff();
     }
   }
 
@@ -84,16 +86,16 @@ export class ScatterFetch {
 
   /** What the leader answers of its partitions, or for each why there is no answer. */
   #ask(leader: NodeId | null, places: readonly number[], waitMs: number): Pending<readonly FetchedPartition[]> {
-    const { calls } = this.#options;
+    const { forwarder } = this.#options;
     const partitions = places.map((at) => this.#partitions[at]!);
     const refused = (error: SentinelError): readonly FetchedPartition[] =>
       partitions.map(({ topic, partition }) => ({ topic, partition, error, ...NOTHING }));
     if (leader === null) {
       const error = new SentinelError("not_leader", "The partition has no leader now");
-      return { result: calls.pause().then(() => refused(error)), cancel: () => {} };
+      return { result: forwarder.backOff().then(() => refused(error)), cancel: () => {} };
     }
     const request = { ...this.#request, partitions, waitMs };
-    const pending = leader === calls.node ? this.#call(leader, request) : this.#callWithinMemory(leader, request);
+    const pending = leader === forwarder.node ? this.#call(leader, request) : this.#callWithinMemory(leader, request);
     const answer = async (): Promise<readonly FetchedPartition[]> => {
       try {
         return await pending.result;
@@ -107,7 +109,7 @@ export class ScatterFetch {
   }
 
   #call(leader: NodeId, request: FetchRequest): Pending<readonly FetchedPartition[]> {
-    return this.#options.calls.call(leader, "fetch", [request], request.waitMs + LIMITS.forwardTimeoutMs);
+    return this.#options.fetchFrom(leader, request);
   }
 
   /** A fetch that waits for records holds no memory. When the leader has much, room is found here, and it is asked again. */

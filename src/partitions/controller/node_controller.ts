@@ -20,7 +20,7 @@ export interface NodeControllerOptions {
   readonly member: ClusterMember;
   readonly metadata: MetadataLog;
   readonly clock: Clock;
-  /** See `PlacementApi`. */
+  /** See `PLACEMENT_OPERATIONS.reassign`. */
   readonly reassign: (topic: string, wanted: readonly WantedMove[]) => Promise<void>;
 }
 
@@ -61,7 +61,7 @@ export class NodeController {
     return { nodes, viewAgeMs: Math.round(nowMs - this.#controllerSeenMs) };
   }
 
-  /** On the controller: see `PlacementApi.removeNode`. */
+  /** On the controller: see `PLACEMENT_OPERATIONS.removeNode`. */
   remove(node: NodeId): Promise<void> {
     return this.#options.nodes.leave(node, (staying) => {
       const fault = removalFault(node, { ...this.#layout, staying });
@@ -69,7 +69,7 @@ export class NodeController {
     });
   }
 
-  /** See `PlacementApi.balance`. */
+  /** See `PLACEMENT_OPERATIONS.balance`. */
   async balance(isDryRun: boolean): Promise<readonly OngoingReassignment[]> {
     const moves = balancingReassignments(this.#layout);
     if (!isDryRun) await this.#begin(moves);

@@ -5,6 +5,7 @@
  * Only topic and broker configs can be altered. Validation order and error messages follow Kafka's ConfigAdminManager
  * and ConfigurationControlManager.
  */
+import { SentinelError } from "../../base/errors.ts";
 import type { ConfigEntry, ConfigSource, ConfigType } from "../../metadata/config_entry.ts";
 import { topicNameFault } from "../../metadata/topic_name.ts";
 import type { TopicChange } from "../../partitions/types.ts";
@@ -113,17 +114,14 @@ async function alterTopic(
   const { broker } = context;
   if (name === "") return invalid("Default topic resources are not allowed.");
   try {
-    if (broker.partitionCount(name) === null) {
-      const nameError = topicNameFault(name);
-      if (nameError !== null) return { errorCode: KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION, errorMessage: nameError };
-      const errorMessage = `The topic '${name}' does not exist.`;
-      return { errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage };
-    }
     if (validateOnly) broker.checkTopicChange(name, change);
     else await broker.alterTopic(name, change);
     return NO_ADMIN_ERROR;
   } catch (thrown) {
-    return adminError(thrown, context);
+    if (!(thrown instanceof SentinelError) || thrown.code !== "unknown_topic") return adminError(thrown, context);
+    const nameError = topicNameFault(name);
+    if (nameError !== null) return { errorCode: KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION, errorMessage: nameError };
+    return { errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage: `The topic '${name}' does not exist.` };
   }
 }
 

@@ -2,7 +2,7 @@ import type { Cancelable } from "../../base/async.ts";
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { QuotaKey } from "../../base/quota.ts";
-import { ClientView } from "../../broker/client_view.ts";
+import { ClientIdCache } from "../../broker/dispatcher.ts";
 import type { ClientQuota } from "../../security/quotas.ts";
 import type { RefCount } from "../../bytes/ref_count.ts";
 import { isSchemaError } from "../../schema/message_schema.ts";
@@ -72,7 +72,7 @@ export class KafkaSession {
   #fatalError: SentinelError | null = null;
   #isEnded = false;
   #pausedUntilMs = -Infinity;
-  readonly #view = new ClientView();
+  readonly #view = new ClientIdCache();
 
   constructor(services: KafkaServices, registry: HandlerRegistry, peer: string) {
     this.#services = services;

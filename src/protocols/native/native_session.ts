@@ -2,7 +2,7 @@ import { unreachable } from "../../base/assert.ts";
 import type { Cancelable } from "../../base/async.ts";
 import { asSentinelError, type ErrorCode, SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
-import { ClientView } from "../../broker/client_view.ts";
+import { ClientIdCache } from "../../broker/dispatcher.ts";
 import type { RefCount } from "../../bytes/ref_count.ts";
 import { workWithin } from "../../security/quotas.ts";
 import {
@@ -90,7 +90,7 @@ export class NativeSession {
 
   constructor(options: NativeSessionOptions) {
     const connection = { clientName: "native" };
-    const view = new ClientView();
+    const view = new ClientIdCache();
     this.#context = {
       ...options,
       get broker() {

@@ -6,7 +6,8 @@ import { SentinelError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { decodeOutcome, encodeCall, encodeOutcome } from "../../../src/broker/forwarding/rpc_codec.ts";
 import { Forwarder } from "../../../src/broker/forwarding/forwarder.ts";
-import { NodeService, type NodeServiceOptions } from "../../../src/broker/node_service.ts";
+import type { BrokerNode } from "../../../src/broker/broker_node.ts";
+import { rpcMethods } from "../../../src/broker/dispatcher.ts";
 import { RpcError } from "../../../src/cluster/peers.ts";
 import { ManualClock } from "../../manual_clock.ts";
 
@@ -38,8 +39,8 @@ function open(answers: (Error | { readonly value: unknown })[] = []) {
       return { result, cancel: () => {} };
     },
   };
-  const service = new NodeService({ metadata: { whenCurrent: async () => {} } } as unknown as NodeServiceOptions);
-  const calls = new Forwarder({ node: 1, peers, metadata, clock, service });
+  const methods = rpcMethods({ metadata: { whenCurrent: async () => {} } } as unknown as BrokerNode);
+  const calls = new Forwarder({ node: 1, peers, metadata, clock, methods });
   /** Lets time pass until the promise is settled. */
   const settled = async <Result>(result: Promise<Result>): Promise<Result> => {
     let isOver = false;
@@ -55,26 +56,28 @@ function open(answers: (Error | { readonly value: unknown })[] = []) {
 }
 
 const ownedBy = (...nodes: (number | null)[]) => ({
-  of: "orders-0",
+  name: "orders-0",
   node: () => nodes.length > 1 ? nodes.shift()! : nodes[0]!,
 });
 
 test("each next leader is asked until the call is done", async () => {
   const { calls, asked, settled } = open([ELSEWHERE, UNSENT, { value: 5 }]);
   const args = ["orders", 0, 5] as const;
-  equal(await settled(calls.forward(ownedBy(2, null, 2, 3), "deleteRecordsBefore", [...args], ONCE)), 5);
+  equal(await settled(calls.forward(ownedBy(2, null, 2, 3), "deleteRecordsBefore", [...args], ONCE).result), 5);
   deepEqual(asked, [2, 2, 3]);
 });
 
 test("without a leader it is refused in the end", async () => {
   const { calls, clock, settled } = open();
-  await rejects(settled(calls.forward(ownedBy(null), "allocateProducerId", [], REPEATABLE)), { code: "not_leader" });
+  await rejects(settled(calls.forward(ownedBy(null), "allocateProducerId", [], REPEATABLE).result), {
+    code: "not_leader",
+  });
   ok(clock.monotonicMs() <= LIMITS.forwardTimeoutMs + LIMITS.ownerRetryMs);
 });
 
 test("a broker that has closed does not wait for a leader", async () => {
   const { calls, clock, settled } = open();
-  const asking = calls.forward(ownedBy(null), "allocateProducerId", [], REPEATABLE);
+  const asking = calls.forward(ownedBy(null), "allocateProducerId", [], REPEATABLE).result;
   calls.isClosed = true;
   await rejects(settled(asking), { code: "not_leader" });
   ok(clock.monotonicMs() <= 3 * LIMITS.ownerRetryMs);
@@ -83,10 +86,10 @@ test("a broker that has closed does not wait for a leader", async () => {
 for (const [what, lost] of Object.entries({ "the answer": LOST, "the lead": MAYBE_DONE })) {
   test(`when ${what} is lost, only what does no harm is asked again`, async () => {
     const again = open([lost, { value: 7n }]);
-    equal(await again.settled(again.calls.forward(ownedBy(2), "allocateProducerId", [], REPEATABLE)), 7n);
+    equal(await again.settled(again.calls.forward(ownedBy(2), "allocateProducerId", [], REPEATABLE).result), 7n);
     const once = open([lost, { value: 7n }]);
     await rejects(
-      once.settled(once.calls.forward(ownedBy(2), "allocateProducerId", [], ONCE)),
+      once.settled(once.calls.forward(ownedBy(2), "allocateProducerId", [], ONCE).result),
       (thrown: SentinelError) => {
         deepEqual([thrown.code, thrown.facts], ["timed_out", { outcome: "unknown" }]);
         return true;
@@ -98,13 +101,17 @@ for (const [what, lost] of Object.entries({ "the answer": LOST, "the lead": MAYB
 
 test("a refusal is passed on as it is", async () => {
   const { calls, settled } = open([new SentinelError("topic_exists", "It is there")]);
-  await rejects(settled(calls.forward(ownedBy(2), "createTopic", ["orders", {}], ONCE)), { code: "topic_exists" });
+  await rejects(settled(calls.forward(ownedBy(2), "createTopic", ["orders", {}], ONCE).result), {
+    code: "topic_exists",
+  });
 });
 
 test("a change is known here before its caller hears of it", async () => {
   const { calls, metadata } = open([{ value: undefined }]);
   let isOver = false;
-  const changed = calls.forward(ownedBy(2), "createTopic", ["orders", {}], ONCE).then(() => void (isOver = true));
+  const changed = calls.forward(ownedBy(2), "createTopic", ["orders", {}], ONCE).result.then(() =>
+    void (isOver = true)
+  );
   while (metadata.waiting.length === 0) await nextTurn();
   await nextTurn();
   equal(isOver, false);

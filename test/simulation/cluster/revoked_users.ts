@@ -6,6 +6,7 @@ import { aclSchema, principalOf } from "../../../src/base/acl_rule.ts";
 import type { Offset } from "../../../src/base/ids.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import type { SecurityApi } from "../../../src/security/types.ts";
+import type { Dispatcher } from "../../../src/broker/dispatcher.ts";
 import { Authenticator } from "../../../src/broker/authenticator.ts";
 import type { BrokerApi } from "../../../src/broker/broker_api.ts";
 import { ClusterClient, NoAnswer } from "./cluster_client.ts";
@@ -94,7 +95,12 @@ export class BarredUsers {
     if (!user.connections.has(broker)) {
       if (host.broker === null || host.process === null) throw new NoAnswer(`${host.name} has ended`);
       const { platform } = host.process;
-      const gate = await Authenticator.open({ broker, access: host.broker.accounts, platform, adminPasswords: [] });
+      const gate = await Authenticator.open({
+        broker: broker as Dispatcher,
+        access: host.broker.accounts,
+        platform,
+        adminPasswords: [],
+      });
       user.connections.set(broker, gate.byUser(user.name, "10.0.0.1"));
     }
     const isBarred = host.knownOffset >= user.barredOffset;

@@ -4,6 +4,7 @@
  * progress. Error messages follow Kafka's ReplicationControlManager where it has an equivalent.
  */
 import type { BrokerApi } from "../../../broker/broker_api.ts";
+import type { PartitionPlacement } from "../../../broker/operations/cluster.ts";
 import { type AdminError, adminError, NO_ADMIN_ERROR } from "../admin_error.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { nodesOf, validateReplicaList } from "../replica_assignment.ts";
@@ -17,9 +18,10 @@ type RequestedPartition = AlterPartitionReassignmentsRequest["topics"][number]["
 
 export const alterPartitionReassignmentsHandler = defineHandler(alterPartitionReassignmentsApi, {
   async handle({ allowReplicationFactorChange, topics }, context) {
+    const placements = context.broker.placement.describe(topics.map(({ name }) => name));
     const responses = await Promise.all(topics.map(async ({ name, partitions }) => {
       const errors = partitions.map((requested) =>
-        validateReassignment(context.broker, name, requested, allowReplicationFactorChange)
+        validateReassignment(context.broker, name, placements.get(name), requested, allowReplicationFactorChange)
       );
       const valid = partitions.filter((_, at) => errors[at] === null);
       const outcome = valid.length === 0 ? NO_ADMIN_ERROR : await reassign(context, name, valid);
@@ -65,22 +67,23 @@ async function reassign(
 function validateReassignment(
   broker: BrokerApi,
   topic: string,
+  placements: readonly PartitionPlacement[] | undefined,
   { partitionIndex: partition, replicas }: RequestedPartition,
   mayChangeCount: boolean,
 ): AdminError | null {
-  const partitions = broker.partitionCount(topic);
   const errorCode = KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION;
-  if (partitions === null) return { errorCode, errorMessage: `Unable to find a topic named ${topic}.` };
-  if (partition < 0 || partition >= partitions) {
+  if (placements === undefined) return { errorCode, errorMessage: `Unable to find a topic named ${topic}.` };
+  const placement = placements[partition];
+  if (placement === undefined) {
     return { errorCode, errorMessage: `Unable to find partition ${topic}:${partition}.` };
   }
-  const ongoing = broker.placement.moves().find((each) => each.topic === topic && each.partition === partition);
+  const { targetReplicas } = placement;
   if (replicas === null) {
-    return ongoing === undefined ? { errorCode: KAFKA_ERRORS.NO_REASSIGNMENT_IN_PROGRESS, errorMessage: null } : null;
+    return targetReplicas === null ? { errorCode: KAFKA_ERRORS.NO_REASSIGNMENT_IN_PROGRESS, errorMessage: null } : null;
   }
   const errorMessage = validateReplicaList(replicas, nodesOf(broker));
   if (errorMessage !== null) return { errorCode: KAFKA_ERRORS.INVALID_REPLICA_ASSIGNMENT, errorMessage };
-  const count = ongoing?.nodes.length ?? broker.describeTopic(topic)!.partitions[partition]!.replicas.length;
+  const count = (targetReplicas ?? placement.replicas).length;
   if (mayChangeCount || replicas.length === count) return null;
   return {
     errorCode: KAFKA_ERRORS.INVALID_REPLICATION_FACTOR,

@@ -1,5 +1,4 @@
 /** DeleteRecords (API 21). Deletes all records before an offset. Offset −1 means the high watermark. */
-import { isInternalTopic } from "../../../metadata/internal_topics.ts";
 import { toApiError } from "../errors.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
@@ -52,23 +51,12 @@ async function deleteBefore(
 ): Promise<PartitionResult> {
   const { broker } = context;
   try {
-    if (broker.describeTopic(topic)?.partitions[partition] === undefined) {
-      return failed(partition, KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION);
-    }
-    if (isInternalTopic(topic)) return failed(partition, KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION);
-    if (!hasDeletePolicy(broker.describeTopicConfig(topic))) return failed(partition, KAFKA_ERRORS.POLICY_VIOLATION);
-    const before = offset === -1 ? (await broker.offsetFor(topic, partition, "latest")).offset : offset;
-    const lowWatermark = await broker.deleteRecordsBefore(topic, partition, before);
+    const lowWatermark = await broker.deleteRecords(topic, partition, offset === -1 ? "latest" : offset);
+    if (lowWatermark === "policy_violation") return failed(partition, KAFKA_ERRORS.POLICY_VIOLATION);
     return { partitionIndex: partition, lowWatermark, errorCode: KAFKA_ERRORS.NONE };
   } catch (thrown) {
     return failed(partition, toApiError(thrown, context.onInternalError).errorCode);
   }
-}
-
-/** Whether `cleanup.policy` includes `delete`. A compact-only topic must keep the latest record of every key. */
-function hasDeletePolicy(entries: readonly { readonly name: string; readonly value: string | null }[] | null): boolean {
-  const policy = entries?.find(({ name }) => name === "cleanup.policy")?.value ?? "delete";
-  return policy.split(",").some((item) => item.trim() === "delete");
 }
 
 function failed(partitionIndex: number, errorCode: number): PartitionResult {

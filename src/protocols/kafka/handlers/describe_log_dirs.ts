@@ -1,5 +1,4 @@
 /** DescribeLogDirs (API 35). Returns the data directory, the size of each partition in it, and its disk capacity. */
-import type { NodeId } from "../../../base/ids.ts";
 import type { BrokerApi } from "../../../broker/broker_api.ts";
 import { defineHandler } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
@@ -12,12 +11,12 @@ import {
 type TopicResult = DescribeLogDirsResponse["results"][number]["topics"][number];
 
 export const describeLogDirsHandler = defineHandler(describeLogDirsApi, {
-  async handle({ topics }, { broker, nodeId }) {
+  async handle({ topics }, { broker }) {
     const { path, totalBytes, usableBytes } = await broker.describeLogDirectory();
     const result = {
       errorCode: KAFKA_ERRORS.NONE,
       logDir: path,
-      topics: topicsOf(topics, broker, nodeId),
+      topics: topicsOf(topics, broker),
       totalBytes: totalBytes ?? -1,
       usableBytes: usableBytes ?? -1,
     };
@@ -26,28 +25,24 @@ export const describeLogDirsHandler = defineHandler(describeLogDirsApi, {
   fail: (_request, { errorCode }) => ({ throttleTimeMs: 0, errorCode, results: [] }),
 });
 
-/** Null `requested` selects all partitions. As in Kafka, unknown partitions are omitted. */
-function topicsOf(requested: DescribeLogDirsRequest["topics"], broker: BrokerApi, nodeId: NodeId): TopicResult[] {
-  const wanted = new Map<string, Set<number> | null>();
-  if (requested === null) { for (const name of broker.topicNames()) wanted.set(name, null); }
+/** Null selects every partition. As in Kafka, unknown partitions are omitted. */
+function topicsOf(requested: DescribeLogDirsRequest["topics"], broker: BrokerApi): TopicResult[] {
+  const wanted = new Map<string, Set<number>>();
   for (const { topic, partitions } of requested ?? []) {
     wanted.set(topic, new Set([...wanted.get(topic) ?? [], ...partitions]));
   }
-  const results: TopicResult[] = [];
-  for (const [name, indexes] of wanted) {
-    const mayDescribe = broker.access.allowed(["describe"], "topic", name).length > 0;
-    const placed = mayDescribe ? broker.describeTopic(name)?.partitions : undefined;
-    const partitions = (mayDescribe ? broker.ownPartitions(name) : [])
-      .filter(({ partition }) => placed?.[partition]?.replicas.includes(nodeId))
+  const topics: TopicResult[] = [];
+  for (const [name, replicas] of broker.describeLocalReplicas(requested === null ? null : [...wanted.keys()])) {
+    const partitions = replicas
       // The size of an offline replica is unknown.
-      .filter(({ partition, offline }) => (indexes?.has(partition) ?? true) && offline === undefined)
+      .filter(({ partition, offline }) => (wanted.get(name)?.has(partition) ?? true) && offline === undefined)
       .map(({ partition, bytes }) => ({
         partitionIndex: partition,
         partitionSize: bytes,
         offsetLag: 0,
         isFutureKey: false,
       }));
-    if (partitions.length > 0) results.push({ name, partitions });
+    if (partitions.length > 0) topics.push({ name, partitions });
   }
-  return results;
+  return topics;
 }

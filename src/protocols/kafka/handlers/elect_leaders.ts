@@ -2,7 +2,7 @@
  * ElectLeaders (API 43). An unclean election never elects a leader, because Raft cannot elect one without a majority of
  * the partition's replicas.
  */
-import type { BrokerApi } from "../../../broker/broker_api.ts";
+import type { PartitionPlacement } from "../../../broker/operations/cluster.ts";
 import { defineHandler, type RequestContext } from "../handler.ts";
 import { KAFKA_ERRORS } from "../wire/error_codes.ts";
 import {
@@ -22,15 +22,16 @@ export const electLeadersHandler = defineHandler(electLeadersApi, {
   async handle(request, context) {
     const { apiVersion, broker } = context;
     const { electionType, timeoutMs, topicPartitions } = request;
+    const placements = broker.placement.describe(topicPartitions?.map(({ topic }) => topic) ?? null);
     if (timeoutMs <= 0) return failAll(request, KAFKA_ERRORS.REQUEST_TIMED_OUT, null, apiVersion);
     if (electionType !== PREFERRED && electionType !== UNCLEAN) {
       return failAll(request, KAFKA_ERRORS.INVALID_REQUEST, `Unknown election type ${electionType}`, apiVersion);
     }
     const requested = topicPartitions ??
-      broker.topicNames().map((topic) => ({ topic, partitions: partitionsOf(broker, topic) }));
+      [...placements].map(([topic, partitions]) => ({ topic, partitions: partitions.map((each) => each.partition) }));
     const replicaElectionResults = await Promise.all(requested.map(async ({ topic, partitions }) => {
       const results = await Promise.all(
-        partitions.map((partition) => electLeader(context, topic, partition, electionType)),
+        partitions.map((partition) => electLeader(context, topic, placements.get(topic), partition, electionType)),
       );
       // For a request for all partitions, Kafka lists every topic but omits the partitions that need no election.
       const isReported = ({ errorCode }: PartitionResult): boolean =>
@@ -59,12 +60,10 @@ function failAll(
   };
 }
 
-const partitionsOf = (broker: BrokerApi, topic: string): number[] =>
-  Array.from({ length: broker.partitionCount(topic) ?? 0 }, (_, partition) => partition);
-
 async function electLeader(
   context: RequestContext,
   topic: string,
+  placements: readonly PartitionPlacement[] | undefined,
   partition: number,
   electionType: number,
 ): Promise<PartitionResult> {
@@ -74,9 +73,8 @@ async function electLeader(
     errorMessage,
   });
   const { broker } = context;
-  const description = broker.describeTopic(topic);
-  if (description === null) return result(KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, `No such topic as ${topic}`);
-  const found = description.partitions[partition];
+  if (placements === undefined) return result(KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, `No such topic as ${topic}`);
+  const found = placements[partition];
   if (found === undefined) {
     return result(KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, `No such partition as ${topic}-${partition}`);
   }

@@ -1,11 +1,7 @@
-/**
- * Known bug: these admin APIs require more ACLs than in Kafka, because their handlers call several broker operations
- * and each operation checks its own ACL. Each API must work for a user who has exactly the ACL that Kafka requires.
- */
-import { equal } from "node:assert/strict";
+/** Verifies that each admin API works with only the ACL that Kafka requires for it, and is denied without that ACL. */
+import { deepEqual, notEqual } from "node:assert/strict";
 import { test } from "node:test";
-import type { AclRule } from "../../src/base/acl_rule.ts";
-import { AuthorizedBroker } from "../../src/broker/authorized_broker.ts";
+import { type AclRule, OPERATIONS } from "../../src/base/acl_rule.ts";
 import { aclAuthorizer } from "../../src/security/authorizer.ts";
 import { alterConfigsApi } from "../../src/protocols/kafka/wire/messages/alter_configs.ts";
 import { alterPartitionReassignmentsApi } from "../../src/protocols/kafka/wire/messages/alter_partition_reassignments.ts";
@@ -21,17 +17,26 @@ function allow(operation: AclRule["operation"], resource: "topic" | "cluster"): 
   return { permission: "allow", operation, resource, pattern: "literal", name };
 }
 
-/** Sends the request as a user with all ACLs (the control), then as one with `rule` only; the results must be equal. */
+/**
+ * Sends the request as four users: with all ACLs (the control), with only `rule`, with `rule` while every other operation
+ * is denied (so that implied ACLs do not help), and with everything except `rule`.
+ */
 function check(api: string, rule: AclRule, send: (call: Ask) => Promise<number>): void {
-  test(`${api} requires only ${rule.operation} on the ${rule.resource}`, { todo: true }, async () => {
+  test(`${api} requires exactly ${rule.operation} on the ${rule.resource}`, async () => {
+    const all = [allow("all", "topic"), allow("all", "cluster")];
+    const deny = (denied: AclRule): AclRule => ({ ...denied, permission: "deny" });
+    const others = OPERATIONS.flatMap((operation) => [allow(operation, "topic"), allow(operation, "cluster")])
+      .filter(({ operation, resource }) => operation !== rule.operation || resource !== rule.resource);
     const results: number[] = [];
-    for (const rules of [[allow("all", "topic"), allow("all", "cluster")], [rule]]) {
+    for (const rules of [all, [rule], [rule, ...others.map(deny)], [...all, deny(rule)]]) {
       await using session = await openAdminSession();
       await produce(session.broker, "orders", "one");
       const authorizer = aclAuthorizer(() => rules, { kind: "user", name: "alice" }, () => null);
-      results.push(await send(sessionOf(new AuthorizedBroker(session.broker, authorizer), 1, session.clock, [])));
+      results.push(await send(sessionOf(session.broker.forCaller(authorizer), 1, session.clock, [])));
     }
-    equal(results[1], results[0]);
+    const [control, onlyRule, othersDenied, withoutRule] = results;
+    deepEqual([onlyRule, othersDenied], [control, control]);
+    notEqual(withoutRule, control);
   });
 }
 

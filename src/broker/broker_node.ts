@@ -1,0 +1,330 @@
+import { asSentinelError, PlatformError, SentinelError } from "../base/errors.ts";
+import type { NodeId, PartitionId } from "../base/ids.ts";
+import { LIMITS } from "../base/limits.ts";
+import type { Settings } from "../base/settings.ts";
+import { BufferPool } from "../bytes/buffer_pool.ts";
+import type { ClusterMember } from "../cluster/cluster_member.ts";
+import { assertLeads } from "../cluster/offline_replica.ts";
+import type { Replica } from "../cluster/replica.ts";
+import type { SharedLsmStore } from "../cluster/shared_lsm_store.ts";
+import { GroupService } from "../coordinator/group/group_service.ts";
+import { IdempotencyCoordinator } from "../coordinator/idempotency/idempotency_coordinator.ts";
+import type { PartitionClient } from "../coordinator/runtime/partition_client.ts";
+import {
+  IDEMPOTENCY_TOPIC,
+  IDEMPOTENCY_TOPIC_CONFIG,
+  OFFSETS_TOPIC,
+  OFFSETS_TOPIC_CONFIG,
+} from "../metadata/internal_topics.ts";
+import type { MetadataLog } from "../metadata/metadata_log.ts";
+import type { NodeRegistry } from "../metadata/node_registry.ts";
+import type { ProducerIdAllocator } from "../metadata/producer_ids.ts";
+import { NodeController } from "../partitions/controller/node_controller.ts";
+import { emptyCounters, LatencyHistogram, ProduceStageLatencies } from "../partitions/counters.ts";
+import { FetchService } from "../partitions/fetch/fetch_service.ts";
+import { KeyIndexes } from "../partitions/key_index/key_indexes.ts";
+import { Maintenance } from "../partitions/maintenance/maintenance.ts";
+import { FirstSequenceGuard } from "../partitions/produce/first_sequence_guard.ts";
+import { TopicCreationQueue } from "../partitions/produce/ordering.ts";
+import { ProduceService } from "../partitions/produce/produce_service.ts";
+import { ReassignmentReconciler } from "../partitions/reassignment_reconciler.ts";
+import { mustGet, replicaOf, type TopicRegistry } from "../partitions/topic_registry.ts";
+import type { BrokerCounters, BrokerHooks, NodeDescription } from "../partitions/types.ts";
+import type { Address } from "../platform/network.ts";
+import type { Platform } from "../platform/platform.ts";
+import type { SecurityStore } from "../security/security_store.ts";
+import type { DataDirectory } from "../storage/data_directory.ts";
+import type { BrokerApi } from "./broker_api.ts";
+import { Router, rpcMethods } from "./dispatcher.ts";
+import { ControllerClient } from "./forwarding/controller_client.ts";
+import { Forwarder } from "./forwarding/forwarder.ts";
+import { closeBelowTopics, type OpenStorage } from "./open_storage.ts";
+import { CLUSTER_RPCS, PLACEMENT_OPERATIONS } from "./operations/cluster.ts";
+import { RECORD_OPERATIONS, RECORD_RPCS } from "./operations/records.ts";
+import { TOPIC_OPERATIONS } from "./operations/topics.ts";
+
+/**
+ * Creates, starts and stops the services of one broker. Operations receive it as their first argument. It enforces no
+ * ACLs, so code outside this folder never has access to it.
+ */
+export class BrokerNode {
+  readonly id: NodeId;
+  readonly platform: Platform;
+  readonly settings: Settings;
+  readonly directory: DataDirectory;
+  readonly topics: TopicRegistry;
+  readonly metadata: MetadataLog;
+  readonly producerIds: ProducerIdAllocator;
+  readonly security: SecurityStore;
+  readonly lsmStore: SharedLsmStore;
+  /** `member`, `nodeRegistry` and `nodeController` are null on a standalone broker. */
+  readonly member: ClusterMember | null;
+  readonly nodeRegistry: NodeRegistry | null;
+  readonly nodeController: NodeController | null;
+
+  readonly buffers: BufferPool;
+  readonly produceService: ProduceService;
+  readonly idempotency: IdempotencyCoordinator;
+  readonly fetchService: FetchService;
+  readonly groups: GroupService;
+  readonly keyIndexes: KeyIndexes;
+  readonly reassignmentReconciler: ReassignmentReconciler;
+
+  readonly router: Router = new Router(this);
+  readonly forwarder: Forwarder;
+  readonly controllerClient: ControllerClient;
+  /** Preserves the order of the produce requests that this node forwards to partition leaders. */
+  readonly forwardedProduces: {
+    readonly topicCreation: TopicCreationQueue;
+    readonly firstSequences: FirstSequenceGuard;
+  };
+  /** Gives this node's coordinators access to partitions, whichever node leads them. */
+  partitionClient: PartitionClient;
+  /** The addresses that clients connect to, and the address to which the binary listener is bound. */
+  endpoints: { readonly advertised: NodeDescription; readonly bound: Address | null };
+
+  readonly counters: BrokerCounters = emptyCounters();
+  readonly produceLatency = new LatencyHistogram();
+  readonly fetchLatency = new LatencyHistogram();
+  readonly produceStages = new ProduceStageLatencies();
+  readonly startedMonotonicMs: number;
+
+  readonly #storage: OpenStorage;
+  readonly #hooks: BrokerHooks;
+  readonly #maintenance: Maintenance;
+  #isServing = false;
+  #hasCaughtUp = false;
+  #closing: Promise<void> | null = null;
+
+  constructor(
+    platform: Platform,
+    settings: Settings,
+    directory: DataDirectory,
+    storage: OpenStorage,
+    hooks: BrokerHooks,
+  ) {
+    const { topics, metadata, access, member, nodes, tree } = storage;
+    const { clock, compression, random } = platform;
+    const { nodeId: id, autoCreate, memory: inMemory, partitioner } = settings;
+    this.id = id;
+    this.platform = platform;
+    this.settings = settings;
+    this.directory = directory;
+    this.topics = topics;
+    this.metadata = metadata;
+    this.producerIds = storage.producerIds;
+    this.security = access;
+    this.lsmStore = tree;
+    this.member = member;
+    this.nodeRegistry = nodes;
+    this.#storage = storage;
+    this.#hooks = hooks;
+    this.startedMonotonicMs = clock.monotonicMs();
+    this.endpoints = { advertised: { id, host: "localhost", port: 0, http: null }, bound: null };
+    this.partitionClient = this.#createPartitionClient();
+
+    const { counters, produceStages: stepTimes, router } = this;
+    const onError = (error: SentinelError): void => this.#onBackgroundError(error);
+    const buffers = this.buffers = new BufferPool({ poisons: platform.network.poisonsMemory ?? false });
+    const shared = { topics, clock, compression, counters };
+    const producing = new ProduceService({ ...shared, buffers, autoCreate, inMemory, partitioner, stepTimes });
+    // Expiry and retention use the cluster's clock, so that they do not depend on which node is the leader.
+    const clusterClock = member?.clusterClock ?? clock;
+    const coordinators = { ...shared, clock: clusterClock, leaders: () => this.partitionClient, onError };
+    this.produceService = producing;
+    this.idempotency = new IdempotencyCoordinator({ ...coordinators, producing, buffers });
+    this.fetchService = new FetchService({ topics, clock, counters, latency: this.fetchLatency });
+    this.groups = new GroupService({ ...coordinators, random, settings, access });
+    this.keyIndexes = new KeyIndexes(platform, { topics, tree, partitioner, counters, onError });
+    this.#maintenance = new Maintenance({ ...platform, clock: clusterClock }, {
+      topics,
+      tree,
+      counters,
+      settings,
+      onError,
+    });
+
+    const view = member?.view;
+    this.reassignmentReconciler = new ReassignmentReconciler({
+      topics,
+      view,
+      clock,
+      settings,
+      finish: (...args) => router.run(CLUSTER_RPCS.completeReassignments, args),
+    });
+    const reassign: BrokerApi["placement"]["reassign"] = (...args) => router.run(PLACEMENT_OPERATIONS.reassign, args);
+    this.nodeController = member && nodes && new NodeController({ topics, nodes, member, metadata, clock, reassign });
+    const peers = member?.peers ?? null;
+    this.forwarder = new Forwarder({ node: id, peers, view, metadata, clock, methods: rpcMethods(this) });
+    this.controllerClient = new ControllerClient({ router, forwarder: this.forwarder, metadata });
+    this.forwardedProduces = {
+      topicCreation: new TopicCreationQueue(topics),
+      firstSequences: new FirstSequenceGuard(clock),
+    };
+  }
+
+  // -- Lifecycle ------------------------------------------------------------------------------------------------------
+
+  /** Joins the cluster, if there is one, and starts the coordinators and the background tasks. */
+  async start(): Promise<void> {
+    this.topics.onChange.add(() => this.fetchService.notePartitions());
+    if (this.member !== null) this.#joinCluster(this.member);
+    await this.idempotency.open();
+    await this.keyIndexes.resume();
+    this.groups.open();
+    this.#isServing = true;
+    this.#maintenance.start();
+  }
+
+  /**
+   * False until recovery completes, and again once shutdown starts. A cluster node must also have caught up with the
+   * metadata and with its partitions' leaders, which is what a rolling restart waits for. After that, it reports false
+   * only while its replica of the metadata log is offline.
+   */
+  get isReady(): boolean {
+    this.#hasCaughtUp ||= this.metadata.controller !== null && this.topics.isSettled &&
+      this.security.notReadyError === null && (this.member?.hasCaughtUp ?? true);
+    return this.#isServing && this.#hasCaughtUp && (this.member === null || this.metadata.failure === null);
+  }
+
+  get isClosing(): boolean {
+    return this.#closing !== null;
+  }
+
+  /** Starts the shutdown by ending long polls and rejecting peer RPCs. Clients can still produce until `close`. */
+  endWaits(): void {
+    this.forwarder.stop();
+    this.reassignmentReconciler.stop();
+    this.nodeController?.stop();
+    this.#isServing = false;
+    this.fetchService.stop();
+    this.groups.stop();
+    this.keyIndexes.stop();
+  }
+
+  /** Flushes appended records, records a clean shutdown, and unlocks the data directory. Idempotent. */
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  // -- For operations -------------------------------------------------------------------------------------------------
+
+  assertRunning(): void {
+    if (this.isClosing) throw new SentinelError("shutting_down", "The broker is shutting down");
+  }
+
+  /** Returns this node's replica of a partition, and throws unless it is the leader. */
+  leaderReplica(topic: string, partition: PartitionId): Replica {
+    const replica = replicaOf(mustGet(this.topics, topic), partition);
+    assertLeads(replica);
+    return replica;
+  }
+
+  /** Returns the leader of a partition, or null if the partition or its leader is unknown. */
+  leaderOf(name: string, partition: PartitionId): NodeId | null {
+    const topic = this.topics.get(name);
+    const replica = topic?.replicas[partition];
+    if (topic === undefined || replica === undefined) return null;
+    if (replica.leader !== null) return replica.leader;
+    // A new or offline replica does not know its leader, but leaders also announce themselves to every node.
+    const announced = this.member?.view.leaderOf(topic.entry.topicId, partition) ?? null;
+    return announced !== null && announced.epoch > replica.epoch ? announced.node : null;
+  }
+
+  /**
+   * Refreshes this node's metadata if any of the topics is unknown, because another node may have just created it.
+   * Returns null if there is nothing to wait for: all the topics are known, or the broker is standalone.
+   */
+  refreshIfUnknown(names: readonly string[]): Promise<void> | null {
+    return this.member === null || names.every((name) => this.topics.get(name) !== undefined)
+      ? null
+      : this.controllerClient.refresh();
+  }
+
+  /** Applies `countAndThrow` to a failure of `work`. */
+  countErrors<Result>(work: Promise<Result>): Promise<Result> {
+    return work.catch((thrown) => this.countAndThrow(thrown));
+  }
+
+  /** Counts a failed request and rethrows its error, converting a `PlatformError` to a `SentinelError`. */
+  countAndThrow(thrown: unknown): never {
+    this.counters.errors += 1;
+    throw thrown instanceof PlatformError ? asSentinelError(thrown) : thrown;
+  }
+
+  // -- Private --------------------------------------------------------------------------------------------------------
+
+  #createPartitionClient(): PartitionClient {
+    const { router } = this;
+    const client: PartitionClient = {
+      allocateProducerId: () => router.run(RECORD_OPERATIONS.allocateProducerId, []),
+      produceRecords: (...args) => router.run(RECORD_OPERATIONS.produceRecords, args),
+      committedProducer: (...args) => router.run(RECORD_RPCS.committedProducer, args),
+      partitionStates: (...args) => router.run(TOPIC_OPERATIONS.partitionStates, args),
+      fetch: (...args) => router.run(RECORD_OPERATIONS.fetch, args),
+      deleteRecordsBefore: (...args) => router.run(RECORD_OPERATIONS.deleteRecordsBefore, args),
+    };
+    if (this.member !== null) return client;
+    // A standalone broker calls these services directly, so its coordinators' writes are not counted as requests.
+    return {
+      ...client,
+      allocateProducerId: () => this.producerIds.next(),
+      produceRecords: (...args) => this.produceService.produceRecords(...args),
+    };
+  }
+
+  /** Starts serving other nodes and following the controller. */
+  #joinCluster(member: ClusterMember): void {
+    this.metadata.onController = () => this.#onControllerChange();
+    this.topics.calls = this.controllerClient;
+    this.topics.local.askLeader = (leader, topicId, partition) =>
+      this.router.call(leader, CLUSTER_RPCS.isReplicaRemoved, [topicId, partition, this.id], LIMITS.metadataLagMsMax)
+        .result;
+    member.begin({
+      onCall: (_, request) => this.forwarder.handleRpc(request),
+      onJoin: (joining) => this.controllerClient.registerNode(joining),
+    });
+    this.security.rejectUntil(() => this.controllerClient.catchUp());
+    this.reassignmentReconciler.start();
+    this.nodeController?.start();
+    this.#onControllerChange();
+  }
+
+  /** If this node is the controller, updates the voters of the metadata log and creates the internal topics. */
+  #onControllerChange(): void {
+    if (this.metadata.controller !== this.id) return;
+    this.nodeRegistry?.keepVoters().catch(() => {});
+    const { offsetsTopicPartitions: partitions } = this.settings;
+    const created = [
+      this.topics.getOrCreate(OFFSETS_TOPIC, { partitions, config: OFFSETS_TOPIC_CONFIG }),
+      this.topics.getOrCreate(IDEMPOTENCY_TOPIC, { partitions: 1, config: IDEMPOTENCY_TOPIC_CONFIG }),
+    ];
+    // If creation fails, the next controller tries again.
+    for (const topic of created) topic.catch((thrown: unknown) => this.#onBackgroundError(asSentinelError(thrown)));
+  }
+
+  #onBackgroundError(error: SentinelError): void {
+    // Shutdown interrupts background work, such as loading groups, and the resulting errors are expected.
+    if (this.isClosing) return;
+    this.counters.errors += 1;
+    this.#hooks.onError?.(error);
+  }
+
+  async #close(): Promise<void> {
+    this.endWaits();
+    this.forwarder.isClosed = true;
+    this.#maintenance.stop();
+    try {
+      await this.topics.close(new SentinelError("shutting_down", "The broker is shutting down"));
+    } finally {
+      await this.#maintenance.ended;
+      await this.keyIndexes.ended;
+      try {
+        await closeBelowTopics(this.#storage);
+      } finally {
+        await this.directory.lock.release();
+      }
+    }
+  }
+}

@@ -1,0 +1,57 @@
+import { CLUSTER, type Operation as AclOperation, type Resource } from "../base/acl_rule.ts";
+import type { SentinelError } from "../base/errors.ts";
+import type { QuotaOwner } from "../coordinator/group/lease/leases_api.ts";
+import type { PendingRecords } from "../partitions/produce/pending_records.ts";
+import { authorizationError, type Authorizer, userOf } from "../security/authorizer.ts";
+import { type ClientQuota, NO_QUOTAS, type Quotas } from "../security/quotas.ts";
+
+export type QuotaSource = Pick<Quotas, "allowanceOf">;
+
+/** The client on whose behalf an operation runs, with its permissions and its quotas. */
+export class Caller {
+  readonly authorizer: Authorizer;
+  readonly quota: ClientQuota;
+  /** Identifies the client's quota to another node that produces on its behalf. Null if the client is exempt. */
+  readonly quotaOwner: QuotaOwner | null;
+  /** Limits the number of records in flight. It is shared with other callers. */
+  readonly pendingRecords: PendingRecords;
+  readonly #quotas: QuotaSource;
+
+  constructor(authorizer: Authorizer, quotas: QuotaSource, pendingRecords: PendingRecords, clientId: string) {
+    const user = userOf(authorizer.principal);
+    this.authorizer = authorizer;
+    this.quota = quotas.allowanceOf(user, clientId);
+    this.quotaOwner = quotas === NO_QUOTAS ? null : { user, clientId };
+    this.pendingRecords = pendingRecords;
+    this.#quotas = quotas;
+  }
+
+  /** Returns the same principal with the quotas that apply to `clientId`. */
+  withClientId(clientId: string): Caller {
+    return new Caller(this.authorizer, this.#quotas, this.pendingRecords, clientId);
+  }
+
+  /** With a null `name`, returns whether the operation is allowed on at least one resource of the type. */
+  allows(operation: AclOperation, resource: Resource, name: string | null): boolean {
+    return this.authorizer.allows(operation, resource, name);
+  }
+
+  /** Returns null if the operation is allowed, and otherwise the error to report. */
+  authorize(operation: AclOperation, resource: Resource, name: string): SentinelError | null {
+    return this.allows(operation, resource, name) ? null : this.denial(operation, resource, name);
+  }
+
+  /** As in Kafka, Create on either the topic or the cluster permits creating a topic. */
+  mayCreate(topic: string): boolean {
+    return this.allows("create", "topic", topic) || this.allows("create", "cluster", CLUSTER);
+  }
+
+  authorizeCreate(topic: string): SentinelError | null {
+    return this.mayCreate(topic) ? null : this.denial("create", "topic", topic);
+  }
+
+  /** Returns the error for a denied operation. */
+  denial(operation: AclOperation, resource: Resource, name: string): SentinelError {
+    return authorizationError(this.authorizer, operation, resource, name);
+  }
+}

@@ -1,0 +1,360 @@
+/** Operations on this node and on the cluster: status, broker configs, membership and replica placement. */
+import { asSentinelError, SentinelError } from "../../base/errors.ts";
+import { type NodeId, type PartitionId, partitionName } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
+import { METADATA_TOPIC } from "../../cluster/partition_store.ts";
+import type { JoiningNode } from "../../cluster/peers.ts";
+import type {
+  ClusterStatus,
+  OngoingReassignment,
+  PreferredElection,
+  ReplicaProblem,
+} from "../../metadata/cluster_status.ts";
+import { describeBrokerConfig } from "../../metadata/describe_config.ts";
+import { type BrokerConfigChange, DYNAMIC_BROKER_CONFIGS } from "../../metadata/dynamic_broker_configs.ts";
+import { isInternalTopic } from "../../metadata/internal_topics.ts";
+import type { WantedMove } from "../../metadata/topic_table.ts";
+import type { LatencyHistogram, ProduceStageLatencies } from "../../partitions/counters.ts";
+import { describeProblems, describeTrouble } from "../../partitions/describe_topic.ts";
+import { mustGet, replicaOf, type Topic } from "../../partitions/topic_registry.ts";
+import type {
+  BrokerCounters,
+  ClusterDescription,
+  LogDirectoryDescription,
+  PartitionDescription,
+  PartitionState,
+} from "../../partitions/types.ts";
+import type { StoreStats } from "../../storage/key_value_store.ts";
+import type { BrokerNode } from "../broker_node.ts";
+import { internalOperation, onCluster, operation, property, syncOperation } from "./operation.ts";
+import { replicaStates, topicDescription } from "./topics.ts";
+
+/** A partition's leader and replicas. During a reassignment, `replicas` contains both the old and the new nodes. */
+export interface PartitionPlacement extends PartitionDescription {
+  /** The replicas that the partition will have when its reassignment completes. Null if none is in progress. */
+  readonly targetReplicas: readonly NodeId[] | null;
+}
+
+/** The counters and histograms are live objects, not snapshots. */
+export interface NodeStats {
+  readonly counters: BrokerCounters;
+  readonly produceLatency: LatencyHistogram;
+  readonly fetchLatency: LatencyHistogram;
+  readonly produceStages: ProduceStageLatencies;
+  readonly startedMonotonicMs: number;
+  /** Null if the node has no LSM store. */
+  readonly lsm: StoreStats | null;
+}
+
+export const CLUSTER_OPERATIONS = {
+  /** Needs no ACL, because every client must know which nodes to connect to. */
+  describeCluster: syncOperation({
+    handle: ({ member, endpoints, metadata, directory, nodeRegistry }: BrokerNode): ClusterDescription => {
+      const { nodes, down } = member?.view ?? { nodes: [endpoints.advertised], down: [] };
+      const { controller, controllerEpoch } = metadata;
+      const leaving = nodeRegistry?.leaving ?? [];
+      return { clusterId: directory.clusterId, controller: controller ?? -1, controllerEpoch, nodes, down, leaving };
+    },
+    acl: "authenticated",
+    route: "local",
+  }),
+
+  /** See `BrokerNode.isReady`. It is public because load balancers check it without credentials. */
+  isReady: property({ handle: (node: BrokerNode) => node.isReady, acl: "public", route: "local" }),
+
+  nodeStats: syncOperation({
+    handle: (node: BrokerNode): NodeStats => ({
+      counters: node.counters,
+      produceLatency: node.produceLatency,
+      fetchLatency: node.fetchLatency,
+      produceStages: node.produceStages,
+      startedMonotonicMs: node.startedMonotonicMs,
+      lsm: node.lsmStore.existing?.stats() ?? null,
+    }),
+    acl: onCluster("describe"),
+    route: "local",
+  }),
+
+  /** Lists the effective configs of this broker, sorted by name. */
+  describeBrokerConfig: syncOperation({
+    handle: ({ settings, endpoints, member, topics }: BrokerNode) => {
+      const advertised = endpoints.advertised.port === 0 ? null : endpoints.advertised;
+      const nodeCount = member?.nodes.length ?? 1;
+      return describeBrokerConfig(settings, { advertised, listens: endpoints.bound, nodeCount }, topics.brokerConfigs);
+    },
+    acl: onCluster("describe_configs"),
+    route: "local",
+  }),
+
+  /** Alters dynamic broker configs. Fails with `invalid_request` for a read-only config or an invalid value. */
+  alterBrokerConfig: operation({ handle: alterBrokerConfig, acl: onCluster("alter_configs"), route: "local" }),
+
+  /** Returns the path of the data directory, and the size and free space of its file system. */
+  describeLogDirectory: operation({
+    handle: async (node: BrokerNode): Promise<LogDirectoryDescription> => {
+      const path = node.settings.data;
+      const { totalBytes, freeBytes } = await node.countErrors(node.platform.disk.space(path));
+      return { path, totalBytes, usableBytes: freeBytes };
+    },
+    acl: onCluster("describe"),
+    route: "local",
+  }),
+
+  /**
+   * Returns the state of the replicas that are stored on this node, by topic. Null selects every topic that is not
+   * internal, and unknown topics are omitted. As with Kafka's DescribeLogDirs, no topic ACL is required.
+   */
+  describeLocalReplicas: syncOperation({
+    handle: (node: BrokerNode, names: readonly string[] | null): ReadonlyMap<string, readonly PartitionState[]> =>
+      mapTopics(node, names, (topic) => {
+        const { name, partitions } = topicDescription(node, topic);
+        return replicaStates(node, name).filter(({ partition }) => partitions[partition]?.replicas.includes(node.id));
+      }),
+    acl: onCluster("describe"),
+    route: "local",
+  }),
+};
+
+/** Operations that control which nodes have the replicas of a partition, and which replica is the leader. */
+export const PLACEMENT_OPERATIONS = {
+  /**
+   * Returns the leader and replicas of each partition, by topic. Null selects every topic that is not internal, and
+   * unknown topics are omitted. Protocol handlers use it to validate elections and reassignments, so it requires the
+   * same ACL as those.
+   */
+  describe: syncOperation({
+    handle: (node: BrokerNode, names: readonly string[] | null): ReadonlyMap<string, readonly PartitionPlacement[]> =>
+      mapTopics(node, names, (topic) => {
+        const targets = new Map(reassignmentsOf(topic).map(({ partition, nodes }) => [partition, nodes]));
+        const { partitions } = topicDescription(node, topic);
+        return partitions.map((each) => ({ ...each, targetReplicas: targets.get(each.partition) ?? null }));
+      }),
+    acl: onCluster("alter"),
+    route: "local",
+  }),
+
+  /** Transfers leadership to the partition's first replica. Fails with `unknown_topic` or `unknown_partition`. */
+  electPreferred: operation({
+    handle: async (node: BrokerNode, topic: string, partition: PartitionId): Promise<PreferredElection> => {
+      const leader = () => replicaOf(mustGet(node.topics, topic), partition).leader;
+      if (leader() === null) return "not_available";
+      const target = { name: partitionName(topic, partition), node: leader };
+      return await node.router.forward(target, CLUSTER_RPCS.electPreferred, [topic, partition]).result;
+    },
+    acl: onCluster("alter"),
+    route: "local",
+  }),
+
+  /**
+   * Starts reassigning partitions of a topic, and resolves without waiting for the data to be copied. A null replica
+   * list cancels the partition's reassignment. Fails with `unknown_topic`, `unknown_partition`, `invalid_config` for a
+   * topic whose writes are not synced, or `not_leader` for a partition that cannot be reassigned now.
+   */
+  reassign: operation({
+    handle: async (node: BrokerNode, topic: string, reassignments: readonly WantedMove[]): Promise<void> => {
+      await node.topics.controller.reassign(topic, reassignments);
+    },
+    acl: onCluster("alter"),
+    route: "controller",
+    rpcName: "reassign",
+    idempotent: true,
+    awaitMetadata: "this_node",
+  }),
+
+  /** Lists the reassignments that are in progress. */
+  moves: syncOperation({ handle: ongoingReassignments, acl: onCluster("describe"), route: "local" }),
+
+  /**
+   * Starts removing a node. The controller then reassigns its replicas, after which the cluster rejects the node
+   * permanently. Fails with `invalid_parameter` and the reason if the replicas cannot be reassigned.
+   */
+  removeNode: operation({
+    handle: async ({ nodeController }: BrokerNode, id: NodeId): Promise<void> => {
+      if (nodeController === null) {
+        throw new SentinelError("invalid_parameter", "Cannot remove a node: this broker is not part of a cluster");
+      }
+      await nodeController.remove(id);
+    },
+    acl: onCluster("alter"),
+    route: "controller",
+    rpcName: "removeNode",
+    idempotent: true,
+    awaitMetadata: "this_node",
+  }),
+
+  /** Returns the reassignments that spread partitions evenly over the nodes, and starts them unless it is a dry run. */
+  balance: operation({
+    handle: async (node: BrokerNode, isDryRun: boolean): Promise<readonly OngoingReassignment[]> => {
+      await node.controllerClient.refresh();
+      return await node.nodeController?.balance(isDryRun) ?? [];
+    },
+    acl: onCluster("alter"),
+    route: "local",
+  }),
+
+  /** Returns the state of the nodes, the reassignments in progress, and the replica problems of each node that is up. */
+  status: operation({ handle: clusterStatus, acl: onCluster("describe"), route: "local" }),
+};
+
+export const CLUSTER_RPCS = {
+  /**
+   * Changes nothing. When the call resolves, the calling node has applied all earlier metadata changes. With
+   * `confirmLeadership`, a quorum first confirms that the target is still the controller.
+   */
+  syncMetadata: internalOperation({
+    handle: async ({ metadata }: BrokerNode, confirmLeadership: boolean = false): Promise<void> => {
+      if (confirmLeadership) await metadata.confirmController();
+      await metadata.whenCurrent();
+    },
+    route: "explicit",
+    rpcName: "learnMetadata",
+    awaitMetadata: "this_node",
+  }),
+
+  appendBarrier: internalOperation({
+    handle: async (node: BrokerNode) => await node.metadata.appendBarrier(),
+    route: "controller",
+    rpcName: "appendBarrier",
+    idempotent: true,
+  }),
+
+  /** Does nothing. A node of version 0.2.0 lacks this RPC and responds with `unsupported_version`. */
+  probeUpgraded: internalOperation({ handle: async () => {}, route: "explicit", rpcName: "probeUpgraded" }),
+
+  alterBrokerConfig: internalOperation({
+    handle: async (node: BrokerNode, change: BrokerConfigChange): Promise<void> => {
+      const { controller, brokerConfigs, configDefaults } = node.topics;
+      await controller.alterBrokerConfig(() => brokerConfigs.recordFor(change, configDefaults));
+    },
+    route: "controller",
+    rpcName: "alterBrokerConfig",
+    idempotent: true,
+    awaitMetadata: "all_nodes",
+  }),
+
+  registerNode: internalOperation({
+    handle: async (node: BrokerNode, joining: JoiningNode) => await node.nodeRegistry!.register(joining),
+    route: "controller",
+    rpcName: "admitNode",
+    idempotent: true,
+  }),
+
+  completeReassignments: internalOperation({
+    handle: async (node: BrokerNode, topic: string, completed: readonly WantedMove[]): Promise<void> => {
+      await node.topics.controller.finishMoves(topic, completed);
+    },
+    route: "controller",
+    rpcName: "finishMoves",
+    idempotent: true,
+  }),
+
+  electPreferred: internalOperation({
+    handle: async (node: BrokerNode, topic: string, partition: PartitionId): Promise<PreferredElection> =>
+      await node.reassignmentReconciler.electPreferred(mustGet(node.topics, topic), partition),
+    route: "explicit",
+    rpcName: "electPreferred",
+    idempotent: true,
+  }),
+
+  /**
+   * Returns whether the partition's leader has committed the removal of the replica on node `id`, so that the replica
+   * neither votes nor receives records. A quorum first confirms that the target is still the leader.
+   */
+  isReplicaRemoved: internalOperation({
+    handle: async ({ topics }: BrokerNode, topicId: string, partition: PartitionId, id: NodeId): Promise<boolean> => {
+      const replica = topics.get(topics.nameOf(topicId) ?? "")?.replicas[partition];
+      await replica?.confirmLeadership?.();
+      return replica?.isLeader === true && replica.leader !== id && replica.members?.isCommitted !== false &&
+        !replica.followers?.some((follower) => follower.node === id);
+    },
+    route: "explicit",
+    rpcName: "hasReleased",
+  }),
+
+  replicaProblems: internalOperation({
+    handle: replicaProblems,
+    route: "explicit",
+    rpcName: "ownTroubles",
+    // A node must be able to report that its metadata log is corrupt.
+    allowsStaleMetadata: true,
+  }),
+};
+
+async function alterBrokerConfig(
+  node: BrokerNode,
+  change: BrokerConfigChange,
+  options?: { readonly validateOnly?: boolean },
+): Promise<void> {
+  const { brokerConfigs, configDefaults } = node.topics;
+  node.assertRunning();
+  brokerConfigs.recordFor(change, configDefaults);
+  // Tools remove configs that were never set, such as replication throttles after a reassignment.
+  const isNoOp = !change.replacesConfig && !Object.keys(change.config).some((name) => DYNAMIC_BROKER_CONFIGS.has(name));
+  if (options?.validateOnly === true || isNoOp) return;
+  // A node that is down may run version 0.2.0, which would apply the built-in retention when it restarts. If dynamic
+  // configs exist already, no such node is left.
+  const [down] = node.member?.view.down ?? [];
+  if (down !== undefined && brokerConfigs.isEmpty) {
+    const detail = `Cannot set the first dynamic broker config: node ${down.id} is down and may run an older ` +
+      "version. Start or remove that node, or set the config on the topics";
+    throw new SentinelError("invalid_request", detail);
+  }
+  await node.controllerClient.assertUpgraded("alter broker configs");
+  await node.countErrors(node.router.run(CLUSTER_RPCS.alterBrokerConfig, [change]));
+}
+
+/** Calls `describe` once for each named topic that exists, or for each topic that is not internal if `names` is null. */
+function mapTopics<Value>(
+  { topics }: BrokerNode,
+  names: readonly string[] | null,
+  describe: (topic: Topic) => Value,
+): Map<string, Value> {
+  const described = new Map<string, Value>();
+  for (const name of names ?? topics.names().filter((name) => !isInternalTopic(name))) {
+    const topic = topics.get(name);
+    if (topic !== undefined && !described.has(name)) described.set(name, describe(topic));
+  }
+  return described;
+}
+
+function ongoingReassignments(node: BrokerNode): readonly OngoingReassignment[] {
+  return [...node.topics.values()].flatMap(reassignmentsOf);
+}
+
+function reassignmentsOf({ entry: { name: topic, assignment, moves } }: Topic): OngoingReassignment[] {
+  return [...moves].flatMap(([partition, before]) =>
+    before === null ? [] : [{ topic, partition, nodes: assignment![partition]!, before }]
+  );
+}
+
+async function clusterStatus(node: BrokerNode): Promise<ClusterStatus> {
+  const view = node.nodeController?.look() ??
+    { nodes: [{ id: node.id, downMs: null, isLeaving: false }], viewAgeMs: 0 };
+  const problems = await Promise.all(
+    view.nodes.filter(({ downMs }) => downMs === null).map(({ id }) =>
+      node.router.call(id, CLUSTER_RPCS.replicaProblems, [id], LIMITS.statusRequestMsMax).result.catch(
+        (thrown: unknown) => {
+          const detail = `the node did not report the state of its replicas: ${asSentinelError(thrown).message}`;
+          return [{ topic: METADATA_TOPIC, partition: 0, node: id, detail }];
+        },
+      )
+    ),
+  );
+  return { ...view, moves: ongoingReassignments(node), troubles: problems.flat() };
+}
+
+/** Lists the problems of this node's replicas, including its replica of the metadata log. */
+async function replicaProblems(
+  { topics, metadata, member }: BrokerNode,
+  id: NodeId,
+): Promise<readonly ReplicaProblem[]> {
+  const down = member?.view.down.map((node) => node.id) ?? [];
+  const { replica, members } = metadata;
+  const downVoters = down.filter((node) => members?.voters.some((voter) => voter.node === node) ?? true);
+  // An observer of the metadata log has no vote by design.
+  const isObserver = replica.handicap === "no_voter" && replica.failure === null;
+  return [
+    ...isObserver ? [] : describeTrouble(replica, id, downVoters),
+    ...[...topics.values()].flatMap((topic) => describeProblems(topic, id, down)),
+  ];
+}

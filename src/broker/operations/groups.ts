@@ -1,0 +1,366 @@
+/**
+ * Operations on consumer groups and leases. `GroupsApi` and `LeasesApi` document them. Most group operations return
+ * errors as values, so they declare `denied` to report a denial in the same way.
+ */
+import type { Operation as AclOperation } from "../../base/acl_rule.ts";
+import type { SentinelError } from "../../base/errors.ts";
+import { partitionName } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
+import type {
+  CommitOptions,
+  CommitPartition,
+  FetchOffsetsOptions,
+  GroupLag,
+  GroupList,
+  JoinGroupRequest,
+  PartitionOutcome,
+} from "../../coordinator/group/groups_api.ts";
+import { withLeaderEndOffsets } from "../../coordinator/group/lag.ts";
+import { deadLetterTopic } from "../../coordinator/group/lease/dead_letters.ts";
+import type { QuotaOwner, TakeRequest } from "../../coordinator/group/lease/leases_api.ts";
+import type { LeaseChange } from "../../coordinator/group/lease/types.ts";
+import {
+  type GroupListing,
+  joinFailure,
+  type LeavingMember,
+  type MemberIdentity,
+  syncFailure,
+  type SyncRequest,
+  type TopicPartition,
+} from "../../coordinator/group/types.ts";
+import { OFFSETS_TOPIC } from "../../metadata/internal_topics.ts";
+import { recordBytes } from "../../records/build_batch.ts";
+import { sum } from "../../security/quotas.ts";
+import type { BrokerNode } from "../broker_node.ts";
+import type { Caller } from "../caller.ts";
+import {
+  cancelableOperation,
+  firstDenial,
+  internalOperation,
+  onGroup,
+  operation,
+  property,
+  syncOperation,
+} from "./operation.ts";
+import { authorizeProduce } from "./records.ts";
+import { leaderPartitionStates } from "./topics.ts";
+
+export const GROUP_OPERATIONS = {
+  prepare: operation({
+    handle: (node: BrokerNode, groupId: string) => node.groups.prepare(groupId),
+    acl: onGroup("describe"),
+    denied: (code) => code,
+    route: "local",
+  }),
+
+  coordinatorOf: syncOperation({
+    handle: (node: BrokerNode, groupId: string) => node.groups.coordinatorOf(groupId),
+    acl: onGroup("describe"),
+    route: "local",
+  }),
+
+  whenLoaded: operation({
+    handle: (node: BrokerNode, groupId: string) => node.groups.whenLoaded(groupId),
+    acl: onGroup("describe"),
+    // There is nothing to wait for, because a forwarded call is retried until the coordinator has loaded the group.
+    route: async () => {},
+  }),
+
+  join: operation({
+    handle: (node: BrokerNode, groupId: string, request: JoinGroupRequest) => node.groups.join(groupId, request),
+    acl: onGroup("read"),
+    denied: (code, [, request]) => joinFailure(code, request.memberId),
+    ...ofGroup("join"),
+    idempotent: true,
+    waitMs: () => LIMITS.groupSessionTimeoutMsMax,
+  }),
+
+  sync: operation({
+    handle: (node: BrokerNode, groupId: string, request: SyncRequest) => node.groups.sync(groupId, request),
+    acl: onGroup("read"),
+    denied: (code) => syncFailure(code),
+    ...ofGroup("sync"),
+    idempotent: true,
+    waitMs: () => LIMITS.groupSessionTimeoutMsMax,
+  }),
+
+  heartbeat: operation({
+    handle: (node: BrokerNode, groupId: string, member: MemberIdentity) => node.groups.heartbeat(groupId, member),
+    acl: onGroup("read"),
+    denied: (code) => code,
+    ...ofGroup("heartbeat"),
+    idempotent: true,
+  }),
+
+  leave: operation({
+    handle: (node: BrokerNode, groupId: string, members: readonly LeavingMember[]) =>
+      node.groups.leave(groupId, members),
+    acl: onGroup("read"),
+    denied: (error, [, members]) => members.map((member) => ({ ...member, error })),
+    ...ofGroup("leave"),
+  }),
+
+  /** Also requires Read on each topic. */
+  commitOffsets: operation({
+    handle: (
+      node: BrokerNode,
+      groupId: string,
+      member: MemberIdentity,
+      partitions: readonly CommitPartition[],
+      options?: CommitOptions,
+    ) => node.groups.commitOffsets(groupId, member, partitions, options),
+    acl: onGroup("read"),
+    denied: (error, [, , partitions]) => partitions.map(({ topic, partition }) => ({ topic, partition, error })),
+    ...ofGroup("commitOffsets"),
+    idempotent: true,
+    intercept: async (caller, [groupId, member, partitions, options], next) => {
+      const allowed = partitions.filter(({ topic }) => caller.allows("read", "topic", topic));
+      return withDeniedPartitions(partitions, allowed, await next([groupId, member, allowed, options]));
+    },
+  }),
+
+  /** Also requires Describe on each topic. When all offsets are requested, denied topics are omitted. */
+  fetchOffsets: operation({
+    handle: (
+      node: BrokerNode,
+      groupId: string,
+      partitions: readonly TopicPartition[] | null,
+      options?: FetchOffsetsOptions,
+    ) => node.groups.fetchOffsets(groupId, partitions, options),
+    acl: onGroup("describe"),
+    denied: (error) => ({ error, offsets: [] }),
+    ...ofGroup("fetchOffsets"),
+    idempotent: true,
+    intercept: async (caller, args, next) => {
+      const [, partitions] = args;
+      const fetched = await next(args);
+      const mayDescribe = ({ topic }: TopicPartition): boolean => caller.allows("describe", "topic", topic);
+      const offsets = partitions === null
+        ? fetched.offsets.filter(mayDescribe)
+        : fetched.offsets.map((each) =>
+          mayDescribe(each) ? each : { ...each, committed: null, error: "forbidden_topic" as const }
+        );
+      return { ...fetched, offsets };
+    },
+  }),
+
+  /** Also requires Read on each topic. */
+  deleteOffsets: operation({
+    handle: (node: BrokerNode, groupId: string, partitions: readonly TopicPartition[]) =>
+      node.groups.deleteOffsets(groupId, partitions),
+    acl: onGroup("delete"),
+    denied: (code) => code,
+    ...ofGroup("deleteOffsets"),
+    idempotent: true,
+    intercept: async (caller, [groupId, partitions], next) => {
+      const allowed = partitions.filter(({ topic }) => caller.allows("read", "topic", topic));
+      const outcomes = await next([groupId, allowed]);
+      return typeof outcomes === "string" ? outcomes : withDeniedPartitions(partitions, allowed, outcomes);
+    },
+  }),
+
+  /** Omits the groups that the caller may not describe. */
+  list: operation({
+    handle: listLocalGroups,
+    acl: "public",
+    route: listAllGroups,
+    intercept: async (caller, args, next) => {
+      const { error, groups } = await next(args);
+      return { error, groups: groups.filter(({ groupId }) => caller.allows("describe", "group", groupId)) };
+    },
+  }),
+
+  describe: operation({
+    handle: (node: BrokerNode, groupId: string) => node.groups.describe(groupId),
+    acl: onGroup("describe"),
+    denied: (code) => code,
+    ...ofGroup("describe"),
+    idempotent: true,
+  }),
+
+  delete: operation({
+    handle: (node: BrokerNode, groupId: string) => node.groups.delete(groupId),
+    acl: onGroup("delete"),
+    denied: (code) => code,
+    ...ofGroup("delete"),
+  }),
+
+  /** Omits each lag whose group or topic the caller may not describe. So does `ownLags`. */
+  lags: operation({
+    handle: groupLags,
+    acl: "public",
+    route: async (node, args): Promise<readonly GroupLag[]> => {
+      const lags = await node.router.run(GROUP_RPCS.lags, args);
+      return await withLeaderEndOffsets({ partitionStates: (names) => leaderPartitionStates(node, names) }, lags);
+    },
+    intercept: async (caller, args, next) => (await next(args)).filter((lag) => mayDescribeLag(caller, lag)),
+  }),
+
+  ownLags: syncOperation({
+    handle: (node: BrokerNode) => node.groups.ownLags(),
+    acl: "public",
+    route: "local",
+    *intercept(caller, args, next) {
+      for (const lag of next(args)) if (mayDescribeLag(caller, lag)) yield lag;
+    },
+  }),
+
+  /** Needs no ACL, because a total does not reveal which groups read which topics. */
+  ownPositions: property({ handle: (node: BrokerNode) => node.groups.ownPositions, acl: "public", route: "local" }),
+
+  /** Returns null for each lag whose group or topic the caller may not describe. */
+  lagsMs: operation({
+    handle: localTimeLags,
+    acl: "public",
+    route: (node, [lags]) => leaderTimeLags(node, lags),
+    intercept: async (caller, [lags], next) => {
+      const isAllowed = lags.map((lag) => mayDescribeLag(caller, lag));
+      if (!isAllowed.includes(true)) return lags.map(() => null);
+      const found = (await next([lags.filter((_, at) => isAllowed[at])])).values();
+      return isAllowed.map((allowed) => allowed ? found.next().value! : null);
+    },
+  }),
+};
+
+/** Workers need the same ACLs as group members. Dead letters are produced with the worker's own ACLs and quota. */
+export const LEASE_OPERATIONS = {
+  take: cancelableOperation({
+    handle: (node: BrokerNode, groupId: string, request: TakeRequest) => node.groups.leases.take(groupId, request),
+    // In ordered mode, a record that cannot be dead-lettered would block its partition, so reject the request up front.
+    // In share mode, the record only waits for a worker that may move it.
+    acl: (caller, [groupId, { topics, mode, attemptsMax }], node) =>
+      caller.authorize("read", "group", groupId) ?? authorizeTopics(caller, "read", topics) ??
+        authorizeDeadLetters(caller, node, groupId, mode === "ordered" && attemptsMax !== null ? topics : []),
+    route: "group_coordinator",
+    rpcName: "takeLeases",
+    idempotent: true,
+    waitMs: ([, request]) => request.waitMs,
+    quota: {
+      key: "consumer_byte_rate",
+      resultBytes: (leases) => sum(leases.flatMap(({ records }) => records.map((each) => recordBytes(each, 0, 0)))),
+    },
+    intercept: (caller, [groupId, request], next) => {
+      const writable = request.topics.map((topic) => deadLetterTopic(topic, groupId))
+        .filter((topic) => caller.allows("write", "topic", topic));
+      const creatable = writable.filter((topic) => caller.mayCreate(topic));
+      return next([groupId, { ...request, caller: { writable, creatable, quotaOwner: caller.quotaOwner } }]);
+    },
+  }),
+
+  change: operation({
+    handle: (node: BrokerNode, groupId: string, changes: readonly LeaseChange[]) =>
+      node.groups.leases.change(groupId, changes),
+    acl: (caller, [groupId, changes], node) => {
+      const topics = changes.flatMap((change) =>
+        change.kind === "nack" && change.isDead ? change.claim?.topic ?? [] : []
+      );
+      return caller.authorize("read", "group", groupId) ?? authorizeDeadLetters(caller, node, groupId, topics);
+    },
+    route: "group_coordinator",
+    rpcName: "changeLeases",
+    idempotent: true,
+  }),
+
+  retryDeadLetters: operation({
+    handle: (node: BrokerNode, groupId: string, topic: string, quotaOwner?: QuotaOwner | null) =>
+      node.groups.leases.retryDeadLetters(groupId, topic, quotaOwner),
+    // A retry fetches the dead letters, produces them to their original topic, and then deletes them.
+    acl: (caller, [groupId, topic]) => {
+      const source = deadLetterTopic(topic, groupId);
+      return caller.authorize("read", "group", groupId) ?? caller.authorize("write", "topic", topic) ??
+        caller.authorize("read", "topic", source) ?? caller.authorize("delete", "topic", source);
+    },
+    route: "group_coordinator",
+    rpcName: "retryDeadLetters",
+    intercept: (caller, [groupId, topic], next) => next([groupId, topic, caller.quotaOwner]),
+  }),
+};
+
+export const GROUP_RPCS = {
+  listLocalGroups: internalOperation({ handle: listLocalGroups, route: "explicit", rpcName: "listGroups" }),
+
+  lags: internalOperation({ handle: groupLags, ...ofGroup("lags"), idempotent: true }),
+
+  localTimeLags: internalOperation({ handle: localTimeLags, route: "explicit", rpcName: "lagsMs" }),
+};
+
+/** Routes an operation to the group's coordinator through the `ofGroup` RPC, under the wire name `groupMethod`. */
+function ofGroup(groupMethod: string) {
+  return { route: "group_coordinator", rpcName: "ofGroup", groupMethod } as const;
+}
+
+// -- Authorization ----------------------------------------------------------------------------------------------------
+
+function authorizeTopics(caller: Caller, operation: AclOperation, topics: readonly string[]): SentinelError | null {
+  return firstDenial(topics, (topic) => caller.authorize(operation, "topic", topic));
+}
+
+/** Requires permission to produce to the group's dead-letter topic for each of `topics`. */
+function authorizeDeadLetters(
+  caller: Caller,
+  node: BrokerNode,
+  groupId: string,
+  topics: readonly string[],
+): SentinelError | null {
+  return firstDenial(topics, (topic) => authorizeProduce(caller, deadLetterTopic(topic, groupId), node));
+}
+
+function mayDescribeLag(caller: Caller, { groupId, topic }: GroupLag): boolean {
+  return caller.allows("describe", "group", groupId) && caller.allows("describe", "topic", topic);
+}
+
+/** Returns an outcome for each of `requested`, in order, given the coordinator's `outcomes` for the `allowed` ones. */
+function withDeniedPartitions(
+  requested: readonly TopicPartition[],
+  allowed: readonly TopicPartition[],
+  outcomes: PartitionOutcome[],
+): PartitionOutcome[] {
+  if (allowed.length === requested.length) return outcomes;
+  const byPartition = new Map(allowed.map((partition, at) => [partition, outcomes[at]!]));
+  return requested.map((each) =>
+    byPartition.get(each) ?? { topic: each.topic, partition: each.partition, error: "forbidden_topic" }
+  );
+}
+
+// -- Lists and lags ---------------------------------------------------------------------------------------------------
+
+function listLocalGroups(node: BrokerNode): Promise<GroupList> {
+  return node.groups.list();
+}
+
+/** Queries every coordinator. If one is unavailable, the result has an error and lacks that coordinator's groups. */
+async function listAllGroups(node: BrokerNode): Promise<GroupList> {
+  const unavailable: GroupList = { error: "coordinator_unavailable", groups: [] };
+  const coordinators = new Set(node.topics.get(OFFSETS_TOPIC)?.replicas.map(({ leader }) => leader) ?? [null]);
+  const lists = await Promise.all([...coordinators].map(async (coordinator): Promise<GroupList> => {
+    if (coordinator === null) return unavailable;
+    const call = node.router.call(coordinator, GROUP_RPCS.listLocalGroups, [], LIMITS.peerUpMsMax);
+    return await call.result.catch(() => unavailable);
+  }));
+  const byId = new Map<string, GroupListing>();
+  for (const group of lists.flatMap(({ groups }) => groups)) byId.set(group.groupId, group);
+  const groups = [...byId.values()].sort((left, right) => left.groupId < right.groupId ? -1 : 1);
+  return { error: lists.find(({ error }) => error !== null)?.error ?? null, groups };
+}
+
+function groupLags(node: BrokerNode, groupId: string): Promise<readonly GroupLag[]> {
+  return node.groups.lags(groupId);
+}
+
+function localTimeLags(node: BrokerNode, lags: readonly GroupLag[]): Promise<(number | null)[]> {
+  return node.groups.lagsMs(lags);
+}
+
+/** Queries each partition leader once. A lag is null if its leader is unknown or does not respond. */
+async function leaderTimeLags(node: BrokerNode, lags: readonly GroupLag[]): Promise<(number | null)[]> {
+  const keyOf = ({ groupId, topic, partition }: GroupLag): string => `${partitionName(topic, partition)} ${groupId}`;
+  const found = new Map<string, number | null>();
+  const byLeader = Map.groupBy(lags, ({ topic, partition }) => node.leaderOf(topic, partition));
+  await Promise.all([...byLeader].map(async ([leader, requested]) => {
+    if (leader === null) return;
+    const call = node.router.call(leader, GROUP_RPCS.localTimeLags, [requested], LIMITS.peerUpMsMax);
+    const lagsMs = await call.result.catch(() => []);
+    for (const [at, lag] of requested.entries()) found.set(keyOf(lag), lagsMs[at] ?? null);
+  }));
+  return lags.map((lag) => found.get(keyOf(lag)) ?? null);
+}

@@ -1,0 +1,498 @@
+/** Operations on records: produce, fetch, offset lookups, deletion and lookups by key. */
+import { CLUSTER } from "../../base/acl_rule.ts";
+import type { SentinelError } from "../../base/errors.ts";
+import type { Epoch, Offset, PartitionId, ProducerId, TimestampMs } from "../../base/ids.ts";
+import { LIMITS } from "../../base/limits.ts";
+import { assertHasLog } from "../../cluster/offline_replica.ts";
+import { committedProducer } from "../../coordinator/runtime/partition_client.ts";
+import { assertNotInternal } from "../../metadata/internal_topics.ts";
+import { checkEpoch, deleteRecordsBefore, lookUpEpochEnd, lookUpOffset } from "../../partitions/fetch/offset_lookup.ts";
+import type { KeyIndexProgress, KeyLookup, KeyLookupRequest } from "../../partitions/key_index/types.ts";
+import { isOffsetMismatch } from "../../partitions/produce/produce_service.ts";
+import { mustGet, replicaOf, type Topic } from "../../partitions/topic_registry.ts";
+import type {
+  FetchedPartition,
+  FetchPartition,
+  FetchRequest,
+  IdempotentResult,
+  OffsetAndTimestamp,
+  OffsetSpec,
+  PendingFetch,
+  ProduceAck,
+  ProduceOptions,
+  ProduceOutcome,
+  ProducerDescription,
+  ProducerRecord,
+} from "../../partitions/types.ts";
+import { recordBytes } from "../../records/build_batch.ts";
+import type { RecordInput } from "../../records/record.ts";
+import type { RecordBatch } from "../../records/record_batch.ts";
+import { sum } from "../../security/quotas.ts";
+import type { BrokerNode } from "../broker_node.ts";
+import type { Caller } from "../caller.ts";
+import { ScatterFetch } from "../forwarding/scatter_fetch.ts";
+import { cancelableOperation, internalOperation, onCluster, onTopic, operation, syncOperation } from "./operation.ts";
+import { TOPIC_OPERATIONS, topicConfigEntries } from "./topics.ts";
+
+export const RECORD_OPERATIONS = {
+  /**
+   * Appends each record to the partition that it names or that the partitioner chooses. Keyed records are hashed with
+   * murmur2, as in the Java client. The other records of a call go to one partition, which rotates between calls.
+   *
+   * All records are validated first. An invalid record fails the whole call with `invalid_record` or `too_large` and a
+   * pointer `/records/N…`, and no topic is created. The records of one partition get consecutive offsets and are split
+   * into batches of at most `max.message.bytes`.
+   *
+   * The outcomes are sorted by partition, and their `indexes` are positions in `records`, in offset order. With acks
+   * `none`, the call resolves as soon as the records are queued. A missing topic is created if auto-creation is enabled;
+   * otherwise the call fails with `unknown_topic`.
+   */
+  produceRecords: operation({
+    handle: produceRecords,
+    acl: (caller, args, node) => authorizeProduce(caller, args[0], node),
+    route: (node, [topic, records, options]) => scatterRecords(node, topic, records, options),
+    quota: { key: "producer_byte_rate", requestBytes: ([, records]) => bytesOf(records) },
+    intercept: (caller, args, next) => caller.pendingRecords.hold(args[1], () => next(args)),
+  }),
+
+  /**
+   * Like `produceRecords`, but appends only once for each idempotency key (1 to 255 visible ASCII characters) and topic
+   * id, for `idempotencyRetentionMs`. A retry gets the original result, even after a crash, and appends the records that a
+   * crash or a failed partition prevented from being stored.
+   *
+   * Fails with `idempotency_mismatch` if the key belongs to a different request, `request_in_flight` while the first
+   * request is in flight, `overloaded` if there are too many keys, and `invalid_parameter` with acks `none`.
+   */
+  produceOnce: operation({
+    handle: produceIdempotent,
+    acl: (caller, args, node) => authorizeProduce(caller, args[0], node),
+    route: async (node, args) => {
+      const [topic, key] = args;
+      await node.refreshIfUnknown([topic]);
+      const target = { name: "The idempotency key topic", node: () => node.idempotency.coordinatorOf(key) };
+      return await node.router.forward(target, RECORD_RPCS.produceIdempotent, args).result;
+    },
+    quota: { key: "producer_byte_rate", requestBytes: ([, , records]) => bytesOf(records) },
+    intercept: (caller, args, next) => caller.pendingRecords.hold(args[2], () => next(args)),
+  }),
+
+  /**
+   * Appends a Kafka record batch and takes ownership of its bytes. If `partition` is null, one is chosen round-robin.
+   *
+   * A batch with a producer id is appended once, and a retry gets the original result when that is safe. Fails with
+   * `out_of_order_sequence`, `invalid_producer_epoch`, or `forbidden_transactional_id` for a transactional batch.
+   */
+  produceBatch: operation({
+    handle: produceBatch,
+    acl: (caller, args, node) => authorizeProduce(caller, args[0], node),
+    route: (node, [topic, partition, batch, options]) => forwardBatch(node, topic, partition, batch, options),
+    quota: {
+      key: "producer_byte_rate",
+      requestBytes: ([, , batch]) => batch.sizeBytes,
+      resultBytes: (ack) => ack.grownBytes ?? 0,
+    },
+  }),
+
+  /** Returns a producer id that has never been assigned, even before a crash. Its epoch and sequence start at 0. */
+  allocateProducerId: operation({
+    handle: async (node: BrokerNode): Promise<ProducerId> => {
+      node.assertRunning();
+      return await node.countErrors(node.router.run(RECORD_RPCS.nextProducerId, []));
+    },
+    // As in Kafka, a caller with Write on any topic may produce idempotently.
+    acl: (caller) =>
+      caller.allows("write", "topic", null) ? null : caller.authorize("idempotent_write", "cluster", CLUSTER),
+    route: "local",
+  }),
+
+  /**
+   * Lists the idempotent producers that appended to a partition within the last day. Fails with `unknown_topic` or
+   * `unknown_partition`.
+   */
+  describeProducers: operation({
+    handle: async (
+      node: BrokerNode,
+      topic: string,
+      partition: PartitionId,
+    ): Promise<readonly ProducerDescription[]> => {
+      // As in Kafka, a follower reports its own producer state.
+      const replica = replicaOf(mustGet(node.topics, topic), partition);
+      assertHasLog(replica);
+      return replica.producers().map(({ producerId, epoch, batches }) => {
+        const { lastSequence, timestamp: lastTimestamp } = batches.at(-1)!;
+        return { producerId, epoch, lastSequence, lastTimestamp };
+      });
+    },
+    acl: onTopic("read"),
+    route: "leader",
+    rpcName: "describeProducers",
+    idempotent: true,
+  }),
+
+  /**
+   * Reads complete batches from several partitions, waiting until `minBytes` are available or `waitMs` has passed. Each
+   * partition reports its own error. The call as a whole fails only with `overloaded` or `shutting_down`.
+   */
+  fetch: cancelableOperation({
+    handle: fetchLocally,
+    acl: "public",
+    route: (node, [request]) => scatterFetch(node, request),
+    quota: {
+      key: "consumer_byte_rate",
+      resultBytes: (fetched) => sum(fetched.flatMap(({ batches }) => batches.map(({ sizeBytes }) => sizeBytes))),
+    },
+    intercept: fetchAuthorizedPartitions,
+  }),
+
+  /** Returns the start or end of the log, or the first offset at or after a timestamp (the end if there is none). */
+  offsetFor: operation({
+    handle: offsetFor,
+    acl: onTopic("describe"),
+    route: "leader",
+    rpcName: "offsetFor",
+    idempotent: true,
+  }),
+
+  /**
+   * Like `offsetFor`, but includes the leader epoch of the offset and returns null if no record matches. Validates
+   * `currentEpoch`, and fails with `fenced_leader_epoch` or `unknown_leader_epoch` if it is not the partition's epoch.
+   */
+  listOffset: operation({
+    handle: async (node: BrokerNode, topic: string, partition: PartitionId, at: OffsetSpec, currentEpoch?: Epoch) => {
+      const replica = node.leaderReplica(topic, partition);
+      checkEpoch(replica, currentEpoch);
+      return await lookUpOffset(replica, at, node.platform.compression);
+    },
+    acl: onTopic("describe"),
+    route: "leader",
+    rpcName: "listOffset",
+    idempotent: true,
+  }),
+
+  /** Returns the end offset of the largest epoch up to `epoch` (KIP-101), or null if `epoch` is newer than the log. */
+  offsetForLeaderEpoch: operation({
+    handle: async (node: BrokerNode, topic: string, partition: PartitionId, epoch: Epoch, currentEpoch?: Epoch) => {
+      const replica = node.leaderReplica(topic, partition);
+      checkEpoch(replica, currentEpoch);
+      return lookUpEpochEnd(replica, epoch);
+    },
+    acl: onTopic("describe"),
+    route: "leader",
+    rpcName: "offsetForLeaderEpoch",
+    idempotent: true,
+  }),
+
+  /** Deletes all records before `offset`, whatever the topic's cleanup policy, and returns the new log start offset. */
+  deleteRecordsBefore: operation({
+    handle: trimLog,
+    acl: onTopic("delete"),
+    route: "leader",
+    rpcName: "deleteRecordsBefore",
+    idempotent: true,
+  }),
+
+  /**
+   * Implements Kafka's DeleteRecords on the partition leader. Returns the new log start offset, or `policy_violation` if
+   * the topic is only compacted, because such a topic must keep the latest record of every key.
+   */
+  deleteRecords: operation({
+    handle: async (
+      node: BrokerNode,
+      topic: string,
+      partition: PartitionId,
+      before: Offset | "latest",
+    ): Promise<Offset | "policy_violation"> => {
+      const known = mustGet(node.topics, topic);
+      replicaOf(known, partition);
+      assertNotInternal(topic);
+      if (!hasDeletePolicy(node, known)) return "policy_violation";
+      const offset = before === "latest" ? (await offsetFor(node, topic, partition, before)).offset : before;
+      return await trimLog(node, topic, partition, offset);
+    },
+    acl: onTopic("delete"),
+    route: "local",
+  }),
+};
+
+/** Lookups by key in compacted topics. `KeysApi` documents them. */
+export const KEY_OPERATIONS = {
+  lookUp: operation({
+    handle: lookUpKey,
+    acl: (caller, [{ topic }]) => caller.authorize("read", "topic", topic),
+    route: (node, [request]) => forwardKeyLookup(node, request),
+    quota: { key: "consumer_byte_rate", resultBytes: ({ record }) => record === null ? 0 : recordBytes(record, 0, 0) },
+  }),
+
+  progress: syncOperation({
+    handle: (node: BrokerNode): readonly KeyIndexProgress[] => node.keyIndexes.progress(),
+    acl: onCluster("describe"),
+    route: "local",
+  }),
+};
+
+export const RECORD_RPCS = {
+  /** Appends the records of one partition. */
+  appendRecords: internalOperation({
+    handle: async (
+      node: BrokerNode,
+      topic: string,
+      partition: PartitionId,
+      records: readonly RecordInput[],
+      options: ProduceOptions,
+    ): Promise<ProduceAck> => {
+      // A forwarded request must not create its topic. The node that received it from the client has done that.
+      mustGet(node.topics, topic);
+      const [outcome] = await produceRecords(node, topic, records.map((record) => ({ record, partition })), options);
+      if (!outcome!.ok) throw outcome!.error;
+      return outcome!.ack;
+    },
+    route: "leader",
+    rpcName: "append",
+    idempotent: ([, , , options]) => options.producer !== undefined,
+  }),
+
+  appendBatch: internalOperation({
+    handle: (node: BrokerNode, topic: string, partition: PartitionId, batch: RecordBatch, options: ProduceOptions) => {
+      // As in `appendRecords`, the topic must already exist.
+      mustGet(node.topics, topic);
+      return produceBatch(node, topic, partition, batch, options);
+    },
+    route: "leader",
+    rpcName: "appendBatch",
+    idempotent: ([, , batch]) => batch.hasProducerId,
+    keepsArguments: true,
+  }),
+
+  produceIdempotent: internalOperation({
+    handle: produceIdempotent,
+    route: "explicit",
+    rpcName: "produceOnce",
+    idempotent: true,
+  }),
+
+  nextProducerId: internalOperation({
+    handle: async (node: BrokerNode) => await node.producerIds.next(),
+    route: "controller",
+    rpcName: "allocateProducerId",
+    idempotent: true,
+  }),
+
+  /** See `PartitionClient.committedProducer`. */
+  committedProducer: internalOperation({
+    handle: async (node: BrokerNode, topic: string, partition: PartitionId, producerId: ProducerId) =>
+      await committedProducer(replicaOf(mustGet(node.topics, topic), partition), producerId),
+    route: "leader",
+    rpcName: "committedProducer",
+    idempotent: true,
+  }),
+
+  fetch: internalOperation({ handle: fetchLocally, route: "explicit", rpcName: "fetch" }),
+
+  lookUpKey: internalOperation({ handle: lookUpKey, route: "explicit", rpcName: "lookUpKey", idempotent: true }),
+};
+
+// -- Produce ----------------------------------------------------------------------------------------------------------
+
+/** Requires Write on the topic. Producing to a missing topic creates it, so that also requires Create. */
+export function authorizeProduce(caller: Caller, topic: string, node: BrokerNode): SentinelError | null {
+  return caller.authorize("write", "topic", topic) ??
+    (node.topics.get(topic) === undefined ? caller.authorizeCreate(topic) : null);
+}
+
+function bytesOf(records: readonly ProducerRecord[]): number {
+  return sum(records.map(({ record }) => recordBytes(record, 0, 0)));
+}
+
+function produceRecords(
+  node: BrokerNode,
+  topic: string,
+  records: readonly ProducerRecord[],
+  options: ProduceOptions,
+): Promise<ProduceOutcome[]> {
+  return measureProduce(node, () => node.produceService.produceRecords(topic, records, options));
+}
+
+function produceIdempotent(
+  node: BrokerNode,
+  topic: string,
+  key: string,
+  records: readonly ProducerRecord[],
+  options: ProduceOptions,
+): Promise<IdempotentResult> {
+  return measureProduce(node, () => node.idempotency.produce(topic, key, records, options));
+}
+
+function produceBatch(
+  node: BrokerNode,
+  topic: string,
+  partition: PartitionId | null,
+  batch: RecordBatch,
+  options: ProduceOptions,
+): Promise<ProduceAck> {
+  return measureProduce(node, () => node.produceService.produceBatch(topic, partition, batch, options));
+}
+
+/** Calls `produce` synchronously, and records its latency or counts its failure. */
+async function measureProduce<Result>(node: BrokerNode, produce: () => Promise<Result>): Promise<Result> {
+  node.assertRunning();
+  const { clock } = node.platform;
+  const startedMs = clock.monotonicMs();
+  try {
+    const result = await produce();
+    node.produceLatency.record(clock.monotonicMs() - startedMs);
+    return result;
+  } catch (thrown) {
+    node.countAndThrow(thrown);
+  }
+}
+
+/** Creates the topic if necessary, and sends the records of each partition to its leader. */
+async function scatterRecords(
+  node: BrokerNode,
+  topic: string,
+  records: readonly ProducerRecord[],
+  options: ProduceOptions,
+): Promise<ProduceOutcome[]> {
+  await node.refreshIfUnknown([topic]);
+  if (node.topics.get(topic) === undefined) node.produceService.assertMayCreateFor(topic, records);
+  return await node.forwardedProduces.topicCreation.run(
+    topic,
+    (known) => appendAtLeaders(node, known, records, options),
+  );
+}
+
+async function appendAtLeaders(
+  node: BrokerNode,
+  known: Topic,
+  records: readonly ProducerRecord[],
+  options: ProduceOptions,
+): Promise<ProduceOutcome[]> {
+  const byPartition = node.produceService.checkedRuns(known, records);
+  const topic = known.entry.name;
+  const { firstSequences } = node.forwardedProduces;
+  const outcomes = await Promise.all(
+    byPartition.map(async ({ partition, records, indexes }): Promise<ProduceOutcome> => {
+      try {
+        const { producer } = options;
+        const append = (guarded: ProduceOptions) =>
+          node.router.run(RECORD_RPCS.appendRecords, [topic, partition, records, guarded]);
+        const batch = producer && { ...producer, baseSequence: producer.sequences.get(partition) ?? 0 };
+        const ack =
+          await (batch ? firstSequences.guard({ topic, partition }, batch, options, append) : append(options));
+        return { ok: true, ack, indexes };
+      } catch (error) {
+        return { ok: false, partition, error, indexes };
+      }
+    }),
+  );
+  const mismatch = outcomes.find((outcome) => !outcome.ok && isOffsetMismatch(outcome.error));
+  if (mismatch?.ok === false) throw mismatch.error;
+  return outcomes;
+}
+
+/** Creates the topic if necessary, chooses the partition, and sends the batch to its leader. */
+async function forwardBatch(
+  node: BrokerNode,
+  topic: string,
+  partition: PartitionId | null,
+  batch: RecordBatch,
+  options: ProduceOptions,
+): Promise<ProduceAck> {
+  await node.refreshIfUnknown([topic]);
+  if (node.topics.get(topic) === undefined) {
+    node.produceService.checkBatch(topic, partition, batch);
+    await node.router.run(TOPIC_OPERATIONS.getOrCreateTopic, [topic]);
+  }
+  const chosen = partition ?? node.produceService.nextPartition(node.topics.get(topic)?.entry.partitions ?? 1);
+  const append = (guarded: ProduceOptions) => node.router.run(RECORD_RPCS.appendBatch, [topic, chosen, batch, guarded]);
+  return await node.forwardedProduces.firstSequences.guard({ topic, partition: chosen }, batch, options, append);
+}
+
+// -- Fetch ------------------------------------------------------------------------------------------------------------
+
+function fetchLocally(node: BrokerNode, request: FetchRequest): PendingFetch {
+  return node.fetchService.fetch(request);
+}
+
+function scatterFetch(node: BrokerNode, request: FetchRequest): PendingFetch {
+  const { id, topics, forwarder, router } = node;
+  // This node reports the error for a partition that does not exist.
+  const leaderOf = ({ topic, partition }: FetchPartition) =>
+    topics.get(topic)?.replicas[partition] === undefined ? id : node.leaderOf(topic, partition);
+  if (request.partitions.every((each) => leaderOf(each) === id)) return fetchLocally(node, request);
+  const scatter = new ScatterFetch(request, {
+    forwarder,
+    clock: node.platform.clock,
+    leaderOf,
+    fetchFrom: (leader, part) => router.call(leader, RECORD_RPCS.fetch, [part], part.waitMs + LIMITS.forwardTimeoutMs),
+  });
+  return { result: scatter.run(), cancel: () => scatter.cancel() };
+}
+
+/**
+ * Requires Read on each topic. A denied partition gets an error of its own, and, as with any other partition error, the
+ * fetch then returns without waiting.
+ */
+function fetchAuthorizedPartitions(
+  caller: Caller,
+  args: [FetchRequest],
+  next: (args: [FetchRequest]) => PendingFetch,
+): PendingFetch {
+  const request = args[0];
+  const mayRead = ({ topic }: FetchPartition): boolean => caller.allows("read", "topic", topic);
+  if (request.partitions.every(mayRead)) return next(args);
+  const isAllowed = request.partitions.map(mayRead);
+  const partitions = request.partitions.filter((_, at) => isAllowed[at]);
+  const pending = partitions.length === 0 ? EMPTY_FETCH : next([{ ...request, partitions, waitMs: 0 }]);
+  const result = pending.result.then((allowed) => {
+    const fetched = allowed.values();
+    return request.partitions.map((each, at) => isAllowed[at] ? fetched.next().value! : deniedPartition(caller, each));
+  });
+  return { result, cancel: () => pending.cancel() };
+}
+
+const EMPTY_FETCH: PendingFetch = { result: Promise.resolve([]), cancel: () => {} };
+
+function deniedPartition(caller: Caller, { topic, partition }: FetchPartition): FetchedPartition {
+  const error = caller.denial("read", "topic", topic);
+  return { topic, partition, offset: -1, batches: [], highWatermark: -1, lastStable: -1, logStart: -1, error };
+}
+
+// -- Offsets and keys -------------------------------------------------------------------------------------------------
+
+async function offsetFor(
+  node: BrokerNode,
+  topic: string,
+  partition: PartitionId,
+  at: "earliest" | "latest" | TimestampMs,
+): Promise<OffsetAndTimestamp> {
+  const replica = node.leaderReplica(topic, partition);
+  const found = await lookUpOffset(replica, at, node.platform.compression);
+  const { offset, timestamp } = found ?? { offset: replica.visibleHighWatermark, timestamp: -1 };
+  return { offset, timestamp };
+}
+
+async function trimLog(node: BrokerNode, topic: string, partition: PartitionId, offset: Offset): Promise<Offset> {
+  node.assertRunning();
+  assertNotInternal(topic);
+  return await deleteRecordsBefore(node.leaderReplica(topic, partition), offset);
+}
+
+function hasDeletePolicy(node: BrokerNode, topic: Topic): boolean {
+  const policy = topicConfigEntries(node, topic).find(({ name }) => name === "cleanup.policy")?.value ?? "delete";
+  return policy.split(",").some((item) => item.trim() === "delete");
+}
+
+function lookUpKey(node: BrokerNode, request: KeyLookupRequest): Promise<KeyLookup> {
+  return node.keyIndexes.lookUp(request);
+}
+
+async function forwardKeyLookup(node: BrokerNode, request: KeyLookupRequest): Promise<KeyLookup> {
+  const { topic, key, onWait, ...rest } = request;
+  await node.refreshIfUnknown([topic]);
+  const partition = node.keyIndexes.partitionOf(request);
+  // A lookup on another node cannot be canceled, but it waits no longer than `waitMs`.
+  const isLocal = node.leaderOf(topic, partition) === node.id;
+  const forwarded = { ...rest, topic, key, partition, ...(isLocal && onWait !== undefined ? { onWait } : {}) };
+  return await node.router.forwardToLeader(topic, partition, RECORD_RPCS.lookUpKey, [forwarded]);
+}
