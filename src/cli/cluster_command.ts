@@ -76,7 +76,7 @@ const ROWS_MAX = 20;
 
 const NOTHING_KEPT = {
   no_replica: "all: this node has no replica, so the partition starts empty",
-  damaged: "all: the local replica is corrupt and stays offline",
+  corrupt: "all: the local replica is corrupt and stays offline",
 } as const;
 
 interface Action {
@@ -315,7 +315,7 @@ async function recoverCluster(
   return EXIT_DONE;
 }
 
-function showPlan(output: Output, { clusterId, node, lost, isListWhole, partitions }: RecoveryPlan): void {
+function showPlan(output: Output, { clusterId, node, lost, isListComplete, partitions }: RecoveryPlan): void {
   output.line(`Node ${node} of cluster ${clusterId} would continue without these nodes: ${lost.join(", ") || "none"}`);
   output.line("Records that only those nodes stored are lost. Never start a node from their data directories again.");
   const rows = partitions.toSorted((one, other) => Number(one.topic > other.topic) - Number(one.topic < other.topic))
@@ -323,7 +323,7 @@ function showPlan(output: Output, { clusterId, node, lost, isListWhole, partitio
       { topic, partition, kept },
     ) => [topic, String(partition), typeof kept === "number" ? `from offset ${kept}` : NOTHING_KEPT[kept]]);
   writeTable(output, [["TOPIC", "PARTITION", "MAY BE LOST"], ...rows]);
-  if (!isListWhole) output.line("Recently created topics may be missing: this node's metadata may be stale.");
+  if (!isListComplete) output.line("Recently created topics may be missing: this node's metadata may be stale.");
 }
 
 async function readLine(terminal: Terminal): Promise<string | undefined> {

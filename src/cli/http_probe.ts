@@ -34,7 +34,8 @@ export async function probeHttpPort(
   const cancelTimeout = clock.after(PROBE_TIMEOUT_MS, () => connection.close({ abort: true }));
   try {
     const response = await get(connection, address, "/", KAFKA_PORT);
-    if (!response.startsWith("HTTP/1.")) return null;
+    // Every TLS listener of a broker, including the Kafka port, responds to plaintext HTTP with status 400.
+    if (!/^HTTP\/1\.[01] (?!400)/.test(response)) return null;
     const port = Number(KAFKA_PORT.exec(response)?.[1]);
     return { kafkaPort: port <= 65_535 ? port : null };
   } catch (thrown) {

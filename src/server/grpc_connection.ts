@@ -9,7 +9,7 @@ import type { BudgetShare } from "./memory_budget.ts";
 export interface GrpcSessionHooks {
   readonly memory: GrpcMemory;
   readonly onOutput: () => void;
-  readonly onFault: (detail: string) => void;
+  readonly onProtocolError: (detail: string) => void;
 }
 
 export interface GrpcConnectionOptions {
@@ -64,7 +64,7 @@ export class GrpcConnection {
           untilRoom: () => options.share.waitForCapacity(),
         },
         onOutput: () => isOpen && this.#write(),
-        onFault: (detail) => this.#log("warn", detail),
+        onProtocolError: (detail) => this.#log("warn", detail),
       },
       connection.peer,
       connection.tls,

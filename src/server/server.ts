@@ -158,13 +158,13 @@ async function startParts(
     throw thrown;
   }
   hooks.onStep?.({ step: "recovered", report });
-  const onDone = (line: string): void => hooks.log("info", line);
+  const onAudit = (line: string): void => hooks.log("info", line);
   const authenticator = await Authenticator.open({
     broker: broker.routed,
-    access: broker.accounts,
+    securityStore: broker.securityStore,
     platform,
     adminPasswords,
-    onDone,
+    onAudit,
   });
   // Kafka clients connect to the leaders themselves, so their requests are not forwarded.
   const kafkaAuthenticator = authenticator.to(broker);
@@ -342,7 +342,7 @@ class ServerParts implements Server {
     return {
       broker: authenticator.anonymous,
       brokerFor: ({ authorization, certificateName, peer }) => {
-        const { notReadyError: doubt } = this.broker.accounts;
+        const { notReadyError: doubt } = this.broker.securityStore;
         if (doubt !== null) throw doubt;
         return authorization === null && certificateName !== null
           ? authenticator.byCertificate(certificateName, addressOfPeer(peer))

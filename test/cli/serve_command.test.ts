@@ -171,7 +171,7 @@ test("serve rejects unknown flags and invalid values with exit code 2", async ()
     ],
     [
       ["--cors-origin", "https://a.example", "--cors-origin", "b.example"],
-      '--cors-origin: "b.example" is not a web origin: write https://app.example, without a slash at the end, or *',
+      '--cors-origin: "b.example" is not a web origin: expected https://app.example (no trailing slash) or *',
     ],
     [["--http-name", "https://log.example"], '--http-name: "https://log.example" is not HOST or HOST:PORT'],
     [["--http-idle-timeout-ms", "250001"], "--http-idle-timeout-ms: 250001 is above the maximum of 250000"],

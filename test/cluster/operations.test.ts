@@ -118,7 +118,7 @@ deepTest("directories that do not fit are refused, and stay what they were", asy
   const [one, other] = [await loneDisk(world), await loneDisk(world, "n2")];
   const copy = one.crash("kill");
   const first = await world.serve("n1", THREE, one);
-  assert.match(await failureOf(world, world.launch("n2", THREE, other)), /has data of its own .* so has n1:9094/);
+  assert.match(await failureOf(world, world.launch("n2", THREE, other)), /and n1:9094 .* both have data/);
   assert.match(await failureOf(world, world.launch("n2", THREE, copy)), /this directory is a copy/);
   assert.deepEqual(await world.read(await world.serve("n8", null, other.crash("kill")), "orders"), ["old"]);
   await world.serve("n2", THREE);
@@ -126,7 +126,7 @@ deepTest("directories that do not fit are refused, and stay what they were", asy
   const { clusterId } = first.broker.describeCluster();
   assert.match(
     await failureOf(world, world.launch("n3", THREE, stranger)),
-    new RegExp(`/data belongs to cluster \\S+, n1:9094 is in ${clusterId}. Use another`),
+    new RegExp(`/data belongs to cluster \\S+, but n1:9094 is in cluster ${clusterId}. Use another`),
   );
 });
 
@@ -212,8 +212,8 @@ deepTest(
 deepTest("a token counts on every node as soon as it is made, and on none as soon as it is taken back", async () => {
   const world = new OperatedWorld();
   const nodes = await world.found(THREE, { secretFile: "/secret" });
-  const known = (): number[] => [nodes[2], nodes[3]].map(({ broker }) => broker.access.tokens().length);
-  const { access } = nodes[1].broker;
+  const known = (): number[] => [nodes[2], nodes[3]].map(({ broker }) => broker.security.tokens().length);
+  const { security: access } = nodes[1].broker;
   const rules = [{ permission: "allow", operation: "read", resource: "topic", pattern: "literal", name: "a" }] as const;
   await world.done(access.createToken({ name: "app", rules, expiresMs: null }));
   assert.deepEqual(known(), [1, 1]);
@@ -285,7 +285,7 @@ deepTest("the last of three nodes recovers: it says what may be lost, goes on al
   const { left, lost, producerId } = await lastOfThree(world);
   const process = world.process("n3", left);
   assert.equal(await world.done(world.recover(process, [], false)), null);
-  await assert.rejects(world.done(world.recover(process, [3])), /the others are 1, 2: not 3/);
+  await assert.rejects(world.done(world.recover(process, [3])), /Node 3 is not a peer of node \d\. Its peers are 1, 2/);
   const plan = (await world.done(world.recover(process)))!;
   const kept = Object.fromEntries(plan.partitions.map(({ topic, kept }) => [topic, kept]));
   assert.deepEqual([plan.lost, kept["orders"], kept["tree"], kept["single"]], [[1, 2], 1, 1, "no_replica"]);
@@ -327,7 +327,7 @@ deepTest("two of five nodes are gone for good: only the partition that needed th
   assert.equal(nodes[1].broker.describeTopic("orders")!.partitions[0]!.leader, null);
   await assert.rejects(world.remove(nodes[1], 4), /orders-0 has no majority without nodes 4, 5/);
   const process = world.process("n3", await world.stop(nodes[3]));
-  await assert.rejects(world.done(world.recover(process, [2, 4, 5])), /only one node can begin it again/);
+  await assert.rejects(world.done(world.recover(process, [2, 4, 5])), /must be recovered from a single node/);
   const plan = await world.done(world.recover(process, [4, 5]));
   assert.deepEqual(plan!.partitions, [{ topic: "orders", partition: 0, kept: 1 }]);
   await world.serve("n3", FIVE, world.crash(process));

@@ -98,7 +98,7 @@ test("server authenticates Kafka clients with SCRAM and PLAIN, and serves nothin
 
   const anonymous = await server.kafka();
   equal(await anonymous.ask(metadataApi, 12, topics), null);
-  match(server.lines.join("\n"), /Metadata is refused: .*credentials/);
+  match(server.lines.join("\n"), /Metadata request rejected: .*credentials/);
   for (const sign of ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"] as const) {
     const client = await server.kafka();
     const openSaslSession = (password: string) =>
@@ -217,7 +217,7 @@ test("server applies ACLs from Kafka admin requests to open connections", async 
       invalid(
         "Could not parse principal from `app` (no colon is present separating the principal type from the principal name)",
       ),
-      invalid("The ACL's host is not an IP address, or * for any; names are not looked up"),
+      invalid("Invalid ACL: host must be an IP address, or * for any host; host names are not resolved"),
       [0, null],
     ],
   );
@@ -287,11 +287,11 @@ test("server writes an audit log of security changes and topic deletions, but no
   await rejects(admin.access.removeUser("ada"));
   for (const client of [admin, deploy]) client.close();
   deepEqual(server.lines.filter((line) => /^(User|Token) /.test(line)).map((line) => line.split(":")[0]), [
-    `User admin made token ${id}`,
+    `User admin created token ${id}`,
     "Token deploy deleted topic a",
     `User admin revoked token ${id}`,
     "User admin set the password of user ada",
-    "User admin made ACLs",
+    "User admin created ACLs",
     "User admin deleted ACLs",
     "User admin changed quotas",
     "User admin removed user ada",

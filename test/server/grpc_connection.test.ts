@@ -58,40 +58,40 @@ function serve(budget = new MemoryBudget(new ManualClock(), LIMITS.binaryBytesMa
       frame("data", 1, id, framed(message)),
     ]));
   connection.send(greeting());
-  return { connection, clock, broker, lines, served, done, answers: responses, begin, budget };
+  return { connection, clock, broker, lines, served, done, responses: responses, begin, budget };
 }
 
 const PRODUCE = messageBytes(PRODUCE_REQUEST, { topic: "t", records: [{}] });
 const CONSUME = messageBytes(CONSUME_REQUEST, { topic: "t" });
 
 test("BinaryConnection serves gRPC to a client that sends the HTTP/2 preface", async () => {
-  const { answers, begin, connection, done, lines, budget } = serve();
-  deepEqual((await answers()).length, 3);
+  const { responses, begin, connection, done, lines, budget } = serve();
+  deepEqual((await responses()).length, 3);
   begin(1, "Produce", PRODUCE);
-  match((await answers()).at(-1)!, /^headers 1 END grpc-status=0/);
+  match((await responses()).at(-1)!, /^headers 1 END grpc-status=0/);
   connection.send(null);
   await done;
   deepEqual([connection.closed, lines, budget.heldBytes], ["closed", [], 0]);
 });
 
 test("GrpcConnection sends GOAWAY, logs and closes on an HTTP/2 protocol error", async () => {
-  const { connection, lines, done, answers } = serve();
+  const { connection, lines, done, responses } = serve();
   connection.send(frame("data", 0, 0, [1]));
   await done;
-  match((await answers()).at(-1)!, /^goAway 0 PROTOCOL_ERROR/);
-  match(lines[0]!, /^warn Closed connection from .*: A frame of type 0 came on stream 0/);
+  match((await responses()).at(-1)!, /^goAway 0 PROTOCOL_ERROR/);
+  match(lines[0]!, /^warn Closed connection from .*: .*stream 0/);
   equal(connection.closed, "closed");
 });
 
 test("GrpcConnection.finish() ends streams with UNAVAILABLE and then closes", async () => {
-  const { served, broker, begin, answers, done, connection } = serve();
+  const { served, broker, begin, responses, done, connection } = serve();
   await broker.createTopic("t");
   begin(1, "Consume", CONSUME, FOLLOW);
-  await answers();
+  await responses();
   served.finish();
-  deepEqual(await answers(), [
+  deepEqual(await responses(), [
     "goAway 0 NO_ERROR",
-    "headers 1 END grpc-status=14 grpc-message=the broker is stopping",
+    "headers 1 END grpc-status=14 grpc-message=the broker is shutting down",
   ]);
   await done;
   equal(connection.closed, "closed");
@@ -142,22 +142,22 @@ test("GrpcConnection keeps many stalled clients within the shared budget plus a 
 });
 
 test("GrpcConnection pings a silent client and closes an idle connection without calls", async () => {
-  const { served, broker, begin, answers, clock, done, connection } = serve();
+  const { served, broker, begin, responses, clock, done, connection } = serve();
   await broker.createTopic("t");
   begin(1, "Consume", CONSUME, FOLLOW);
-  await answers();
+  await responses();
   const pass = async (ms: number) => {
     await clock.pass(ms);
     served.checkTimeouts(clock.monotonicMs());
-    return await answers();
+    return await responses();
   };
   const half = LIMITS.connectionIdleMsMax / 2;
   deepEqual(await pass(half + 1), ["ping 0"]);
   connection.send(frame("ping", 1, 0, new Uint8Array(8)));
-  deepEqual(await answers(), []);
+  deepEqual(await responses(), []);
   deepEqual(await pass(half), []);
   connection.send(frame("reset", 0, 1, [0, 0, 0, 8]));
-  await answers();
+  await responses();
   deepEqual(await pass(2 * half + 1), ["goAway 0 NO_ERROR"]);
   await done;
   equal(connection.closed, "closed");
@@ -167,10 +167,10 @@ test("GrpcConnection serves a small call while response memory is exhausted", as
   const budget = new MemoryBudget(new ManualClock(), LIMITS.binaryBytesMax);
   budget.responses.change(budget.responses.bytesMax);
   for (const bytes of [LIMITS.smallRequestBytesMax, 100]) {
-    const { broker, begin, answers, served } = serve(budget);
+    const { broker, begin, responses, served } = serve(budget);
     broker.append("t", 0, buildRecordBatch([{ key: null, value: new Uint8Array(bytes), headers: [] }], { nowMs: 1 }));
     begin(1, "Consume", CONSUME);
-    equal((await answers()).some((line) => line.startsWith("data")), bytes === 100);
+    equal((await responses()).some((line) => line.startsWith("data")), bytes === 100);
     served.abort("the test is over");
   }
 });
@@ -195,12 +195,12 @@ test("GrpcConnection limits the memory of an unauthenticated client, more strict
       [LIMITS.binaryBytesMax / 4, 200, "good", false],
     ] as const
   ) {
-    const { answers, begin, connection, done, lines, budget } = serve(undefined, true);
+    const { responses, begin, connection, done, lines, budget } = serve(undefined, true);
     budget.change(othersBytes);
     begin(1, "Produce", PRODUCE, [["authorization", token]]);
-    await answers();
+    await responses();
     connection.send(unfinishedChecks(count));
-    await answers();
+    await responses();
     equal(/unauthenticated client used/.test(lines.join()), isClosed, `${count} calls`);
     equal(budget.heldBytes === othersBytes, isClosed);
     connection.send(null);

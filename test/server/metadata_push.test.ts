@@ -66,7 +66,7 @@ async function pushing() {
     clock.advance(ms);
     while (clock.pending === 0) await new Promise((resolve) => setTimeout(resolve, 0));
   };
-  return { clock, cluster, leaders, sent, answers: responses, told: logged, push, ended, pass };
+  return { clock, cluster, leaders, sent, responses: responses, logged: logged, push, ended, pass };
 }
 
 test("MetadataPush sends changes at the next poll and a heartbeat every ten seconds", async () => {
@@ -89,10 +89,10 @@ test("MetadataPush sends changes at the next poll and a heartbeat every ten seco
 });
 
 test("MetadataPush logs a failure once and catches up with a higher version", async () => {
-  const { clock, sent, answers, told, push, ended, pass } = await pushing();
+  const { clock, sent, responses, logged, push, ended, pass } = await pushing();
   await pass(0);
   const version = clock.nowMs() + 1_000_000;
-  answers.push(
+  responses.push(
     new PlatformError("timed_out", "reach", URL_OF_API),
     { status: 502, text: "<html>Bad gateway" },
     { status: 409, text: JSON.stringify({ code: "stale_version", detail: "older", version }) },
@@ -101,9 +101,9 @@ test("MetadataPush logs a failure once and catches up with a higher version", as
   equal(sent.length, 5);
   equal(sent.at(-1)!.version, version + 1);
   equal(sent.at(-1)!.base, undefined);
-  equal(told.length, 2);
-  match(told[0]!, /failed: Cannot reach/);
-  match(told[1]!, /recovered/);
+  equal(logged.length, 2);
+  match(logged[0]!, /failed: Cannot reach/);
+  match(logged[1]!, /recovered/);
   push.stop();
   await ended;
 });

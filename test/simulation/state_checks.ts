@@ -8,11 +8,11 @@ export function checkState(world: World): void {
   world.probes.sometimes("compaction removed records", running.broker.counters.compactionRemovedRecords > 0);
   world.probes.sometimes("an index of keys was built anew", running.broker.counters.keyIndexRebuilds > 0);
   for (const connection of running.listener.connections) {
-    const { requestsInFlight: requestsInWork } = connection;
+    const { requestsInFlight: requestsInFlight } = connection;
     checkBytesHeld(connection, world.configuration);
     world.probes.sometimes(
       "a connection was not read until its requests were answered",
-      requestsInWork > 1 && requestsInWork === world.configuration.connectionRequestsInFlightMax,
+      requestsInFlight > 1 && requestsInFlight === world.configuration.connectionRequestsInFlightMax,
     );
   }
   for (const slot of world.model.slots) {

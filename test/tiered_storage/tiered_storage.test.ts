@@ -224,7 +224,7 @@ deepTest("an old topic comes into the bucket, and only a clear word gives the bu
   await world.pass(A_WHILE_MS);
   await world.restart({ restore: true }, new FaultyDisk());
   assert.equal(await world.values(), "b");
-  await assert.rejects(world.restart({ bucket: undefined }), /orders has its past in a bucket/);
+  await assert.rejects(world.restart({ bucket: undefined }), /orders uses tiered storage/);
   world.store.objects.clear();
   await assert.rejects(world.restart(), /--bucket-reinitialize/);
   await world.restart({ bucketReinitialize: true });

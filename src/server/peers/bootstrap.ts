@@ -161,11 +161,11 @@ class Bootstrap {
   }
 
   async #verifyClusterId(): Promise<void> {
-    const late = this.#pause(LIMITS.foreignClusterProbeMsMax).then(() => ({ fault: "no response" }));
+    const late = this.#pause(LIMITS.foreignClusterProbeMsMax).then(() => ({ error: "no response" }));
     const results = await Promise.all(this.#addresses.map((address) => Promise.race([this.#probe(address), late])));
-    const fault = clusterIdMismatch(this.#me, this.#addresses, results);
-    if (fault !== null) {
-      throw new SentinelError("invalid_parameter", `The data directory ${this.#directory.path} ${fault}`);
+    const error = clusterIdMismatch(this.#me, this.#addresses, results);
+    if (error !== null) {
+      throw new SentinelError("invalid_parameter", `The data directory ${this.#directory.path} ${error}`);
     }
   }
 
@@ -183,7 +183,7 @@ class Bootstrap {
         throw new SentinelError("shutting_down", "The node was shut down while waiting for its peers");
       }
       const step = nextStep(this.#me, this.#addresses, results);
-      if (step.kind === "refuse") throw new SentinelError("invalid_parameter", step.reason);
+      if (step.kind === "reject") throw new SentinelError("invalid_parameter", step.reason);
       if (step.kind === "wait") {
         this.#logWaiting(step.reasons, BOOTSTRAP_HINT);
         await this.#pause();
@@ -253,13 +253,13 @@ class Bootstrap {
       const who = { type: PEER_FRAMES.who, message: writeMessage({}) };
       const { stream, response } = await dialPeer(this.#dialing, address, who);
       stream.close("the response was received");
-      if (response.type !== PEER_FRAMES.identity) return { fault: "not a Sentinel peer port" };
+      if (response.type !== PEER_FRAMES.identity) return { error: "not a Sentinel peer port" };
       return readPayload(response.payload, identityMessage);
     } catch (thrown) {
-      if (thrown instanceof SentinelError) return { fault: thrown.message };
+      if (thrown instanceof SentinelError) return { error: thrown.message };
       if (!(thrown instanceof PlatformError)) throw thrown;
       const isOther = thrown.code === "tls_failed";
-      return { fault: isOther ? "its --secret-file is different or missing" : thrown.code.replaceAll("_", " ") };
+      return { error: isOther ? "its --secret-file is different or missing" : thrown.code.replaceAll("_", " ") };
     }
   }
 
@@ -274,7 +274,7 @@ class Bootstrap {
 }
 
 /** The result of probing one address: the node's identity, or the reason for the failure. */
-export type ProbeResult = NodeIdentity | { readonly fault: string };
+export type ProbeResult = NodeIdentity | { readonly error: string };
 
 export type BootstrapStep =
   /** This node is an initial voter of an existing cluster (`founded`), or bootstraps a new one (`begin`). */
@@ -286,7 +286,7 @@ export type BootstrapStep =
   | { readonly kind: "grow"; readonly address: Address }
   /** `reasons` is empty if the first node of the list is about to bootstrap the cluster. */
   | { readonly kind: "wait"; readonly reasons: readonly string[] }
-  | { readonly kind: "refuse"; readonly reason: string };
+  | { readonly kind: "reject"; readonly reason: string };
 
 /** A peer that is already in a cluster. `name` is its peer address. */
 interface Member {
@@ -309,14 +309,14 @@ export function nextStep(
   results: readonly ProbeResult[],
 ): BootstrapStep {
   const nodes = results.flatMap((result, index) =>
-    "fault" in result ? [] : [{ ...result, name: formatAddress(addresses[index]!) }]
+    "error" in result ? [] : [{ ...result, name: formatAddress(addresses[index]!) }]
   );
   const index = results.findIndex((result) => "runId" in result && result.runId === me.runId);
   const members = otherMembers(me, addresses, results);
   if (me.founding !== null) return growStep(me.founding.clusterId, members, addresses[index] ?? null);
   if (members.length > 0) return joinMembers(me, members, addresses[index] ?? null);
   const reasons = results.flatMap((result, index) =>
-    "fault" in result ? [`${formatAddress(addresses[index]!)} is unreachable (${result.fault})`] : []
+    "error" in result ? [`${formatAddress(addresses[index]!)} is unreachable (${result.error})`] : []
   );
   for (const node of nodes) {
     if (node.list !== me.list) reasons.push(`${node.name} has a different node list: --cluster ${node.list}`);
@@ -350,7 +350,7 @@ function clusterIdMismatch(
 
 function otherMembers(me: NodeIdentity, addresses: readonly Address[], results: readonly ProbeResult[]): Member[] {
   return results.flatMap((result, index) =>
-    "fault" in result || result.founding === null || result.runId === me.runId
+    "error" in result || result.founding === null || result.runId === me.runId
       ? []
       : [{ name: formatAddress(addresses[index]!), founding: result.founding }]
   );
@@ -365,7 +365,7 @@ function growStep(clusterId: string, [other]: readonly Member[], address: Addres
     ? `${other.name} has the same data as this broker, so this directory is a copy. Empty it to join as a new node`
     : `This broker (cluster ${clusterId}) and ${other.name} (cluster ${other.founding.clusterId}) both have data. ` +
       "Clusters cannot be merged: one of them must start with an empty directory";
-  return { kind: "refuse", reason };
+  return { kind: "reject", reason };
 }
 
 function joinMembers(
@@ -380,7 +380,7 @@ function joinMembers(
     const reason =
       `${first.name} is in cluster ${clusterId} and ${other.name} in cluster ${other.founding.clusterId}: ` +
       "--cluster must name the nodes of one cluster";
-    return { kind: "refuse", reason };
+    return { kind: "reject", reason };
   }
   if (founders.some((founder) => founder.directoryId === directoryId)) {
     return { kind: "founded", founding: first.founding };

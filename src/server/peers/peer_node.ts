@@ -41,7 +41,7 @@ export class PeerNode {
   #isConnected = false;
   /** True if the peer has been connected since `onStopped` was last reported. */
   #mayStop = false;
-  #isRejected = false;
+  #isConnectionRefused = false;
   /** The latest connection failure, when the connection was lost, and the failure that was last logged. */
   #failure = "no response yet";
   #lostMs: number;
@@ -145,7 +145,7 @@ export class PeerNode {
       validatePeer: (other) => this.#options.validatePeer(other) ?? this.#admit(other),
       onOpen: (stream) => {
         this.#markAlive();
-        this.#isRejected = false;
+        this.#isConnectionRefused = false;
         this.#failure = "it is still starting";
         if (kind === "calls") this.#outgoing = new RpcClient(stream, this.#options.clock);
         this.#checkConnected();
@@ -160,7 +160,7 @@ export class PeerNode {
       onEnd: (stream) => this.#ended(stream, kind),
       onFailure: (failure) => {
         this.#failure = failure instanceof Error ? failure.message : String(failure);
-        this.#isRejected = isPlatformError(failure, "connection_refused");
+        this.#isConnectionRefused = isPlatformError(failure, "connection_refused");
         this.#checkStopped();
       },
     });
@@ -237,7 +237,7 @@ export class PeerNode {
   }
 
   #checkStopped(): void {
-    if (this.#isRejected && this.#streams.length === 0) this.#reportStopped();
+    if (this.#isConnectionRefused && this.#streams.length === 0) this.#reportStopped();
   }
 
   #reportStopped(): void {

@@ -87,14 +87,14 @@ export class ReconnectingConnection {
   async #open(): Promise<FrameStream> {
     const { address, kind, me, validatePeer } = this.#options;
     const hello = { type: PEER_FRAMES.hello, message: writeMessage({ ...me, line: kind }) };
-    const { stream, response: answer } = await dialPeer(this.#options, address, hello);
+    const { stream, response } = await dialPeer(this.#options, address, hello);
     try {
-      if (answer.type === PEER_FRAMES.reject) {
-        const { reason, isRemoved } = readPayload(answer.payload, rejectionMessage);
+      if (response.type === PEER_FRAMES.reject) {
+        const { reason, isRemoved } = readPayload(response.payload, rejectionMessage);
         if (isRemoved === true) this.#options.onRemoved(reason);
         throw handshakeError(reason);
       }
-      const rejection = validatePeer(readPayload(answer.payload, welcomeMessage));
+      const rejection = validatePeer(readPayload(response.payload, welcomeMessage));
       if (rejection !== null) throw handshakeError(rejection);
     } catch (thrown) {
       stream.close("the handshake failed");

@@ -37,11 +37,11 @@ export function makeMachines(count: number, ending: AsyncDisposableStack): Machi
 }
 
 /** The ways between these machines, by their places. */
-export function waysOf(machines: readonly Machine[]): { cut(from: number, to: number): void; mend(): void } {
+export function waysOf(machines: readonly Machine[]): { cut(from: number, to: number): void; heal(): void } {
   return {
     cut: (from, to) =>
       ip(`netns exec ${machines[to]!.namespace} nft add rule ip cuts input ip saddr ${machines[from]!.host} drop`),
-    mend() {
+    heal() {
       for (const { namespace } of machines) ip(`netns exec ${namespace} nft flush chain ip cuts input`);
     },
   };

@@ -209,7 +209,10 @@ export const ADD_AND_REMOVE: NodeFault = {
     const { cluster, topic, node } = strike;
     const { address } = await cluster.add();
     void topic.leaders.watch(address);
-    assert.match(await command(`cluster balance -broker ${address}`), /These partitions move:[^]*spread evenly/);
+    assert.match(
+      await command(`cluster balance -broker ${address}`),
+      /Started reassignments:[^]*Partitions are balanced/,
+    );
     await command(`cluster remove ${await idOf(node)} -broker ${node.address}`);
     assert.equal((await node.process.stop({ signalSent: true })).code, 1);
     await assert.rejects(node.start(), /was removed from cluster \S+ Empty the directory/);

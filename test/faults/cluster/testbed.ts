@@ -41,7 +41,7 @@ export interface Stage {
   readonly cluster: ClusterProcesses;
   readonly topic: RecordedTopic;
   /** By the nodes' places. */
-  readonly ways: Pick<PeerProxies, "cut" | "mend">;
+  readonly ways: Pick<PeerProxies, "cut" | "heal">;
   readonly disks: readonly SmallDisk[];
   readonly random: SeededRandom;
 }
