@@ -37,7 +37,7 @@ app.post("/json", async (c) => {
 
 app.post("/cbor", async (c) => {
   const decoded = decodeCbor(await c.env.readBody(), { depthMax: LIMITS.bodyDepthMax });
-  if ("fault" in decoded) throw new Error(decoded.error);
+  if ("error" in decoded) throw new Error(decoded.error);
   cborBodySchema.parse(decoded.value);
   return new Response(answer, { headers: { "content-type": "application/cbor" } });
 });

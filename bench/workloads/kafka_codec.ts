@@ -113,7 +113,7 @@ function readsPerSecond(clock: Clock, roundMs: number, read: () => object): numb
   while (elapsedMs < roundMs) {
     for (let at = 0; at < STEP; at += 1) {
       const value = read();
-      if ("fault" in value && value.fault !== null) throw new Error(String(value.fault));
+      if ("error" in value && value.error !== null) throw new Error(String(value.error));
     }
     count += STEP;
     elapsedMs = clock.monotonicMs() - startMs;

@@ -1,8 +1,8 @@
 /**
- * Where callers say who they are, and get the broker as they may use it.
+ * Authenticates clients, and returns a dispatcher that enforces the principal's ACLs and quotas.
  *
- * One rule for all listeners: a broker with a secret asks everybody, also on loopback, whether there are users or not.
- * A broker without one asks for no credentials.
+ * The same rule applies to every listener. A broker with a secret file requires credentials from all clients, even on
+ * loopback and even if no users exist. A broker without one requires none.
  */
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 } from "@noble/hashes/sha2.js";
@@ -28,18 +28,18 @@ import type { CallerDispatcher, Dispatcher } from "./dispatcher.ts";
 
 const SALT_BYTES = 16;
 
-/** For protocols whose requests each say who sends them. */
+/** Authentication for protocols in which each request carries its own credentials. */
 export interface RequestAuthenticator {
-  /** As callers without credentials may use it. */
+  /** The broker for callers without credentials. */
   readonly broker: BrokerApi;
-  /** The broker for one request. Fails with `unauthenticated`. Absent when no credentials are needed. */
+  /** Returns the broker for one request, or throws `unauthenticated`. Absent if no credentials are required. */
   readonly brokerFor?: (caller: RequestCaller) => BrokerApi;
 }
 
-/** What a request shows of who sends it; null: nothing. */
+/** The credentials and the origin of a request. Missing credentials are null. */
 export interface RequestCaller {
   readonly authorization: string | null;
-  /** Of the connection's checked client certificate. */
+  /** The name in the connection's verified client certificate. */
   readonly certificateName: string | null;
   /** `host:port`. */
   readonly peer: string;
@@ -47,27 +47,27 @@ export interface RequestCaller {
 
 export interface AuthenticatorOptions {
   readonly broker: Dispatcher;
-  readonly access: SecurityStore;
+  readonly securityStore: SecurityStore;
   readonly platform: Pick<Platform, "clock" | "random" | "pbkdf2">;
-  /** The administrator's passwords, the one to use first; empty when no credentials are needed. */
+  /** The administrator's passwords, with the current one first. Empty if no credentials are required. */
   readonly adminPasswords: readonly string[];
-  /** Gets a line for the log when somebody has changed a right or deleted a topic. */
-  readonly onDone?: (line: string) => void;
+  /** Receives an audit log line when a client changes a user, token, ACL or quota, or deletes a topic. */
+  readonly onAudit?: (line: string) => void;
 }
 
 export class Authenticator {
   /** Whether callers need credentials. */
-  readonly asks: boolean;
-  /** The broker for a caller that has shown none. */
+  readonly requiresCredentials: boolean;
+  /** The broker for callers without credentials. */
   readonly anonymous: CallerDispatcher;
   readonly #options: AuthenticatorOptions;
   readonly #admin: CallerDispatcher;
-  /** Views of tokens: one for each entry, made when it is first used. */
-  readonly #views = new WeakMap<TokenEntry, CallerDispatcher>();
+  /** The dispatcher of each token, created on first use. */
+  readonly #tokenDispatchers = new WeakMap<TokenEntry, CallerDispatcher>();
   readonly #adminCredentials: ReadonlyMap<ScramMechanism, ScramCredential>;
-  /** Of this process: hides which users there are, and passwords that were right before. */
+  /** A random key for this process. It derives the salts of unknown users and the MACs of verified passwords. */
   readonly #key: Uint8Array;
-  readonly #rightPasswords = new WeakMap<UserEntry, Uint8Array>();
+  readonly #verifiedPasswords = new WeakMap<UserEntry, Uint8Array>();
   readonly #passwordChecks = new Mutex();
   readonly #pending = new PendingRecords();
 
@@ -76,16 +76,16 @@ export class Authenticator {
     adminCredentials: ReadonlyMap<ScramMechanism, ScramCredential>,
     key: Uint8Array,
   ) {
-    const { access, adminPasswords } = options;
+    const { securityStore, adminPasswords } = options;
     this.#options = options;
     this.#adminCredentials = adminCredentials;
     this.#key = key;
-    this.asks = adminPasswords.length > 0;
-    const reason = new SentinelError("unauthenticated", "This broker asks for credentials, and none were given");
-    const rights = this.asks ? denyAll(reason) : allowAll({ kind: "anonymous" });
-    this.anonymous = this.#viewOf(rights, access);
-    // It has no quota, so it cannot be locked out.
-    this.#admin = this.#viewOf(allowAll({ kind: "user", name: ADMIN }));
+    this.requiresCredentials = adminPasswords.length > 0;
+    const reason = new SentinelError("unauthenticated", "Authentication is required, but no credentials were provided");
+    const authorizer = this.requiresCredentials ? denyAll(reason) : allowAll({ kind: "anonymous" });
+    this.anonymous = this.#dispatcherFor(authorizer, securityStore);
+    // The administrator is exempt from quotas, so that a quota cannot lock it out.
+    this.#admin = this.#dispatcherFor(allowAll({ kind: "user", name: ADMIN }));
   }
 
   static async open(options: AuthenticatorOptions): Promise<Authenticator> {
@@ -106,102 +106,104 @@ export class Authenticator {
     return new Authenticator(options, new Map(await Promise.all(credentials)), key);
   }
 
-  /** The same entrance to another face of the same broker. */
+  /** Returns an authenticator with the same credentials for another dispatcher of the same broker. */
   to(broker: Dispatcher): Authenticator {
     return new Authenticator({ ...this.#options, broker }, this.#adminCredentials, this.#key);
   }
 
-  /** The broker for the owner of a token. Fails with `unauthenticated`, or with `Access.doubt`. */
+  /** Returns the broker for a token's owner. Throws `unauthenticated` or `SecurityStore.notReadyError`. */
   byToken(token: string): CallerDispatcher {
-    const { access } = this.#options;
-    const entry = access.tokenOf(token);
-    if (entry === undefined) throw new SentinelError("unauthenticated", "The token is not one of this broker's");
-    const fault = access.tokenFault(entry);
-    if (fault !== null) throw fault;
-    const known = this.#views.get(entry);
+    const { securityStore } = this.#options;
+    const entry = securityStore.tokenOf(token);
+    if (entry === undefined) throw new SentinelError("unauthenticated", "Invalid token");
+    const error = securityStore.tokenFault(entry);
+    if (error !== null) throw error;
+    const known = this.#tokenDispatchers.get(entry);
     if (known !== undefined) return known;
     const principal = { kind: "token", id: entry.id, name: entry.name } as const;
-    const rights = aclAuthorizer(() => entry.rules, principal, () => access.tokenFault(entry));
-    const view = this.#viewOf(rights, access);
-    this.#views.set(entry, view);
-    return view;
+    const authorizer = aclAuthorizer(() => entry.rules, principal, () => securityStore.tokenFault(entry));
+    const dispatcher = this.#dispatcherFor(authorizer, securityStore);
+    this.#tokenDispatchers.set(entry, dispatcher);
+    return dispatcher;
   }
 
   /**
-   * The broker for a user who has proved to be this one, and whose connection comes from `address`. Fails with
-   * `unauthenticated` when it is gone by now.
+   * Returns the broker for an authenticated user who connects from `address`. Throws `unauthenticated` if the user has
+   * been removed in the meantime.
    */
   byUser(name: string, address: string): CallerDispatcher {
     if (name === ADMIN) return this.#admin;
-    const { access } = this.#options;
-    const gone = (): SentinelError | null =>
-      access.userOf(name) === undefined ? new SentinelError("unauthenticated", `User ${name} was removed`) : null;
-    const reason = gone();
+    const { securityStore } = this.#options;
+    const removedError = (): SentinelError | null =>
+      securityStore.userOf(name) === undefined
+        ? new SentinelError("unauthenticated", `User ${name} was removed`)
+        : null;
+    const reason = removedError();
     if (reason !== null) throw reason;
-    return this.#viewOf(this.#userRights(name, address, gone), access);
+    return this.#dispatcherFor(this.#userAuthorizer(name, address, removedError), securityStore);
   }
 
-  /** What SCRAM needs of a user. One that does not exist has a salt as well, always the same, and no password is right. */
+  /** Returns a user's SCRAM credential. An unknown user gets a stable fake salt and no keys, so every password fails. */
   scramCredential(mechanism: ScramMechanism, name: string): ScramCredential {
     if (name === ADMIN) return this.#adminCredentials.get(mechanism)!;
-    const known = this.#options.access.userOf(name)?.credentials.get(mechanism);
+    const known = this.#options.securityStore.userOf(name)?.credentials.get(mechanism);
     if (known !== undefined) return known;
     const salt = this.#mac(`${mechanism} ${name}`).subarray(0, SALT_BYTES);
     return { salt, iterations: LIMITS.scramIterationsMin, keys: [] };
   }
 
   /**
-   * The broker for a user whom a client certificate names. The authority that signed it has said who it is, so that the user
-   * need not be known here.
+   * Returns the broker for the user that a client certificate names. The certificate authority vouches for the identity,
+   * so the user does not have to exist on this broker.
    */
   byCertificate(name: string, address: string): CallerDispatcher {
-    const { access } = this.#options;
-    return this.#viewOf(this.#userRights(name, address, () => access.notReadyError), access);
+    const { securityStore } = this.#options;
+    return this.#dispatcherFor(this.#userAuthorizer(name, address, () => securityStore.notReadyError), securityStore);
   }
 
   /**
-   * Whether the password, which came in plain text, is this user's. To find out takes some milliseconds of a processor, and
-   * so is done for one caller at a time.
+   * Returns whether a cleartext password is valid for the user. A check takes several milliseconds of CPU time, so checks
+   * run one at a time.
    */
   checkPassword(name: string, password: string): Promise<boolean> {
-    return this.#passwordChecks.run(() => this.#isPassword(name, password));
+    return this.#passwordChecks.run(() => this.#verifyPassword(name, password));
   }
 
-  async #isPassword(name: string, password: string): Promise<boolean> {
+  async #verifyPassword(name: string, password: string): Promise<boolean> {
     const mac = this.#mac(`${name} ${password}`);
     if (name === ADMIN) {
       return this.#options.adminPasswords.some((each) => equalBytes(mac, this.#mac(`${name} ${each}`)));
     }
-    const entry = this.#options.access.userOf(name);
-    const before = entry === undefined ? undefined : this.#rightPasswords.get(entry);
-    if (before !== undefined && equalBytes(before, mac)) return true;
-    // The shorter hash first. A user that does not exist costs as much time as one that does.
+    const entry = this.#options.securityStore.userOf(name);
+    const verified = entry === undefined ? undefined : this.#verifiedPasswords.get(entry);
+    if (verified !== undefined && equalBytes(verified, mac)) return true;
+    // Prefer the cheaper hash. An unknown user is hashed too, so that timing does not reveal whether it exists.
     const mechanism: ScramMechanism = entry === undefined || entry.credentials.has("SCRAM-SHA-256")
       ? "SCRAM-SHA-256"
       : "SCRAM-SHA-512";
     const { salt, iterations, keys } = this.scramCredential(mechanism, name);
     const salted = await saltPassword(this.#options.platform.pbkdf2, mechanism, password, salt, iterations);
     const { storedKey } = scramKeys(mechanism, salted);
-    const isRight = keys.some((key) => equalBytes(key.storedKey, storedKey));
-    if (isRight && entry !== undefined) this.#rightPasswords.set(entry, mac);
-    return isRight;
+    const isValid = keys.some((key) => equalBytes(key.storedKey, storedKey));
+    if (isValid && entry !== undefined) this.#verifiedPasswords.set(entry, mac);
+    return isValid;
   }
 
-  #viewOf(rights: Authorizer, quotas?: SecurityStore): CallerDispatcher {
-    const { broker, onDone } = this.#options;
-    const audit = (what: string): void => onDone?.(`${describePrincipal(rights.principal)} ${what}`);
-    return broker.forCaller({ ...rights, audit }, quotas, this.#pending);
+  #dispatcherFor(authorizer: Authorizer, quotas?: SecurityStore): CallerDispatcher {
+    const { broker, onAudit } = this.#options;
+    const audit = (action: string): void => onAudit?.(`${describePrincipal(authorizer.principal)} ${action}`);
+    return broker.forCaller({ ...authorizer, audit }, quotas, this.#pending);
   }
 
-  /** By the ACLs that there are at each call: they are looked up again when one has changed. */
-  #userRights(name: string, address: string, end: () => SentinelError | null): Authorizer {
-    const { access } = this.#options;
-    let version = access.rulesVersion;
-    let rules = access.rulesOf(name, address);
+  /** Returns an authorizer that uses the current ACLs. It reloads the user's rules whenever any ACL has changed. */
+  #userAuthorizer(name: string, address: string, end: () => SentinelError | null): Authorizer {
+    const { securityStore } = this.#options;
+    let version = securityStore.rulesVersion;
+    let rules = securityStore.rulesOf(name, address);
     const current = () => {
-      if (version !== access.rulesVersion) {
-        version = access.rulesVersion;
-        rules = access.rulesOf(name, address);
+      if (version !== securityStore.rulesVersion) {
+        version = securityStore.rulesVersion;
+        rules = securityStore.rulesOf(name, address);
       }
       return rules;
     };
@@ -213,17 +215,19 @@ export class Authenticator {
   }
 }
 
-/** `Authorization: Bearer TOKEN` (RFC 6750), as HTTP and gRPC send it. Never in the URL, where logs and histories keep it. */
-
+/** HTTP and gRPC accept tokens only in this header. A token in a URL would end up in logs and browser histories. */
 const BEARER = /^bearer +([\x21-\x7e]+)$/i;
 
-/** The token in the header's value; `unauthenticated` when there is none. */
+/** Extracts the token from an `Authorization: Bearer TOKEN` header (RFC 6750). Throws `unauthenticated` if there is none. */
 export function bearerToken(header: string | null): string {
   if (header === null) {
-    const detail = "This broker asks for a token: send Authorization: Bearer TOKEN; sentinel tokens create makes one";
+    const detail =
+      "Authentication is required: send Authorization: Bearer TOKEN. Create a token with sentinel tokens create";
     throw new SentinelError("unauthenticated", detail);
   }
   const token = BEARER.exec(header)?.[1];
-  if (token === undefined) throw new SentinelError("unauthenticated", "Authorization is not of the form Bearer TOKEN");
+  if (token === undefined) {
+    throw new SentinelError("unauthenticated", "Invalid Authorization header: expected Bearer TOKEN");
+  }
   return token;
 }

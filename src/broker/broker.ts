@@ -24,7 +24,7 @@ export class Broker extends Dispatcher {
   /** The same broker for clients that connect to only one node. It forwards requests to leaders and coordinators. */
   readonly routed: Dispatcher;
   /** This node's copy of the users, tokens, ACLs and quotas. */
-  readonly accounts: SecurityStore;
+  readonly securityStore: SecurityStore;
   /** Buffers for incoming frames and for the batches that the broker builds. */
   readonly buffers: BufferPool;
   readonly counters: BrokerCounters;
@@ -34,7 +34,7 @@ export class Broker extends Dispatcher {
     super(node, false);
     this.#node = node;
     this.routed = node.member === null ? this : new Dispatcher(node, true);
-    this.accounts = node.security;
+    this.securityStore = node.security;
     this.buffers = node.buffers;
     this.counters = node.counters;
   }
@@ -108,11 +108,11 @@ export class Broker extends Dispatcher {
   // -- For tests ------------------------------------------------------------------------------------------------------
 
   /** The client through which this node's coordinators reach partitions. Tests replace it to inject failures. */
-  get leaders(): PartitionClient {
+  get partitionClient(): PartitionClient {
     return this.#node.partitionClient;
   }
 
-  set leaders(client: PartitionClient) {
+  set partitionClient(client: PartitionClient) {
     this.#node.partitionClient = client;
   }
 

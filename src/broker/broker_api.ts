@@ -13,7 +13,7 @@ export const CLIENT_OPERATIONS = {
   ...CLUSTER_OPERATIONS,
   keys: KEY_OPERATIONS,
   groups: { ...GROUP_OPERATIONS, leases: LEASE_OPERATIONS },
-  access: SECURITY_OPERATIONS,
+  security: SECURITY_OPERATIONS,
   placement: PLACEMENT_OPERATIONS,
 };
 

@@ -38,7 +38,7 @@ import type { BrokerApi } from "./broker_api.ts";
 import { Router, rpcMethods } from "./dispatcher.ts";
 import { ControllerClient } from "./forwarding/controller_client.ts";
 import { Forwarder } from "./forwarding/forwarder.ts";
-import { closeBelowTopics, type OpenStorage } from "./open_storage.ts";
+import { closeSharedStorage, type OpenStorage } from "./open_storage.ts";
 import { CLUSTER_RPCS, PLACEMENT_OPERATIONS } from "./operations/cluster.ts";
 import { RECORD_OPERATIONS, RECORD_RPCS } from "./operations/records.ts";
 import { TOPIC_OPERATIONS } from "./operations/topics.ts";
@@ -103,7 +103,7 @@ export class BrokerNode {
     storage: OpenStorage,
     hooks: BrokerHooks,
   ) {
-    const { topics, metadata, access, member, nodes, tree } = storage;
+    const { topics, metadata, security, member, nodes, lsmStore: tree } = storage;
     const { clock, compression, random } = platform;
     const { nodeId: id, autoCreate, memory: inMemory, partitioner } = settings;
     this.id = id;
@@ -113,7 +113,7 @@ export class BrokerNode {
     this.topics = topics;
     this.metadata = metadata;
     this.producerIds = storage.producerIds;
-    this.security = access;
+    this.security = security;
     this.lsmStore = tree;
     this.member = member;
     this.nodeRegistry = nodes;
@@ -134,7 +134,7 @@ export class BrokerNode {
     this.produceService = producing;
     this.idempotency = new IdempotencyCoordinator({ ...coordinators, producing, buffers });
     this.fetchService = new FetchService({ topics, clock, counters, latency: this.fetchLatency });
-    this.groups = new GroupService({ ...coordinators, random, settings, access });
+    this.groups = new GroupService({ ...coordinators, random, settings, access: security });
     this.keyIndexes = new KeyIndexes(platform, { topics, tree, partitioner, counters, onError });
     this.#maintenance = new Maintenance({ ...platform, clock: clusterClock }, {
       topics,
@@ -321,7 +321,7 @@ export class BrokerNode {
       await this.#maintenance.ended;
       await this.keyIndexes.ended;
       try {
-        await closeBelowTopics(this.#storage);
+        await closeSharedStorage(this.#storage);
       } finally {
         await this.directory.lock.release();
       }

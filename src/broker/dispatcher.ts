@@ -154,7 +154,7 @@ export class Dispatcher extends Api {
   readonly #node: BrokerNode;
   readonly #forwards: boolean;
 
-  /** With `forwards`, requests go to the partition leader or coordinator. Without it, other nodes' requests are rejected. */
+  /** With `forwards`, requests go to the partition leader or coordinator. Without it, they run on this node. */
   constructor(node: BrokerNode, forwards: boolean) {
     super({ node, forwards, caller: null });
     this.#node = node;
@@ -173,14 +173,14 @@ export class Dispatcher extends Api {
 
 /** Runs operations on behalf of one principal. Every connection and HTTP request uses one in place of the broker. */
 export class CallerDispatcher extends Api {
-  readonly rights: Authorizer;
+  readonly authorizer: Authorizer;
   readonly #node: BrokerNode;
   readonly #forwards: boolean;
   readonly #caller: Caller;
 
   constructor(node: BrokerNode, forwards: boolean, caller: Caller) {
     super({ node, forwards, caller });
-    this.rights = caller.authorizer;
+    this.authorizer = caller.authorizer;
     this.#node = node;
     this.#forwards = forwards;
     this.#caller = caller;

@@ -1,7 +1,4 @@
-/**
- * What a broker stands on, opened from a data directory: the metadata log, the node's tree, and the topics with all their
- * partitions.
- */
+/** Opens a broker's storage from a data directory: the metadata log, the shared LSM store, and every partition. */
 import { SentinelError } from "../base/errors.ts";
 import type { Settings } from "../base/settings.ts";
 import { ClusterMember } from "../cluster/cluster_member.ts";
@@ -37,17 +34,17 @@ export interface OpenStorage {
   readonly topics: TopicRegistry;
   readonly metadata: MetadataLog;
   readonly producerIds: ProducerIdAllocator;
-  readonly access: SecurityStore;
-  /** These two are null where the broker is alone. */
+  readonly security: SecurityStore;
+  /** `member` and `nodes` are null on a standalone broker. */
   readonly member: ClusterMember | null;
   readonly nodes: NodeRegistry | null;
-  /** Closed by the broker, behind everything that uses it. */
-  readonly tree: SharedLsmStore;
+  /** The broker closes it after everything that uses it. */
+  readonly lsmStore: SharedLsmStore;
   readonly state: NodeState;
   readonly report: OpenReport;
 }
 
-/** Recovers every partition. A failure leaves nothing open. */
+/** Recovers every partition. On failure, it closes everything that it opened. */
 export async function openStorage(
   { disk, clock, random }: Platform,
   settings: Settings,
@@ -56,25 +53,25 @@ export async function openStorage(
 ): Promise<OpenStorage> {
   const { data: path, flushIntervalMs, partitions: partitionsDefault, durability, segmentBytesMin } = settings;
   const { directoryId } = directory;
-  const wasOld = !directory.isNonceValid &&
+  const wasMigrated = !directory.isNonceValid &&
     await raiseFormat(disk, path, () => migrateV1Votes(disk, random, directory));
   const state = await NodeState.open(disk, random, directory);
-  if (state.wasLost && !wasOld) {
-    onError?.(new SentinelError("storage_error", `${path}/${NODE_STATE_FILE} is missing or damaged, and is made anew`));
+  if (state.wasLost && !wasMigrated) {
+    onError?.(new SentinelError("storage_error", `${path}/${NODE_STATE_FILE} is missing or corrupt; recreating it`));
   }
   const member = cluster === undefined ? null : new ClusterMember(cluster, state, { clock, random, onError, log });
   const node = { node: settings.nodeId, clock, random, state, member };
-  const told = onError === undefined ? {} : { onError };
-  const tree = new SharedLsmStore({
+  const errorHook = onError === undefined ? {} : { onError };
+  const lsmStore = new SharedLsmStore({
     disk,
     clock,
     path,
     directoryId,
     memtableBytes: settings.treeMemtableBytes,
-    ...told,
+    ...errorHook,
   });
   const replicated = { member, pastOf: tier?.pastOf, ...(ruleOf === undefined ? {} : { ruleOf }) };
-  const store = new PartitionStore({ ...node, disk, path, flushIntervalMs, tree, log, ...replicated });
+  const store = new PartitionStore({ ...node, disk, path, flushIntervalMs, tree: lsmStore, log, ...replicated });
   let topics: TopicRegistry | null = null;
   try {
     await store.openLsmStore();
@@ -82,7 +79,7 @@ export async function openStorage(
     if (directory.isNonceValid) await storeIdentity(disk, path, directory);
     const metadata = new MetadataLog(metadataReplica, clock);
     const producerIds = new ProducerIdAllocator(metadata, clock.nowMs());
-    const access = new SecurityStore({
+    const security = new SecurityStore({
       metadata,
       clock,
       random,
@@ -98,42 +95,44 @@ export async function openStorage(
     const nodes = member === null ? null : new NodeRegistry({ member, metadata });
     const table = new TopicTable(member?.founders[0]?.id);
     const brokerConfigs = new DynamicBrokerConfigs(settings.nodeId);
-    const parts = { ...node, ...told, store, table, metadata, partitionsDefault, configDefaults, brokerConfigs };
+    const parts = { ...node, ...errorHook, store, table, metadata, partitionsDefault, configDefaults, brokerConfigs };
     const [local, changes] = [new ReplicaReconciler(parts), new TopicChangeValidator(parts)];
     const controller = new TopicController({ metadata, local, changes, isAlone: member === null });
     topics = new TopicRegistry({ ...parts, local, changes, controller });
-    if (member !== null) repairFromPeers({ member, store, tree, metadata, local });
-    const tables = new MetadataTables({ table, producerIds, access, nodes, brokerConfigs, ...told });
+    if (member !== null) repairFromPeers({ member, store, lsmStore, metadata, local });
+    const tables = new MetadataTables({ table, producerIds, security, nodes, brokerConfigs, ...errorHook });
     metadata.validate = (record) => tables.validate(record);
     await metadata.follow((records) => {
       tables.apply(records);
       local.follow();
     });
-    const needy = settings.bucket === undefined ? [...table.entries()].find(isInBucket) : undefined;
-    if (needy) throw new SentinelError("invalid_config", `${needy.name} has its past in a bucket: start with --bucket`);
+    const tiered = settings.bucket === undefined ? [...table.entries()].find(isInBucket) : undefined;
+    if (tiered) {
+      throw new SentinelError("invalid_config", `Topic ${tiered.name} uses tiered storage: start with --bucket`);
+    }
     if (tier !== undefined) tier.topics = topics;
     const report = await local.open();
     metadata.keepShort(tables);
     if (metadataReplica instanceof OfflineReplica) report.offline.push(metadataReplica.failure);
-    return { topics, metadata, producerIds, access, member, nodes, tree, state, report };
+    return { topics, metadata, producerIds, security, member, nodes, lsmStore, state, report };
   } catch (thrown) {
     // The caller may try again in this process.
     await topics?.close(new SentinelError("shutting_down", "The broker could not start")).catch(() => {});
-    await closeBelowTopics({ tree, member, state });
+    await closeSharedStorage({ lsmStore, member, state });
     throw thrown;
   }
 }
 
-/** Connects the parts that detect corruption with those that rebuild replicas. */
-function repairFromPeers({ member, store, tree, metadata, local }: {
+/** Connects the components that detect corruption to those that rebuild replicas. */
+function repairFromPeers({ member, store, lsmStore, metadata, local }: {
   readonly member: ClusterMember;
   readonly store: PartitionStore;
-  readonly tree: SharedLsmStore;
+  readonly lsmStore: SharedLsmStore;
   readonly metadata: MetadataLog;
   readonly local: ReplicaReconciler;
 }): void {
-  tree.onCorruption = () => {
-    if (tree.failure === null) local.salvageLsmStore();
+  lsmStore.onCorruption = () => {
+    if (lsmStore.failure === null) local.salvageLsmStore();
   };
   member.onRebuild = (group) => {
     if (group === METADATA_GROUP) metadata.rebuild(() => store.rebuildMetadataLog(METADATA_REPLICA_SETTINGS));
@@ -141,40 +140,40 @@ function repairFromPeers({ member, store, tree, metadata, local }: {
   };
 }
 
-/** For whoever has opened it without a broker. */
+/** Closes storage that was opened without a broker. */
 export async function closeStorage({ topics, ...below }: OpenStorage): Promise<void> {
   try {
     await topics.close(new SentinelError("shutting_down", "The data directory is closed"));
   } finally {
-    await closeBelowTopics(below);
+    await closeSharedStorage(below);
   }
 }
 
 /**
- * Makes the logs of a broker that has stood alone the only replicas of their partitions. The identity is written last:
- * after a crash before that, the directory is still that of a broker that stands alone.
+ * Converts a standalone broker into the first node of a cluster, whose logs are the only replicas of their partitions.
+ * The identity is written last, so the directory remains a standalone broker's if the process crashes before that.
  */
 export async function becomeFirstNode(
   platform: Platform,
   settings: Settings,
   directory: DataDirectory,
 ): Promise<void> {
-  const alone = await openStorage(platform, settings, directory, {});
+  const standalone = await openStorage(platform, settings, directory, {});
   try {
-    // A node of a cluster cannot do without its rows.
-    await alone.state.finishRebuild();
+    // A cluster node requires a complete node state file.
+    await standalone.state.finishRebuild();
   } finally {
-    await closeStorage(alone);
+    await closeStorage(standalone);
   }
   await storeIdentity(platform.disk, settings.data, directory);
 }
 
-/** When the topics are closed, and nothing else uses the tree. */
-export async function closeBelowTopics(
-  { tree, member, state }: Pick<OpenStorage, "tree" | "member" | "state">,
+/** Closes the remaining storage. The topics must be closed, and nothing else may be using the LSM store. */
+export async function closeSharedStorage(
+  { lsmStore, member, state }: Pick<OpenStorage, "lsmStore" | "member" | "state">,
 ): Promise<void> {
   try {
-    await tree.close();
+    await lsmStore.close();
   } finally {
     await member?.close();
     await state.close();
@@ -184,15 +183,15 @@ export async function closeBelowTopics(
 interface Tables {
   readonly table: TopicTable;
   readonly producerIds: ProducerIdAllocator;
-  readonly access: SecurityStore;
+  readonly security: SecurityStore;
   readonly brokerConfigs: DynamicBrokerConfigs;
-  /** Null: the broker is alone. */
+  /** Null on a standalone broker. */
   readonly nodes: NodeRegistry | null;
   /** Reports an invalid committed record. */
   readonly onError?: (error: SentinelError) => void;
 }
 
-/** All that the metadata log tells of. Each kind of record has one table. */
+/** The state that the metadata log describes. Each record type belongs to one table. */
 class MetadataTables implements MetadataState {
   readonly #tables: Tables;
 
@@ -201,14 +200,14 @@ class MetadataTables implements MetadataState {
   }
 
   get size(): number {
-    return this.#tables.table.size + this.#tables.access.size;
+    return this.#tables.table.size + this.#tables.security.size;
   }
 
   /** Returns why `apply` would reject the record in the current state, or null. Changes nothing. */
   validate(record: MetadataRecord): string | null {
-    const { table, producerIds, access, nodes, brokerConfigs } = this.#tables;
+    const { table, producerIds, security, nodes, brokerConfigs } = this.#tables;
     try {
-      const isHandled = brokerConfigs.validate(record) || producerIds.validate(record) || access.validate(record) ||
+      const isHandled = brokerConfigs.validate(record) || producerIds.validate(record) || security.validate(record) ||
         nodes?.validate(record) === true;
       if (!isHandled) table.validate(record);
       return null;
@@ -236,21 +235,21 @@ class MetadataTables implements MetadataState {
   }
 
   records(): readonly MetadataRecord[] {
-    const { table, producerIds, access, nodes, brokerConfigs } = this.#tables;
+    const { table, producerIds, security, nodes, brokerConfigs } = this.#tables;
     return [
       ...brokerConfigs.snapshot(),
       ...table.snapshot(),
       ...producerIds.snapshot(),
-      ...access.snapshot(),
+      ...security.snapshot(),
       ...nodes?.snapshot() ?? [],
     ];
   }
 
   #applyRecord(record: MetadataRecord): void {
-    const { table, producerIds, access, nodes, brokerConfigs } = this.#tables;
+    const { table, producerIds, security, nodes, brokerConfigs } = this.#tables;
     if (brokerConfigs.apply(record)) return table.markAllChanged();
-    const isTaken = producerIds.apply(record) || access.apply(record) || nodes?.apply(record) === true;
-    if (!isTaken) table.apply(record);
+    const isHandled = producerIds.apply(record) || security.apply(record) || nodes?.apply(record) === true;
+    if (!isHandled) table.apply(record);
   }
 
   /**

@@ -1,4 +1,4 @@
-/** How one connection signs in by SASL, whatever protocol carries the messages. */
+/** Authenticates one connection with SASL or a token, independently of the protocol that carries the messages. */
 import { SentinelError } from "../base/errors.ts";
 import { addressOfPeer } from "../base/ip_address.ts";
 import { LIMITS } from "../base/limits.ts";
@@ -12,48 +12,50 @@ import type { Authenticator } from "./authenticator.ts";
 
 const NONCE_BYTES = 18;
 
-/** What the sign-ins of all connections share. */
-export interface SignInServices {
-  readonly gate: Authenticator;
+/** The services that the SASL sessions of all connections share. */
+export interface SaslServices {
+  readonly authenticator: Authenticator;
   readonly clock: Clock;
   readonly random: Random;
 }
 
 interface Exchange {
-  /** The reply, and who has signed in with this message; null: refused. */
-  take(message: Uint8Array): Promise<{ readonly reply: Uint8Array; readonly user: string | null } | null>;
+  /** Returns the reply and, once the exchange is complete, the authenticated user. Returns null if authentication fails. */
+  evaluate(message: Uint8Array): Promise<{ readonly reply: Uint8Array; readonly user: string | null } | null>;
 }
 
-/** What a listener knows of a connection before it has sent anything. */
+/** What a listener knows about a connection before the client has sent anything. */
 export interface ConnectionInfo {
   /** `host:port` of the client. */
   readonly peer: string;
-  /** It is encrypted, or does not leave this machine. */
+  /** Whether the connection is encrypted or stays on this host. */
   readonly isPrivate: boolean;
-  /** The name in its checked client certificate: it has signed in by that. Null: it has shown none. */
+  /** The name in the verified client certificate, which authenticates the connection. Null if there is no certificate. */
   readonly certificateName: string | null;
 }
 
 export class SaslSession {
-  /** Passwords in plain text are taken only where nobody can read them on the way. */
+  /** The mechanisms on offer. PLAIN is included only on private connections, because it sends the password in cleartext. */
   readonly mechanisms: readonly string[];
-  readonly #services: SignInServices;
+  readonly #services: SaslServices;
   readonly #address: string;
   #broker: CallerDispatcher;
   #exchange: Exchange | null = null;
   #isDone = false;
-  #hasSignedIn = false;
+  #hasAuthenticated = false;
 
-  constructor(services: SignInServices, { peer, isPrivate, certificateName }: ConnectionInfo) {
+  constructor(services: SaslServices, { peer, isPrivate, certificateName }: ConnectionInfo) {
     this.#services = services;
     this.#address = addressOfPeer(peer);
-    const { gate } = services;
-    this.#broker = certificateName === null ? gate.anonymous : gate.byCertificate(certificateName, this.#address);
+    const { authenticator } = services;
+    this.#broker = certificateName === null
+      ? authenticator.anonymous
+      : authenticator.byCertificate(certificateName, this.#address);
     this.#isDone = certificateName !== null;
     this.mechanisms = [...SCRAM_MECHANISMS, ...(isPrivate ? ["PLAIN"] : [])];
   }
 
-  /** The broker as this connection may use it now. */
+  /** The broker with the permissions that this connection currently has. */
   get broker(): CallerDispatcher {
     return this.#broker;
   }
@@ -62,12 +64,12 @@ export class SaslSession {
     return this.#isDone;
   }
 
-  /** Once for each connection. One whose certificate has said who it is may still become somebody else: an administrator. */
+  /** A connection authenticates only once. One that presented a certificate may still do so, for example as the administrator. */
   get canStart(): boolean {
-    return !this.#hasSignedIn;
+    return !this.#hasAuthenticated;
   }
 
-  /** Begins an exchange; false: the mechanism is not one of `mechanisms`. */
+  /** Starts an exchange. Returns false if the mechanism is not one of `mechanisms`. */
   begin(mechanism: string): boolean {
     if (!this.mechanisms.includes(mechanism)) return false;
     this.#exchange = mechanism === "PLAIN" ? this.#plain() : this.#scram(mechanism as ScramMechanism);
@@ -75,63 +77,65 @@ export class SaslSession {
   }
 
   /**
-   * The reply to a message of the client. A refusal is `unauthenticated`, comes late, and ends the exchange; its text does
-   * not say whether the user exists.
+   * Returns the reply to a client message. A failure ends the exchange and throws `unauthenticated` after a delay. The
+   * error does not reveal whether the user exists.
    */
-  async take(message: Uint8Array): Promise<Uint8Array> {
+  async evaluate(message: Uint8Array): Promise<Uint8Array> {
     const exchange = this.#exchange;
     this.#exchange = null;
-    const answer = exchange === null ? null : await exchange.take(message);
-    if (answer === null) {
-      await this.#pause(LIMITS.authFailureDelayMs);
-      throw new SentinelError("unauthenticated", "The user or the password is wrong");
+    const step = exchange === null ? null : await exchange.evaluate(message);
+    if (step === null) {
+      await this.#delay(LIMITS.authFailureDelayMs);
+      throw new SentinelError("unauthenticated", "Invalid username or password");
     }
-    if (answer.user === null) {
+    if (step.user === null) {
       this.#exchange = exchange;
     } else {
-      this.#broker = this.#services.gate.byUser(answer.user, this.#address);
-      this.#isDone = this.#hasSignedIn = true;
+      this.#broker = this.#services.authenticator.byUser(step.user, this.#address);
+      this.#isDone = this.#hasAuthenticated = true;
     }
-    return answer.reply;
+    return step.reply;
   }
 
-  /** Signs in by a token, at once. Fails with `unauthenticated`. */
-  async takeToken(token: string): Promise<void> {
+  /** Authenticates with a token in a single step. Fails with `unauthenticated` after a delay. */
+  async authenticateWithToken(token: string): Promise<void> {
     try {
-      this.#broker = this.#services.gate.byToken(token);
-      this.#isDone = this.#hasSignedIn = true;
+      this.#broker = this.#services.authenticator.byToken(token);
+      this.#isDone = this.#hasAuthenticated = true;
     } catch (thrown) {
-      await this.#pause(LIMITS.authFailureDelayMs);
+      await this.#delay(LIMITS.authFailureDelayMs);
       throw thrown;
     }
   }
 
   #scram(mechanism: ScramMechanism): Exchange {
-    const { gate, random } = this.#services;
+    const { authenticator, random } = this.#services;
     const nonce = new Uint8Array(NONCE_BYTES);
     random.fill(nonce);
     const server = new ScramServer(
       mechanism,
       encodeBase64Url(nonce),
-      (user) => gate.scramCredential(mechanism, user),
+      (user) => authenticator.scramCredential(mechanism, user),
     );
-    return { take: (message) => Promise.resolve(server.evaluate(message)) };
+    return { evaluate: (message) => Promise.resolve(server.evaluate(message)) };
   }
 
-  /** RFC 4616: whom to act for, the user and the password, with a zero byte between. */
+  /** The PLAIN message (RFC 4616) has the authorization identity, the user and the password, separated by zero bytes. */
   #plain(): Exchange {
     return {
-      take: async (message) => {
-        const [onBehalfOf, user, password, ...more] = (decodeUtf8(message) ?? "").split("\0");
+      evaluate: async (message) => {
+        const [authorizationId, user, password, ...more] = (decodeUtf8(message) ?? "").split("\0");
         if (user === undefined || user === "" || password === undefined || more.length > 0) return null;
-        if (password.length > LIMITS.passwordCharsMax || (onBehalfOf !== "" && onBehalfOf !== user)) return null;
-        const isRight = await this.#services.gate.checkPassword(user, password);
-        return isRight ? { reply: new Uint8Array(0), user } : null;
+        if (password.length > LIMITS.passwordCharsMax || (authorizationId !== "" && authorizationId !== user)) {
+          return null;
+        }
+        const isValid = await this.#services.authenticator.checkPassword(user, password);
+        return isValid ? { reply: new Uint8Array(0), user } : null;
       },
     };
   }
 
-  #pause(durationMs: number): Promise<void> {
+  #delay(durationMs: number): Promise<void> {
     return new Promise((resolve) => void this.#services.clock.after(durationMs, resolve));
   }
 }

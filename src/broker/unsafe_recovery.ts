@@ -1,6 +1,6 @@
 /**
- * The last resort when a majority is gone for good: a stopped node makes itself the only voter. Records that the others
- * had acknowledged without it are lost, and their offsets are given again. It can be done again after a crash.
+ * Recovers from permanent quorum loss, as a last resort, by making a stopped node the only voter. Records that the other
+ * nodes acknowledged without this one are lost, and their offsets are reused. It is safe to run again after a crash.
  */
 import { SentinelError } from "../base/errors.ts";
 import type { NodeId, Offset, PartitionId } from "../base/ids.ts";
@@ -19,35 +19,38 @@ export interface RecoveryPlan {
   readonly clusterId: string;
   readonly node: NodeId;
   readonly lost: readonly NodeId[];
-  /** All other nodes are lost, and are removed. Else the cluster goes on, and only some partitions have no majority. */
+  /** True if all other nodes are lost and will be removed. Otherwise, only some partitions have lost their quorum. */
   readonly isLast: boolean;
-  /** False: the node has newer metadata than it knows to be committed, as after a crash. Their topics are not listed. */
-  readonly isListWhole: boolean;
-  /** Those that may lose records. `kept`: the offset behind what this node has, or why it has nothing. */
+  /** False if the node has metadata that it does not know to be committed, as after a crash. Those topics are not listed. */
+  readonly isListComplete: boolean;
+  /** The partitions that may lose records. `kept` is this node's log end offset, or the reason why it has no records. */
   readonly partitions: readonly {
     readonly topic: string;
     readonly partition: PartitionId;
-    readonly kept: Offset | "no_replica" | "damaged";
+    readonly kept: Offset | "no_replica" | "corrupt";
   }[];
 }
 
 export interface RecoveryOptions {
-  /** The nodes that are gone for good; none: all others. */
+  /** The nodes that are permanently lost. An empty list means all other nodes. */
   readonly lost: readonly NodeId[];
-  /** Nothing is changed before it has said yes. */
+  /** Nothing is changed unless this resolves to true. */
   readonly confirm: (plan: RecoveryPlan) => Promise<boolean>;
 }
 
 const NO_PEERS: Peers = {
   hasCapacity: () => false,
   send: () => {},
-  call: () => ({ result: Promise.reject(new RpcError("A recovery asks no other node", false)), cancel: () => {} }),
+  call: () => ({
+    result: Promise.reject(new RpcError("Other nodes are not contacted during recovery", false)),
+    cancel: () => {},
+  }),
   isUp: () => false,
 };
 
 /**
- * Recovers the directory `settings.data`, and says what was done; null: it was not confirmed. Fails with `storage_error`
- * when the directory is in use or no node's, and with `invalid_parameter` when `lost` does not fit.
+ * Recovers the directory `settings.data` and returns the applied plan, or null if it was not confirmed. Fails with
+ * `storage_error` if the directory is in use or is not a cluster node's, and with `invalid_parameter` if `lost` is invalid.
  */
 export async function recoverUnsafely(
   platform: Platform,
@@ -56,7 +59,7 @@ export async function recoverUnsafely(
 ): Promise<RecoveryPlan | null> {
   const { disk, random } = platform;
   if ((await readIdentity(disk, given.data))?.founders === undefined) {
-    throw new SentinelError("storage_error", `${given.data} is not the data directory of a cluster's node`);
+    throw new SentinelError("storage_error", `${given.data} is not the data directory of a cluster node`);
   }
   const { identity, lock, path } = await openNodeDirectory(disk, random, given.data);
   const directory = { ...identity!, lock, path, isNonceValid: false };
@@ -73,15 +76,15 @@ export async function recoverUnsafely(
   try {
     const plan = await withStorage(platform, settings, node, async (storage) => planOf(storage, node, lost));
     if (!await confirm(plan)) return null;
-    const goesOnAlone = (voters: readonly NodeId[]): boolean => isLeftAlone(plan, voters);
-    await withStorage(platform, settings, { ...node, goesOnAlone }, (storage) => carryOut(platform, storage, plan));
+    const goesOnAlone = (voters: readonly NodeId[]): boolean => isOnlySurvivor(plan, voters);
+    await withStorage(platform, settings, { ...node, goesOnAlone }, (storage) => applyPlan(platform, storage, plan));
     return plan;
   } finally {
     await lock.release();
   }
 }
 
-/** Like a start of the node during which no other node answers. */
+/** Opens the storage as a node startup would if no peer were reachable, and closes it after `use`. */
 async function withStorage<Result>(
   platform: Platform,
   settings: Settings,
@@ -114,40 +117,40 @@ function planOf(
   if (unknown !== undefined) {
     throw new SentinelError(
       "invalid_parameter",
-      `This is node ${node}, and the others are ${others.join(", ")}: not ${unknown}`,
+      `Node ${unknown} is not a peer of node ${node}. Its peers are ${others.join(", ")}`,
     );
   }
   const lost = others.filter((id) => named.length === 0 || named.includes(id));
   const loss = { node, lost, isLast: lost.length === others.length };
   if (!loss.isLast && 2 * voters.filter((id) => lost.includes(id)).length >= voters.length) {
     const detail =
-      `Without nodes ${lost.join(", ")} the cluster has no majority, and only one node can begin it again. ` +
-      "Name no nodes, on the one that has most; the others join it with empty directories";
+      `Without nodes ${lost.join(", ")} the cluster has no quorum, so it must be recovered from a single node. ` +
+      "Run the recovery without node ids on the node with the most data, then join the others with empty directories";
     throw new SentinelError("invalid_parameter", detail);
   }
   const partitions = [...topics.values()].flatMap(({ replicas }) => replicas)
-    .filter((replica) => !replica.isLeader && isLeftAlone(loss, votersOf(replica)))
+    .filter((replica) => !replica.isLeader && isOnlySurvivor(loss, votersOf(replica)))
     .map((replica) => ({ topic: replica.topic, partition: replica.partition, kept: keptOf(replica) }));
-  return { clusterId, ...loss, isListWhole: metadata.unsureRecords === 0, partitions };
+  return { clusterId, ...loss, isListComplete: metadata.unsureRecords === 0, partitions };
 }
 
-function keptOf(replica: Replica): Offset | "no_replica" | "damaged" {
-  return replica instanceof NonLocalReplica ? "no_replica" : replica.failure === null ? replica.endOffset : "damaged";
+function keptOf(replica: Replica): Offset | "no_replica" | "corrupt" {
+  return replica instanceof NonLocalReplica ? "no_replica" : replica.failure === null ? replica.endOffset : "corrupt";
 }
 
 function votersOf({ members }: Pick<Replica, "members">): NodeId[] {
   return members?.voters.map(({ node }) => node) ?? [];
 }
 
-/** Where two are left, each would go its own way. */
-function isLeftAlone(
+/** Returns whether this node is the only surviving voter. If two survivors both recovered a partition, it would diverge. */
+function isOnlySurvivor(
   { node, lost, isLast }: Pick<RecoveryPlan, "node" | "lost" | "isLast">,
   voters: readonly NodeId[],
 ): boolean {
   return isLast || (voters.length > 1 && String(voters.filter((id) => !lost.includes(id))) === String(node));
 }
 
-async function carryOut(platform: Platform, storage: OpenStorage, { node, isLast }: RecoveryPlan): Promise<void> {
+async function applyPlan(platform: Platform, storage: OpenStorage, { node, isLast }: RecoveryPlan): Promise<void> {
   const { metadata, topics, nodes, producerIds } = storage;
   if (isLast) {
     await until(platform, () => metadata.members!.isCommitted);
@@ -165,13 +168,13 @@ async function carryOut(platform: Platform, storage: OpenStorage, { node, isLast
   await until(platform, () => topics.isSettled && [...topics.values()].every(({ replicas }) => replicas.every(isDone)));
 }
 
-/** An only voter elects itself as soon as its disk has taken its vote. */
+/** Polls until `condition` holds. A sole voter elects itself as soon as its vote is on disk, so the wait is short. */
 async function until({ clock }: Platform, condition: () => boolean): Promise<void> {
   for (let waitedMs = 0; !condition(); waitedMs += LIMITS.raftTickMs) {
     if (waitedMs >= LIMITS.recoveryMsMax) {
       throw new SentinelError(
         "storage_error",
-        `The disk has not taken it within ${LIMITS.recoveryMsMax} ms. If it is full, make room and recover again`,
+        `Recovery was not written to disk within ${LIMITS.recoveryMsMax} ms. If the disk is full, free space and retry`,
       );
     }
     await new Promise<void>((resolve) => void clock.after(LIMITS.raftTickMs, resolve));

@@ -33,12 +33,12 @@ const readFilter = queryReader(aclQuerySchema);
 export async function createAcls(app: HttpAppContext, exchange: Exchange): Promise<Response> {
   readNoQuery(exchange.request.url);
   const { acls } = await readValidated(app, exchange, createAclsBodySchema);
-  await app.broker.access.createAcls(acls);
+  await app.broker.security.createAcls(acls);
   return new Response(null, { status: 204, headers: commonHeaders(exchange) });
 }
 
 export function listAcls(app: HttpAppContext, exchange: Exchange): Response {
-  const { acls, aclsEnforced } = app.broker.access.acls(readFilter(exchange.request.url));
+  const { acls, aclsEnforced } = app.broker.security.acls(readFilter(exchange.request.url));
   return respond(exchange, 200, { acls: acls.map(encodeAcl), aclsEnforced });
 }
 
@@ -47,7 +47,7 @@ export async function deleteAcls(app: HttpAppContext, exchange: Exchange): Promi
   if (Object.keys(filter).length === 0) {
     throw new SentinelError("invalid_parameter", "Deleting ACLs requires a filter, for example ?principal=User:app");
   }
-  const [removed = []] = await app.broker.access.deleteAcls([filter]);
+  const [removed = []] = await app.broker.security.deleteAcls([filter]);
   return respond(exchange, 200, { acls: removed.map(encodeAcl) });
 }
 

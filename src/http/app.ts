@@ -124,9 +124,9 @@ async function runRoute(
   path: PathParameters,
 ): Promise<Response> {
   const startedMs = app.clock.monotonicMs();
-  if (path["topic"] !== undefined) await app.broker.learnTopics([path["topic"]]);
+  if (path["topic"] !== undefined) await app.broker.refreshIfUnknown([path["topic"]]);
   const task = () => route.handle(app, exchange, path);
-  const response = await (route.isPublic === true ? task() : workWithin(app.broker.access.allowance, task));
+  const response = await (route.isPublic === true ? task() : workWithin(app.broker.security.allowance, task));
   app.node?.requestTimes.record("http", route.operationId, app.clock.monotonicMs() - startedMs);
   return response;
 }

@@ -136,7 +136,7 @@ export async function putGroupOffsets(
     metadata,
     leaderEpoch: -1,
   }));
-  await app.broker.learnTopics(offsets.map((each) => each.topic));
+  await app.broker.refreshIfUnknown(offsets.map((each) => each.topic));
   assertStorable(app, offsets);
   const { groups } = app.broker;
   await groups.whenLoaded(group);

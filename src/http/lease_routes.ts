@@ -97,7 +97,7 @@ const ATTEMPTS_DEFAULT = { share: 5, ordered: null };
 export async function acquireLeases(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
   const group = groupOf(path);
   const body = await readValidated(app, exchange, acquireLeasesBodySchema);
-  await app.broker.learnTopics(body.topics);
+  await app.broker.refreshIfUnknown(body.topics);
   const partitions = body.topics.reduce((sum, topic) => sum + (app.broker.partitionCount(topic) ?? 0), 0);
   const limit = app.limits.httpReadPartitionsMax;
   if (partitions > limit) {
@@ -138,7 +138,7 @@ export async function updateLeases(app: HttpAppContext, exchange: Exchange, path
     ...extensions.map(({ lease, ms }) => ({ kind: "extend" as const, claim: parseLeaseToken(lease), ms })),
   ];
   const outcomes = changes.length === 0 ? [] : await app.broker.groups.leases.change(group, changes);
-  return respond(exchange, 200, { results: outcomes.map((outcome) => encodeOutcome(outcome, exchange)) });
+  return respond(exchange, 200, { results: outcomes.map((outcome) => encodeRpcResponse(outcome, exchange)) });
 }
 
 /** Tries to acquire leases immediately, and long-polls only if no records are available and `waitMs` is positive. */
@@ -181,7 +181,7 @@ function encodeLease(
   };
 }
 
-function encodeOutcome(
+function encodeRpcResponse(
   { error, expiresMs }: ChangeOutcome,
   exchange: Exchange,
 ): { readonly [name: string]: CborInput } {

@@ -70,7 +70,7 @@ async function produce(
   const key = idempotencyKeyOf(exchange);
   if (key !== null) {
     const doneKeys = doneKeysOf(exchange);
-    const { replayed, outcomes } = await app.broker.produceOnce(topic, key, records, { ...options, doneKeys });
+    const { replayed, outcomes } = await app.broker.produceIdempotent(topic, key, records, { ...options, doneKeys });
     const headers: Record<string, string> = replayed ? { "idempotency-replayed": "true" } : {};
     return respondWithOutcomes(exchange, outcomes, records.length, options, headers);
   }

@@ -12,7 +12,7 @@ import { bodyFormat, type DocumentFormat } from "./media_types.ts";
 
 /** The dependencies needed to read a body. */
 export interface BodyReader {
-  readonly broker: Pick<BrokerApi, "access">;
+  readonly broker: Pick<BrokerApi, "security">;
   readonly admission: AdmissionControl;
   readonly compression: Compression;
   readonly limits: HttpLimits;
@@ -68,7 +68,7 @@ export async function readDocument(
   // Check the length instead of the content type, because many clients send a content type with an empty body.
   if (options.isOptional === true && body.length === 0) return { format: "json", value: {}, bytes: body };
   if (format === null) throw unknownType(contentType);
-  return reader.broker.access.allowance.work(() => {
+  return reader.broker.security.allowance.work(() => {
     if (format === "cbor") return { format, value: parseCbor(body, reader.limits), bytes: body };
     const bytes = withoutByteOrderMark(body);
     return { format, value: parseJson(bytes, reader.limits, "The body"), bytes };
@@ -118,8 +118,8 @@ export function parseJson(bytes: Uint8Array, limits: HttpLimits, what: string): 
 
 function parseCbor(bytes: Uint8Array, limits: HttpLimits): unknown {
   const decoded = decodeCbor(bytes, { depthMax: limits.bodyDepthMax });
-  if ("fault" in decoded) {
-    throw new SentinelError("invalid_request", `Invalid CBOR body: ${decoded.fault}`);
+  if ("error" in decoded) {
+    throw new SentinelError("invalid_request", `Invalid CBOR body: ${decoded.error}`);
   }
   return decoded.value;
 }

@@ -44,18 +44,18 @@ const readNoQuery = queryReader(noQuerySchema);
 export async function createToken(app: HttpAppContext, exchange: Exchange): Promise<Response> {
   readNoQuery(exchange.request.url);
   const { name, rules, expiresAt } = await readValidated(app, exchange, createTokenBodySchema);
-  const { token, description } = await app.broker.access.createToken({ name, rules, expiresMs: expiresAt });
+  const { token, description } = await app.broker.security.createToken({ name, rules, expiresMs: expiresAt });
   return respond(exchange, 201, { ...encodeToken(description), token });
 }
 
 export function listTokens(app: HttpAppContext, exchange: Exchange): Response {
   readNoQuery(exchange.request.url);
-  return respond(exchange, 200, { tokens: app.broker.access.tokens().map(encodeToken) });
+  return respond(exchange, 200, { tokens: app.broker.security.tokens().map(encodeToken) });
 }
 
 export async function revokeToken(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
   readNoQuery(exchange.request.url);
-  await app.broker.access.revokeToken(path["token"] ?? "");
+  await app.broker.security.revokeToken(path["token"] ?? "");
   return new Response(null, { status: 204, headers: commonHeaders(exchange) });
 }
 

@@ -73,7 +73,7 @@ export async function putTopic(app: HttpAppContext, exchange: Exchange, path: Pa
     return respond(exchange, 201, topicForm(made), { location: `/v1/topics/${topic}` });
   } catch (thrown) {
     if (!(thrown instanceof SentinelError) || thrown.code !== "topic_exists") throw thrown;
-    await app.broker.learnTopics([topic]);
+    await app.broker.refreshIfUnknown([topic]);
     const existing = app.broker.describeTopic(topic);
     if (existing === null) {
       throw new SentinelError("not_leader", `Topic ${topic} was just made or deleted by another request; ask again`);

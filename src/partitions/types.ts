@@ -27,7 +27,7 @@ export interface ProduceOptions {
   readonly acks: Acks;
   /** Append only if the partition ends at this offset (HTTP If-Match); else `offset_mismatch` with `tail`. */
   readonly expectedOffset?: Offset;
-  /** Of `produceOnce`: earlier keys of the topic whose requests will not be sent again. They make room for others. */
+  /** Of `produceIdempotent`: earlier keys of the topic whose requests will not be sent again. They make room for others. */
   readonly doneKeys?: readonly string[];
   /** Records of this producer: those that the partitions have already are not stored again. */
   readonly producer?: RecordsProducer;

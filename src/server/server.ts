@@ -338,7 +338,7 @@ class ServerParts implements Server {
   /** Authentication for HTTP and gRPC, where each request carries its own token. */
   get #callers(): RequestAuthenticator {
     const authenticator = this.#authenticator;
-    if (!authenticator.asks) return { broker: authenticator.anonymous };
+    if (!authenticator.requiresCredentials) return { broker: authenticator.anonymous };
     return {
       broker: authenticator.anonymous,
       brokerFor: ({ authorization, certificateName, peer }) => {
@@ -353,10 +353,10 @@ class ServerParts implements Server {
 
   /** Creates the SASL session of a connection, or returns null if authentication is not required. */
   #openSaslSession(authenticator: Authenticator, peer: string, tls: TlsPeer | null): SaslSession | null {
-    if (!authenticator.asks) return null;
+    if (!authenticator.requiresCredentials) return null;
     const { clock, random } = this.#platform;
     const isPrivate = tls !== null || isLoopbackHost(peer.slice(0, peer.lastIndexOf(":")));
-    return new SaslSession({ gate: authenticator, clock, random }, {
+    return new SaslSession({ authenticator, clock, random }, {
       peer,
       isPrivate,
       certificateName: tls?.certificateName ?? null,
@@ -390,7 +390,7 @@ class ServerParts implements Server {
       clock,
       log,
       budget,
-      authRequired: this.#authenticator.asks,
+      authRequired: this.#authenticator.requiresCredentials,
       buffers,
       address,
       ...(isEncrypted ? this.#identity() : {}),

@@ -39,7 +39,7 @@ test("rpcMethods rejects an unknown method of ofGroup", async () => {
 
 test("the operation table has a public operation only if it filters its result or reveals nothing", () => {
   const unfiltered = OPERATIONS.filter(([, { acl, intercept }]) => acl === "public" && intercept === undefined);
-  deepEqual(unfiltered.map(([name]) => name).sort(), ["groups.ownPositions", "isReady", "learnTopics"]);
+  deepEqual(unfiltered.map(([name]) => name).sort(), ["groups.ownPositions", "isReady", "refreshIfUnknown"]);
 });
 
 test("the operation table keeps internal operations out of the client API", () => {

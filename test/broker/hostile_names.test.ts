@@ -67,11 +67,11 @@ test("names that mean something in JavaScript are names like others", async () =
     equal((await call("PUT", `/v1/groups/${name}/offsets`, offsets)).status, 200, name);
     equal((await call("GET", `/v1/groups/${name}/offsets`)).answer.offsets[0].offset, 1, name);
     await rejects(broker.alterTopic(name, { config: Object.fromEntries([[name, "1"]]) }), { code: "invalid_config" });
-    equal(broker.accounts.userOf(name), undefined);
-    await broker.access.alterQuotas([{ user: name, clientId: name, limits: { producer_byte_rate: 1 } }]);
+    equal(broker.securityStore.userOf(name), undefined);
+    await broker.security.alterQuotas([{ user: name, clientId: name, limits: { producer_byte_rate: 1 } }]);
   }
   deepEqual(broker.topicNames(), OWN_NAMES.toSorted());
-  deepEqual(broker.access.quotas().map(({ user }) => user), OWN_NAMES);
+  deepEqual(broker.security.quotas().map(({ user }) => user), OWN_NAMES);
   equal(({} as Record<string, unknown>)["polluted"], undefined);
 });
 

@@ -17,7 +17,12 @@ const STEPS = bySize(12, 40);
 
 function gateOf(broker: Broker): Promise<Authenticator> {
   const platform = currentPlatform({ memory: true });
-  return Authenticator.open({ broker: broker.routed, access: broker.accounts, platform, adminPasswords: ["secret"] });
+  return Authenticator.open({
+    broker: broker.routed,
+    securityStore: broker.securityStore,
+    platform,
+    adminPasswords: ["secret"],
+  });
 }
 
 /**
@@ -27,7 +32,7 @@ function gateOf(broker: Broker): Promise<Authenticator> {
 async function change(cluster: TestCluster, random: SeededRandom, ask: (access: SecurityApi) => Promise<unknown>) {
   while (true) {
     try {
-      await ask(random.pick(cluster.brokers).routed.access);
+      await ask(random.pick(cluster.brokers).routed.security);
       return;
     } catch (thrown) {
       ok(thrown instanceof SentinelError && thrown.definition.retryable, String(thrown));
@@ -101,23 +106,25 @@ test("a node that starts admits no certificate on the word of a controller that 
   await cluster.until(() => ![controller, -1].includes(cluster.broker(majority[0]!).describeCluster().controller));
   throws(() => view.describeTopic("orders"), { code: "not_leader" });
   cluster.peers.heal();
-  await cluster.until(() => broker.accounts.notReadyError === null);
+  await cluster.until(() => broker.securityStore.notReadyError === null);
   equal(view.describeTopic("orders"), null);
 });
 
 async function check(cluster: TestCluster, acls: readonly Acl[], quotas: readonly Quota[], when: string) {
   const newest = Math.max(...cluster.brokers.map(({ metadataOffset }) => metadataOffset));
   await cluster.until(() =>
-    cluster.brokers.every(({ metadataOffset, accounts }) => metadataOffset >= newest && accounts.notReadyError === null)
+    cluster.brokers.every(({ metadataOffset, securityStore: accounts }) =>
+      metadataOffset >= newest && accounts.notReadyError === null
+    )
   );
   for (const broker of cluster.brokers) {
-    const { access } = broker.routed;
+    const { security: access } = broker.routed;
     deepEqual(access.acls({}).acls.map(keyOf).toSorted(), acls.map(keyOf).toSorted(), when);
     deepEqual(quotaTexts(access.quotas()), quotaTexts(quotas), when);
     const gate = await gateOf(broker);
     for (const user of USERS) {
       for (const from of [HERE, ELSEWHERE]) {
-        equal(rightsFault(acls, [user, from], gate.byCertificate(user, from).access), null, when);
+        equal(rightsFault(acls, [user, from], gate.byCertificate(user, from).security), null, when);
       }
     }
   }

@@ -149,7 +149,7 @@ test("topics are changed and deleted from any node", async () => {
   await one.createTopic("orders");
   await two.alterTopic("orders", { partitions: 2, config: { "retention.ms": "5000" } });
   equal(two.partitionCount("orders"), 2);
-  await three.learnTopics(["orders"]);
+  await three.refreshIfUnknown(["orders"]);
   await three.deleteTopic("orders");
   equal(three.describeTopic("orders"), null);
   await rejects(three.deleteTopic("orders"), { code: "unknown_topic" });

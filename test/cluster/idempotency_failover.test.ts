@@ -26,7 +26,7 @@ async function sendUntilStored(
   while (true) {
     for (const broker of cluster.brokers) {
       try {
-        const answer = await broker.produceOnce(TOPIC, key, records, { acks: "all" });
+        const answer = await broker.produceIdempotent(TOPIC, key, records, { acks: "all" });
         if (answer.outcomes.every(({ ok }) => ok)) return answer;
       } catch (thrown) {
         if (!(thrown instanceof SentinelError)) throw thrown;
@@ -69,7 +69,7 @@ test("a keyed request is stored once while its coordinator and its leaders move,
   await using cluster = await TestCluster.start();
   const random = new SeededRandom(7);
   const leaders = new TestLeaders(cluster, random);
-  const reach = (broker: Broker): void => void (broker.leaders = leaders);
+  const reach = (broker: Broker): void => void (broker.partitionClient = leaders);
   cluster.brokers.forEach(reach);
   await cluster.controller.createTopic(TOPIC, { partitions: PARTITIONS, config: { "max.message.bytes": "150" } });
   await cluster.until(() =>

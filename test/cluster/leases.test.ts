@@ -28,18 +28,18 @@ test("a coordinator does not hold for gone what the leader that it asks has yet 
   const position = { topic: "orders", partition: 0, offset: 3, leaderEpoch: -1, metadata: "" };
   await coordinator.routed.groups.commitOffsets(group, NOBODY, [position]);
 
-  const { leaders } = coordinator;
+  const { partitionClient: leaders } = coordinator;
   const late: Partial<PartitionClient> = {
     partitionStates: async (topics) =>
       (await leaders.partitionStates(topics)).map((states) => states.map((each) => ({ ...each, highWatermark: 2 }))),
   };
-  coordinator.leaders = new Proxy(leaders, {
+  coordinator.partitionClient = new Proxy(leaders, {
     get: (from, name) => {
       const member = Reflect.get(late, name) ?? Reflect.get(from, name);
       return typeof member === "function" ? member.bind(from) : member;
     },
   });
   deepEqual(await take(coordinator, group), []);
-  coordinator.leaders = leaders;
+  coordinator.partitionClient = leaders;
   deepEqual(await take(coordinator, group), [3]);
 });

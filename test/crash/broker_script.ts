@@ -185,7 +185,9 @@ export class BrokerScript extends Script {
     if (!this.#keyed.has(request)) this.ledger.push(...byPartition.values());
     this.#keyed.add(request);
     try {
-      const { outcomes } = await this.broker.produceOnce(request.topic, request.key, request.records, { acks: "all" });
+      const { outcomes } = await this.broker.produceIdempotent(request.topic, request.key, request.records, {
+        acks: "all",
+      });
       for (const outcome of outcomes) {
         if (!outcome.ok) continue;
         const { partition, first } = outcome.ack;

@@ -76,7 +76,7 @@ async function sendAgain(broker: Broker, requests: readonly IdempotentRequest[])
 /** Sends the request. Returns the partition and offset of each record as JSON, or the error message. */
 async function responseOf(broker: Broker, request: IdempotentRequest): Promise<string> {
   try {
-    const { outcomes } = await broker.produceOnce(request.topic, request.key, request.records, { acks: "all" });
+    const { outcomes } = await broker.produceIdempotent(request.topic, request.key, request.records, { acks: "all" });
     const positions: (readonly [number, number])[] = [];
     for (const outcome of outcomes) {
       if (!outcome.ok) return messageOf(outcome.error);

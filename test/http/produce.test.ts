@@ -329,7 +329,7 @@ test("a request that is in work is 409 with Retry-After; another body is 422", a
     ] as const
   ) {
     const { post, broker } = testApp();
-    broker.produceOnce = () => Promise.reject(new SentinelError(code, "as the broker says"));
+    broker.produceIdempotent = () => Promise.reject(new SentinelError(code, "as the broker says"));
     const answer = await post(RECORDS, { value: "a" }, { headers: { "idempotency-key": "k" } });
     assert.deepEqual([answer.status, answer.headers.get("retry-after")], [status, retryAfter]);
   }

@@ -72,7 +72,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("access: an open connection keeps its first rules", "cluster-access", [
     "src/broker/authenticator.ts",
-    "version !== access.rulesVersion",
+    "version !== securityStore.rulesVersion",
     "false",
   ]),
   mutant("a call that was passed on is passed on again", "cluster-moves", [

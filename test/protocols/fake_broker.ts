@@ -69,7 +69,7 @@ export class FakeBroker implements BrokerApi {
   readonly stepTimes: ProduceStageLatencies = new ProduceStageLatencies();
   readonly startedMonotonicMs = 0;
   groups: GroupsApi = NO_GROUPS;
-  readonly access = NO_ACCESS;
+  readonly security = NO_ACCESS;
   readonly placement: BrokerApi["placement"] = {
     describe: () => new Map(),
     electPreferred: async () => "leads_already",
@@ -130,7 +130,7 @@ export class FakeBroker implements BrokerApi {
   /** Answers by topic and idempotency key. */
   readonly keyed = new Map<string, readonly ProduceOutcome[]>();
 
-  async produceOnce(
+  async produceIdempotent(
     topic: string,
     key: string,
     records: readonly ProducerRecord[],
@@ -383,7 +383,7 @@ export class FakeBroker implements BrokerApi {
     };
   }
 
-  learnTopics(): null {
+  refreshIfUnknown(): null {
     return null;
   }
 

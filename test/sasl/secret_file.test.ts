@@ -7,13 +7,13 @@ const { random } = currentPlatform({ memory: true });
 
 function passwords(text: string): readonly string[] {
   const read = adminPasswords(text);
-  if ("fault" in read) throw new Error(read.error);
+  if ("error" in read) throw new Error(read.error);
   return read;
 }
 
 function fault(text: string): string {
   const read = adminPasswords(text);
-  return "fault" in read ? read.error : "none";
+  return "error" in read ? read.error : "none";
 }
 
 test("a secret that was made is read, alone or with the one before it, and gives the same password each time", () => {

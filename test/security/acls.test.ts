@@ -15,7 +15,12 @@ const platform = currentPlatform({ memory: true });
 
 function gateOf({ broker, clock }: OpenedBroker): Promise<Authenticator> {
   const adminPasswords = ["of the administrator"];
-  return Authenticator.open({ broker, access: broker.accounts, platform: { ...platform, clock }, adminPasswords });
+  return Authenticator.open({
+    broker,
+    securityStore: broker.securityStore,
+    platform: { ...platform, clock },
+    adminPasswords,
+  });
 }
 
 /** A client whose certificate says who it is: users need no password then. */
@@ -25,12 +30,12 @@ const clientOf = (gate: Authenticator, user: string, address = HERE): CallerDisp
 test("until there is an ACL users may do all but give rights; from the first one on only what ACLs allow", async () => {
   const told: string[] = [];
   await using opened = await openBroker({ secretFile: "secret", onFirstAcl: () => void told.push("first") });
-  const { access } = opened.broker;
+  const { security: access } = opened.broker;
   const gate = await gateOf(opened);
   const [app, other] = [clientOf(gate, "app"), clientOf(gate, "other")];
   await app.createTopic("a");
   await other.createTopic("b");
-  await rejects(app.access.createAcls([acl("User:app")]), { code: "forbidden_cluster" });
+  await rejects(app.security.createAcls([acl("User:app")]), { code: "forbidden_cluster" });
   equal(access.acls({}).aclsEnforced, false);
 
   await access.createAcls([acl("User:app")]);
@@ -53,7 +58,7 @@ test("an ACL for an address holds there and nowhere else, also when it comes as 
   await using opened = await openBroker({ secretFile: "secret" });
   await opened.broker.createTopic("a");
   const gate = await gateOf(opened);
-  await opened.broker.access.createAcls([
+  await opened.broker.security.createAcls([
     acl("User:app", { host: "::ffff:10.0.0.1" }),
     acl("User:v6", { host: "::1" }),
   ]);
@@ -67,7 +72,7 @@ test("a topic that is deleted and made again has the ACLs of its name, and so ha
   const { broker } = opened;
   const client = clientOf(await gateOf(opened), "app");
   await broker.createTopic("a");
-  await broker.access.createAcls([acl("User:app")]);
+  await broker.security.createAcls([acl("User:app")]);
   await broker.deleteTopic("a");
   equal(client.partitionCount("a"), null);
   await broker.createTopic("a");
@@ -91,7 +96,7 @@ test("ACLs that can never apply are refused, and so are ACLs above the limit", a
   ok(acl("User:app", { resource: "cluster", name: CLUSTER }));
 
   await using opened = await openBroker({ secretFile: "secret" });
-  const { access } = opened.broker;
+  const { security: access } = opened.broker;
   const many = Array.from({ length: LIMITS.aclsPerUserMax }, (_, at) => acl("User:app", { name: `t${at}` }));
   await access.createAcls(many);
   await access.createAcls(many);
@@ -102,8 +107,8 @@ test("ACLs that can never apply are refused, and so are ACLs above the limit", a
   equal(access.acls({}).acls.length, many.length, "all or none");
 
   await using open = await openBroker();
-  await rejects(open.broker.access.createAcls([acl("User:app")]), { code: "security_disabled" });
-  throws(() => open.broker.access.acls({}), { code: "security_disabled" });
+  await rejects(open.broker.security.createAcls([acl("User:app")]), { code: "security_disabled" });
+  throws(() => open.broker.security.acls({}), { code: "security_disabled" });
 });
 
 test("in any order of making, removing and restarting, everybody may do what the ACLs that are left say", async () => {
@@ -118,11 +123,11 @@ test("in any order of making, removing and restarting, everybody may do what the
       const what = random.below(10);
       if (step === 0 || what < 5) {
         const acls = Array.from({ length: 1 + random.below(3) }, () => randomAcl(random));
-        await opened.broker.access.createAcls(acls);
+        await opened.broker.security.createAcls(acls);
         for (const each of acls) expected.set(keyOf(each), each);
       } else if (what < 8) {
         const filter = randomFilter(random);
-        const [removed] = await opened.broker.access.deleteAcls([filter]);
+        const [removed] = await opened.broker.security.deleteAcls([filter]);
         for (const each of removed!) ok(expected.delete(keyOf(each)), keyOf(each));
         const members = Object.entries(filter) as [keyof Acl, string][];
         ok(![...expected.values()].some((each) => members.every(([name, value]) => each[name] === value)));
@@ -136,9 +141,9 @@ test("in any order of making, removing and restarting, everybody may do what the
         clients = connect().map((who) => [who, clientOf(gate, ...who)] as const);
       }
       const acls = [...expected.values()];
-      deepEqual(opened.broker.access.acls({}).acls.map(keyOf).sort(), acls.map(keyOf).sort());
+      deepEqual(opened.broker.security.acls({}).acls.map(keyOf).sort(), acls.map(keyOf).sort());
       for (const [who, client] of clients) {
-        equal(rightsFault(acls, who, client.access), null, `seed ${seed}, step ${step}`);
+        equal(rightsFault(acls, who, client.security), null, `seed ${seed}, step ${step}`);
       }
     }
     await opened[Symbol.asyncDispose]();
@@ -147,7 +152,7 @@ test("in any order of making, removing and restarting, everybody may do what the
 
 test("a snapshot keeps all ACLs, and that there have been some", async () => {
   await using opened = await openBroker({ secretFile: "secret" });
-  const { accounts: access } = opened.broker;
+  const { securityStore: access } = opened.broker;
   const restored = () => {
     const fresh = new SecurityStore({
       metadata: { append: async () => {}, whenCurrent: async () => {} },

@@ -30,7 +30,7 @@ function leasesOf(broker: Broker, ...grants: readonly string[]): LeasesApi {
     ...grants.map((grant) => allow("topic", ...grant.split(" ") as [string, string])),
   ];
   const rights = aclAuthorizer(() => rules, { kind: "user", name: "app" }, () => null);
-  return broker.routed.forCaller(rights, broker.accounts).groups.leases;
+  return broker.routed.forCaller(rights, broker.securityStore).groups.leases;
 }
 
 /** Leases the next record and returns it. */
@@ -72,8 +72,8 @@ test("a worker without ACLs or quota does not delay dead letters for other worke
     const denied = leasesOf(broker, obstacle === "ACLs" ? "read orders" : "all *");
     await fail(denied);
     if (obstacle === "quota") {
-      await broker.access.alterQuotas([{ user: "app", limits: { producer_byte_rate: 1 } }]);
-      broker.accounts.allowanceOf("app", "").use("producer_byte_rate", 1_000_000);
+      await broker.security.alterQuotas([{ user: "app", limits: { producer_byte_rate: 1 } }]);
+      broker.securityStore.allowanceOf("app", "").use("producer_byte_rate", 1_000_000);
     }
     for (let count = 0; count < 3; count++) deepEqual(await denied.take("g", TAKE).result, []);
     equal(errors.length, 1, obstacle);
@@ -109,7 +109,7 @@ test("retryDeadLetters cannot write to an internal topic, even with all permissi
   await using opened = await openBroker();
   const { broker } = opened;
   const records = [{ record: { key: Uint8Array.of(1), value: null, headers: [] } }];
-  await broker.produceOnce("orders", "key", records, { acks: "all" });
+  await broker.produceIdempotent("orders", "key", records, { acks: "all" });
   await broker.groups.prepare("g");
   for (const internal of ["__consumer_offsets", "__idempotency_keys"]) {
     await broker.produceRecords(`${internal}.dead.g`, records, { acks: "all" });
@@ -120,7 +120,7 @@ test("retryDeadLetters cannot write to an internal topic, even with all permissi
 test("moving and retrying dead letters count against the caller's produce quota", async () => {
   await using opened = await openBroker();
   const { broker, clock } = opened;
-  await broker.access.alterQuotas([{ user: "app", limits: { producer_byte_rate: 1_000 } }]);
+  await broker.security.alterQuotas([{ user: "app", limits: { producer_byte_rate: 1_000 } }]);
   const leases = leasesOf(broker, "all *");
   const large = "x".repeat(50_000);
   for (const value of [large, "b"]) await produce(broker, "orders", value);
@@ -131,7 +131,7 @@ test("moving and retrying dead letters count against the caller's produce quota"
   await rejects(leases.retryDeadLetters("g", "orders"), { code: "overloaded", message: /producer_byte_rate/ });
   clock.advance(60_000);
   equal(await leases.retryDeadLetters("g", "orders"), 1);
-  equal(broker.accounts.allowanceOf("app", "").throttleTimeMs("producer_byte_rate") > 30_000, true);
+  equal(broker.securityStore.allowanceOf("app", "").throttleTimeMs("producer_byte_rate") > 30_000, true);
 });
 
 test("the caller's ACLs and quota apply when another node coordinates the group", async () => {
@@ -146,10 +146,10 @@ test("the caller's ACLs and quota apply when another node coordinates the group"
   await reader.take("g", TAKE).result;
   deepEqual(other.topicNames(), ["orders"]);
 
-  await other.access.alterQuotas([{ user: "app", limits: { producer_byte_rate: 1 } }]);
+  await other.security.alterQuotas([{ user: "app", limits: { producer_byte_rate: 1 } }]);
   await other.routed.produceRecords(DEAD, records, { acks: "all" });
   equal(await leasesOf(other, "all *").retryDeadLetters("g", "orders"), 1);
-  const throttled = cluster.brokers.filter(({ accounts }) =>
+  const throttled = cluster.brokers.filter(({ securityStore: accounts }) =>
     accounts.allowanceOf("app", "").throttleTimeMs("producer_byte_rate") > 0
   );
   equal(throttled.length, 1);

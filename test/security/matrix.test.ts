@@ -113,7 +113,7 @@ function kafka(api: string): string {
 
 async function viewOf(
   gate: Authenticator,
-  access: Authenticator["anonymous"]["access"],
+  access: Authenticator["anonymous"]["security"],
   principal: Principal,
   rules: readonly AclRule[],
 ) {
@@ -132,16 +132,16 @@ for (const principal of PRINCIPALS) {
     const { broker, clock } = opened;
     const gate = await Authenticator.open({
       broker,
-      access: broker.accounts,
+      securityStore: broker.securityStore,
       platform: { ...platform, clock },
       adminPasswords: ["a"],
     });
     const salted = { mechanism: "SCRAM-SHA-256", iterations: 4_096, salt: new Uint8Array(8) } as const;
-    await broker.access.setPasswords("app", [{ ...salted, saltedPassword: new Uint8Array(32) }]);
+    await broker.security.setPasswords("app", [{ ...salted, saltedPassword: new Uint8Array(32) }]);
     for (const resource of RESOURCES) {
       for (const operation of OPERATIONS) {
         const right = `${operation} ${resource}`;
-        const view = await viewOf(gate, broker.access, principal, allBut(operation, resource));
+        const view = await viewOf(gate, broker.security, principal, allBut(operation, resource));
         const wrong: string[] = [];
         for (const [at, { name, needs, isDenied }] of QUESTIONS.entries()) {
           const isExpected = needs.includes(right) && TOLD_LESS[right]?.includes(name) !== true;

@@ -25,7 +25,7 @@ const EXCESS_S = LIMITS.quotaExcessMs / 1_000;
 function gateOf({ broker, clock }: OpenedBroker): Promise<Authenticator> {
   return Authenticator.open({
     broker,
-    access: broker.accounts,
+    securityStore: broker.securityStore,
     platform: { ...platform, clock },
     adminPasswords: ["secret"],
   });
@@ -154,7 +154,7 @@ test("neither many connections, nor many client ids, nor compressed batches send
   await using opened = await openBroker({ secretFile: "secret" });
   await opened.broker.createTopic("orders");
   const gate = await gateOf(opened);
-  await opened.broker.access.alterQuotas([{ user: "app", limits: sending(1_000) }]);
+  await opened.broker.security.alterQuotas([{ user: "app", limits: sending(1_000) }]);
   const connections = Array.from(
     { length: 7 },
     (_, at) => gate.byCertificate("app", `10.0.0.${at + 1}`).withClientId(`client ${at}`),
@@ -171,7 +171,7 @@ test("neither many connections, nor many client ids, nor compressed batches send
   ok(compressed.sizeBytes < 1_000);
   let bytes = 0;
   const [app] = connections;
-  while (app!.access.allowance.throttleTimeMs("producer_byte_rate") === 0) {
+  while (app!.security.allowance.throttleTimeMs("producer_byte_rate") === 0) {
     await app!.produceBatch("orders", 0, await zeros(100_000), { acks: "all" });
     bytes += compressed.sizeBytes;
   }
@@ -181,7 +181,7 @@ test("neither many connections, nor many client ids, nor compressed batches send
   opened.clock.advance(1_000_000);
   await opened.broker.createTopic("plain", { config: { "compression.type": "uncompressed" } });
   await app!.produceBatch("plain", 0, compressed, { acks: "all" });
-  ok(app!.access.allowance.throttleTimeMs("producer_byte_rate") >= (100 - WINDOW_S) * 1_000);
+  ok(app!.security.allowance.throttleTimeMs("producer_byte_rate") >= (100 - WINDOW_S) * 1_000);
 });
 
 async function zeros(bytes: number): Promise<RecordBatch> {
@@ -202,7 +202,7 @@ test("all that is read counts: fetches, leases, lookups by key", async () => {
     acks: "all",
   });
   const gate = await gateOf(opened);
-  await broker.access.alterQuotas([{ user: null, limits: { consumer_byte_rate: 10 } }]);
+  await broker.security.alterQuotas([{ user: null, limits: { consumer_byte_rate: 10 } }]);
   const reads: Readonly<Record<string, (view: BrokerApi) => Promise<unknown>>> = {
     fetch: (view) =>
       view.fetch({
@@ -226,7 +226,7 @@ test("all that is read counts: fetches, leases, lookups by key", async () => {
   for (const [user, read] of Object.entries(reads)) {
     const view = gate.byCertificate(user, HERE);
     await read(view);
-    ok(view.access.allowance.throttleTimeMs("consumer_byte_rate") > 80_000, user);
+    ok(view.security.allowance.throttleTimeMs("consumer_byte_rate") > 80_000, user);
     await rejects(read(view), { code: "overloaded" }, user);
   }
 });
@@ -236,11 +236,11 @@ test("over HTTP a client that has used up its quota gets 429, and is told when t
   await opened.broker.createTopic("orders");
   const gate = await Authenticator.open({
     broker: opened.broker,
-    access: opened.broker.accounts,
+    securityStore: opened.broker.securityStore,
     platform: { ...platform, clock: opened.clock },
     adminPasswords: [],
   });
-  await opened.broker.access.alterQuotas([{ user: "ANONYMOUS", limits: sending(100) }]);
+  await opened.broker.security.alterQuotas([{ user: "ANONYMOUS", limits: sending(100) }]);
   const app = openHttp(gate.anonymous);
   const post = async (bytes: number) => {
     const url = "http://localhost/v1/topics/orders/raw";
@@ -261,7 +261,7 @@ test("whose requests have taken their share of time is refused over each protoco
   await using opened = await openOrders({ secretFile: "secret" });
   const { broker, clock } = opened;
   const gate = await gateOf(opened);
-  await broker.access.alterQuotas([{ user: null, limits: { request_percentage: 10 } }]);
+  await broker.security.alterQuotas([{ user: null, limits: { request_percentage: 10 } }]);
   const app = gate.byCertificate("app", HERE);
   const ask = async (view: BrokerApi) => [
     await askHttp(view, "GET /v1/topics"),
@@ -272,7 +272,7 @@ test("whose requests have taken their share of time is refused over each protoco
   ];
   const taken = [200, 200, "0", false, false];
   deepEqual(await ask(app), taken);
-  app.access.allowance.work(() => clock.advance(3_000));
+  app.security.allowance.work(() => clock.advance(3_000));
   deepEqual(await ask(app), [429, 200, "14", true, false]);
   deepEqual(await ask(gate.byCertificate("other", HERE)), taken);
   deepEqual(await ask(gate.byUser("admin", HERE)), taken);
@@ -286,13 +286,13 @@ test("a stream over gRPC goes on when its quota allows", async () => {
   await broker.createTopic("orders", { partitions: 1 });
   for (let count = 0; count < 2; count += 1) await send(broker, 1_000);
   const view = (await gateOf(opened)).byCertificate("app", HERE);
-  await broker.access.alterQuotas([{ user: "app", limits: { consumer_byte_rate: 10 } }]);
+  await broker.security.alterQuotas([{ user: "app", limits: { consumer_byte_rate: 10 } }]);
   const grpc = openGrpc({ view });
   const request = messageBytes(CONSUME_REQUEST, { topic: "orders", max_bytes: 1 });
   await grpc.begin("/sentinel.Sentinel/Consume", request);
   const records = () => grpc.messages(RECORD).length;
   equal(records(), 1);
-  const pauseMs = view.access.allowance.throttleTimeMs("consumer_byte_rate");
+  const pauseMs = view.security.allowance.throttleTimeMs("consumer_byte_rate");
   ok(pauseMs > 80_000);
   clock.advance(pauseMs);
   grpc.clock.advance(pauseMs - 1);
@@ -312,7 +312,7 @@ test("quotas outlast a restart and a snapshot, and go with their last limit", as
     { user: "app", clientId: null, limits: { consumer_byte_rate: 3 } },
     { clientId: "gone", limits: { consumer_byte_rate: 4 } },
   ];
-  const { accounts: access } = first.broker;
+  const { securityStore: access } = first.broker;
   await access.alterQuotas(changes);
   await access.alterQuotas([
     { user: "app", limits: { producer_byte_rate: null } },
@@ -324,15 +324,15 @@ test("quotas outlast a restart and a snapshot, and go with their last limit", as
   equal(access.size, 2);
   await first.broker.close();
   await using second = await openBroker({}, first.disk, first.clock);
-  deepEqual(second.broker.access.quotas(), left);
-  const records = second.broker.accounts.snapshot();
-  for (const record of [{ type: "snapshot" }, ...records]) second.broker.accounts.apply(record);
-  deepEqual(second.broker.access.quotas(), left);
+  deepEqual(second.broker.security.quotas(), left);
+  const records = second.broker.securityStore.snapshot();
+  for (const record of [{ type: "snapshot" }, ...records]) second.broker.securityStore.apply(record);
+  deepEqual(second.broker.security.quotas(), left);
 });
 
 test("there are only so many quotas", async () => {
   await using opened = await openBroker();
-  const { access } = opened.broker;
+  const { security: access } = opened.broker;
   const named = (from: number, count: number): QuotaChange[] =>
     Array.from({ length: count }, (_, at) => ({ user: `${from + at}`, limits: sending(1) }));
   await access.alterQuotas(named(0, LIMITS.quotasMax));

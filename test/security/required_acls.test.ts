@@ -47,7 +47,7 @@ const OPEN = new Set([
   "groups.list",
   "groups.ownLags",
   "groups.ownPositions",
-  "learnTopics",
+  "refreshIfUnknown",
 ]);
 
 function onlyOpen(calls: ReadonlySet<string>, what: string): void {
@@ -72,7 +72,7 @@ test("every Kafka API needs what its row says, and without it does not reach the
         await watched(calls, () => askKafka(broker.forCaller(nothing()), api, version, random, topicId));
         const view = broker.forCaller(rights);
         // What a caller is told of its rights is no right that the request needs.
-        view.access.allowed = (operations) => operations;
+        view.security.allowed = (operations) => operations;
         await askKafka(view, api, version, random, topicId);
       }
     }

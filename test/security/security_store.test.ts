@@ -17,7 +17,12 @@ const READ: AclRule = { permission: "allow", operation: "read", resource: "topic
 
 function gateOf({ broker, clock }: OpenedBroker): Promise<Authenticator> {
   const adminPasswords = ["of the administrator"];
-  return Authenticator.open({ broker, access: broker.accounts, platform: { ...platform, clock }, adminPasswords });
+  return Authenticator.open({
+    broker,
+    securityStore: broker.securityStore,
+    platform: { ...platform, clock },
+    adminPasswords,
+  });
 }
 
 async function salted(password: string, more: Partial<SaltedPassword> = {}): Promise<SaltedPassword> {
@@ -31,18 +36,18 @@ test("a token opens what its rules say, until it is revoked or its time is over,
   const { broker, clock } = opened;
   await broker.createTopic("a");
   const gate = await gateOf(opened);
-  const made = await broker.access.createToken({ name: "t", rules: [READ], expiresMs: null });
+  const made = await broker.security.createToken({ name: "t", rules: [READ], expiresMs: null });
   const view = gate.byToken(made.token);
   equal(view.partitionCount("a"), 1);
   throws(() => view.partitionCount("b"), { code: "forbidden_topic", message: /Token t .*"describe" on topic b/ });
   await rejects(view.deleteTopic("a"), { code: "forbidden_topic" });
-  throws(() => view.access.tokens(), { code: "forbidden_cluster" });
-  await broker.access.revokeToken(made.description.id);
+  throws(() => view.security.tokens(), { code: "forbidden_cluster" });
+  await broker.security.revokeToken(made.description.id);
   throws(() => view.partitionCount("a"), { code: "unauthenticated", message: /revoked/ });
   throws(() => gate.byToken(made.token), { code: "unauthenticated" });
-  await rejects(broker.access.revokeToken(made.description.id), { code: "unknown_token" });
+  await rejects(broker.security.revokeToken(made.description.id), { code: "unknown_token" });
 
-  const brief = await broker.access.createToken({ name: "brief", rules: [READ], expiresMs: clock.nowMs() + 1_000 });
+  const brief = await broker.security.createToken({ name: "brief", rules: [READ], expiresMs: clock.nowMs() + 1_000 });
   const briefView = gate.byToken(brief.token);
   clock.advance(999);
   equal(briefView.partitionCount("a"), 1);
@@ -53,7 +58,7 @@ test("a token opens what its rules say, until it is revoked or its time is over,
 
 test("users and tokens outlast a restart and a snapshot; neither a token nor a password is on the disk", async () => {
   const first = await openBroker(ASKING);
-  const { accounts: access } = first.broker;
+  const { securityStore: access } = first.broker;
   const kept = await access.createToken({ name: "kept", rules: [READ], expiresMs: null });
   const revoked = await access.createToken({ name: "revoked", rules: [READ], expiresMs: null });
   await access.revokeToken(revoked.description.id);
@@ -72,7 +77,7 @@ test("users and tokens outlast a restart and a snapshot; neither a token nor a p
   await first[Symbol.asyncDispose]();
 
   await using second = await openBroker(ASKING, first.disk);
-  deepEqual([second.broker.access.tokens(), second.broker.access.users()], described);
+  deepEqual([second.broker.security.tokens(), second.broker.security.users()], described);
   const gate = await gateOf(second);
   gate.byToken(kept.token);
   throws(() => gate.byToken(revoked.token), { code: "unauthenticated" });
@@ -92,7 +97,7 @@ test("a user may do everything but make users and tokens, until it is removed", 
   await using opened = await openBroker(ASKING);
   const { broker } = opened;
   const gate = await gateOf(opened);
-  await broker.access.setPasswords("app", [
+  await broker.security.setPasswords("app", [
     await salted("a"),
     await salted("", { mechanism: "SCRAM-SHA-512", saltedPassword: new Uint8Array(64) }),
   ]);
@@ -102,20 +107,22 @@ test("a user may do everything but make users and tokens, until it is removed", 
   equal(await gate.checkPassword("admin", "a"), false);
   const view = gate.byUser("app", "127.0.0.1");
   await view.createTopic("a");
-  deepEqual(view.access.users().map(({ name }) => name), ["app"]);
-  await rejects(view.access.setPasswords("other", [await salted("a")]), { code: "forbidden_cluster" });
-  await rejects(view.access.createToken({ name: "t", rules: [READ], expiresMs: null }), { code: "forbidden_cluster" });
-  await broker.access.removePasswords("app", "SCRAM-SHA-512");
+  deepEqual(view.security.users().map(({ name }) => name), ["app"]);
+  await rejects(view.security.setPasswords("other", [await salted("a")]), { code: "forbidden_cluster" });
+  await rejects(view.security.createToken({ name: "t", rules: [READ], expiresMs: null }), {
+    code: "forbidden_cluster",
+  });
+  await broker.security.removePasswords("app", "SCRAM-SHA-512");
   equal(view.partitionCount("a"), 1);
-  await broker.access.removePasswords("app", "SCRAM-SHA-256");
+  await broker.security.removePasswords("app", "SCRAM-SHA-256");
   throws(() => view.partitionCount("a"), { code: "unauthenticated" });
   throws(() => gate.byUser("app", "127.0.0.1"), { code: "unauthenticated" });
-  await gate.byUser("admin", "127.0.0.1").access.setPasswords("other", [await salted("a")]);
+  await gate.byUser("admin", "127.0.0.1").security.setPasswords("other", [await salted("a")]);
 });
 
 test("invalid users and tokens are refused, and a broker without a secret makes neither", async () => {
   await using opened = await openBroker(ASKING);
-  const { access } = opened.broker;
+  const { security: access } = opened.broker;
   const wrong: readonly [string, SaltedPassword][] = [
     ["admin", await salted("a")],
     ["", await salted("a")],
@@ -136,7 +143,7 @@ test("invalid users and tokens are refused, and a broker without a secret makes 
   await rejects(access.removePasswords("b"), { code: "unknown_user" });
 
   await using open = await openBroker();
-  await rejects(open.broker.access.createToken({ name: "a", rules: [READ], expiresMs: null }), (thrown: Error) => {
+  await rejects(open.broker.security.createToken({ name: "a", rules: [READ], expiresMs: null }), (thrown: Error) => {
     match(thrown.message, /--secret-file/);
     return true;
   });
@@ -145,18 +152,18 @@ test("invalid users and tokens are refused, and a broker without a secret makes 
 test("a client with a certificate may still sign in as another user, once", async () => {
   await using opened = await openBroker(ASKING);
   const { clock } = opened;
-  const services = { gate: await gateOf(opened), clock, random: platform.random };
+  const services = { authenticator: await gateOf(opened), clock, random: platform.random };
   const openSaslSession = new SaslSession(services, {
     peer: "127.0.0.1:5",
     isPrivate: true,
     certificateName: "CN=app",
   });
   deepEqual([openSaslSession.isDone, openSaslSession.canStart], [true, true]);
-  deepEqual(openSaslSession.broker.rights.principal, { kind: "user", name: "CN=app" });
-  await rejects(openSaslSession.broker.access.setPasswords("a", []), { code: "forbidden_cluster" });
+  deepEqual(openSaslSession.broker.authorizer.principal, { kind: "user", name: "CN=app" });
+  await rejects(openSaslSession.broker.security.setPasswords("a", []), { code: "forbidden_cluster" });
   ok(openSaslSession.begin("PLAIN"));
-  await openSaslSession.take(new TextEncoder().encode("\0admin\0of the administrator"));
-  deepEqual(openSaslSession.broker.rights.principal, { kind: "user", name: "admin" });
+  await openSaslSession.evaluate(new TextEncoder().encode("\0admin\0of the administrator"));
+  deepEqual(openSaslSession.broker.authorizer.principal, { kind: "user", name: "admin" });
   equal(openSaslSession.canStart, false);
 
   const open = new SaslSession(services, { peer: "127.0.0.1:5", isPrivate: false, certificateName: null });
@@ -166,14 +173,14 @@ test("a client with a certificate may still sign in as another user, once", asyn
 test("a refusal comes late, and does not say whether there is such a user", async () => {
   await using opened = await openBroker(ASKING);
   const { broker, clock } = opened;
-  await broker.access.setPasswords("app", [await salted("right")]);
-  const services = { gate: await gateOf(opened), clock, random: platform.random };
+  await broker.security.setPasswords("app", [await salted("right")]);
+  const services = { authenticator: await gateOf(opened), clock, random: platform.random };
   const answers: unknown[] = [];
   for (const user of ["app", "nobody"]) {
     const openSaslSession = new SaslSession(services, { peer: "127.0.0.1:5", isPrivate: true, certificateName: null });
     ok(openSaslSession.begin("PLAIN"));
     const pending = clock.pending;
-    const refused = openSaslSession.take(new TextEncoder().encode(`\0${user}\0wrong`)).catch((thrown: Error) =>
+    const refused = openSaslSession.evaluate(new TextEncoder().encode(`\0${user}\0wrong`)).catch((thrown: Error) =>
       thrown.message
     );
     while (clock.pending === pending) await new Promise((resolve) => setTimeout(resolve, 1));
@@ -182,7 +189,7 @@ test("a refusal comes late, and does not say whether there is such a user", asyn
     clock.advance(1);
     answers.push(await refused);
   }
-  deepEqual(answers, Array(2).fill("The user or the password is wrong"));
+  deepEqual(answers, Array(2).fill("Invalid username or password"));
 });
 
 test("a producer that is known needs the right to write for each batch", async () => {
@@ -191,7 +198,7 @@ test("a producer that is known needs the right to write for each batch", async (
   await broker.createTopic("orders", { partitions: 1 });
   const app = (await gateOf(opened)).byCertificate("app", "10.0.0.1");
   const write = { principal: "User:app", host: "*", ...READ, operation: "write", name: "orders" } as const;
-  await broker.access.createAcls([write]);
+  await broker.security.createAcls([write]);
   const producerId = await app.allocateProducerId();
   const send = (baseSequence: number) => {
     const records = [{ key: null, value: null, headers: [] }];
@@ -199,9 +206,9 @@ test("a producer that is known needs the right to write for each batch", async (
     return app.produceBatch("orders", 0, batch, { acks: "all" });
   };
   equal((await send(0)).first, 0);
-  await broker.access.deleteAcls([write]);
+  await broker.security.deleteAcls([write]);
   await rejects(send(1), { code: "forbidden_topic" });
   await rejects(app.allocateProducerId(), { code: "forbidden_cluster" });
-  await broker.access.createAcls([write]);
+  await broker.security.createAcls([write]);
   equal((await send(1)).first, 1);
 });

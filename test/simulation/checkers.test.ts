@@ -160,8 +160,8 @@ test("I18: a log that ends below what was acknowledged, and a read that passes o
 test("I47: more requests in work, or more bytes held, than the bounds allow", () => {
   const bounds = { connectionRequestsInFlightMax: 3, connectionBytesMax: 500 };
   const bytesMax = 500 + 4 * MESSAGE_BYTES_MAX;
-  checkBytesHeld({ requestsInWork: 3, heldBytes: bytesMax }, bounds);
-  for (const held of [{ requestsInWork: 4, heldBytes: 0 }, { requestsInWork: 0, heldBytes: bytesMax + 1 }]) {
+  checkBytesHeld({ requestsInFlight: 3, heldBytes: bytesMax }, bounds);
+  for (const held of [{ requestsInFlight: 4, heldBytes: 0 }, { requestsInFlight: 0, heldBytes: bytesMax + 1 }]) {
     assert.throws(
       () => checkBytesHeld(held, bounds),
       (thrown) => thrown instanceof Violation && thrown.invariant === "I47",

@@ -200,7 +200,7 @@ export class KeyedSending implements Insistent {
     const records = this.#parts.map(({ record, partition }) => ({ record, partition: partition.partition }));
     try {
       const answer = await unlessGone(
-        running.broker.produceOnce(this.topic.name, this.#key, records, { acks: "all" }),
+        running.broker.produceIdempotent(this.topic.name, this.#key, records, { acks: "all" }),
         running.process.disk.halted,
       );
       if (answer === GONE) return;

@@ -11,7 +11,13 @@ import type { ClusterView } from "../../cluster/cluster_view.ts";
 import { type Peers, type PendingCall, RpcError } from "../../cluster/peers.ts";
 import type { MetadataLog } from "../../metadata/metadata_log.ts";
 import type { Clock } from "../../platform/clock.ts";
-import { decodeCall, decodeOutcome, encodeCall, encodeOutcome, type RpcResponse } from "./rpc_codec.ts";
+import {
+  decodeRpcRequest,
+  decodeRpcResponse,
+  encodeRpcRequest,
+  encodeRpcResponse,
+  type RpcResponse,
+} from "./rpc_codec.ts";
 
 /** A method that nodes serve to each other. */
 export interface RpcMethod {
@@ -152,10 +158,10 @@ export class Forwarder {
     if (peers === null) {
       return startCancelable(() => Promise.reject(new RpcError(`Node ${node} does not exist`, false)));
     }
-    const request = encodeCall({ method, args, metadataOffset: metadata.appliedOffset });
+    const request = encodeRpcRequest({ method, args, metadataOffset: metadata.appliedOffset });
     const pending = peers.call(node, request, Math.max(1, Math.ceil(timeoutMs)));
     const receive = async (): Promise<unknown> => {
-      const response = decodeOutcome(await pending.result);
+      const response = decodeRpcResponse(await pending.result);
       if ("error" in response) throw response.error;
       // The client must be able to read its own change from this node.
       if (methods.get(method)?.awaitsMetadata && !(await this.#waitForMetadata(response.metadataOffset, timeoutMs))) {
@@ -172,7 +178,7 @@ export class Forwarder {
     const { metadata, methods } = this.#options;
     const pending = startCancelable(async () => {
       if (this.#isStopping) throw new SentinelError("not_leader", `Node ${this.node} is shutting down`);
-      const { method, args, metadataOffset } = decodeCall(request);
+      const { method, args, metadataOffset } = decodeRpcRequest(request);
       const mustCatchUp = methods.get(method)?.allowsStaleMetadata !== true;
       if (mustCatchUp && !(await this.#waitForMetadata(metadataOffset, LIMITS.metadataLagMsMax))) {
         throw new SentinelError("not_leader", `Node ${this.node} has not caught up with the calling node's metadata`);
@@ -186,7 +192,7 @@ export class Forwarder {
       } catch (thrown) {
         response = { error: asSentinelError(thrown) };
       }
-      return encodeOutcome(response);
+      return encodeRpcResponse(response);
     };
     return { result: respond(), cancel: pending.cancel };
   }

@@ -1,6 +1,6 @@
 /**
- * What nodes ask of each other, as bytes: a method's name with its arguments, and what came of it. One form serves all
- * methods. It is CBOR, in which a map with the member `$` stands for what CBOR has no form for.
+ * Encodes the RPC requests and responses between nodes. All methods share one CBOR format, in which a map with the key
+ * `$` represents a value that has no CBOR type. Property names are sent unchanged, so they are part of the wire format.
  */
 import { asSentinelError, type ErrorCode, ERRORS, type FieldError, SentinelError } from "../../base/errors.ts";
 import type { Offset } from "../../base/ids.ts";
@@ -13,53 +13,55 @@ import { parseRecordBatch, RecordBatch } from "../../records/record_batch.ts";
 export interface RpcRequest {
   readonly method: string;
   readonly args: readonly unknown[];
-  /** The caller knows every change of the metadata below it. */
+  /** The calling node has applied every metadata record before this offset. */
   readonly metadataOffset: Offset;
 }
 
 export type RpcResponse =
-  /** `metadataOffset`: up to where the node that answers knows the metadata. */
+  /** The responding node has applied every metadata record before `metadataOffset`. */
   | { readonly value: unknown; readonly metadataOffset: Offset }
   | { readonly error: SentinelError };
 
-export function encodeCall({ method, args, metadataOffset }: RpcRequest): Uint8Array {
+export function encodeRpcRequest({ method, args, metadataOffset }: RpcRequest): Uint8Array {
   return encodeCbor([method, metadataOffset, args.map(toCbor)]);
 }
 
 /** Fails with `invalid_request`. */
-export function decodeCall(bytes: Uint8Array): RpcRequest {
-  const call = decoded(bytes);
-  if (!Array.isArray(call) || call.length !== 3) throw unreadable("it is no list of three");
-  const [method, metadataOffset, args] = call;
+export function decodeRpcRequest(bytes: Uint8Array): RpcRequest {
+  const request = decoded(bytes);
+  if (!Array.isArray(request) || request.length !== 3) {
+    throw invalidMessage("the request is not an array of three elements");
+  }
+  const [method, metadataOffset, args] = request;
   if (typeof method !== "string" || !Number.isSafeInteger(metadataOffset) || !Array.isArray(args)) {
-    throw unreadable("its parts have other types");
+    throw invalidMessage("the method, metadata offset or arguments have the wrong type");
   }
   return { method, metadataOffset: metadataOffset as Offset, args: args.map(fromCbor) };
 }
 
-export function encodeOutcome(outcome: RpcResponse): Uint8Array {
-  return encodeCbor("error" in outcome ? [toCbor(outcome.error)] : [outcome.metadataOffset, toCbor(outcome.value)]);
+export function encodeRpcResponse(response: RpcResponse): Uint8Array {
+  return encodeCbor("error" in response ? [toCbor(response.error)] : [response.metadataOffset, toCbor(response.value)]);
 }
 
 /** Fails with `invalid_request`. */
-export function decodeOutcome(bytes: Uint8Array): RpcResponse {
-  const outcome = decoded(bytes);
-  if (!Array.isArray(outcome) || outcome.length < 1 || outcome.length > 2) {
-    throw unreadable("it is no list of one or two");
+export function decodeRpcResponse(bytes: Uint8Array): RpcResponse {
+  const response = decoded(bytes);
+  if (!Array.isArray(response) || response.length < 1 || response.length > 2) {
+    throw invalidMessage("the response is not an array of one or two elements");
   }
-  const [first, value] = outcome;
+  const [first, value] = response;
   if (value !== undefined) {
-    if (!Number.isSafeInteger(first)) throw unreadable("its offset is no integer");
+    if (!Number.isSafeInteger(first)) throw invalidMessage("the metadata offset is not an integer");
     return { metadataOffset: first as Offset, value: fromCbor(value) };
   }
   const error = fromCbor(first!);
-  if (!(error instanceof SentinelError)) throw unreadable("it has neither a value nor an error");
+  if (!(error instanceof SentinelError)) throw invalidMessage("the response has neither a value nor an error");
   return { error };
 }
 
 function decoded(bytes: Uint8Array): CborValue {
   const read = decodeCbor(bytes, { depthMax: LIMITS.bodyDepthMax, itemsMax: LIMITS.callItemsMax });
-  if (isCborError(read)) throw unreadable(read.error);
+  if (isCborError(read)) throw invalidMessage(read.error);
   return read.value;
 }
 
@@ -86,16 +88,16 @@ function objectToCbor(value: object): CborInput {
     const { code, message, errors, facts } = asSentinelError(value);
     return { $: "error", is: [code, message, errors.map(({ pointer, detail }) => [pointer, detail]), toCbor(facts)] };
   }
-  const members = Object.entries(value).filter(([, member]) => isData(member));
-  // Callers choose the names of settings, and must not make something else of them.
-  if ("$" in value) return { $: "object", is: members.map(([name, member]) => [name, toCbor(member)]) };
-  return Object.fromEntries(members.map(([name, member]) => [name, toCbor(member)]));
+  const fields = Object.entries(value).filter(([, field]) => isData(field));
+  // Clients choose config names, so escape an object with a `$` key to keep it from decoding as another type.
+  if ("$" in value) return { $: "object", is: fields.map(([name, field]) => [name, toCbor(field)]) };
+  return Object.fromEntries(fields.map(([name, field]) => [name, toCbor(field)]));
 }
 
-/** Callbacks and budgets of memory are of this process, and nothing to be told. */
-function isData(member: unknown): boolean {
-  if (typeof member !== "object" || member === null) return member !== undefined && typeof member !== "function";
-  return typeof (member as Partial<ReadMemory>).giveBack !== "function";
+/** Callbacks and memory budgets belong to this process, and are not sent. */
+function isData(field: unknown): boolean {
+  if (typeof field !== "object" || field === null) return field !== undefined && typeof field !== "function";
+  return typeof (field as Partial<ReadMemory>).giveBack !== "function";
 }
 
 function fromCbor(value: CborValue): unknown {
@@ -107,41 +109,41 @@ function fromCbor(value: CborValue): unknown {
   if (kind === "undefined") return undefined;
   if (kind === "bigint" && typeof is === "string" && /^-?\d{1,20}$/.test(is)) return BigInt(is);
   if (kind === "batch" && is instanceof Uint8Array) return batchOf(is);
-  if (kind === "map") return new Map(entriesOf(is).map(([key, member]) => [fromCbor(key), fromCbor(member)]));
-  if (kind === "object") return Object.fromEntries(entriesOf(is).map(([name, member]) => [name, fromCbor(member)]));
+  if (kind === "map") return new Map(entriesOf(is).map(([key, field]) => [fromCbor(key), fromCbor(field)]));
+  if (kind === "object") return Object.fromEntries(entriesOf(is).map(([name, field]) => [name, fromCbor(field)]));
   if (kind === "error") return errorOf(is);
-  throw unreadable(`nothing is written as ${JSON.stringify(kind).slice(0, 100)}`);
+  throw invalidMessage(`unknown type tag ${JSON.stringify(kind).slice(0, 100)}`);
 }
 
 function entriesOf(value: CborValue | undefined): [CborValue, CborValue][] {
   const isPair = (each: CborValue): boolean => Array.isArray(each) && each.length === 2;
   if (Array.isArray(value) && value.every(isPair)) return value as [CborValue, CborValue][];
-  throw unreadable("a map is no list of pairs");
+  throw invalidMessage("a map is not an array of pairs");
 }
 
-/** Its records are checked where they are stored or read. */
+/** Parses only the batch header. The records are validated where they are stored or read. */
 function batchOf(bytes: Uint8Array): RecordBatch {
   const batch = parseRecordBatch(bytes, 0, { verifyCrc: false, batchBytesMax: LIMITS.frameBytesMax });
-  if (!(batch instanceof RecordBatch)) throw unreadable(`a batch is none: ${batch.detail}`);
-  if (batch.sizeBytes !== bytes.length) throw unreadable("a batch is shorter than its bytes");
+  if (!(batch instanceof RecordBatch)) throw invalidMessage(`invalid record batch: ${batch.detail}`);
+  if (batch.sizeBytes !== bytes.length) throw invalidMessage("a record batch has trailing bytes");
   return batch;
 }
 
 function errorOf(value: CborValue | undefined): SentinelError {
   const [code, message, errors, facts] = Array.isArray(value) ? value : [];
-  if (typeof code !== "string" || typeof message !== "string") throw unreadable("an error has no code");
+  if (typeof code !== "string" || typeof message !== "string") throw invalidMessage("an error has no code or message");
   const known = Object.hasOwn(ERRORS, code) ? code as ErrorCode : "internal";
-  const told = fromCbor(facts ?? null);
-  if (typeof told !== "object" || told === null) throw unreadable("an error has no facts");
+  const details = fromCbor(facts ?? null);
+  if (typeof details !== "object" || details === null) throw invalidMessage("an error has no details");
   return new SentinelError(known, message, {
     errors: entriesOf(errors).map(([pointer, detail]): FieldError => ({
       pointer: String(pointer),
       detail: String(detail),
     })),
-    facts: told as Readonly<Record<string, number | string>>,
+    facts: details as Readonly<Record<string, number | string>>,
   });
 }
 
-function unreadable(detail: string): SentinelError {
-  return new SentinelError("invalid_request", `A message between nodes cannot be read: ${detail}`);
+function invalidMessage(detail: string): SentinelError {
+  return new SentinelError("invalid_request", `Invalid RPC message: ${detail}`);
 }

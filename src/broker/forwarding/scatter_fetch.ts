@@ -13,21 +13,21 @@ export interface ScatterFetchOptions {
   /** Sends one fetch to one node, which may be this one. */
   readonly fetchFrom: (leader: NodeId, request: FetchRequest) => Pending<readonly FetchedPartition[]>;
   readonly clock: Clock;
-  /** Null: no leader is known now. */
+  /** Returns null if no leader is known. */
   readonly leaderOf: (partition: FetchPartition) => NodeId | null;
 }
 
 /**
- * One fetch from the leaders of all its partitions. Each is asked once for all that it leads, and the first that has
- * something ends the waits of the others. A partition that changes its leader is asked for again.
+ * Runs one fetch across the leaders of its partitions, with one request for each leader. The first leader to respond
+ * cancels the long polls of the others. A partition whose leader changes is fetched again.
  */
 export class ScatterFetch {
   readonly #request: FetchRequest;
   readonly #options: ScatterFetchOptions;
-  /** Where each partition is read: a start that was resolved once stays. */
+  /** The offset to fetch from in each partition. Once `earliest` or `latest` is resolved, retries keep that offset. */
   #partitions: readonly FetchPartition[];
   #waits: readonly Pending<unknown>[] = [];
-  #isCancelled = false;
+  #isCanceled = false;
 
   constructor(request: FetchRequest, options: ScatterFetchOptions) {
     this.#request = request;
@@ -36,7 +36,7 @@ export class ScatterFetch {
   }
 
   cancel(): void {
-    this.#isCancelled = true;
+    this.#isCanceled = true;
     for (const wait of this.#waits) wait.cancel();
   }
 
@@ -44,91 +44,97 @@ export class ScatterFetch {
     const { clock, forwarder } = this.#options;
     const startedMs = clock.monotonicMs();
     while (true) {
-      const passedMs = clock.monotonicMs() - startedMs;
-      const answer = await this.#fetchOnce(Math.max(0, this.#request.waitMs - passedMs));
-      const isOver = clock.monotonicMs() - startedMs >= Math.max(this.#request.waitMs, LIMITS.forwardTimeoutMs);
-      const isWhole = !answer.some(isAway) || answer.some(({ batches }) => batches.length > 0);
-      if (isWhole || isOver || this.#isCancelled || forwarder.isClosed) {
-        return withinBytes(answer, this.#request.maxBytes);
+      const elapsedMs = clock.monotonicMs() - startedMs;
+      const results = await this.#fetchOnce(Math.max(0, this.#request.waitMs - elapsedMs));
+      const isExpired = clock.monotonicMs() - startedMs >= Math.max(this.#request.waitMs, LIMITS.forwardTimeoutMs);
+      const isComplete = !results.some(isNotLeader) || results.some(({ batches }) => batches.length > 0);
+      if (isComplete || isExpired || this.#isCanceled || forwarder.isClosed) {
+        return limitBytes(results, this.#request.maxBytes);
       }
       this.#partitions = this.#partitions.map((partition, at) =>
-        answer[at]!.error === undefined ? { ...partition, offset: answer[at]!.offset } : partition
+        results[at]!.error === undefined ? { ...partition, offset: results[at]!.offset } : partition
       );
       await forwarder.backOff();
     }
   }
 
   async #fetchOnce(waitMs: number): Promise<readonly FetchedPartition[]> {
-    const places = new Map<NodeId | null, number[]>();
+    const indexesByLeader = new Map<NodeId | null, number[]>();
     for (const [at, partition] of this.#partitions.entries()) {
       const leader = this.#options.leaderOf(partition);
-      places.set(leader, [...places.get(leader) ?? [], at]);
+      indexesByLeader.set(leader, [...indexesByLeader.get(leader) ?? [], at]);
     }
-    // A partition without a leader is tried again soon.
-    const patienceMs = places.has(null) ? Math.min(waitMs, LIMITS.ownerRetryMs) : waitMs;
-    const answer: FetchedPartition[] = [];
-    const parts = [...places].map(([leader, its]) => ({ its, wait: this.#ask(leader, its, patienceMs) }));
+    // A partition without a leader is retried soon, so the others must not wait long.
+    const leaderWaitMs = indexesByLeader.has(null) ? Math.min(waitMs, LIMITS.ownerRetryMs) : waitMs;
+    const results: FetchedPartition[] = [];
+    const parts = [...indexesByLeader].map(([leader, indexes]) => ({
+      indexes,
+      wait: this.#fetchPart(leader, indexes, leaderWaitMs),
+    }));
     this.#waits = parts.map(({ wait }) => wait);
-    if (this.#isCancelled) this.cancel();
+    if (this.#isCanceled) this.cancel();
     const cancelOthers = (done: Pending<unknown>): void => {
       for (const { wait } of parts) if (wait !== done) wait.cancel();
     };
-    await Promise.all(parts.map(async ({ its, wait }) => {
+    await Promise.all(parts.map(async ({ indexes, wait }) => {
       try {
         const fetched = await wait.result;
-        for (const [index, at] of its.entries()) answer[at] = fetched[index]!;
+        for (const [index, at] of indexes.entries()) results[at] = fetched[index]!;
       } finally {
         cancelOthers(wait);
       }
     }));
-    return answer;
+    return results;
   }
 
-  /** What the leader answers of its partitions, or for each why there is no answer. */
-  #ask(leader: NodeId | null, places: readonly number[], waitMs: number): Pending<readonly FetchedPartition[]> {
+  /** Fetches a leader's partitions. If the leader is unknown or unreachable, each partition gets a `not_leader` error. */
+  #fetchPart(leader: NodeId | null, indexes: readonly number[], waitMs: number): Pending<readonly FetchedPartition[]> {
     const { forwarder } = this.#options;
-    const partitions = places.map((at) => this.#partitions[at]!);
-    const refused = (error: SentinelError): readonly FetchedPartition[] =>
-      partitions.map(({ topic, partition }) => ({ topic, partition, error, ...NOTHING }));
+    const partitions = indexes.map((at) => this.#partitions[at]!);
+    const failAll = (error: SentinelError): readonly FetchedPartition[] =>
+      partitions.map(({ topic, partition }) => ({ topic, partition, error, ...NO_RECORDS }));
     if (leader === null) {
-      const error = new SentinelError("not_leader", "The partition has no leader now");
-      return { result: forwarder.backOff().then(() => refused(error)), cancel: () => {} };
+      const error = new SentinelError("not_leader", "The partition has no leader");
+      return { result: forwarder.backOff().then(() => failAll(error)), cancel: () => {} };
     }
     const request = { ...this.#request, partitions, waitMs };
     const pending = leader === forwarder.node ? this.#call(leader, request) : this.#callWithinMemory(leader, request);
-    const answer = async (): Promise<readonly FetchedPartition[]> => {
+    const receive = async (): Promise<readonly FetchedPartition[]> => {
       try {
         return await pending.result;
       } catch (thrown) {
-        // Reading twice does no harm: a lost answer is one that another node may give.
+        // A fetch is idempotent, so a lost response is treated like a leader change and retried.
         if (!(thrown instanceof RpcError) && !isWrongNode(thrown)) throw thrown;
-        return refused(new SentinelError("not_leader", (thrown as Error).message, { cause: thrown }));
+        return failAll(new SentinelError("not_leader", (thrown as Error).message, { cause: thrown }));
       }
     };
-    return { result: answer(), cancel: () => pending.cancel() };
+    return { result: receive(), cancel: () => pending.cancel() };
   }
 
   #call(leader: NodeId, request: FetchRequest): Pending<readonly FetchedPartition[]> {
     return this.#options.fetchFrom(leader, request);
   }
 
-  /** A fetch that waits for records holds no memory. When the leader has much, room is found here, and it is asked again. */
+  /**
+   * Fetches from another node without reserving memory for the duration of a long poll. The first request accepts only
+   * a small response. If the leader has more data, this node reserves memory and fetches again.
+   */
   #callWithinMemory(leader: NodeId, { memory, ...request }: FetchRequest): Pending<readonly FetchedPartition[]> {
     if (memory === undefined || request.isSmallOnly) return this.#call(leader, request);
     const { clock } = this.#options;
     const untilMs = clock.monotonicMs() + request.waitMs;
-    let [current, isCancelled]: [Pending<unknown> | null, boolean] = [null, false];
+    let [current, isCanceled]: [Pending<unknown> | null, boolean] = [null, false];
     const step = <Result>(pending: Pending<Result>): Promise<Result> => {
       current = pending;
-      if (isCancelled) pending.cancel();
+      if (isCanceled) pending.cancel();
       return pending.result;
     };
     const fetch = async (): Promise<readonly FetchedPartition[]> => {
       const small = await step(this.#call(leader, { ...request, isSmallOnly: true }));
       if (!isWithheld(small)) return small;
-      const room = memory.awaitRoom?.(request.maxBytes) ?? null;
-      const maxBytes = room === null ? memory.handleFrame(request.maxBytes) : await step(room);
-      if (room !== null && maxBytes === 0) return small;
+      const reservation = memory.awaitRoom?.(request.maxBytes) ?? null;
+      const maxBytes = reservation === null ? memory.handleFrame(request.maxBytes) : await step(reservation);
+      if (reservation !== null && maxBytes === 0) return small;
       const partitions = request.partitions.map((each, at) =>
         each.offset === "latest" && small[at]!.error === undefined ? { ...each, offset: small[at]!.offset } : each
       );
@@ -140,24 +146,24 @@ export class ScatterFetch {
       }
     };
     const cancel = (): void => {
-      isCancelled = true;
+      isCanceled = true;
       current?.cancel();
     };
     return { result: fetch(), cancel };
   }
 }
 
-const NOTHING = { offset: -1, batches: [], highWatermark: -1, lastStable: -1, logStart: -1 } as const;
+const NO_RECORDS = { offset: -1, batches: [], highWatermark: -1, lastStable: -1, logStart: -1 } as const;
 
-/** Another node may have it soon. */
-function isAway({ error }: FetchedPartition): boolean {
+/** Returns whether a retry may succeed on another node. */
+function isNotLeader({ error }: FetchedPartition): boolean {
   return error?.code === "not_leader";
 }
 
-/** Each leader may have filled the whole answer. The first batch is always whole. */
-function withinBytes(answer: readonly FetchedPartition[], maxBytes: number): readonly FetchedPartition[] {
+/** Applies `maxBytes` to the combined result, since each leader may have returned that much. Always keeps the first batch. */
+function limitBytes(results: readonly FetchedPartition[], maxBytes: number): readonly FetchedPartition[] {
   let bytes = 0;
-  return answer.map((partition) => {
+  return results.map((partition) => {
     const batches = partition.batches.filter(({ sizeBytes }) => {
       bytes += sizeBytes;
       return bytes <= maxBytes || bytes === sizeBytes;

@@ -63,7 +63,7 @@ export const RECORD_OPERATIONS = {
    * Fails with `idempotency_mismatch` if the key belongs to a different request, `request_in_flight` while the first
    * request is in flight, `overloaded` if there are too many keys, and `invalid_parameter` with acks `none`.
    */
-  produceOnce: operation({
+  produceIdempotent: operation({
     handle: produceIdempotent,
     acl: (caller, args, node) => authorizeProduce(caller, args[0], node),
     route: async (node, args) => {

@@ -88,7 +88,7 @@ export const TOPIC_OPERATIONS = {
   }),
 
   /** See `BrokerNode.refreshIfUnknown`. */
-  learnTopics: syncOperation({
+  refreshIfUnknown: syncOperation({
     handle: (node: BrokerNode, names: readonly string[]) => node.refreshIfUnknown(names),
     acl: "public",
     route: "local",

@@ -12,7 +12,7 @@ export const fetchMetadata = grpcMethod(
   SENTINEL_FILE.service.methods.FetchMetadata,
   async (request, { broker }, reply) => {
     const names = request.topics.length === 0 ? broker.topicNames() : [...new Set(request.topics)].sort();
-    await broker.learnTopics(names);
+    await broker.refreshIfUnknown(names);
     const cluster = broker.describeCluster();
     await reply({
       brokers: cluster.nodes.map(({ id, host, port }) => ({ id, host, port })),

@@ -66,7 +66,7 @@ function routedRecord(record: MessageOf<typeof RECORD>, partition: number, nowMs
 
 /** Handles a request without records: returns the partition's next offset, auto-creating the topic as a write would. */
 async function nextOffset(broker: BrokerApi, topic: string, partition: number): Promise<number> {
-  await broker.learnTopics([topic]);
+  await broker.refreshIfUnknown([topic]);
   const count = broker.partitionCount(topic) ?? broker.partitionsDefault;
   if (partition >= count) throw unknownPartition(partition);
   await broker.getOrCreateTopic(topic);

@@ -17,7 +17,7 @@ const NS_PER_MS = 1_000_000n;
 /** Records are sent in chunks of about this size, to avoid one socket write per record. */
 const CHUNK_BYTES = 32 * 1024;
 /** Extra space for the prefix, offset and timestamp of a record that is larger than a chunk. */
-const AMPLE_CAPACITY_BYTES = 64;
+const RECORD_OVERHEAD_BYTES = 64;
 /** A record is in memory twice while it is sent: in its batch and in the encoded message. */
 const HELD_PER_BYTE = 2;
 const EMPTY = new Uint8Array(0);
@@ -84,7 +84,7 @@ export class RecordMessages {
       this.#position = cursor.offset + 1;
       // Allocate the final size up front. Growing the buffer would create garbage twice the size of a large record.
       writer ??= new ByteWriter(
-        Math.max(cursor.end - cursor.start, Math.min(cursor.bytes.length, CHUNK_BYTES)) + AMPLE_CAPACITY_BYTES,
+        Math.max(cursor.end - cursor.start, Math.min(cursor.bytes.length, CHUNK_BYTES)) + RECORD_OVERHEAD_BYTES,
       );
       writeRecord(writer, cursor);
       if (writer.at >= CHUNK_BYTES) return writer.written;
@@ -142,7 +142,7 @@ export class RecordMessages {
 
   /** Waits out the throttle time instead of failing, so that the client does not have to restart the stream. */
   async #untilQuotaAllows(): Promise<void> {
-    const throttleTimeMs = this.#call.broker.access.allowance.throttleTimeMs("consumer_byte_rate");
+    const throttleTimeMs = this.#call.broker.security.allowance.throttleTimeMs("consumer_byte_rate");
     if (throttleTimeMs === 0) return;
     const { promise, resolve } = Promise.withResolvers<void>();
     const cancelTimer = this.#call.clock.after(throttleTimeMs, resolve);

@@ -62,10 +62,14 @@ const SUPPORTED: Readonly<Record<Resource, readonly Operation[]>> = {
 };
 
 /** Returns the operations that the caller may perform on a topic or group, as a bit set. */
-export function operationsOn(resource: Exclude<Resource, "cluster">, name: string, { access }: BrokerApi): number {
+export function operationsOn(
+  resource: Exclude<Resource, "cluster">,
+  name: string,
+  { security: access }: BrokerApi,
+): number {
   return operationBits(access.allowed(SUPPORTED[resource], resource, name));
 }
 
-export function operationsOnCluster({ access }: BrokerApi): number {
+export function operationsOnCluster({ security: access }: BrokerApi): number {
   return operationBits(access.allowed(SUPPORTED.cluster, "cluster", CLUSTER));
 }

@@ -119,7 +119,7 @@ export class KafkaSession {
     if (isSchemaError(key)) return this.#reject(key.error);
     const handler = this.#registry.get(key.apiKey);
     if (handler === undefined) return this.#reject(`Unsupported API key ${key.apiKey}`);
-    const authError = this.#services.saslSession?.broker.rights.end() ?? null;
+    const authError = this.#services.saslSession?.broker.authorizer.end() ?? null;
     if (authError !== null && !PRE_AUTH_APIS.has(key.apiKey)) {
       return this.#reject(`${handler.api.name} request rejected: ${authError.message}`);
     }
@@ -166,7 +166,7 @@ export class KafkaSession {
     const { clock, requestTimes } = this.#services;
     const startedMs = clock.monotonicMs();
     try {
-      const { allowance } = context.broker.access;
+      const { allowance } = context.broker.security;
       const result = allowance.work(() => handler.handle(request.value, context));
       // Throttle before the response is ready, so that a client that pipelines many requests is paused between them.
       this.#throttle(allowance, handler.quota);
@@ -220,7 +220,7 @@ export class KafkaSession {
     { api, quota }: KafkaHandler,
     { apiVersion, correlationId }: RequestKey,
     result: HandlerResult<object>,
-    { broker: { access: { allowance } } }: RequestContext,
+    { broker: { security: { allowance } } }: RequestContext,
   ): Reply | CloseConnection {
     const throttleTimeMs = this.#throttle(allowance, quota);
     if (result === null || result instanceof CloseConnection) return result;

@@ -20,7 +20,7 @@ export async function handleHello(context: HandlerContext, payload: Uint8Array):
   if (request.token !== undefined) {
     // Taking a token without checking it would make its sender believe in a protection that is not there.
     if (openSaslSession == null) throw new SentinelError("unauthenticated", "this broker asks nobody for credentials");
-    if (openSaslSession.canStart) await openSaslSession.takeToken(request.token);
+    if (openSaslSession.canStart) await openSaslSession.authenticateWithToken(request.token);
   }
   const common = request.versions.filter((version) => PROTOCOL_VERSIONS.includes(version));
   if (common.length === 0) {
@@ -45,7 +45,7 @@ export async function handleMetadata(context: HandlerContext, payload: Uint8Arra
   const { broker } = context;
   const request = readPayload(payload, metadataRequest);
   const names = request.topics === undefined ? broker.topicNames() : [...new Set(request.topics)].sort();
-  await broker.learnTopics(names);
+  await broker.refreshIfUnknown(names);
   const topics = names.map((name): TopicMetadata => {
     const topic = broker.describeTopic(name);
     if (topic === null) return { name, partitions: [], error: "unknown_topic" };

@@ -119,11 +119,11 @@ export class NativeSession {
       if (name === null) {
         throw new SentinelError("unsupported_version", `message type ${formatMessageType(type)} is not known`);
       }
-      const stranger = this.#context.openSaslSession?.broker.rights.end() ?? null;
+      const stranger = this.#context.openSaslSession?.broker.authorizer.end() ?? null;
       if (stranger !== null && !PRE_AUTH_APIS.has(name)) throw stranger;
       const { clock, requestTimes } = this.#context;
       const startedMs = clock.monotonicMs();
-      const { allowance } = this.#context.broker.access;
+      const { allowance } = this.#context.broker.security;
       const task = () => this.#dispatch(name, payload, lease);
       const reply = await (PRE_AUTH_APIS.has(name) ? task() : workWithin(allowance, task));
       requestTimes?.record("native", name, clock.monotonicMs() - startedMs);

@@ -35,33 +35,33 @@ export async function handleAuthenticate(context: HandlerContext, payload: Uint8
     const taken = openSaslSession.mechanisms.join(", ");
     throw new SentinelError("invalid_request", `The mechanism is none of those that this connection takes: ${taken}`);
   }
-  return { message: await openSaslSession.take(message) } satisfies AuthenticateReply;
+  return { message: await openSaslSession.evaluate(message) } satisfies AuthenticateReply;
 }
 
 export async function handleCreateToken({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
-  const { token, description } = await broker.access.createToken(readPayload(payload, createTokenRequest));
+  const { token, description } = await broker.security.createToken(readPayload(payload, createTokenRequest));
   return { token, description: encodeToken(description) } satisfies CreateTokenReply;
 }
 
 export function handleListTokens({ broker }: HandlerContext, payload: Uint8Array): Payload {
   readPayload(payload, listTokensRequest);
-  return { tokens: broker.access.tokens().map(encodeToken) } satisfies ListTokensReply;
+  return { tokens: broker.security.tokens().map(encodeToken) } satisfies ListTokensReply;
 }
 
 export async function handleRevokeToken({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
-  await broker.access.revokeToken(readPayload(payload, revokeTokenRequest).id);
+  await broker.security.revokeToken(readPayload(payload, revokeTokenRequest).id);
   return {};
 }
 
 export async function handleSetPasswords({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
   const { user, passwords } = readPayload(payload, setPasswordsRequest);
-  await broker.access.setPasswords(user, passwords);
+  await broker.security.setPasswords(user, passwords);
   return {};
 }
 
 export function handleListUsers({ broker }: HandlerContext, payload: Uint8Array): Payload {
   readPayload(payload, listUsersRequest);
-  const users = broker.access.users().map(({ name, credentials }) => ({
+  const users = broker.security.users().map(({ name, credentials }) => ({
     name,
     credentials: credentials.map(({ mechanism, iterations }) => ({ mechanism, iterations })),
   }));
@@ -69,33 +69,33 @@ export function handleListUsers({ broker }: HandlerContext, payload: Uint8Array)
 }
 
 export async function handleRemoveUser({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
-  await broker.access.removePasswords(readPayload(payload, removeUserRequest).user);
+  await broker.security.removePasswords(readPayload(payload, removeUserRequest).user);
   return {};
 }
 
 export async function handleCreateAcls({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
-  await broker.access.createAcls(readPayload(payload, createAclsRequest).acls);
+  await broker.security.createAcls(readPayload(payload, createAclsRequest).acls);
   return {};
 }
 
 export function handleListAcls({ broker }: HandlerContext, payload: Uint8Array): Payload {
-  const { acls, aclsEnforced } = broker.access.acls(readPayload(payload, listAclsRequest).filter);
+  const { acls, aclsEnforced } = broker.security.acls(readPayload(payload, listAclsRequest).filter);
   return { acls: acls.map((acl) => ({ ...acl })), aclsEnforced } satisfies ListAclsReply;
 }
 
 export async function handleDeleteAcls({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
-  const removed = await broker.access.deleteAcls(readPayload(payload, deleteAclsRequest).filters);
+  const removed = await broker.security.deleteAcls(readPayload(payload, deleteAclsRequest).filters);
   return { acls: [...new Set(removed.flat())].map((acl) => ({ ...acl })) } satisfies DeleteAclsReply;
 }
 
 export async function handleAlterQuotas({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
-  await broker.access.alterQuotas(readPayload(payload, alterQuotasRequest).changes);
+  await broker.security.alterQuotas(readPayload(payload, alterQuotasRequest).changes);
   return {};
 }
 
 export function handleListQuotas({ broker }: HandlerContext, payload: Uint8Array): Payload {
   readPayload(payload, listQuotasRequest);
-  return { quotas: broker.access.quotas().map((quota) => ({ ...quota })) } satisfies ListQuotasReply;
+  return { quotas: broker.security.quotas().map((quota) => ({ ...quota })) } satisfies ListQuotasReply;
 }
 
 function encodeToken({ id, name, rules, createdMs, expiresMs }: TokenDescription) {

@@ -34,7 +34,7 @@ export async function handleAlterTopic(context: HandlerContext, payload: Uint8Ar
 
 export async function handleDescribeTopic(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
   const { topic } = readPayload(payload, describeTopicRequest);
-  await context.broker.learnTopics([topic]);
+  await context.broker.refreshIfUnknown([topic]);
   const known = context.broker.describeTopic(topic);
   if (known === null) throw new SentinelError("unknown_topic", `topic ${topic} does not exist`);
   const description = await withPartitionStates(context.broker, known);

@@ -4,7 +4,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
-import { decodeOutcome, encodeCall, encodeOutcome } from "../../../src/broker/forwarding/rpc_codec.ts";
+import { decodeRpcResponse, encodeRpcRequest, encodeRpcResponse } from "../../../src/broker/forwarding/rpc_codec.ts";
 import { Forwarder } from "../../../src/broker/forwarding/forwarder.ts";
 import type { BrokerNode } from "../../../src/broker/broker_node.ts";
 import { rpcMethods } from "../../../src/broker/dispatcher.ts";
@@ -31,7 +31,7 @@ function open(answers: (Error | { readonly value: unknown })[] = []) {
     call: (node: number) => {
       asked.push(node);
       const answer = answers.shift()!;
-      const result = answer instanceof RpcError ? Promise.reject(answer) : Promise.resolve(encodeOutcome(
+      const result = answer instanceof RpcError ? Promise.reject(answer) : Promise.resolve(encodeRpcResponse(
         answer instanceof SentinelError
           ? { error: answer }
           : { value: (answer as { value: unknown }).value, metadataOffset: 12 },
@@ -122,8 +122,10 @@ test("a change is known here before its caller hears of it", async () => {
 test("a node that knows less than the caller waits, and then sends the caller elsewhere", async () => {
   const { calls, metadata, settled } = open();
   const ask = async () =>
-    decodeOutcome(
-      await settled(calls.handleRpc(encodeCall({ method: "learnMetadata", args: [], metadataOffset: 11 })).result),
+    decodeRpcResponse(
+      await settled(
+        calls.handleRpc(encodeRpcRequest({ method: "learnMetadata", args: [], metadataOffset: 11 })).result,
+      ),
     );
   const late = await ask();
   ok("error" in late && late.error.code === "not_leader");
@@ -134,13 +136,13 @@ test("a node that knows less than the caller waits, and then sends the caller el
 test("unknown and unreadable calls are refused", async () => {
   const { calls, settled } = open();
   const ask = async (request: Uint8Array) => {
-    const outcome = decodeOutcome(await settled(calls.handleRpc(request).result));
+    const outcome = decodeRpcResponse(await settled(calls.handleRpc(request).result));
     return "error" in outcome ? outcome.error.code : null;
   };
   for (const method of ["constructor", "toString", "nothing"]) {
-    equal(await ask(encodeCall({ method, args: [], metadataOffset: 0 })), "unsupported_version");
+    equal(await ask(encodeRpcRequest({ method, args: [], metadataOffset: 0 })), "unsupported_version");
   }
   equal(await ask(new Uint8Array([0xff])), "invalid_request");
   calls.stop();
-  equal(await ask(encodeCall({ method: "learnMetadata", args: [], metadataOffset: 0 })), "not_leader");
+  equal(await ask(encodeRpcRequest({ method: "learnMetadata", args: [], metadataOffset: 0 })), "not_leader");
 });

@@ -40,9 +40,9 @@ test("a request sent again is answered as the first time and stored once", async
   await using opened = await openBroker();
   const { broker } = opened;
   await produce(broker, "orders", "before");
-  const first = await broker.produceOnce("orders", "k1", recordsOf("a", "b"), ALL);
+  const first = await broker.produceIdempotent("orders", "k1", recordsOf("a", "b"), ALL);
   await produce(broker, "orders", "after");
-  const second = await broker.produceOnce("orders", "k1", recordsOf("a", "b"), ALL);
+  const second = await broker.produceIdempotent("orders", "k1", recordsOf("a", "b"), ALL);
   deepEqual([first.replayed, piecesOf(first)], [false, ["0:1+2"]]);
   deepEqual([second.replayed, piecesOf(second)], [true, ["0:1+2"]]);
   deepEqual(second.outcomes.map(({ indexes }) => indexes), [[0, 1]]);
@@ -52,26 +52,26 @@ test("a request sent again is answered as the first time and stored once", async
 test("the key of another request is refused, and a key of another topic is another key", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
-  await broker.produceOnce("orders", "k1", recordsOf("a"), ALL);
+  await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL);
   for (const other of [recordsOf("b"), recordsOf("a", "a"), recordsOf("0:a"), recordsOf()]) {
-    await rejects(broker.produceOnce("orders", "k1", other, ALL), { code: "idempotency_mismatch" });
+    await rejects(broker.produceIdempotent("orders", "k1", other, ALL), { code: "idempotency_mismatch" });
   }
-  await rejects(broker.produceOnce("orders", "k1", recordsOf("a"), { ...ALL, expectedOffset: 1 }), {
+  await rejects(broker.produceIdempotent("orders", "k1", recordsOf("a"), { ...ALL, expectedOffset: 1 }), {
     code: "idempotency_mismatch",
   });
-  equal((await broker.produceOnce("invoices", "k1", recordsOf("b"), ALL)).replayed, false);
+  equal((await broker.produceIdempotent("invoices", "k1", recordsOf("b"), ALL)).replayed, false);
   await broker.deleteTopic("orders");
-  equal((await broker.produceOnce("orders", "k1", recordsOf("b"), ALL)).replayed, false);
+  equal((await broker.produceIdempotent("orders", "k1", recordsOf("b"), ALL)).replayed, false);
 });
 
 test("keys that are kept and answers that come from them are counted, also after a restart", async () => {
   await using opened = await openBroker();
   const counted = ({ counters }: Broker) => [counters.idempotencyKeys, counters.idempotencyReplays];
   const { broker } = opened;
-  for (const key of ["k1", "k2", "k1"]) await broker.produceOnce("orders", key, recordsOf("a"), ALL);
+  for (const key of ["k1", "k2", "k1"]) await broker.produceIdempotent("orders", key, recordsOf("a"), ALL);
   deepEqual(counted(broker), [2, 1]);
   // A request that is refused leaves no key.
-  await rejects(broker.produceOnce("orders", "k3", recordsOf("9:a"), ALL));
+  await rejects(broker.produceIdempotent("orders", "k3", recordsOf("9:a"), ALL));
   deepEqual(counted(broker), [2, 1]);
   await broker.close();
   await using again = await openBroker({}, opened.disk);
@@ -81,27 +81,27 @@ test("keys that are kept and answers that come from them are counted, also after
 test("a key that is done makes room, also over a restart, and only when its request was answered", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
-  await broker.produceOnce("orders", "k1", recordsOf("a"), ALL);
-  const second = broker.produceOnce("orders", "k2", recordsOf("b"), ALL);
-  await broker.produceOnce("orders", "k3", recordsOf("c"), { ...ALL, doneKeys: ["k1", "k2", "unknown"] });
+  await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL);
+  const second = broker.produceIdempotent("orders", "k2", recordsOf("b"), ALL);
+  await broker.produceIdempotent("orders", "k3", recordsOf("c"), { ...ALL, doneKeys: ["k1", "k2", "unknown"] });
   await second;
   equal(broker.counters.idempotencyKeys, 2);
-  equal((await broker.produceOnce("orders", "k2", recordsOf("b"), ALL)).replayed, true);
-  equal((await broker.produceOnce("orders", "k3", recordsOf("c"), { ...ALL, doneKeys: ["k2"] })).replayed, true);
+  equal((await broker.produceIdempotent("orders", "k2", recordsOf("b"), ALL)).replayed, true);
+  equal((await broker.produceIdempotent("orders", "k3", recordsOf("c"), { ...ALL, doneKeys: ["k2"] })).replayed, true);
   await broker.close();
   await using again = await openBroker({}, opened.disk);
   equal(again.broker.counters.idempotencyKeys, 1);
-  equal((await again.broker.produceOnce("orders", "k1", recordsOf("new"), ALL)).replayed, false);
+  equal((await again.broker.produceIdempotent("orders", "k1", recordsOf("new"), ALL)).replayed, false);
 });
 
 test("of two requests at once one is told that the other is in work", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
-  const sent = [1, 2, 3].map(() => broker.produceOnce("orders", "k1", recordsOf("a"), ALL));
+  const sent = [1, 2, 3].map(() => broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL));
   const settled = await Promise.allSettled(sent);
   const codes = settled.map((each) => each.status === "fulfilled" ? "stored" : each.reason.code).sort();
   deepEqual(codes, ["request_in_flight", "request_in_flight", "stored"]);
-  equal((await broker.produceOnce("orders", "k1", recordsOf("a"), ALL)).replayed, true);
+  equal((await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL)).replayed, true);
   deepEqual(await values(broker, "orders"), ["a"]);
 });
 
@@ -109,9 +109,9 @@ test("a request over several partitions keeps which record went where, also when
   await using opened = await openBroker({ partitions: 3 });
   const { broker } = opened;
   const records = recordsOf("2:a", "0:b", "2:c", "1:d", "1:e");
-  const first = await broker.produceOnce("orders", "k1", records, ALL);
+  const first = await broker.produceIdempotent("orders", "k1", records, ALL);
   await broker.alterTopic("orders", { partitions: 7 });
-  const second = await broker.produceOnce("orders", "k1", records, ALL);
+  const second = await broker.produceIdempotent("orders", "k1", records, ALL);
   deepEqual(piecesOf(first), ["0:0+1", "1:0+2", "2:0+2"]);
   deepEqual(second.outcomes, first.outcomes);
   deepEqual(first.outcomes.map(({ indexes }) => indexes), [[1], [3, 4], [0, 2]]);
@@ -121,15 +121,17 @@ test("an invalid request leaves no key, no topic and no internal topic", async (
   await using opened = await openBroker();
   const { broker } = opened;
   const tooLarge = recordsOf("x".repeat(LIMITS.batchBytesDefaultMax));
-  await rejects(broker.produceOnce("orders", "k1", tooLarge, ALL), { code: "too_large" });
+  await rejects(broker.produceIdempotent("orders", "k1", tooLarge, ALL), { code: "too_large" });
   for (const key of ["", "a b", "ä", "x".repeat(256), "\n"]) {
-    await rejects(broker.produceOnce("orders", key, recordsOf("a"), ALL), { code: "invalid_parameter" });
+    await rejects(broker.produceIdempotent("orders", key, recordsOf("a"), ALL), { code: "invalid_parameter" });
   }
-  await rejects(broker.produceOnce("orders", "k1", recordsOf("a"), { acks: "none" }), { code: "invalid_parameter" });
+  await rejects(broker.produceIdempotent("orders", "k1", recordsOf("a"), { acks: "none" }), {
+    code: "invalid_parameter",
+  });
   deepEqual([broker.describeTopic("orders"), broker.describeTopic(IDEMPOTENCY_TOPIC)], [null, null]);
   await broker.createTopic("orders");
-  await rejects(broker.produceOnce("orders", "k1", tooLarge, ALL), { code: "too_large" });
-  equal((await broker.produceOnce("orders", "k1", recordsOf("a"), ALL)).replayed, false);
+  await rejects(broker.produceIdempotent("orders", "k1", tooLarge, ALL), { code: "too_large" });
+  equal((await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL)).replayed, false);
 });
 
 test("If-Match and a key: the first answer counts, and a mismatch leaves the key free", async () => {
@@ -137,7 +139,7 @@ test("If-Match and a key: the first answer counts, and a mismatch leaves the key
   const { broker } = opened;
   await produce(broker, "orders", "a");
   const at = (expectedOffset: number) =>
-    broker.produceOnce("orders", "k1", recordsOf("0:b"), { ...ALL, expectedOffset });
+    broker.produceIdempotent("orders", "k1", recordsOf("0:b"), { ...ALL, expectedOffset });
   await rejects(at(0), { code: "offset_mismatch" });
   deepEqual([(await at(1)).replayed, (await at(1)).replayed], [false, true]);
   deepEqual(await values(broker, "orders"), ["a", "0:b"]);
@@ -146,10 +148,10 @@ test("If-Match and a key: the first answer counts, and a mismatch leaves the key
 test("the internal topic is the broker's own", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
-  await broker.produceOnce("orders", "k1", recordsOf("a"), ALL);
+  await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL);
   const refusals = [
     broker.produceRecords(IDEMPOTENCY_TOPIC, recordsOf("a"), ALL),
-    broker.produceOnce(IDEMPOTENCY_TOPIC, "k", recordsOf("a"), ALL),
+    broker.produceIdempotent(IDEMPOTENCY_TOPIC, "k", recordsOf("a"), ALL),
     broker.deleteTopic(IDEMPOTENCY_TOPIC),
     broker.alterTopic(IDEMPOTENCY_TOPIC, { partitions: 2 }),
     broker.createTopic(IDEMPOTENCY_TOPIC),
@@ -164,12 +166,12 @@ test("keys are known after a restart, for a day, and then free again", async () 
   const clock = new ManualClock();
   for (let start = 0; start < 3; start++) {
     await using opened = await openBroker({}, disk, clock);
-    const { replayed } = await opened.broker.produceOnce("orders", "k1", recordsOf("a"), ALL);
+    const { replayed } = await opened.broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL);
     equal(replayed, start > 0);
     clock.advance(LIMITS.idempotencyRetentionMs / 3);
   }
   await using opened = await openBroker({}, disk, clock);
-  equal((await opened.broker.produceOnce("orders", "k1", recordsOf("a"), ALL)).replayed, false);
+  equal((await opened.broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL)).replayed, false);
   deepEqual(await values(opened.broker, "orders"), ["a", "a"]);
 });
 
@@ -184,13 +186,13 @@ test("a partition that fails leaves the others' records stored; the same request
     }
   };
   const records = recordsOf("0:a", "1:b", "0:c");
-  const first = await broker.produceOnce("orders", "k1", records, ALL);
+  const first = await broker.produceIdempotent("orders", "k1", records, ALL);
   deepEqual(piecesOf(first), ["0:0+2", "1:failed"]);
-  await rejects(broker.produceOnce("orders", "k1", recordsOf("0:a"), ALL), { code: "idempotency_mismatch" });
+  await rejects(broker.produceIdempotent("orders", "k1", recordsOf("0:a"), ALL), { code: "idempotency_mismatch" });
   disk.before = before;
-  const second = await broker.produceOnce("orders", "k1", records, ALL);
+  const second = await broker.produceIdempotent("orders", "k1", records, ALL);
   deepEqual([second.replayed, piecesOf(second)], [false, ["0:0+2", "1:0+1"]]);
-  const third = await broker.produceOnce("orders", "k1", records, ALL);
+  const third = await broker.produceIdempotent("orders", "k1", records, ALL);
   deepEqual([third.replayed, piecesOf(third)], [true, ["0:0+2", "1:0+1"]]);
   deepEqual(await allValues(broker, 2), ["0:a", "0:c", "1:b"]);
 });
@@ -206,11 +208,14 @@ test("a request of which nothing is stored leaves its key free", async () => {
         throw new PlatformError("no_space", operation, path);
       }
     };
-    const refused = await broker.produceOnce("orders", "k1", recordsOf("a"), ALL).then(piecesOf, ({ code }) => code);
+    const refused = await broker.produceIdempotent("orders", "k1", recordsOf("a"), ALL).then(
+      piecesOf,
+      ({ code }) => code,
+    );
     deepEqual(refused, part === "/orders-0/" ? ["0:failed"] : "storage_error");
     disk.before = before;
   }
-  equal((await broker.produceOnce("orders", "k1", recordsOf("b"), ALL)).replayed, false);
+  equal((await broker.produceIdempotent("orders", "k1", recordsOf("b"), ALL)).replayed, false);
   deepEqual(await values(broker, "orders"), ["b"]);
 });
 
@@ -218,10 +223,10 @@ test("producer ids serve one request after another", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   for (let request = 0; request < 10; request++) {
-    await broker.produceOnce("orders", `k${request}`, recordsOf(`a${request}`), ALL);
+    await broker.produceIdempotent("orders", `k${request}`, recordsOf(`a${request}`), ALL);
   }
   equal((await broker.describeProducers("orders", 0)).length, 1);
-  await Promise.all(["x", "y", "z"].map((key) => broker.produceOnce("orders", key, recordsOf(key), ALL)));
+  await Promise.all(["x", "y", "z"].map((key) => broker.produceIdempotent("orders", key, recordsOf(key), ALL)));
   equal((await broker.describeProducers("orders", 0)).length, 3);
 });
 
@@ -236,7 +241,7 @@ const SENT = REQUESTS.flatMap(({ records }) => records.map(({ record }) => new T
 /** Sends what was not answered yet; the answers by key. */
 async function sendAll(broker: Broker, answers: Map<string, string[]>): Promise<void> {
   for (const { key, records } of REQUESTS) {
-    const answer = piecesOf(await broker.produceOnce("orders", key, records, ALL));
+    const answer = piecesOf(await broker.produceIdempotent("orders", key, records, ALL));
     const before = answers.get(key);
     if (before !== undefined) deepEqual(answer, before, `the answer of ${key} changed`);
     answers.set(key, answer);

@@ -50,7 +50,7 @@ export class HostileClient {
   /** Runs one random scenario. A rejection is a valid outcome; an internal error is not. */
   async step(broker: BrokerApi): Promise<void> {
     const scenario = this.#random.pick(
-      [this.#commit, this.#rebalance, this.#lease, this.#produceOnce, this.#changeTopic, this.#changeAccess],
+      [this.#commit, this.#rebalance, this.#lease, this.#produceIdempotent, this.#changeTopic, this.#changeAccess],
     );
     await tolerateRejection(scenario.call(this, broker));
   }
@@ -58,7 +58,7 @@ export class HostileClient {
   /** Checks the acknowledged offsets and idempotency keys, and returns all coordinator state that must be durable. */
   async verify(broker: BrokerApi): Promise<unknown> {
     for (const [key, { records, offsets }] of this.#keys) {
-      const { replayed, outcomes } = await broker.produceOnce(TOPIC, key, records, { acks: "all" });
+      const { replayed, outcomes } = await broker.produceIdempotent(TOPIC, key, records, { acks: "all" });
       deepEqual([replayed, offsetsOf(outcomes)], [true, offsets], `idempotency key ${key}`);
     }
     const state = [];
@@ -207,13 +207,13 @@ export class HostileClient {
     if (random.below(4) === 0) await leases.retryDeadLetters(group, random.pick([TOPIC, "__consumer_offsets"]));
   }
 
-  async #produceOnce(broker: BrokerApi): Promise<void> {
+  async #produceIdempotent(broker: BrokerApi): Promise<void> {
     const key = `${this.#count++}${this.#text("key")}`;
     const records = this.#list(6, () => ({
       record: { key: null, value: this.#random.bytes(3), headers: [] },
       partition: this.#random.below(20) === 0 ? this.#random.pick([-1, INT32_MAX]) : this.#random.below(PARTITIONS),
     }));
-    const { outcomes } = await broker.produceOnce(TOPIC, key, records, { acks: "all" });
+    const { outcomes } = await broker.produceIdempotent(TOPIC, key, records, { acks: "all" });
     if (!outcomes.every(({ ok }) => ok)) return;
     this.#keys.set(key, { records, offsets: offsetsOf(outcomes) });
     this.acknowledged.add("idempotency key");
@@ -237,7 +237,7 @@ export class HostileClient {
     this.acknowledged.add("topic");
   }
 
-  async #changeAccess({ access }: BrokerApi): Promise<void> {
+  async #changeAccess({ security: access }: BrokerApi): Promise<void> {
     const random = this.#random;
     const rule = (): AclRule => ({
       permission: random.pick(["allow", "deny"]),
@@ -264,7 +264,7 @@ export class HostileClient {
 
 /** What one node has loaded from the metadata log. */
 export function metadataOf(broker: BrokerApi): unknown {
-  const { access } = broker;
+  const { security: access } = broker;
   const topics = broker.topicNames().map((name) => [
     name,
     broker.describeTopic(name)!.topicId,

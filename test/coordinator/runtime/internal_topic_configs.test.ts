@@ -9,7 +9,7 @@ test("alterTopic rejects configs that lose the state in an internal topic, and a
   await using opened = await openBroker();
   const { broker } = opened;
   const records = [{ record: { key: null, value: null, headers: [] } }];
-  await broker.produceOnce("orders", "key", records, { acks: "all" });
+  await broker.produceIdempotent("orders", "key", records, { acks: "all" });
   await broker.groups.prepare("g");
   const unsafe = [
     [OFFSETS_TOPIC, "cleanup.policy", "delete"],

@@ -91,7 +91,7 @@ function appendRaw(disk: FaultyDisk, partition: string, records: readonly RawRec
   let baseOffset = 0;
   for (let at = 0; at < log.length;) {
     const batch = parseRecordBatch(log, at, { verifyCrc: true, batchBytesMax: LIMITS.batchBytesMax });
-    ok(!("fault" in batch));
+    ok(!("reason" in batch));
     at += batch.sizeBytes;
     baseOffset = batch.endOffset;
   }
@@ -164,14 +164,14 @@ test("OffsetCommit stores no value that would be loaded as another one", async (
 
 test("metadata log rejects a record that no table could apply, and stays writable", async () => {
   await using first = await start();
-  const { access } = first.broker;
+  const { security: access } = first.broker;
   const rejected = { code: "invalid_parameter", message: /Rejected a write to the metadata log/ };
   await rejects(access.createAcls([ACL, { ...ACL, host: "no address" }]), rejected);
   await rejects(access.setPasswords("app", [{ ...PASSWORD, iterations: NaN }]), rejected);
   await rejects(access.alterQuotas([{ user: "app", limits: { request_percentage: Infinity } }]), rejected);
   await first.broker.createTopic("later");
   await using again = await restart(first);
-  deepEqual([again.broker.topicNames(), again.broker.access.acls({}).acls, again.errors], [
+  deepEqual([again.broker.topicNames(), again.broker.security.acls({}).acls, again.errors], [
     ["later", "orders"],
     [],
     [],
@@ -259,7 +259,7 @@ test("group coordinator grants no leases to a group with an invalid lease until 
 test("idempotency coordinator rejects only the keys whose records are invalid, and the broker starts", async () => {
   await using first = await start();
   const records = [{ record: { key: null, value: bytesOf("b"), headers: [] } }];
-  await first.broker.produceOnce("orders", "valid", records, { acks: "all" });
+  await first.broker.produceIdempotent("orders", "valid", records, { acks: "all" });
   const { topicId } = first.broker.describeTopic("orders")!;
   const intent = { type: "intent", hash: "h", producerId: "1", route: [[99, 1]], runs: [[99, 0, 1]], landed: [] };
   await using again = await restart(first, {
@@ -268,7 +268,7 @@ test("idempotency coordinator rejects only the keys whose records are invalid, a
       { key: bytesOf(`${topicId} no-partition`), value: bytesOf(intent) },
     ],
   });
-  const send = (key: string) => again.broker.produceOnce("orders", key, records, { acks: "all" });
+  const send = (key: string) => again.broker.produceIdempotent("orders", key, records, { acks: "all" });
   equal((await send("valid")).replayed, true);
   for (const key of ["undecodable", "no-partition"]) {
     await rejects(send(key), { code: "idempotency_mismatch", message: /is invalid/ });
@@ -290,20 +290,20 @@ test("metadata log skips an invalid topic change, allow ACL or quota, and logs i
   );
   const { broker, errors } = again;
   deepEqual([broker.partitionCount("orders"), await values(broker, "orders"), errors.length], [1, ["a"], 3]);
-  deepEqual(broker.access.acls({}), { acls: [], aclsEnforced: true });
+  deepEqual(broker.security.acls({}), { acls: [], aclsEnforced: true });
 });
 
 test("metadata log replaces an invalid deny ACL with deny-all ACLs that the administrator can remove", async () => {
   for (const [principal, denied] of [["User:app", ["app"]], [7, ["app", "web"]]] as const) {
     await using first = await start();
-    await first.broker.access.createAcls([ACL]);
-    const deniedUsers = ({ accounts }: Broker) =>
+    await first.broker.security.createAcls([ACL]);
+    const deniedUsers = ({ securityStore: accounts }: Broker) =>
       ["app", "web"].filter((user) => !isAllowed(accounts.rulesOf(user, "10.0.0.1"), "read", "topic", "orders"));
     const invalid = { type: "acl", ...ACL, principal, permission: "deny", operation: "unknown" };
     await using second = await restart(first, metadata(invalid));
     deepEqual(deniedUsers(second.broker), denied);
     match(second.errors.join(), /deny-all ACLs/);
-    await second.broker.access.deleteAcls([{ permission: "deny" }]);
+    await second.broker.security.deleteAcls([{ permission: "deny" }]);
     await using third = await restart(second);
     deepEqual(deniedUsers(third.broker), []);
   }
@@ -311,12 +311,12 @@ test("metadata log replaces an invalid deny ACL with deny-all ACLs that the admi
 
 test("metadata log revokes the previous credentials of a user or token whose record is invalid", async () => {
   await using first = await start();
-  await first.broker.access.setPasswords("app", [PASSWORD]);
+  await first.broker.security.setPasswords("app", [PASSWORD]);
   const { principal: _, host: __, ...rule } = ACL;
   const rules = [{ ...rule, operation: "read", resource: "topic" } as const];
-  const { token, description: { id } } = await first.broker.access.createToken({ name: "t", rules, expiresMs: null });
+  const { token, description: { id } } = await first.broker.security.createToken({ name: "t", rules, expiresMs: null });
   await using again = await restart(first, metadata({ type: "user", name: "app" }, { type: "token", id }));
-  const { accounts } = again.broker;
+  const { securityStore: accounts } = again.broker;
   deepEqual([accounts.userOf("app"), accounts.tokenOf(token), again.errors.length], [undefined, undefined, 2]);
 });
 

@@ -1,4 +1,4 @@
-import { closeBelowTopics, openStorage } from "../../../src/broker/open_storage.ts";
+import { closeSharedStorage, openStorage } from "../../../src/broker/open_storage.ts";
 import { SentinelError } from "../../../src/base/errors.ts";
 import { openDataDirectory } from "../../../src/storage/data_directory.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
@@ -23,7 +23,7 @@ export const metadataSnapshot: Scenario = {
       storage.metadata.keepShort({ size: Infinity, records: () => [] });
       await storage.metadata.append(Array.from({ length: LIMITS.metadataRecordsBeforeSnapshot }, () => record));
       await storage.topics.close(new SentinelError("shutting_down", "The log has grown"));
-      await closeBelowTopics(storage);
+      await closeSharedStorage(storage);
       await directory.lock.release();
     };
     const run = async (): Promise<void> => {

@@ -33,10 +33,15 @@ test("all callers share that bound, with a key or without", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   const platform = currentPlatform({ memory: true });
-  const { anonymous } = await Authenticator.open({ broker, access: broker.accounts, platform, adminPasswords: [] });
+  const { anonymous } = await Authenticator.open({
+    broker,
+    securityStore: broker.securityStore,
+    platform,
+    adminPasswords: [],
+  });
   const records = Array(400).fill(objects(1_000)[0]);
   const first = anonymous.produceRecords("t", records, { acks: "all" });
-  await rejects(anonymous.withClientId("other").produceOnce("t", "key", records, { acks: "all" }), {
+  await rejects(anonymous.withClientId("other").produceIdempotent("t", "key", records, { acks: "all" }), {
     code: "overloaded",
   });
   equal((await first)[0]!.ok, true);

@@ -5,7 +5,7 @@
 import { Violation } from "../observation.ts";
 
 export interface HeldConnection {
-  readonly requestsInWork: number;
+  readonly requestsInFlight: number;
   readonly heldBytes: number;
 }
 
@@ -17,10 +17,10 @@ export interface HeldBounds {
 /** The largest frame and the largest answer of a run: a read of 1 MB with one batch more than was asked for. */
 export const MESSAGE_BYTES_MAX = 2_100_000;
 
-export function checkBytesHeld({ requestsInWork, heldBytes }: HeldConnection, bounds: HeldBounds): void {
+export function checkBytesHeld({ requestsInFlight, heldBytes }: HeldConnection, bounds: HeldBounds): void {
   const { connectionRequestsInFlightMax, connectionBytesMax } = bounds;
-  if (requestsInWork > connectionRequestsInFlightMax) {
-    throw new Violation("I47", `${requestsInWork} requests in work; the limit is ${connectionRequestsInFlightMax}`);
+  if (requestsInFlight > connectionRequestsInFlightMax) {
+    throw new Violation("I47", `${requestsInFlight} requests in work; the limit is ${connectionRequestsInFlightMax}`);
   }
   const bytesMax = connectionBytesMax + (1 + connectionRequestsInFlightMax) * MESSAGE_BYTES_MAX;
   if (heldBytes < 0 || heldBytes > bytesMax) {

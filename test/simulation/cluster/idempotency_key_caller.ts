@@ -18,7 +18,7 @@ export async function callWithKeys(world: ClusterWorld, partition: PartitionHist
     try {
       const { outcomes: [outcome] } = await client.call(
         random.pick(world.hosts),
-        (broker) => broker.produceOnce(partition.topic, key, records, { acks: "all" }),
+        (broker) => broker.produceIdempotent(partition.topic, key, records, { acks: "all" }),
       );
       if (outcome?.ok !== true) continue;
       world.observe({ kind: "acknowledged", partition, first: outcome.ack.first, values: [key] });

@@ -64,7 +64,7 @@ export class BarredUsers {
     const { world, random } = this.#client;
     while (!world.isEnding) {
       const host = random.pick(world.hosts);
-      const offset = await this.#client.call(host, async ({ access }) => {
+      const offset = await this.#client.call(host, async ({ security: access }) => {
         await change(access);
         return host.knownOffset;
       }).catch(failureOf);
@@ -97,7 +97,7 @@ export class BarredUsers {
       const { platform } = host.process;
       const gate = await Authenticator.open({
         broker: broker as Dispatcher,
-        access: host.broker.accounts,
+        securityStore: host.broker.securityStore,
         platform,
         adminPasswords: [],
       });

@@ -37,7 +37,7 @@ export const describeAclsHandler = defineHandler(describeAclsApi, {
     if (filterHasUnknown(request)) return CLOSE_ON_UNKNOWN;
     const filter = filterOf(request);
     // Query even if the filter cannot match, because SECURITY_DISABLED and authorization errors take precedence.
-    const { acls } = broker.access.acls(filter ?? {});
+    const { acls } = broker.security.acls(filter ?? {});
     return { throttleTimeMs: 0, ...NONE, resources: byResource(filter === null ? [] : acls) };
   },
   fail: (_request, { errorCode, errorMessage }) => {
@@ -53,7 +53,7 @@ export const createAclsHandler = defineHandler(createAclsApi, {
     checkChangeLimit(creations);
     const checked = creations.map(aclOf);
     // Call even if no valid ACL remains, because an authorization error takes precedence over validation errors.
-    await broker.access.createAcls(checked.filter((each) => "principal" in each));
+    await broker.security.createAcls(checked.filter((each) => "principal" in each));
     return { throttleTimeMs: 0, results: checked.map((each) => ("principal" in each ? NONE : each)) };
   },
   fail: ({ creations }, error) => ({ throttleTimeMs: 0, results: creations.map(() => disabledOr(error)) }),
@@ -64,7 +64,7 @@ export const deleteAclsHandler = defineHandler(deleteAclsApi, {
     if (filters.some(filterHasUnknown)) return CLOSE_ON_UNKNOWN;
     checkChangeLimit(filters);
     const known = filters.map(filterOf);
-    const removed = (await broker.access.deleteAcls(known.filter((filter) => filter !== null))).values();
+    const removed = (await broker.security.deleteAcls(known.filter((filter) => filter !== null))).values();
     const filterResults = known.map((filter) => {
       if (filter === null) return { ...invalid("Unknown patternFilter."), matchingAcls: [] };
       return {

@@ -38,7 +38,7 @@ const NONE: AdminError = { errorCode: KAFKA_ERRORS.NONE, errorMessage: null };
 
 export const describeClientQuotasHandler = defineHandler(describeClientQuotasApi, {
   handle({ components, strict }, { broker }) {
-    const quotas = broker.access.quotas();
+    const quotas = broker.security.quotas();
     const error = components.map(validateComponent).find((each) => each !== null) ??
       validateFilter(components.map(({ entityType }) => entityType));
     if (error !== null) return { throttleTimeMs: 0, ...error, entries: null };
@@ -61,7 +61,7 @@ export const alterClientQuotasHandler = defineHandler(alterClientQuotasApi, {
     }
     const checked = entries.map(changeOf);
     // Call even if there is nothing to change, because an authorization error takes precedence over validation errors.
-    await broker.access.alterQuotas(validateOnly ? [] : checked.filter((each) => "limits" in each));
+    await broker.security.alterQuotas(validateOnly ? [] : checked.filter((each) => "limits" in each));
     const results = checked.map((each, at) =>
       "limits" in each ? { ...NONE, entity: entityOf(each) } : { ...each, entity: entries[at]!.entity }
     );

@@ -41,7 +41,7 @@ async function createPartitions(
   const { name, count, assignments } = topic;
   try {
     const current = broker.partitionCount(name);
-    if (broker.access.allowed(["alter"], "topic", name).length === 0) return { name, ...FORBIDDEN };
+    if (broker.security.allowed(["alter"], "topic", name).length === 0) return { name, ...FORBIDDEN };
     const error = validateCount(topic, current) ?? validateNewAssignments(topic, current!, broker);
     if (error !== null) return { name, ...error };
     const added = assignments?.map(({ brokerIds }) => brokerIds);

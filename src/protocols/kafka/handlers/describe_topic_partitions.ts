@@ -63,7 +63,7 @@ function describe(
   context: RequestContext,
 ): { topic: TopicResponse | null; next: Cursor | null } {
   const { broker } = context;
-  const mayDescribe = broker.access.allowed(["describe"], "topic", name).length > 0;
+  const mayDescribe = broker.security.allowed(["describe"], "topic", name).length > 0;
   if (!mayDescribe) return { topic: failed(name, KAFKA_ERRORS.TOPIC_AUTHORIZATION_FAILED, broker), next: null };
   const found = broker.describeTopic(name);
   if (found === null) {

@@ -33,7 +33,7 @@ export const saslAuthenticateHandler = defineHandler(saslAuthenticateApi, {
       return { errorCode: KAFKA_ERRORS.ILLEGAL_SASL_STATE, errorMessage, authBytes: EMPTY_TOKEN };
     }
     try {
-      return { errorCode: KAFKA_ERRORS.NONE, errorMessage: null, authBytes: await openSaslSession.take(authBytes) };
+      return { errorCode: KAFKA_ERRORS.NONE, errorMessage: null, authBytes: await openSaslSession.evaluate(authBytes) };
     } catch (thrown) {
       // Kafka clients treat every error code here as fatal, but they retry after a disconnect.
       if (thrown instanceof SentinelError && thrown.definition.retryable) return new CloseConnection(thrown.message);

@@ -33,7 +33,7 @@ function mechanismOf(code: number): ScramMechanism | undefined {
 
 export const describeUserScramCredentialsHandler = defineHandler(describeUserScramCredentialsApi, {
   handle({ users }, { broker }) {
-    const known = new Map(broker.access.users().map((user) => [user.name, user.credentials]));
+    const known = new Map(broker.security.users().map((user) => [user.name, user.credentials]));
     const names = users === null || users.length === 0 ? [...known.keys()] : users.map(({ name }) => name);
     const duplicates = repeated(names);
     const results = [...new Set(names)].map((user) => {
@@ -84,7 +84,7 @@ export const alterUserScramCredentialsHandler = defineHandler(alterUserScramCred
 async function alter(change: Deletion | Upsertion, context: RequestContext): Promise<AdminError> {
   const mechanism = mechanismOf(change.mechanism);
   if (mechanism === undefined) return UNKNOWN_MECHANISM;
-  const { access } = context.broker;
+  const { security: access } = context.broker;
   try {
     if (!("salt" in change)) await access.removePasswords(change.name, mechanism);
     else await access.setPasswords(change.name, [{ ...change, mechanism }]);

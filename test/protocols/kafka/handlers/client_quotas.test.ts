@@ -126,7 +126,7 @@ test("AlterClientQuotas refuses what is no quota, and what it would not keep", a
   for (const [entity, operation, text] of wrong) deepEqual(await alter(session, entity, [operation]), [42, text]);
   const [code] = await alter(session, { user: "a".repeat(LIMITS.userNameCharsMax + 1) }, [["producer_byte_rate", 1]]);
   equal(code, 42);
-  deepEqual(session.broker.access.quotas(), []);
+  deepEqual(session.broker.security.quotas(), []);
 });
 
 test("a client that has used up its quota is told to pause, and gets no records meanwhile", async () => {
@@ -134,7 +134,12 @@ test("a client that has used up its quota is told to pause, and gets no records 
   const { broker, clock } = opened;
   await broker.createTopic("orders", { partitions: 1 });
   const platform = { ...currentPlatform({ memory: true }), clock };
-  const { anonymous } = await Authenticator.open({ broker, access: broker.accounts, platform, adminPasswords: [] });
+  const { anonymous } = await Authenticator.open({
+    broker,
+    securityStore: broker.securityStore,
+    platform,
+    adminPasswords: [],
+  });
   const connect = () => sessionOf(anonymous, 1, clock, opened.internal);
   const [ask, askElsewhere] = [connect(), connect()];
   const produce = async () => {
@@ -144,7 +149,7 @@ test("a client that has used up its quota is told to pause, and gets no records 
     return [responses[0]!.partitionResponses[0]!.errorCode, throttleTimeMs];
   };
   deepEqual(await produce(), [0, 0]);
-  await broker.access.alterQuotas([{
+  await broker.security.alterQuotas([{
     user: "ANONYMOUS",
     limits: { producer_byte_rate: 900, consumer_byte_rate: 900 },
   }]);
@@ -176,13 +181,18 @@ test("a client whose requests take too much time is told to pause, whatever it a
   await using opened = await openAdminSession();
   const { broker, clock } = opened;
   const platform = { ...currentPlatform({ memory: true }), clock };
-  const { anonymous } = await Authenticator.open({ broker, access: broker.accounts, platform, adminPasswords: [] });
+  const { anonymous } = await Authenticator.open({
+    broker,
+    securityStore: broker.securityStore,
+    platform,
+    adminPasswords: [],
+  });
   const ask = sessionOf(anonymous, 1, clock, opened.internal);
   const throttleTimeMs = async () =>
     (await ask(describeClientQuotasApi, 1, { components: [], strict: false })).throttleTimeMs;
-  await broker.access.alterQuotas([{ clientId: null, limits: { request_percentage: 50 } }]);
+  await broker.security.alterQuotas([{ clientId: null, limits: { request_percentage: 50 } }]);
   equal(await throttleTimeMs(), 0);
-  anonymous.withClientId("test").access.allowance.work(() => clock.advance(6_000));
+  anonymous.withClientId("test").security.allowance.work(() => clock.advance(6_000));
   equal(await throttleTimeMs(), 2_000);
 });
 
@@ -191,8 +201,13 @@ test("a client that sends many requests ahead is to pause before the first of th
   const { broker, clock } = opened;
   await broker.createTopic("orders", { partitions: 1 });
   const platform = { ...currentPlatform({ memory: true }), clock };
-  const { anonymous } = await Authenticator.open({ broker, access: broker.accounts, platform, adminPasswords: [] });
-  await broker.access.alterQuotas([{ user: "ANONYMOUS", limits: { producer_byte_rate: 900 } }]);
+  const { anonymous } = await Authenticator.open({
+    broker,
+    securityStore: broker.securityStore,
+    platform,
+    adminPasswords: [],
+  });
+  await broker.security.alterQuotas([{ user: "ANONYMOUS", limits: { producer_byte_rate: 900 } }]);
   const services = { broker: anonymous, clock, nodeId: 1, onInternalError: (error: Error) => ok(false, error.message) };
   const session = new KafkaSession(services, new HandlerRegistry(KAFKA_HANDLERS), "10.0.0.1:1");
   const partitionData = [{ index: 0, records: batchOf(["a".repeat(10_000)]) }];
