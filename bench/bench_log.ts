@@ -22,7 +22,7 @@ export function logLocation(platform: Platform, directory: string): LogLocation 
 }
 
 /** Owned as by a partition with one replica. */
-export async function createLogger(
+export async function openLog(
   platform: Platform,
   directory: string,
   settings = LOG_SETTINGS,
@@ -33,7 +33,7 @@ export async function createLogger(
 
 export async function createBenchLog(platform: Platform, directory: string): Promise<PartitionLog> {
   await createLog(logLocation(platform, directory));
-  return (await createLogger(platform, directory)).log;
+  return (await openLog(platform, directory)).log;
 }
 
 /** The log's only segment. */

@@ -3,7 +3,7 @@ import { concatBytes } from "../src/bytes/concat.ts";
 import type { Connection, Network } from "../src/platform/network.ts";
 import type { ClientTls } from "../src/platform/tls.ts";
 import { encodeFrame, frameType } from "../src/protocols/native/wire/frame.ts";
-import { FrameDecoder, isFrameFault } from "../src/protocols/native/wire/frame_decoder.ts";
+import { FrameDecoder, isFrameError } from "../src/protocols/native/wire/frame_decoder.ts";
 import { ERROR_REPLY, MESSAGE_TYPES, type MessageName } from "../src/protocols/native/wire/message_types.ts";
 import { type Payload, writePayload } from "../src/protocols/native/wire/payload.ts";
 import type { LoadClient } from "./load.ts";
@@ -85,7 +85,7 @@ export class FrameLoadClient {
         if (chunk === null) throw new Error("The server closed the connection");
         this.#decoder.push(chunk);
         for (let body = this.#decoder.next(); body !== null; body = this.#decoder.next()) {
-          if (isFrameFault(body)) throw new Error(body.fault);
+          if (isFrameError(body)) throw new Error(body.error);
           if (frameType(body) === ERROR_REPLY) throw new Error(`An error reply: ${new TextDecoder().decode(body)}`);
           this.#waiting.shift()?.resolve();
         }
@@ -115,7 +115,7 @@ export async function askFrame(network: Network, port: number, frame: Uint8Array
       decoder.push(chunk);
       const body = decoder.next();
       if (body === null) continue;
-      if (isFrameFault(body)) throw new Error(body.fault);
+      if (isFrameError(body)) throw new Error(body.error);
       if (frameType(body) === ERROR_REPLY) throw new Error(`An error reply: ${new TextDecoder().decode(body)}`);
       const whole = new Uint8Array(4 + body.length);
       new DataView(whole.buffer).setUint32(0, body.length);

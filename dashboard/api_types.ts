@@ -51,7 +51,7 @@ export interface Partition {
   readonly highWatermark: number;
   readonly bytes: number;
   readonly offline?: string;
-  readonly damaged?: string;
+  readonly corruption?: string;
 }
 
 export interface Topic {

@@ -40,7 +40,7 @@ export function Overview() {
       <Attention
         faults={[
           ...clusterFaultsOf(cluster, topics.value ?? []),
-          ...faultsOf(state, topics.value ?? [], groups.value ?? []),
+          ...problemsOf(state, topics.value ?? [], groups.value ?? []),
         ]}
         isKnown={topics.value !== undefined}
       />
@@ -103,7 +103,7 @@ function clusterFactsOf({ nodes, down, controller }: Cluster, topics: readonly L
       value: `${nodes.length} of ${nodes.length + down.length}`,
       note: controller < 0 ? "no controller" : `node ${controller} is the controller`,
     },
-    { name: "In sync", value: `${countText(all - sum(topics, "faulty"))} of ${countText(all)}`, note: "partitions" },
+    { name: "In sync", value: `${countText(all - sum(topics, "unhealthy"))} of ${countText(all)}`, note: "partitions" },
   ];
 }
 
@@ -224,7 +224,7 @@ function clusterFaultsOf(cluster: Cluster | undefined, topics: readonly LiveTopi
   return faults;
 }
 
-function faultsOf(state: NodeState | null, topics: readonly LiveTopic[], groups: readonly GroupRow[]): FaultLine[] {
+function problemsOf(state: NodeState | null, topics: readonly LiveTopic[], groups: readonly GroupRow[]): FaultLine[] {
   const faults: FaultLine[] = [];
   const { totalBytes = null, usableBytes = null } = state?.disk ?? {};
   if (totalBytes !== null && usableBytes !== null) {
@@ -235,10 +235,10 @@ function faultsOf(state: NodeState | null, topics: readonly LiveTopic[], groups:
   if (delayMs >= EVENT_LOOP_MS_MAX) {
     faults.push({ text: `The node is overloaded: work waits for ${durationText(delayMs)}`, link: linkTo("nodes") });
   }
-  for (const { name, faulty, underReplicated } of topics) {
-    if (faulty === underReplicated) continue;
+  for (const { name, unhealthy, underReplicated } of topics) {
+    if (unhealthy === underReplicated) continue;
     faults.push({
-      text: `${name}: ${plural(faulty - underReplicated, "partition")} offline or damaged`,
+      text: `${name}: ${plural(unhealthy - underReplicated, "partition")} offline or damaged`,
       link: linkTo("topics", name, "partitions"),
     });
   }

@@ -16,7 +16,7 @@ export function RecordDetail({ path, record: found }: { path: string; record: Lo
   const [record, setRecord] = useState(found);
   const [fault, setFault] = useState<Error | null>(null);
   const [chosen, setForm] = useState<ValueForm | null>(null);
-  const isCut = record.valueBytes !== undefined;
+  const isTruncated = record.valueBytes !== undefined;
   const load = async (): Promise<void> => {
     try {
       const place = `${path}/partitions/${found.partition}/records`;
@@ -29,7 +29,7 @@ export function RecordDetail({ path, record: found }: { path: string; record: Lo
     }
   };
   useEffect(() => {
-    if (isCut && found.valueBytes! <= LOADED_BYTES_MAX) void load();
+    if (isTruncated && found.valueBytes! <= LOADED_BYTES_MAX) void load();
   }, []);
   const text = record.valueB64 === undefined ? record.value ?? null : null;
   const bytes = bytesOf(record.value, record.valueB64);
@@ -72,10 +72,10 @@ export function RecordDetail({ path, record: found }: { path: string; record: Lo
                 </button>
               ))}
             </div>
-            {isCut && <button type="button" onClick={load}>Load the whole value</button>}
-            {!isCut && text !== null && <Copy text={text} />}
-            {!isCut && <button type="button" onClick={() => save(record, bytes)}>Save</button>}
-            {!isCut && node.value?.dashboardWrite && (
+            {isTruncated && <button type="button" onClick={load}>Load the whole value</button>}
+            {!isTruncated && text !== null && <Copy text={text} />}
+            {!isTruncated && <button type="button" onClick={() => save(record, bytes)}>Save</button>}
+            {!isTruncated && node.value?.dashboardWrite && (
               <Action title="Produce again" run={produceAgain}>
                 <p>The same key, headers and value are written at the end of partition {record.partition}.</p>
               </Action>

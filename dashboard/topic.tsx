@@ -130,9 +130,9 @@ function Partitions({ partitions }: { partitions: readonly Partition[] }) {
   );
 }
 
-function PartitionState({ partition: { offline, damaged, isr, replicas } }: { partition: Partition }) {
+function PartitionState({ partition: { offline, corruption, isr, replicas } }: { partition: Partition }) {
   if (offline !== undefined) return <Mark kind="bad">Offline: {offline}</Mark>;
-  if (damaged !== undefined) return <Mark kind="bad">Damaged: {damaged}</Mark>;
+  if (corruption !== undefined) return <Mark kind="bad">Corrupt: {corruption}</Mark>;
   const behind = replicas.filter((id) => !isr.includes(id));
   if (behind.length > 0) return <Mark kind="warn">Behind: node {behind.join(", ")}</Mark>;
   return <Mark kind="good">OK</Mark>;

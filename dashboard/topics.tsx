@@ -70,13 +70,13 @@ export function Topics() {
               {
                 title: "State",
                 isExtra: true,
-                by: ({ faulty }) => -faulty,
-                show: ({ faulty, underReplicated }) =>
-                  faulty === 0
+                by: ({ unhealthy }) => -unhealthy,
+                show: ({ unhealthy, underReplicated }) =>
+                  unhealthy === 0
                     ? <Mark kind="good">OK</Mark>
-                    : faulty === underReplicated
+                    : unhealthy === underReplicated
                     ? <Mark kind="warn">Lacks replicas</Mark>
-                    : <Mark kind="bad">{plural(faulty, "fault")}</Mark>,
+                    : <Mark kind="bad">{plural(unhealthy, "fault")}</Mark>,
               },
             ]}
           />

@@ -3,7 +3,7 @@
 export type ValueForm = "JSON" | "Text" | "Bytes";
 
 /** More is not shown; it can be saved. */
-const SHOWN_CHARS_MAX = 200_000;
+const DISPLAY_CHARS_MAX = 200_000;
 const SHOWN_BYTES_MAX = 8_192;
 const BYTES_A_LINE = 16;
 
@@ -16,8 +16,8 @@ export function formsOf(text: string | null): readonly ValueForm[] {
 export function showAs(form: ValueForm, text: string | null, bytes: Uint8Array): string {
   if (form === "Bytes") return hexDump(bytes);
   const shown = form === "JSON" ? indentJson(text ?? "") : text ?? "";
-  if (shown.length <= SHOWN_CHARS_MAX) return shown;
-  return `${shown.slice(0, SHOWN_CHARS_MAX)}\n… ${shown.length - SHOWN_CHARS_MAX} characters more`;
+  if (shown.length <= DISPLAY_CHARS_MAX) return shown;
+  return `${shown.slice(0, DISPLAY_CHARS_MAX)}\n… ${shown.length - DISPLAY_CHARS_MAX} characters more`;
 }
 
 function isJson(text: string): boolean {

@@ -7,7 +7,7 @@ interface Timer {
   readonly run: () => void;
 }
 
-/** Time that stands still until a test moves it. Timers run in the order of their due times, then of their making. */
+/** A clock that advances only when a test calls `advance`. Timers run by due time, then in creation order. */
 export class ManualClock implements Clock {
   #wallMs: number;
   #monotonicMs = 0;
@@ -31,7 +31,7 @@ export class ManualClock implements Clock {
     return this.#timers.size;
   }
 
-  /** The same, without the timers that were set with this delay. */
+  /** Like `pending`, but excludes timers that were set with this delay. */
   pendingExcept(delayMs: number): number {
     return [...this.#timers].filter((timer) => timer.delayMs !== delayMs).length;
   }
@@ -42,7 +42,7 @@ export class ManualClock implements Clock {
     return () => void this.#timers.delete(timer);
   }
 
-  /** Moves both clocks and runs what has become due, also what that sets up for the same time. */
+  /** Advances both clocks and runs all timers that become due, including those set by the callbacks. */
   advance(ms: number): void {
     const untilMs = this.#monotonicMs + ms;
     while (true) {

@@ -1,4 +1,7 @@
-/** Chance from a seed, the same on every runtime: sfc32, with 32-bit integers only. For property tests and fuzzing. */
+/**
+ * A seeded random number generator (sfc32) for property tests and fuzzing. It uses only 32-bit integers, so it gives
+ * the same sequence on every runtime.
+ */
 export class SeededRandom {
   #a = 0;
   #b: number;
@@ -26,7 +29,6 @@ export class SeededRandom {
     return this.uint32() % count;
   }
 
-  /** One of the choices. */
   pick<Choice>(choices: readonly Choice[]): Choice {
     return choices[this.below(choices.length)]!;
   }
@@ -37,7 +39,7 @@ export class SeededRandom {
     return bytes;
   }
 
-  /** A copy with one to four bytes changed, cut off, put in or repeated: input for a parser that must not fall over. */
+  /** Returns a copy with one to four random mutations (replace, truncate, insert or repeat), for fuzzing parsers. */
   mutate(bytes: Uint8Array): Uint8Array {
     let mutated = [...bytes];
     for (let change = this.below(4); change >= 0; change--) {

@@ -1,6 +1,6 @@
 /**
- * How much the tests do: `quick` in `npm test`, `deep` in `npm run test:deep`, `release` in `npm run test:release`.
- * The deep tests run each test file that imports this one.
+ * The test size: `quick` in `npm test`, `deep` in `npm run test:deep` and `release` in `npm run test:release`. The deep
+ * run includes every test file that imports this module.
  */
 import process from "node:process";
 import { test } from "node:test";
@@ -16,12 +16,12 @@ function sizeNamed(name: string): TestSize {
   return size;
 }
 
-/** A count of seeds, cycles or records, or a list of scenarios, for the size that runs. */
+/** Selects a value, such as a seed count or a list of scenarios, for the current test size. */
 export function bySize<T>(quick: T, deep: T, release: T = deep): T {
   return { quick, deep, release }[TEST_SIZE];
 }
 
-/** A test that `npm test` leaves out: it takes seconds, and what it finds is no ordinary mistake. */
+/** A test that `npm test` skips, because it is slow and catches only rare bugs. */
 export function deepTest(title: string, run: () => Promise<void> | void): void {
   if (TEST_SIZE !== "quick") test(title, run);
 }

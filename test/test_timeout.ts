@@ -1,5 +1,5 @@
 /**
- * A wait in a test that is not over after this time hangs. It measures no speed: a machine that is busy with other work
- * stays far below it. The runtimes end a test only after it, so that the test can say what did not come.
+ * A wait that lasts longer than this is a hang. It is not a performance limit: even a heavily loaded machine stays far
+ * below it. The runtimes' own test timeouts are longer, so that the test can report what it was waiting for.
  */
 export const HANG_MS_MAX = 4 * 60_000;

@@ -75,7 +75,7 @@ export function* accessLog(lines, seed) {
   }
 }
 
-function toCode(name, fallback) {
+function numberOf(name, fallback) {
   const at = process.argv.indexOf(`--${name}`);
   const value = at < 0 ? fallback : Number(process.argv[at + 1]);
   if (Number.isSafeInteger(value) && value >= 0) return value;
@@ -86,7 +86,7 @@ function toCode(name, fallback) {
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
   // A reader that has seen enough closes the pipe.
   process.stdout.on("error", () => process.exit(0));
-  for (const chunk of accessLog(toCode("lines", 1_000), toCode("seed", 1))) {
+  for (const chunk of accessLog(numberOf("lines", 1_000), numberOf("seed", 1))) {
     if (!process.stdout.write(chunk)) await once(process.stdout, "drain");
   }
 }

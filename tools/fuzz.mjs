@@ -18,13 +18,13 @@ export async function fuzz(args) {
   const startMs = performance.now();
   const runs = await Promise.all([run("bun", args), run("deno", withNextSeed(args))]);
   const sum = (name) => runs.reduce((total, { summary }) => total + (summary?.[name] ?? 0), 0);
-  const isGood = runs.every(({ code }) => code === 0);
+  const isOk = runs.every(({ code }) => code === 0);
   if (runs.some(({ code }) => code === 2)) process.exit(2);
   const seconds = Math.round((performance.now() - startMs) / 1_000);
   const rssMib = Math.max(...runs.map(({ summary }) => summary?.rssMib ?? 0));
-  const failures = isGood ? 0 : Math.max(1, sum("failures"));
+  const failures = isOk ? 0 : Math.max(1, sum("failures"));
   console.log(JSON.stringify({ inputs: sum("inputs"), failures, seconds, rssMib, runtimes: ["bun", "deno"] }));
-  process.exit(isGood ? 0 : 1);
+  process.exit(isOk ? 0 : 1);
 }
 
 function withNextSeed(args) {

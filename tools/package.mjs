@@ -119,16 +119,25 @@ function manifest() {
 function testingDeclarations() {
   return `/// <reference lib="esnext.disposable" />
 ${readFileSync(join(ROOT, "src/server/test_broker_interface.ts"), "utf8")}
-/** Starts a broker on free ports of the loopback interface; \`await using\` stops it. */
+${docComment("adapters/node/testing.ts", "startBroker")}
 export declare function startBroker(options?: TestBrokerOptions): Promise<TestBroker>;
 `;
+}
+
+/** Returns the doc comment of an exported function, so that the declarations show the same text as the source. */
+function docComment(path, name) {
+  const source = readFileSync(join(ROOT, path), "utf8");
+  const end = source.indexOf(`*/\nexport function ${name}(`);
+  if (end === -1) throw new Error(`${name} in ${path} has no doc comment`);
+  return source.slice(source.lastIndexOf("/**", end), end + 2);
 }
 
 function clientDeclarations() {
   return `/// <reference lib="esnext.disposable" />
 ${readFileSync(join(ROOT, "src/client/http/client_interface.ts"), "utf8")}
+/** The class of all errors of failed calls. Use it with \`instanceof\`. */
 export declare const ClientError: abstract new (...options: never) => ClientError;
-/** A client of the broker whose HTTP API is at \`url\`. It connects when it is used, and holds nothing open in between. */
+${docComment("adapters/web/client.ts", "createClient")}
 export declare function createClient(url: string, options?: ClientOptions): Client;
 `;
 }

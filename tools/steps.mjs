@@ -105,8 +105,8 @@ export function progressOf(output) {
 /** A step that ends badly has failed, whatever its summary says; a test step that ran nothing proves nothing. */
 export function outcome(step, code, output) {
   const counted = step.count === undefined ? { passed: code === 0 ? 1 : 0, failed: 0 } : step.count(output);
-  const isGood = code === 0 && counted.failed === 0 && counted.passed > 0;
-  return { passed: counted.passed, failed: isGood ? 0 : Math.max(1, counted.failed) };
+  const isOk = code === 0 && counted.failed === 0 && counted.passed > 0;
+  return { passed: counted.passed, failed: isOk ? 0 : Math.max(1, counted.failed) };
 }
 
 /** Runs all steps, prints a line for each as it ends, and what a failed one wrote; resolves to the sums and results. */

@@ -1,28 +1,34 @@
 /**
- * Bun's disk. The pool for file calls has as many threads as there are cores. A sync that the device holds up keeps its
- * thread, so at most pool − 1 of them run at once: reads, name lookups and compression always find one. Where the pool
- * has a single thread, a stalled sync does hold up reads; `UV_THREADPOOL_SIZE` gives Bun more.
+ * The `Disk` for Bun. Bun's file I/O pool has one thread per core. A stalled sync occupies its thread, so at most pool
+ * − 1 syncs run concurrently, which leaves a thread for reads, DNS lookups and compression. With a single thread, a
+ * stalled sync does block reads. Set `UV_THREADPOOL_SIZE` to enlarge the pool.
  */
 import { dlopen } from "bun:ffi";
 import { availableParallelism } from "node:os";
 import type { Disk, DiskLock } from "../../src/platform/disk.ts";
-import { closeDescriptor, openDescriptor, openFile, syncDirectory, threadsBySetting } from "../node/descriptor_file.ts";
-import { type DiskFaults, makeDisk, type RawFileSystem } from "../node/file_system_disk.ts";
+import {
+  closeDescriptor,
+  openDescriptor,
+  openFile,
+  syncDirectory,
+  threadsFromEnvironment,
+} from "../node/descriptor_file.ts";
+import { createDisk, type DiskFaults, type RawFileSystem } from "../node/file_system_disk.ts";
 
-/** The machine's files. */
+/** Returns the host's file system. */
 export function bunDisk(faults: DiskFaults = {}): Disk {
-  return makeDisk(rawFileSystem, faults);
+  return createDisk(rawFileSystem, faults);
 }
 
-/** Bun sizes its pool by these, in this order, at start. */
-const poolThreads = threadsBySetting(["UV_THREADPOOL_SIZE", "GOMAXPROCS"]) ?? availableParallelism();
+/** Bun sizes its pool at startup from the first of these variables that is set. */
+const poolThreads = threadsFromEnvironment(["UV_THREADPOOL_SIZE", "GOMAXPROCS"]) ?? availableParallelism();
 
 const LOCK_EXCLUSIVE = 2;
 const LOCK_NON_BLOCKING = 4;
 
 let flock: ((descriptor: number, operation: number) => number) | null = null;
 
-/** flock(2): freed by the kernel when the process ends in whatever way. node:fs has no call for it. */
+/** Loads flock(2), which node:fs does not expose. The kernel releases such a lock however the process exits. */
 function loadFlock(): (descriptor: number, operation: number) => number {
   if (flock !== null) return flock;
   const names = process.platform === "darwin"
@@ -41,7 +47,7 @@ function loadFlock(): (descriptor: number, operation: number) => number {
 }
 
 const rawFileSystem: RawFileSystem = {
-  syncsAtOnceMax: Math.max(1, poolThreads - 1),
+  concurrentSyncsMax: Math.max(1, poolThreads - 1),
   open: openFile,
   syncDirectory,
 

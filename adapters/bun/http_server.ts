@@ -1,10 +1,15 @@
 /**
- * Bun's own HTTP server, twice as fast as one over its sockets. What it does by itself (measured, Bun 1.4.5):
- * it cuts a connection whose head is not whole after 12 s, whatever is set, and an idle one after `idleTimeout`; it
- * refuses doubtful framing (two lengths, length beside chunks, no Host) with 400 and heads above 16 KiB with 431, and
- * ends a connection that sends a request before the last one was answered. It counts time in whole seconds, and looks
- * every four. It tells of no connection, only of requests: those are what `connectionsMax` bounds here. Left to us: the
- * bounds of a body, in bytes and in time, and callers that take nothing. Encrypted connections are served by
+ * The HTTP server for Bun, based on `Bun.serve`, which is twice as fast as a server on top of Bun's sockets.
+ *
+ * Bun's built-in behavior (measured with Bun 1.4.5):
+ * - It closes a connection whose headers are incomplete after 12 s, regardless of configuration, and an idle connection
+ *   after `idleTimeout`. Timeouts are in seconds and are checked every four seconds.
+ * - It rejects ambiguous framing (two lengths, a length with chunked encoding, no Host) with 400, and headers above 16
+ *   KiB with 431.
+ * - It closes a connection that pipelines requests.
+ * - It reports requests but not connections, so `connectionsMax` limits requests here.
+ *
+ * This file adds the size and time limits for bodies and the timeout for stalled clients. TLS connections are served by
  * `node/http_server.ts`.
  */
 import { concatBytes } from "../../src/bytes/concat.ts";
@@ -14,29 +19,29 @@ import { TimeoutQueue } from "../node/timeout_queue.ts";
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "../node/errors.ts";
 import { bunClock } from "./clock.ts";
-import { endOfTick, TOGETHER_BYTES_MAX } from "./end_of_tick.ts";
+import { DEFERRED_BYTES_MAX, endOfTick } from "./end_of_tick.ts";
 
 type Handler = (request: Request, context: RequestContext) => Response | Promise<Response>;
 
 const EMPTY = new Uint8Array(0);
-/** Bun's bound of a head, in bytes. A smaller one is checked here. */
+/** Bun's limit on the header block. A smaller configured limit is enforced in this file. */
 const BUN_HEADER_BYTES_MAX = 16 * 1024;
-/** Bun's bound of a time-out. */
+/** The longest timeout that Bun supports. */
 const TIMEOUT_SECONDS_MAX = 255;
-/** No bound by Bun: its 413 is empty and ends the connection before the handler is asked. */
+/** Disables Bun's body limit, which would send an empty 413 and close the connection without calling the handler. */
 const BODY_BYTES_UNBOUNDED = Number.MAX_SAFE_INTEGER;
 
 const HOST = /^(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._~-]+)(?::[0-9]{1,5})?$/;
 
-/** Bun looks at its time-outs every four seconds, and one that is due at the next look may come at once: never too early. */
+/** Bun checks timeouts every four seconds and may fire one up to that early. Adding this to a timeout compensates. */
 const TICK_MS = 4_000;
 
-/** How long a connection may rest, as Bun wants it. */
+/** The idle timeout in the unit that Bun expects. */
 const idleSeconds = ({ idleMsMax }: HttpServerOptions): number => seconds(idleMsMax + TICK_MS);
 
 const seconds = (ms: number): number => Math.min(TIMEOUT_SECONDS_MAX, Math.max(1, Math.ceil(ms / 1000)));
 
-/** What all requests of a listener share. */
+/** State shared by all requests of a listener. */
 interface Host {
   readonly handler: Handler;
   readonly options: HttpServerOptions;
@@ -49,10 +54,10 @@ class BunRequestContext implements RequestContext {
   readonly #request: Request;
   readonly #options: HttpServerOptions;
   readonly #deadlines: TimeoutQueue;
-  /** By its headers: `Request.body` would make a stream, and the body would go through it from then on. */
+  /** The Content-Length header. Accessing `Request.body` instead would force the body through a stream. */
   readonly #declared: string | null;
   isKeptOpen = false;
-  /** While there is more of it than the handler has read, the connection cannot carry another request. */
+  /** While part of the body is unread, the connection cannot be reused. */
   isBodyRead: boolean;
 
   constructor(server: Bun.Server<undefined>, request: Request, host: Host) {
@@ -80,18 +85,18 @@ class BunRequestContext implements RequestContext {
     if (this.isBodyRead) return EMPTY;
     const { bodyBytesMax, bodyMsMax, idleMsMax } = this.#options;
     if (this.#declared !== null) {
-      // Bun lets no more bytes through than were declared.
+      // Bun never delivers more than the declared length.
       if (Number(this.#declared) > bodyBytesMax) throw bodyTooLarge(bodyBytesMax);
       onBytes(Number(this.#declared));
     }
-    // Ours tells the handler why; Bun's own would cut the connection without a word, and up to a tick too early.
-    const mayBeCutByBun = idleMsMax <= bodyMsMax + TICK_MS;
-    if (mayBeCutByBun) this.#server.timeout(this.#request, seconds(bodyMsMax + idleMsMax + TICK_MS));
+    // Extend Bun's timeout, which would close the connection silently and up to a tick early. Ours reports an error.
+    const mayTimeOutInBun = idleMsMax <= bodyMsMax + TICK_MS;
+    if (mayTimeOutInBun) this.#server.timeout(this.#request, seconds(bodyMsMax + idleMsMax + TICK_MS));
     const reading = this.#declared === null ? this.#readChunks(onBytes) : this.#request.bytes();
-    const bytes = await inTime(reading, this.#deadlines, bodyMsMax);
+    const bytes = await withBodyTimeout(reading, this.#deadlines, bodyMsMax);
     this.isBodyRead = true;
-    if (mayBeCutByBun && !this.isKeptOpen) this.#server.timeout(this.#request, idleSeconds(this.#options));
-    if (bytes.length <= TOGETHER_BYTES_MAX) await endOfTick();
+    if (mayTimeOutInBun && !this.isKeptOpen) this.#server.timeout(this.#request, idleSeconds(this.#options));
+    if (bytes.length <= DEFERRED_BYTES_MAX) await endOfTick();
     return bytes;
   }
 
@@ -115,10 +120,10 @@ class BunRequestContext implements RequestContext {
   }
 }
 
-/** What `work` gives, or `timed_out`; `work` is then left to itself. */
-function inTime(work: Promise<Uint8Array>, deadlines: TimeoutQueue, bodyMsMax: number): Promise<Uint8Array> {
+/** Returns the result of `work`, or fails with `timed_out` without canceling `work`. */
+function withBodyTimeout(work: Promise<Uint8Array>, deadlines: TimeoutQueue, bodyMsMax: number): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
-    const cancel = deadlines.begin(() => reject(bodyTooSlow(bodyMsMax)));
+    const cancel = deadlines.start(() => reject(bodyTooSlow(bodyMsMax)));
     work.then((bytes) => {
       cancel();
       resolve(bytes);
@@ -135,39 +140,39 @@ function headBytes(request: Request): number {
   return count;
 }
 
-/** Methods that no `Request` may have (fetch §4.6); Bun makes one all the same. */
-const REFUSED_METHODS = new Set(["CONNECT", "TRACE", "TRACK"]);
+/** Methods that the Fetch standard forbids in a `Request`. Bun creates the `Request` anyway. */
+const FORBIDDEN_METHODS = new Set(["CONNECT", "TRACE", "TRACK"]);
 
-/** The last Host that was looked at and is fine: nearly all requests of a server name the same. */
-let soundHost = "";
+/** The last Host header that passed validation. Nearly all requests to a server use the same one. */
+let lastValidHost = "";
 
 /**
- * What Bun takes and two readers could understand in two ways. It joins two Host headers with a comma; which of them a
- * proxy went by cannot be known (RFC 9112 §3.2).
+ * Detects requests that Bun accepts but that two parsers could interpret differently. For example, Bun joins two Host
+ * headers with a comma, and it is unknown which of them a proxy used (RFC 9112 §3.2).
  */
-function isDoubtful(request: Request): boolean {
-  if (REFUSED_METHODS.has(request.method)) return true;
+function isAmbiguous(request: Request): boolean {
+  if (FORBIDDEN_METHODS.has(request.method)) return true;
   const host = request.headers.get("host");
-  // Bun refuses HTTP/1.1 without a Host itself.
+  // Bun itself rejects HTTP/1.1 requests without a Host.
   if (host === null) return !URL.canParse(withHost(request.url));
-  if (host === soundHost && host !== "") return false;
+  if (host === lastValidHost && host !== "") return false;
   if (!HOST.test(host) || !URL.canParse(request.url)) return true;
-  soundHost = host;
+  lastValidHost = host;
   return false;
 }
 
-/** HTTP/1.0 has no Host, as in a balancer's health check; Bun gives its URL without one then. */
+/** HTTP/1.0 requests, such as load balancer health checks, may have no Host. Bun then reports a relative URL. */
 function withHost(url: string): string {
   return url.startsWith("/") ? `http://localhost${url}` : url;
 }
 
-function asHandled(request: Request): Request {
+function withAbsoluteUrl(request: Request): Request {
   if (!request.url.startsWith("/")) return request;
   const { method, headers, signal } = request;
   return new Request(withHost(request.url), { method, headers, signal });
 }
 
-/** Ends the connection after this answer. */
+/** Marks the connection to be closed after this response. */
 function closing(response: Response): Response {
   response.headers.set("connection", "close");
   return response;
@@ -175,24 +180,25 @@ function closing(response: Response): Response {
 
 async function serveOne(request: Request, server: Bun.Server<undefined>, host: Host): Promise<Response> {
   const { handler, options } = host;
-  if (isDoubtful(request)) return closing(new Response(null, { status: 400 }));
+  if (isAmbiguous(request)) return closing(new Response(null, { status: 400 }));
   if (options.headerBytesMax < BUN_HEADER_BYTES_MAX && headBytes(request) > options.headerBytesMax) {
     return closing(new Response(null, { status: 431 }));
   }
   const context = new BunRequestContext(server, request, host);
-  const response = await handler(asHandled(request), context);
-  const answer = context.isKeptOpen ? boundStall(response, server, request, options.writeStallMsMax) : response;
-  return context.isBodyRead ? answer : closing(answer);
+  const response = await handler(withAbsoluteUrl(request), context);
+  const guarded = context.isKeptOpen ? withStallTimeout(response, server, request, options.writeStallMsMax) : response;
+  return context.isBodyRead ? guarded : closing(guarded);
 }
 
 /**
- * The answer to a request that is kept open, with Bun's time-out on while there is something that the caller does not
- * take. While the handler makes the next piece it is off: a quiet stream is not a stalled one.
+ * Wraps the response to a `keepOpen` request so that Bun's timeout runs only while the client has unread data. The
+ * timeout is off while the handler produces the next chunk, because an idle stream is not stalled.
  *
- * When the caller leaves, the body must be cancelled. Bun does it for a body that it was given, so nothing is read here
- * before Bun asks. But it forgets a body whose first piece comes after the caller has left: the signal tells of that.
+ * The body must be canceled when the client disconnects. Bun does that for a body that it has received, so nothing is
+ * read here until Bun pulls. However, Bun drops a body whose first chunk arrives after the disconnect, so the abort
+ * signal covers that case.
  */
-function boundStall(
+function withStallTimeout(
   response: Response,
   server: Bun.Server<undefined>,
   request: Request,
@@ -205,9 +211,9 @@ function boundStall(
     return response;
   }
   const reader = body.getReader();
-  const leave = (): void => void reader.cancel().catch(() => {});
-  request.signal.addEventListener("abort", leave, { once: true });
-  if (request.signal.aborted) leave();
+  const cancelBody = (): void => void reader.cancel().catch(() => {});
+  request.signal.addEventListener("abort", cancelBody, { once: true });
+  if (request.signal.aborted) cancelBody();
   const stream = new ReadableStream<Uint8Array>({
     async pull(controller) {
       server.timeout(request, 0);
@@ -224,9 +230,9 @@ function boundStall(
 export const bunHttpServer: HttpServer = {
   async listen(address, handler, options): Promise<HttpListener> {
     if (options.identity !== undefined) {
-      // Bun's own server cannot take a new certificate, nor say whose certificate came with a request (Bun 1.4.5).
-      const { makeHttpServer } = await import("../node/http_server.ts");
-      return await makeHttpServer(bunClock).listen(address, handler, options);
+      // `Bun.serve` can neither reload a certificate nor expose a request's client certificate (Bun 1.4.5).
+      const { createHttpServer } = await import("../node/http_server.ts");
+      return await createHttpServer(bunClock).listen(address, handler, options);
     }
     const host = { handler, options, bodyDeadlines: new TimeoutQueue(bunClock, options.bodyMsMax) };
     let isStopping = false;
@@ -241,9 +247,9 @@ export const bunHttpServer: HttpServer = {
         idleTimeout: idleSeconds(options),
         maxRequestBodySize: BODY_BYTES_UNBOUNDED,
         fetch: async (request, of) => {
-          // Connections without a request cannot be counted; Bun cuts them itself (see above).
-          const isAboveBound = of.pendingRequests > options.connectionsMax;
-          if (isStopping || isAboveBound) return closing(new Response(null, { status: 503 }));
+          // Connections without a request cannot be counted. Bun times them out (see the file header).
+          const isOverLimit = of.pendingRequests > options.connectionsMax;
+          if (isStopping || isOverLimit) return closing(new Response(null, { status: 503 }));
           const response = await serveOne(request, of, host);
           return isStopping ? closing(response) : response;
         },
@@ -256,12 +262,12 @@ export const bunHttpServer: HttpServer = {
       address: { host: address.host, port: server.port! },
       openRequests: () => server.pendingRequests,
       close() {
-        // Its promise is not waited for: it comes when the connections have ended.
+        // Not awaited, because the promise resolves only after all connections have closed.
         void server.stop(false);
         return Promise.resolve();
       },
       async stop(deadlineMs) {
-        // Not `stop(false)` first: after it Bun knows the idle connections no more, and they would stay.
+        // Do not call `stop(false)` first: Bun would lose track of the idle connections and leave them open.
         isStopping = true;
         await waitForRequests(server, deadlineMs);
         server.closeIdleConnections();
@@ -271,7 +277,7 @@ export const bunHttpServer: HttpServer = {
   },
 };
 
-/** Bun tells of no request's end; a stop can afford to look. */
+/** Bun has no event for the end of a request. Polling is acceptable during shutdown. */
 async function waitForRequests(server: Bun.Server<undefined>, deadlineMs: number): Promise<void> {
   const endMs = bunClock.monotonicMs() + deadlineMs;
   while (server.pendingRequests > 0 && bunClock.monotonicMs() < endMs) {

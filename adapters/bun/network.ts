@@ -1,6 +1,7 @@
 /**
- * Bun's sockets. They push: bytes come by callback and a write takes what fits. A connection turns that into pulls: the
- * socket is paused as soon as bytes lie here unread, and a write waits for `drain` until all is taken.
+ * The `Network` for Bun. Bun's sockets are push-based: data arrives in callbacks, and a write may be partial.
+ * `BunConnection` makes them pull-based by pausing the socket while data is unread and waiting for `drain` until a
+ * write is complete.
  */
 import type { Socket, SocketHandler } from "bun";
 import { assert } from "../../src/base/assert.ts";
@@ -10,25 +11,22 @@ import type { Connection, Listener, Network } from "../../src/platform/network.t
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "../node/errors.ts";
 import { coalesceSlices } from "../node/coalesce.ts";
-import { endOfTick, TOGETHER_BYTES_MAX } from "./end_of_tick.ts";
+import { DEFERRED_BYTES_MAX, endOfTick } from "./end_of_tick.ts";
 
-/** Loaded when it is needed: `node:tls` is a good part of a start. */
+/** Loaded on demand, because `node:tls` adds significantly to startup time. */
 const encrypted = () => import("../node/network.ts");
 
 /**
- * Bun's own receive buffer is as large, so a chunk is mostly given out as it came: in pieces of 64 KiB, native frames of
- * 107 KB were all put together again, at a fifth of what they cost (measured).
+ * Matches Bun's receive buffer, so most chunks are returned as received. With 64 KiB chunks, every 107 KB native frame
+ * had to be reassembled, which was a fifth of its cost (measured).
  */
 const READ_BYTES_MAX = LIMITS.connectionReadBytesMax;
 
-/** Below it, giving memory back costs more than leaving it to the collector. */
+/** Below this size, freeing a chunk explicitly costs more than leaving it to the garbage collector. */
 const RECYCLED_BYTES_MIN = 16 * 1024;
 
-/**
- * A socket on the same host takes megabytes at once. After a write of so many bytes the event loop serves the other
- * connections first.
- */
-const WRITTEN_BYTES_OF_A_TURN = 64 * 1024;
+/** After a write of this size, yield to other connections. A loopback socket accepts megabytes without blocking. */
+const YIELD_AFTER_WRITE_BYTES = 64 * 1024;
 
 interface Pending<Value> {
   resolve(value: Value): void;
@@ -54,7 +52,7 @@ class BunConnection implements Connection {
   }
 
   read(): Promise<Uint8Array | null> {
-    assert(this.#reader === null, "One read at a time");
+    assert(this.#reader === null, "A read is already in progress");
     if (this.#closed) return Promise.reject(new PlatformError("closed", "read from", this.peer));
     const chunk = this.#chunks.shift();
     if (chunk !== undefined) {
@@ -68,15 +66,15 @@ class BunConnection implements Connection {
   }
 
   /**
-   * The memory goes back to the allocator at once, and the next chunk mostly gets it again; a view of it that somebody
-   * has kept is empty from now on. Left to the collector, chunks were a new megabyte for each that came.
+   * Frees the memory immediately, so that the next chunk usually reuses it. Any remaining view of it becomes empty. If
+   * chunks are left to the garbage collector, every megabyte received is a fresh allocation.
    */
   recycle(chunk: Uint8Array): void {
     if (chunk.length >= RECYCLED_BYTES_MIN && chunk.buffer instanceof ArrayBuffer) chunk.buffer.transfer(0);
   }
 
   async write(slices: readonly Uint8Array[]): Promise<void> {
-    assert(!this.#writing, "One write at a time");
+    assert(!this.#writing, "A write is already in progress");
     this.#writing = true;
     let bytes = 0;
     try {
@@ -92,7 +90,7 @@ class BunConnection implements Connection {
           if (at < slice.length) await new Promise<void>((resolve, reject) => this.#drained = { resolve, reject });
         }
       }
-      if (bytes >= WRITTEN_BYTES_OF_A_TURN) await endOfTick();
+      if (bytes >= YIELD_AFTER_WRITE_BYTES) await endOfTick();
     } finally {
       this.#writing = false;
     }
@@ -107,13 +105,13 @@ class BunConnection implements Connection {
     else this.#socket.end();
   }
 
-  /** Bytes have come. Bun gives each chunk a buffer of its own. */
-  takeData(bytes: Uint8Array): void {
+  /** Handles received data. Bun allocates a separate buffer for each chunk. */
+  onData(bytes: Uint8Array): void {
     if (this.#closed) return;
     if (this.#reader !== null && bytes.length <= READ_BYTES_MAX) {
       const reader = this.#reader;
       this.#reader = null;
-      if (bytes.length > TOGETHER_BYTES_MAX) reader.resolve(bytes);
+      if (bytes.length > DEFERRED_BYTES_MAX) reader.resolve(bytes);
       else void endOfTick().then(() => reader.resolve(bytes));
       return;
     }
@@ -125,26 +123,26 @@ class BunConnection implements Connection {
     this.read().then(reader.resolve, reader.reject);
   }
 
-  takeDrain(): void {
+  onDrain(): void {
     const drained = this.#drained;
     this.#drained = null;
     drained?.resolve();
   }
 
-  /** The peer has ended its side; we may still write. */
-  takeEnd(): void {
+  /** The peer has closed its side. Writing is still possible. */
+  onEnd(): void {
     this.#peerEnded = true;
     const reader = this.#reader;
     this.#reader = null;
     reader?.resolve(null);
   }
 
-  /** The socket is gone. Bytes that came before may still be read. */
-  takeClose(error: unknown): void {
+  /** The socket has closed. Data received earlier can still be read. */
+  onClose(error: unknown): void {
     if (this.#closed) return;
     if (error === undefined || error === null) {
       this.#failure ??= new PlatformError("connection_reset", "use", this.peer);
-      if (!this.#peerEnded) this.takeEnd();
+      if (!this.#peerEnded) this.onEnd();
     } else {
       this.#failure ??= platformError(error, "use", this.peer);
     }
@@ -161,7 +159,7 @@ class BunConnection implements Connection {
   }
 }
 
-/** What a socket carries: its connection, from the moment it is open. */
+/** The socket's user data. `connection` is set once the socket is open. */
 interface ConnectionSlot {
   connection: BunConnection | null;
 }
@@ -171,15 +169,15 @@ function handlers(onOpen: (connection: BunConnection) => void): SocketHandler<Co
     binaryType: "uint8array",
     open(socket) {
       const connection = new BunConnection(socket);
-      // A listener's sockets have no data of their own yet.
+      // Accepted sockets do not have their own `data` object yet.
       socket.data = { connection };
       onOpen(connection);
     },
-    data: (socket, bytes) => socket.data.connection?.takeData(bytes),
-    drain: (socket) => socket.data.connection?.takeDrain(),
-    end: (socket) => socket.data.connection?.takeEnd(),
-    close: (socket, error) => socket.data?.connection?.takeClose(error),
-    error: (socket, error) => socket.data?.connection?.takeClose(error),
+    data: (socket, bytes) => socket.data.connection?.onData(bytes),
+    drain: (socket) => socket.data.connection?.onDrain(),
+    end: (socket) => socket.data.connection?.onEnd(),
+    close: (socket, error) => socket.data?.connection?.onClose(error),
+    error: (socket, error) => socket.data?.connection?.onClose(error),
   };
 }
 
@@ -220,7 +218,7 @@ export const bunNetwork: Network = {
     } catch (thrown) {
       throw platformError(thrown, "connect to", formatAddress(address));
     }
-    assert(opened !== null, "A connected socket has been opened");
+    assert(opened !== null, "The socket connected without calling its open handler");
     return opened;
   },
 };

@@ -12,7 +12,7 @@ import { bunNetwork } from "./network.ts";
 import { bunRandom } from "./random.ts";
 import { processUsage } from "../node/process_usage.ts";
 
-/** What Bun provides; `disk` takes the place of the machine's files. */
+/** Creates the platform for Bun. `disk` replaces the host's file system for broker data. */
 export function bunPlatform(options: { readonly disk?: Disk } = {}): Platform {
   const files = bunDisk();
   return {

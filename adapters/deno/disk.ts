@@ -1,28 +1,28 @@
 /**
- * Deno's disk. Three things shape it.
+ * The `Disk` for Deno. It works around three limitations:
+ * - `Deno.FsFile` has no positional read, and concurrent seeks and reads would interfere. Reads therefore use node:fs.
+ * - Writes and truncates in node:fs run on the event loop, so a write that the kernel delays (dirty page limit, journal
+ *   commit) would block the broker. They therefore use `FsFile`, where seeking is safe because only one write runs at a
+ *   time.
+ * - Calls on one descriptor are serialized, so a read would wait for a sync. Reads, writes and syncs therefore each
+ *   have their own descriptor.
  *
- * A `Deno.FsFile` has no positional read: seek and read from two places give each other's bytes. So reads are node:fs's,
- * whose positions are real. node:fs's writes and truncates run on the event loop itself: a write that the kernel holds
- * up (dirty pages over their limit, a journal commit) would stop the whole broker. So those are `FsFile`'s, where a seek
- * before a write is safe because there is one write at a time. And calls on one descriptor queue behind each other: a
- * read would wait for the sync. So reading, writing and syncing have a descriptor each.
- *
- * Deno's pool for blocking calls has up to 512 threads, so stalled syncs leave room for reads.
+ * Deno's blocking pool has up to 512 threads, so stalled syncs do not starve reads.
  */
 import * as fs from "node:fs";
 import { AssertionError } from "../../src/base/assert.ts";
 import type { Disk, DiskLock, OpenMode } from "../../src/platform/disk.ts";
-import { type DiskFaults, FILE_MODE, makeDisk, type RawFile, type RawFileSystem } from "../node/file_system_disk.ts";
+import { createDisk, type DiskFaults, FILE_MODE, type RawFile, type RawFileSystem } from "../node/file_system_disk.ts";
 
-/** The machine's files. */
+/** Returns the host's file system. */
 export function denoDisk(faults: DiskFaults = {}): Disk {
-  return makeDisk(rawFileSystem, faults);
+  return createDisk(rawFileSystem, faults);
 }
 
-/** Slices are gathered up to this many bytes for one call: a call costs more than copying them. */
+/** Slices are coalesced up to this size, because a write call costs more than the copy. */
 const GATHER_BYTES_MAX = 256 * 1024;
-/** Of Deno's 512 threads: enough for any device's queue, and most stay for reads. */
-const SYNCS_AT_ONCE_MAX = 64;
+/** Enough for any device's queue, while leaving most of Deno's 512 threads for reads. */
+const CONCURRENT_SYNCS_MAX = 64;
 
 function openForRead(path: string): Promise<number> {
   return new Promise((resolve, reject) => {
@@ -40,7 +40,9 @@ function readDescriptor(descriptor: number, position: number, into: Uint8Array):
   });
 }
 
-/** The first slices as one buffer of at most `GATHER_BYTES_MAX`; a first slice that is larger is taken as it is. */
+/**
+ * Coalesces the leading slices into one buffer of at most `GATHER_BYTES_MAX`. A larger first slice is returned as is.
+ */
 function gather(slices: readonly Uint8Array[]): Uint8Array {
   const first = slices[0]!;
   if (slices.length === 1 || first.length >= GATHER_BYTES_MAX) return first;
@@ -56,9 +58,9 @@ function gather(slices: readonly Uint8Array[]): Uint8Array {
   return gathered;
 }
 
-/** `makeDisk` has refused the call already. */
+/** The wrapper from `createDisk` rejects such calls before they get here. */
 function unreachableForReaders(): never {
-  throw new AssertionError("A file that was opened for reading is not written to");
+  throw new AssertionError("Cannot write to a file that was opened for reading");
 }
 
 class DenoReadFile implements RawFile {
@@ -99,7 +101,7 @@ class DenoFile implements RawFile {
   readonly #reader: number;
   readonly #writer: Deno.FsFile;
   readonly #syncer: Deno.FsFile;
-  /** Where the writer's own position stands, so that appends need no seek. */
+  /** The writer's file position, tracked so that appends need no seek. */
   #writerAt = 0;
 
   constructor(reader: number, writer: Deno.FsFile, syncer: Deno.FsFile) {
@@ -147,8 +149,8 @@ async function openForWrite(path: string, mode: "write" | "create"): Promise<Raw
   const options = mode === "create" ? { createNew: true } : { create: true };
   const writer = await Deno.open(path, { read: true, write: true, mode: FILE_MODE, ...options });
   try {
-    // All three before the first write: a name may be given to another file later, and a failed write-back is told to
-    // every descriptor that was open then.
+    // Open all three before the first write. The path may later refer to another file, and a writeback error is
+    // reported only to descriptors that were open when it occurred.
     const syncer = await Deno.open(path, { read: true, write: true });
     try {
       return new DenoFile(await openForRead(path), writer, syncer);
@@ -163,7 +165,7 @@ async function openForWrite(path: string, mode: "write" | "create"): Promise<Raw
 }
 
 const rawFileSystem: RawFileSystem = {
-  syncsAtOnceMax: SYNCS_AT_ONCE_MAX,
+  concurrentSyncsMax: CONCURRENT_SYNCS_MAX,
 
   async open(path: string, mode: OpenMode) {
     return mode === "read" ? new DenoReadFile(await openForRead(path)) : await openForWrite(path, mode);

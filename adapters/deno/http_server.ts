@@ -1,5 +1,5 @@
-import { makeHttpServer } from "../node/http_server.ts";
+import { createHttpServer } from "../node/http_server.ts";
 import { denoClock } from "./clock.ts";
 
-/** Not `Deno.serve`: see `node/http_server.ts`. */
-export const denoHttpServer = makeHttpServer(denoClock);
+/** See `node/http_server.ts` for why this does not use `Deno.serve`. */
+export const denoHttpServer = createHttpServer(denoClock);

@@ -5,7 +5,7 @@ import { memoryDisk } from "../memory/disk.ts";
 import { denoPlatform } from "./platform.ts";
 import { denoTerminal } from "./terminal.ts";
 
-// The clock's timers keep no process alive, and a command may wait for a broker that is gone.
+// Keep the process alive: the clock's timers do not, and a command may be waiting for a broker that is down.
 setInterval(() => {}, 2 ** 30);
 const exitCode = await runCli(denoPlatform(), denoTerminal(), serverCommands(memoryDisk));
 Deno.exit(exitCode);

@@ -1,4 +1,4 @@
-/** Deno's sockets. They are pulled: unread bytes stay with the operating system. */
+/** The `Network` for Deno. Deno's sockets are pull-based, so unread data stays in the operating system. */
 import { assert } from "../../src/base/assert.ts";
 import { PlatformError } from "../../src/base/errors.ts";
 import type { Connection, Listener, Network } from "../../src/platform/network.ts";
@@ -7,21 +7,23 @@ import { platformError } from "../node/errors.ts";
 import { coalesceSlices } from "../node/coalesce.ts";
 import { connectEncrypted, listenEncrypted } from "../node/network.ts";
 
-/** Reads begin with this, and come back to it after one that was not filled: an idle connection holds no more. */
+/** The initial read size, also used after a partial read. This limits the buffer of an idle connection. */
 const READ_BYTES_MIN = 64 * 1024;
 /**
- * After a read that was filled: most frames of a busy producer then lie whole in one read and are not put together. At
- * most `connectionReadBytesMax`.
+ * The read size after a read that filled its buffer. Most frames of a busy producer then arrive in one read and need no
+ * reassembly. Must not exceed `connectionReadBytesMax`.
  */
 const READ_BYTES_MAX = 256 * 1024;
-/** A read that fills less than this part of its buffer is copied out, so that a small request does not hold a large one. */
+/**
+ * A read that fills less than this fraction of its buffer is copied, so that a small request does not pin a large
+ * buffer.
+ */
 const KEPT_PART_MIN = 1 / 4;
 
-/** Buffers that were read into and given back, of all connections: the next reads take them. */
+/** Recycled read buffers, shared by all connections. */
 const SPARE_BUFFERS_MAX = 16;
 const spareBuffers: Uint8Array<ArrayBuffer>[] = [];
 
-/** For reads of `bytes`. */
 function takeBuffer(bytes: number): Uint8Array<ArrayBuffer> {
   return bytes === READ_BYTES_MAX ? spareBuffers.pop() ?? new Uint8Array(bytes) : new Uint8Array(bytes);
 }
@@ -43,7 +45,7 @@ class DenoConnection implements Connection {
   }
 
   async read(): Promise<Uint8Array | null> {
-    assert(!this.#reading, "One read at a time");
+    assert(!this.#reading, "A read is already in progress");
     if (this.#closed) throw new PlatformError("closed", "read from", this.peer);
     this.#reading = true;
     const buffer = this.#buffer ??= takeBuffer(this.#nextReadBytes);
@@ -51,7 +53,7 @@ class DenoConnection implements Connection {
       const count = await this.#socket.read(buffer);
       if (this.#closed) throw new PlatformError("closed", "read from", this.peer);
       if (count === null) return null;
-      return this.#taken(buffer, count);
+      return this.#finishRead(buffer, count);
     } catch (thrown) {
       throw this.#failure(thrown, "read from");
     } finally {
@@ -65,7 +67,7 @@ class DenoConnection implements Connection {
     if (buffer instanceof ArrayBuffer) spareBuffers.push(new Uint8Array(buffer));
   }
 
-  #taken(buffer: Uint8Array<ArrayBuffer>, count: number): Uint8Array {
+  #finishRead(buffer: Uint8Array<ArrayBuffer>, count: number): Uint8Array {
     this.#nextReadBytes = count === buffer.length ? READ_BYTES_MAX : READ_BYTES_MIN;
     const isKept = count >= buffer.length * KEPT_PART_MIN;
     if (isKept || this.#nextReadBytes < buffer.length) this.#buffer = null;
@@ -73,7 +75,7 @@ class DenoConnection implements Connection {
   }
 
   async write(slices: readonly Uint8Array[]): Promise<void> {
-    assert(!this.#writing, "One write at a time");
+    assert(!this.#writing, "A write is already in progress");
     if (this.#closed) throw new PlatformError("closed", "write to", this.peer);
     this.#writing = true;
     try {
@@ -109,7 +111,7 @@ async function acceptAll(listener: Deno.TcpListener, onConnection: (connection: 
       socket = await listener.accept();
     } catch (thrown) {
       if (thrown instanceof Deno.errors.BadResource || thrown instanceof Deno.errors.Interrupted) return;
-      // A peer that left again, or no descriptor for it: the listener itself is well.
+      // The peer disconnected or no descriptor was available. The listener is still usable.
       await new Promise<void>((resolve) => setTimeout(resolve, 10));
       continue;
     }
@@ -117,7 +119,7 @@ async function acceptAll(listener: Deno.TcpListener, onConnection: (connection: 
     try {
       connection = new DenoConnection(socket);
     } catch {
-      // A peer that was gone before its options were set.
+      // The peer disconnected before the socket options were set.
       socket.close();
       continue;
     }

@@ -12,7 +12,7 @@ import { denoNetwork } from "./network.ts";
 import { denoRandom } from "./random.ts";
 import { processUsage } from "../node/process_usage.ts";
 
-/** What Deno provides; `disk` takes the place of the machine's files. */
+/** Creates the platform for Deno. `disk` replaces the host's file system for broker data. */
 export function denoPlatform(options: { readonly disk?: Disk } = {}): Platform {
   const files = denoDisk();
   return {

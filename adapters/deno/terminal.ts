@@ -13,7 +13,7 @@ async function write(stream: typeof Deno.stdout, name: string, bytes: Uint8Array
   }
 }
 
-/** The process around a command, by Deno. */
+/** The `Terminal` for Deno. */
 export function denoTerminal(): Terminal {
   return {
     args: Deno.args,

@@ -1,27 +1,29 @@
 /**
- * A disk in memory, for `--memory` and for tests. It behaves as the conformance suite says; nothing outlives the
- * process, and a sync has nothing to do.
+ * An in-memory `Disk` for `--memory` and tests. It passes the conformance suite, but nothing survives the process and
+ * sync is a no-op.
  */
 import { PlatformError } from "../../src/base/errors.ts";
 import type { Disk, DiskFile, DiskLock, DiskSpace, FileStatus, OpenMode } from "../../src/platform/disk.ts";
 
-/** Unit in which files grow: a growing file never copies what it holds. */
+/** Files grow in chunks of this size, so growth does not copy the existing chunks. */
 const CHUNK_BYTES = 64 * 1024;
-/** The first chunk starts with this and doubles: a partition without records is four small files, and there may be many. */
+/**
+ * The first chunk starts at this size and doubles, because each of possibly many empty partitions has four small files.
+ */
 const FIRST_CHUNK_BYTES_MIN = 256;
 
 export interface MemoryDiskOptions {
-  /** Above it, writes fail with `no_space`. Default: none. */
+  /** Writes beyond this capacity fail with `no_space`. Unlimited by default. */
   readonly capacityBytes?: number;
 }
 
-/** A new, empty disk. Its root directory exists; a relative path counts from there. */
+/** Creates an empty disk with only a root directory. Relative paths are resolved against the root. */
 export function memoryDisk(options: MemoryDiskOptions = {}): Disk {
   return new MemoryDisk(options.capacityBytes ?? Number.MAX_SAFE_INTEGER);
 }
 
-/** Chunks that all files of one disk may still take. */
-class Room {
+/** The capacity shared by all files of one disk. */
+class Capacity {
   readonly capacityBytes: number;
   freeBytes: number;
 
@@ -36,12 +38,14 @@ class MemoryFileNode {
   readonly chunks: Uint8Array[] = [];
   sizeBytes = 0;
   locked = false;
-  readonly #room: Room;
-  /** Open files, and one for the name: the last of them frees the bytes, as in a real file system. */
+  readonly #capacity: Capacity;
+  /**
+   * One per open handle, plus one for the directory entry. As in a real file system, the last release frees the data.
+   */
   #references = 1;
 
-  constructor(room: Room) {
-    this.#room = room;
+  constructor(capacity: Capacity) {
+    this.#capacity = capacity;
   }
 
   hold(): void {
@@ -64,7 +68,7 @@ class MemoryFileNode {
     return count;
   }
 
-  /** False when there is no room; what was there stays. */
+  /** Returns false, leaving the file unchanged, if the disk is full. */
   write(position: number, bytes: Uint8Array): boolean {
     const end = position + bytes.length;
     if (end > this.sizeBytes && !this.resize(end)) return false;
@@ -77,14 +81,14 @@ class MemoryFileNode {
     return true;
   }
 
-  /** Cuts the file, or makes it longer with zeros. */
+  /** Truncates the file or extends it with zeros. Returns false if the disk is full. */
   resize(sizeBytes: number): boolean {
     const chunkCount = Math.ceil(sizeBytes / CHUNK_BYTES);
     const firstBytes = chunkCount === 0 ? 0 : Math.max(firstChunkBytes(sizeBytes), this.chunks[0]?.length ?? 0);
     const heldBytes = this.chunks.length === 0 ? 0 : this.chunks[0]!.length + (this.chunks.length - 1) * CHUNK_BYTES;
     const neededBytes = firstBytes + Math.max(0, chunkCount - 1) * CHUNK_BYTES - heldBytes;
-    if (neededBytes > this.#room.freeBytes) return false;
-    this.#room.freeBytes -= neededBytes;
+    if (neededBytes > this.#capacity.freeBytes) return false;
+    this.#capacity.freeBytes -= neededBytes;
     this.chunks.length = Math.min(this.chunks.length, chunkCount);
     if (firstBytes > (this.chunks[0]?.length ?? 0)) {
       const larger = new Uint8Array(firstBytes);
@@ -92,7 +96,7 @@ class MemoryFileNode {
       this.chunks[0] = larger;
     }
     while (this.chunks.length < chunkCount) this.chunks.push(new Uint8Array(CHUNK_BYTES));
-    // Bytes behind the end must read as zeros when the file grows over them again.
+    // Bytes past the end must read as zeros if the file grows again.
     if (sizeBytes < this.sizeBytes && sizeBytes % CHUNK_BYTES > 0) {
       this.chunks[chunkCount - 1]!.fill(0, sizeBytes % CHUNK_BYTES);
     }
@@ -101,7 +105,7 @@ class MemoryFileNode {
   }
 }
 
-/** A power of two that holds the file, up to a whole chunk. */
+/** The smallest power of two that fits the file, up to `CHUNK_BYTES`. */
 function firstChunkBytes(sizeBytes: number): number {
   let bytes = FIRST_CHUNK_BYTES_MIN;
   while (bytes < sizeBytes && bytes < CHUNK_BYTES) bytes *= 2;
@@ -110,19 +114,19 @@ function firstChunkBytes(sizeBytes: number): number {
 
 class MemoryDirectoryNode {
   readonly kind = "directory";
-  readonly entries = new Map<string, TreeNode>();
+  readonly entries = new Map<string, MemoryNode>();
 }
 
-type TreeNode = MemoryFileNode | MemoryDirectoryNode;
+type MemoryNode = MemoryFileNode | MemoryDirectoryNode;
 
 const partsOf = (path: string): string[] => path.split("/").filter((part) => part !== "" && part !== ".");
 
 class MemoryDisk implements Disk {
   readonly #root = new MemoryDirectoryNode();
-  readonly #room: Room;
+  readonly #capacity: Capacity;
 
   constructor(capacityBytes: number) {
-    this.#room = new Room(capacityBytes);
+    this.#capacity = new Capacity(capacityBytes);
   }
 
   // The methods are `async` so that a failure is a rejected promise, as it is on a real disk.
@@ -145,7 +149,7 @@ class MemoryDisk implements Disk {
     for (const part of partsOf(path)) {
       let next = directory.entries.get(part);
       if (next === undefined) directory.entries.set(part, next = new MemoryDirectoryNode());
-      if (next.kind === "file") throw new PlatformError("not_a_directory", "make directory", path);
+      if (next.kind === "file") throw new PlatformError("create directory", "make directory", path);
       directory = next;
     }
   }
@@ -199,24 +203,24 @@ class MemoryDisk implements Disk {
   }
 
   async space(path: string): Promise<DiskSpace> {
-    if (this.#find(path) === null) throw new PlatformError("not_found", "measure", path);
-    const { capacityBytes, freeBytes } = this.#room;
+    if (this.#find(path) === null) throw new PlatformError("stat", "measure", path);
+    const { capacityBytes, freeBytes } = this.#capacity;
     return { totalBytes: capacityBytes === Number.MAX_SAFE_INTEGER ? null : capacityBytes, freeBytes };
   }
 
-  /** The file, held once more for its opener. */
+  /** Returns the file with a reference added for the caller. */
   #openNode(path: string, mode: OpenMode): MemoryFileNode {
     const { directory, name } = this.#parent("open", path);
     let node = directory.entries.get(name);
     if (node !== undefined && mode === "create") throw new PlatformError("already_exists", "open", path);
     if (node === undefined && mode === "read") throw new PlatformError("not_found", "open", path);
     if (node?.kind === "directory") throw new PlatformError("io", "open", path, { detail: "EISDIR" });
-    if (node === undefined) directory.entries.set(name, node = new MemoryFileNode(this.#room));
+    if (node === undefined) directory.entries.set(name, node = new MemoryFileNode(this.#capacity));
     node.hold();
     return node;
   }
 
-  #checkReplace(node: TreeNode, replaced: TreeNode, to: string): void {
+  #checkReplace(node: MemoryNode, replaced: MemoryNode, to: string): void {
     if (node.kind === "directory" && replaced.kind === "file") throw new PlatformError("not_a_directory", "rename", to);
     if (node.kind === "file" && replaced.kind === "directory") {
       throw new PlatformError("io", "rename", to, { detail: "EISDIR" });
@@ -226,10 +230,10 @@ class MemoryDisk implements Disk {
     }
   }
 
-  #find(path: string): TreeNode | null {
-    let node: TreeNode = this.#root;
+  #find(path: string): MemoryNode | null {
+    let node: MemoryNode = this.#root;
     for (const part of partsOf(path)) {
-      const next: TreeNode | undefined = node.kind === "directory" ? node.entries.get(part) : undefined;
+      const next: MemoryNode | undefined = node.kind === "directory" ? node.entries.get(part) : undefined;
       if (next === undefined) return null;
       node = next;
     }
@@ -246,7 +250,9 @@ class MemoryDisk implements Disk {
   #parent(operation: string, path: string): { directory: MemoryDirectoryNode; name: string } {
     const parts = partsOf(path);
     const name = parts.pop();
-    if (name === undefined) throw new PlatformError("permission_denied", operation, path, { detail: "it is the root" });
+    if (name === undefined) {
+      throw new PlatformError("it is the root directory", operation, path, { detail: "it is the root" });
+    }
     return { directory: this.#directory(operation, parts.join("/")), name };
   }
 }
@@ -289,7 +295,7 @@ class MemoryFile implements DiskFile {
   }
 
   async sizeBytes(): Promise<number> {
-    this.#mustBeOpen("measure");
+    this.#mustBeOpen("stat");
     return this.#node.sizeBytes;
   }
 

@@ -1,10 +1,12 @@
-/** What a body's reader gets when a bound of the server is passed. */
+/** Errors for a request body that exceeds the server's size or time limit. */
 import { SentinelError } from "../../src/base/errors.ts";
 
 export function bodyTooLarge(bytesMax: number): SentinelError {
-  return new SentinelError("too_large", `The body is larger than ${bytesMax} bytes`, { facts: { limit: bytesMax } });
+  return new SentinelError("too_large", `The request body exceeds the limit of ${bytesMax} bytes`, {
+    facts: { limit: bytesMax },
+  });
 }
 
 export function bodyTooSlow(bodyMsMax: number): SentinelError {
-  return new SentinelError("timed_out", `The body did not arrive within ${bodyMsMax} ms`);
+  return new SentinelError("timed_out", `The request body was not received within ${bodyMsMax} ms`);
 }

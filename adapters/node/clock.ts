@@ -2,12 +2,12 @@ import { performance } from "node:perf_hooks";
 import { clearImmediate, clearTimeout, setImmediate, setTimeout } from "node:timers";
 import type { Clock } from "../../src/platform/clock.ts";
 
-/** setTimeout takes a signed 32-bit count of milliseconds; more would fire at once. */
+/** The setTimeout delay is a signed 32-bit integer. A larger delay would fire immediately. */
 const TIMER_MS_MAX = 2_147_483_647;
 
 /**
- * A test may replace timers and dates by faked ones while a broker runs in its process. The broker must not stand still
- * then: it takes these functions once, before the test begins, and from modules, since the globals may be faked already.
+ * A test may install fake timers and dates while a broker runs in the same process, and the broker must keep running.
+ * The real functions are therefore captured at load time, from modules because the globals may already be faked.
  */
 const real = {
   setTimeout,
@@ -18,12 +18,12 @@ const real = {
   monotonicMs: performance.now.bind(performance),
 };
 
-/** The machine's time. */
+/** The host's clock. */
 export const systemClock: Clock = {
   nowMs: () => real.nowMs(),
   monotonicMs: () => real.monotonicMs(),
   after(delayMs, run) {
-    // A timer sleeps for a millisecond at least. That is longer than a slice of the work that yields in this way.
+    // A timer waits at least a millisecond, which is longer than one slice of the work that yields this way.
     if (delayMs === 0) {
       const immediate = real.setImmediate(run);
       return () => real.clearImmediate(immediate);
@@ -32,7 +32,7 @@ export const systemClock: Clock = {
     let timer: ReturnType<typeof setTimeout>;
     const wait = (): void => {
       const restMs = dueMs - real.monotonicMs();
-      // Timers count whole milliseconds and may fire a little early: the promise is "not before".
+      // Timers have millisecond resolution and may fire early, but `after` guarantees the minimum delay.
       if (restMs <= 0) return run();
       arm(restMs);
     };

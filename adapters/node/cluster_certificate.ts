@@ -1,7 +1,7 @@
 /**
- * The certificates with which the nodes of a cluster know each other. Each node makes them at its start, from the secret
- * that all have: the same key for all, an authority of that key, and a certificate by it. So there is nothing to copy but
- * the secret, and nothing that ends on some day.
+ * Derives the certificates with which cluster nodes authenticate each other. At startup, each node derives the same key
+ * from the shared secret, then creates a CA and a node certificate with that key. Operators distribute only the secret,
+ * and nothing expires.
  */
 import { Buffer } from "node:buffer";
 import type { ClusterTls } from "../../src/platform/tls.ts";
@@ -9,27 +9,27 @@ import { nodeCrypto } from "./lazy_modules.ts";
 import { nodeTls } from "./tls.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
-/** The order of P-256: a private key is a number from 1 to below it. */
+/** The group order of P-256. A private key is an integer in [1, ORDER). */
 const ORDER = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n;
-/** 64 bits more than a key has: what remains of a division by the order is as good as evenly spread (FIPS 186-5, A.2.1). */
+/** 64 bits more than the key size, so that reduction modulo the order has negligible bias (FIPS 186-5, A.2.1). */
 const KEY_MATERIAL_BYTES = 40;
-/** In each certificate, whatever the machine is called. */
+/** The name in every node certificate, regardless of the host name. */
 const SERVER_NAME = "node.sentinel";
-/** A wrong clock must lock no node out. */
+/** Unlimited validity, so that a wrong clock cannot lock a node out. */
 const VALIDITY = { notBefore: new Date("1970-01-01T00:00:00Z"), notAfter: new Date("9999-12-31T23:59:59Z") };
 
-/** Loaded where a cluster needs it: a single broker does not pay for it. */
+/** Loaded on demand, so that a standalone broker avoids the cost. */
 async function loadX509() {
-  // An import of its own, before the library: a compiled binary lacks it otherwise.
+  // Must be imported explicitly before the library, or it is missing from a compiled binary.
   await import("reflect-metadata");
   return await import("@peculiar/x509");
 }
 
 /** See `Platform.clusterTls`. */
 export async function clusterTls(secrets: readonly Uint8Array[]): Promise<ClusterTls> {
-  const made = await Promise.all(secrets.map(certificateOf));
-  const authorities = made.map(({ authority }) => authority).join("");
-  const { certificate, key } = made[0]!;
+  const certificates = await Promise.all(secrets.map(certificateOf));
+  const authorities = certificates.map(({ authority }) => authority).join("");
+  const { certificate, key } = certificates[0]!;
   return {
     server: nodeTls.serverIdentity({ certificate, key, clientAuthorities: authorities }),
     client: { authorities, identity: { certificate, key }, serverName: SERVER_NAME },
@@ -42,7 +42,7 @@ async function certificateOf(secret: Uint8Array) {
   const signing = { ...VALIDITY, signingAlgorithm: ALGORITHM };
   const authority = await x509.X509CertificateGenerator.createSelfSigned({
     ...signing,
-    // Two authorities of one name are refused under Bun.
+    // Bun rejects two CAs with the same name.
     name: `CN=sentinel ${id}`,
     keys,
     extensions: [

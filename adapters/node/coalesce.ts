@@ -1,7 +1,7 @@
-/** Below it, copying slices together costs less than a call to the socket, or an entry of a gathered write, for each. */
+/** Below this size, copying slices together is cheaper than one socket call or vectored-write entry per slice. */
 const GATHER_BYTES_MAX = 64 * 1024;
 
-/** `slices` in order, small neighbours copied into one buffer, large ones as they are. No empty ones. */
+/** Yields `slices` in order. Adjacent small slices are copied into one buffer, and empty slices are dropped. */
 export function* coalesceSlices(slices: readonly Uint8Array[]): Generator<Uint8Array> {
   let start = 0;
   while (start < slices.length) {

@@ -3,22 +3,22 @@ import { LIMITS } from "../../src/base/limits.ts";
 import type { Codec, Compression, DecompressionCodec } from "../../src/platform/compression.ts";
 import { Semaphore } from "../../src/base/async.ts";
 import { blockTooLarge, corruptBlock, unlessTooLarge } from "./corrupt_block.ts";
-import { compressLz4, decompressLz4, openLz4 } from "./lz4.ts";
+import { compressLz4, decompressLz4, decompressLz4InSlices } from "./lz4.ts";
 import { runYielding } from "./cooperative_work.ts";
-import { compressSnappy, decompressSnappy, openSnappy } from "./snappy.ts";
+import { compressSnappy, decompressSnappy, decompressSnappyInSlices } from "./snappy.ts";
 import { onlyZstdFrame } from "./zstd_frame.ts";
 
-/** zlib's unit of output: each costs a round through the thread pool, and its default is 16 KiB. */
+/** zlib's output chunk size (16 KiB by default). Each chunk costs a round trip through the thread pool. */
 const CHUNK_BYTES = 256 * 1024;
 /**
- * zstd allocates a frame's declared window before it sees the data. 8 MiB is what level 19 uses for a stream of unknown
- * length; larger windows only where the output may be as large.
+ * zstd allocates a frame's declared window before reading any data. Level 19 uses 8 MiB for a stream of unknown length.
+ * Larger windows are allowed only if the output limit is that large.
  */
 const ZSTD_WINDOW_BITS_MIN = 23;
 const ZSTD_WINDOW_BITS_MAX = 27;
 
-/** Nobody knows a block's size until it is open, so no budget can count it. Only a few may grow at once. */
-const OPENING = new Semaphore(2 * LIMITS.produceConversionsMax);
+/** The output size is unknown in advance and cannot be charged to a budget, so concurrency is limited instead. */
+const DECOMPRESSIONS = new Semaphore(2 * LIMITS.produceConversionsMax);
 
 type Done = (error: Error | null, result: Uint8Array) => void;
 
@@ -26,13 +26,13 @@ function call(start: (done: Done) => void): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
     start((error, result) => {
       if (error) reject(error);
-      // A Buffer has methods that a Uint8Array does not have, and some with another meaning (slice).
+      // Convert to a plain Uint8Array, because some Buffer methods, such as `slice`, behave differently.
       else resolve(new Uint8Array(result.buffer, result.byteOffset, result.byteLength));
     });
   });
 }
 
-/** Whether deflated data has zlib's frame around it (RFC 1950 §2.2), as HTTP wants it. */
+/** Whether deflate data has the zlib header (RFC 1950 §2.2) that HTTP requires. */
 function hasZlibHeader(bytes: Uint8Array): boolean {
   return bytes.length >= 2 && (bytes[0]! & 0x0f) === 8 && ((bytes[0]! << 8) | bytes[1]!) % 31 === 0;
 }
@@ -45,9 +45,9 @@ interface ZlibOptions {
   readonly params?: Record<number, number>;
 }
 
-/** Options that stop at `outputBytesMax`. `expectedBytes`: of the output; what is allocated first. */
-function boundedBy(codec: ZlibCodec, outputBytesMax: number, expectedBytes: number): ZlibOptions {
-  // One byte more than allowed tells "exactly the bound" from "over it"; zlib takes no bound of 0.
+/** Returns options that limit the output to `outputBytesMax`. `expectedBytes` sizes the first allocation. */
+function limitedOptions(codec: ZlibCodec, outputBytesMax: number, expectedBytes: number): ZlibOptions {
+  // The extra byte distinguishes reaching the limit from exceeding it, and zlib does not accept a limit of 0.
   const maxOutputLength = outputBytesMax + 1;
   const chunkSize = Math.max(64, Math.min(expectedBytes, maxOutputLength));
   if (codec !== "zstd") return { maxOutputLength, chunkSize };
@@ -66,10 +66,10 @@ function zlibFailure(codec: ZlibCodec, outputBytesMax: number, thrown: unknown):
 
 async function decompressZlib(codec: ZlibCodec, bytes: Uint8Array, outputBytesMax: number): Promise<Uint8Array> {
   const input = codec === "zstd" ? onlyZstdFrame(bytes) : bytes;
-  const options = boundedBy(codec, outputBytesMax, CHUNK_BYTES);
+  const options = limitedOptions(codec, outputBytesMax, CHUNK_BYTES);
   let output: Uint8Array;
   try {
-    output = await OPENING.run(() =>
+    output = await DECOMPRESSIONS.run(() =>
       call((done) => {
         if (codec === "gzip") nodeZlib().gunzip(input, options, done);
         else if (codec === "deflate") {
@@ -84,10 +84,9 @@ async function decompressZlib(codec: ZlibCodec, bytes: Uint8Array, outputBytesMa
   return output;
 }
 
-/** On this thread. */
-function decompressZlibNow(codec: "gzip" | "zstd", bytes: Uint8Array, outputBytesMax: number): Uint8Array {
+function decompressZlibSync(codec: "gzip" | "zstd", bytes: Uint8Array, outputBytesMax: number): Uint8Array {
   const input = codec === "zstd" ? onlyZstdFrame(bytes) : bytes;
-  const options = boundedBy(codec, outputBytesMax, codec === "gzip" ? gzipContentBytes(bytes) + 1 : CHUNK_BYTES);
+  const options = limitedOptions(codec, outputBytesMax, codec === "gzip" ? gzipContentBytes(bytes) + 1 : CHUNK_BYTES);
   let output: Uint8Array;
   try {
     output = codec === "gzip" ? nodeZlib().gunzipSync(input, options) : nodeZlib().zstdDecompressSync(input, options);
@@ -98,14 +97,17 @@ function decompressZlibNow(codec: "gzip" | "zstd", bytes: Uint8Array, outputByte
   return new Uint8Array(output.buffer, output.byteOffset, output.byteLength);
 }
 
-/** What the end of a gzip block says of its content's size (RFC 1952 §2.3.1): a hint, since anything may stand there. */
+/** Reads the uncompressed size from the gzip trailer (RFC 1952 §2.3.1). It is untrusted, so use it only as a hint. */
 function gzipContentBytes(bytes: Uint8Array): number {
   const at = bytes.length - 4;
   if (at < 0) return 0;
   return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
 }
 
-/** A high level's window may be larger than what our own reader and others allow, and no larger than the input is of use. */
+/**
+ * Caps the window: a high level's default may exceed what decoders allow, and a window larger than the input is
+ * useless.
+ */
 function zstdParameters(inputBytes: number, level: number | undefined): Record<number, number> {
   if (level === undefined) return {};
   const windowBits = Math.min(ZSTD_WINDOW_BITS_MIN, Math.max(10, Math.ceil(Math.log2(inputBytes + 1))));
@@ -115,7 +117,10 @@ function zstdParameters(inputBytes: number, level: number | undefined): Record<n
   };
 }
 
-/** Kafka's codecs: gzip and zstd from the runtime, in its thread pool; snappy and lz4 are ours, on this thread in slices. */
+/**
+ * Kafka's codecs. gzip and zstd run in the runtime's thread pool. snappy and lz4 are implemented here and run on the
+ * event loop, yielding during decompression.
+ */
 export const nodeCompression: Compression = {
   async compress(codec: Codec, bytes: Uint8Array, level?: number): Promise<Uint8Array> {
     switch (codec) {
@@ -141,9 +146,9 @@ export const nodeCompression: Compression = {
       case "zstd":
         return decompressZlib(codec, bytes, outputBytesMax);
       case "snappy":
-        return runYielding(openSnappy(bytes, outputBytesMax));
+        return runYielding(decompressSnappyInSlices(bytes, outputBytesMax));
       case "lz4":
-        return runYielding(openLz4(bytes, outputBytesMax));
+        return runYielding(decompressLz4InSlices(bytes, outputBytesMax));
     }
   },
 
@@ -153,7 +158,7 @@ export const nodeCompression: Compression = {
       switch (codec) {
         case "gzip":
         case "zstd":
-          return decompressZlibNow(codec, bytes, outputBytesMax);
+          return decompressZlibSync(codec, bytes, outputBytesMax);
         case "snappy":
           return decompressSnappy(bytes, outputBytesMax);
         case "lz4":

@@ -1,12 +1,12 @@
 import { setImmediate } from "node:timers";
 
-/** Work on the event loop that pauses after each slice: at each `yield` others may have their turn. */
+/** CPU-bound work on the event loop, divided into slices. Other tasks may run at each `yield`. */
 export type SlicedWork<Result> = Generator<void, Result, void>;
 
-/** Opened bytes after which work pauses: less than a millisecond. */
+/** Bytes to decompress per slice: less than a millisecond of work. */
 export const SLICE_BYTES = 256 * 1024;
 
-/** All of it at once. */
+/** Runs the work to completion without yielding. */
 export function runSync<Result>(work: SlicedWork<Result>): Result {
   while (true) {
     const step = work.next();
@@ -14,7 +14,7 @@ export function runSync<Result>(work: SlicedWork<Result>): Result {
   }
 }
 
-/** Lets everything else that is due run between two slices. */
+/** Runs the work, yielding to the event loop between slices. */
 export async function runYielding<Result>(work: SlicedWork<Result>): Promise<Result> {
   while (true) {
     const step = work.next();

@@ -1,16 +1,16 @@
 import { SentinelError } from "../../src/base/errors.ts";
 import type { DecompressionCodec } from "../../src/platform/compression.ts";
 
-/** The error for bytes that are not in the decoder's format. */
+/** The error for malformed compressed data. */
 export function corruptBlock(codec: DecompressionCodec, detail: string, cause?: unknown): SentinelError {
   return new SentinelError(
     "corrupt_batch",
-    `The ${codec} data is damaged: ${detail}`,
+    `The ${codec} data is corrupt: ${detail}`,
     cause === undefined ? {} : { cause },
   );
 }
 
-/** Null where the output would pass its bound. */
+/** Returns null if the output would exceed its limit. */
 export function unlessTooLarge(decompress: () => Uint8Array): Uint8Array | null {
   try {
     return decompress();
@@ -20,7 +20,7 @@ export function unlessTooLarge(decompress: () => Uint8Array): Uint8Array | null 
   }
 }
 
-/** What a decoder answers when the output would pass its bound. */
+/** The error for output that would exceed its limit. */
 export function blockTooLarge(codec: DecompressionCodec, outputBytesMax: number): SentinelError {
   return new SentinelError("too_large", `The ${codec} data expands to more than ${outputBytesMax} bytes`, {
     facts: { limit: outputBytesMax },

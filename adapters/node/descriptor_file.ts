@@ -1,7 +1,7 @@
 /**
- * A file by its descriptor, over node:fs with callbacks, as Bun and Node.js run it: every call in the runtime's thread
- * pool, with real positions (pread, pwrite). One descriptor serves reads, writes and syncs at once, since nothing in
- * either runtime or in the kernel queues them behind each other.
+ * File access for Bun and Node.js through the callback API of node:fs. Every call runs in the runtime's thread pool and
+ * is positional (pread, pwrite). One descriptor serves concurrent reads, writes and syncs, because neither the runtimes
+ * nor the kernel serialize them.
  */
 import * as fs from "node:fs";
 import type { OpenMode } from "../../src/platform/disk.ts";
@@ -56,7 +56,7 @@ class DescriptorFile implements RawFile {
   }
 }
 
-/** `moreFlags` of open(2) beside those of the mode. */
+/** `moreFlags` are added to the open(2) flags of the mode. */
 export function openDescriptor(path: string, mode: OpenMode, moreFlags = 0): Promise<number> {
   return call((done) => fs.open(path, FLAGS[mode] | moreFlags, FILE_MODE, done));
 }
@@ -78,8 +78,8 @@ export async function syncDirectory(path: string): Promise<void> {
   }
 }
 
-/** The first of the environment's variables `names` that holds a count of threads. */
-export function threadsBySetting(names: readonly string[]): number | null {
+/** Returns the first valid thread count among the environment variables `names`, or null. */
+export function threadsFromEnvironment(names: readonly string[]): number | null {
   for (const name of names) {
     const count = Number(process.env[name]);
     if (Number.isSafeInteger(count) && count > 0) return count;

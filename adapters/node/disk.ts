@@ -1,42 +1,46 @@
 /**
- * Node.js's disk. The pool for file calls has four threads unless `UV_THREADPOOL_SIZE` says otherwise. A sync that the
- * device holds up keeps its thread, so one thread is always left for reads, name lookups and compression.
+ * The `Disk` for Node.js. The file I/O pool has four threads unless `UV_THREADPOOL_SIZE` is set. A stalled sync
+ * occupies its thread, so one thread is always left for reads, DNS lookups and compression.
  */
 import { spawn } from "node:child_process";
 import { PlatformError } from "../../src/base/errors.ts";
 import type { Disk, DiskLock } from "../../src/platform/disk.ts";
-import { closeDescriptor, openDescriptor, openFile, syncDirectory, threadsBySetting } from "./descriptor_file.ts";
+import { closeDescriptor, openDescriptor, openFile, syncDirectory, threadsFromEnvironment } from "./descriptor_file.ts";
 import { errnoName } from "./errors.ts";
-import { type DiskFaults, makeDisk, type RawFileSystem } from "./file_system_disk.ts";
+import { createDisk, type DiskFaults, type RawFileSystem } from "./file_system_disk.ts";
 
-/** The machine's files. */
+/** Returns the host's file system. */
 export function nodeDisk(faults: DiskFaults = {}): Disk {
-  return makeDisk(rawFileSystem, faults);
+  return createDisk(rawFileSystem, faults);
 }
 
-/** libuv's own default. */
+/** The libuv default. */
 const POOL_THREADS_DEFAULT = 4;
-const poolThreads = threadsBySetting(["UV_THREADPOOL_SIZE"]) ?? POOL_THREADS_DEFAULT;
+const poolThreads = threadsFromEnvironment(["UV_THREADPOOL_SIZE"]) ?? POOL_THREADS_DEFAULT;
 
-/** macOS locks a file while it opens it (open(2)); node:fs has no names for these flags. */
+/** macOS can lock a file as part of open(2). node:fs has no constants for these flags. */
 const DARWIN_LOCK_FLAGS = 0x20 /* O_EXLOCK */ | 0x4 /* O_NONBLOCK */;
 
-/** What util-linux's and BusyBox's `flock` answer when another holds the lock. */
+/** The exit code of util-linux and BusyBox `flock` when the lock is already held. */
 const FLOCK_LOCKED = 1;
 
 /**
- * Takes flock(2) on an open file, for which Node.js has no call, by the command of that name. The lock belongs to the open
- * file, which the command shares with us, so it stays when the command has ended and is freed when we close or end.
+ * Acquires flock(2), which Node.js does not expose, by running the `flock` command. The lock belongs to the open file
+ * description shared with the child, so it outlives the command and is released when this process closes the file or
+ * exits.
  */
 function lockByCommand(path: string, descriptor: number): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const fail = (detail: string, cause?: unknown): void =>
       reject(new PlatformError("io", "lock", path, { detail, cause }));
     const child = spawn("flock", ["-x", "-n", "3"], { stdio: ["ignore", "ignore", "ignore", descriptor] });
-    child.on("error", (thrown) => fail("Node.js needs the command flock for it; install util-linux", thrown));
+    child.on(
+      "error",
+      (thrown) => fail("file locking on Node.js requires the flock command; install util-linux", thrown),
+    );
     child.on("close", (code, signal) => {
       if (code === 0 || code === FLOCK_LOCKED) resolve(code === 0);
-      else fail(`the command flock ended with ${code ?? signal}`);
+      else fail(`the flock command exited with ${code ?? signal}`);
     });
   });
 }
@@ -62,7 +66,7 @@ async function openLocked(path: string): Promise<number | null> {
 }
 
 const rawFileSystem: RawFileSystem = {
-  syncsAtOnceMax: Math.max(1, poolThreads - 1),
+  concurrentSyncsMax: Math.max(1, poolThreads - 1),
   open: openFile,
   syncDirectory,
 

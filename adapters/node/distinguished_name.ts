@@ -1,11 +1,11 @@
 /**
- * Whom a certificate was made out to, in the words of Kafka, which are Java's (`X500Principal.getName`, RFC 2253):
- * `CN=app,OU=Orders,O=Shop\, Inc.,C=DE`. Access rules name users so, and two certificates must never get one name by a
- * trick. The runtimes' own functions are no help there: they write commas, line ends and the order of parts in
- * different ways.
+ * Formats a certificate's subject as Kafka does (Java's `X500Principal.getName`, RFC 2253):
+ * `CN=app,OU=Orders,O=Shop\, Inc.,C=DE`. ACLs identify users by this string, so a crafted subject must never produce
+ * another subject's name. The runtimes' own formatters cannot be used, because they differ in how they handle commas,
+ * newlines and attribute order.
  */
 
-/** Attributes that have a name in RFC 2253. Others are written by their number, with the value's bytes. */
+/** Attributes with a short name in RFC 2253. Others are formatted as their OID with a hex value. */
 const NAMES: Readonly<Record<string, string>> = {
   "2.5.4.3": "CN",
   "2.5.4.6": "C",
@@ -23,12 +23,12 @@ const SET = 0x31;
 const OBJECT_ID = 0x06;
 /** `[0]`: a certificate's version. */
 const VERSION = 0xa0;
-/** UTF8String, PrintableString and IA5String: UTF-8 reads all three. */
-const TEXTS: ReadonlySet<number> = new Set([0x0c, 0x13, 0x16]);
-/** Bytes that a length may have: four are more than any certificate. */
+/** UTF8String, PrintableString and IA5String, all of which decode as UTF-8. */
+const STRING_TAGS: ReadonlySet<number> = new Set([0x0c, 0x13, 0x16]);
+/** The maximum size of a DER length field. Four bytes are enough for any certificate. */
 const LENGTH_BYTES_MAX = 4;
 
-/** One value of DER (X.690): its bytes from `start`, and its content from `content` to `end`. */
+/** One DER element (X.690). It begins at `start`, and its content spans `content` to `end`. */
 interface Element {
   readonly tag: number;
   readonly start: number;
@@ -36,7 +36,7 @@ interface Element {
   readonly end: number;
 }
 
-/** The subject of a certificate in DER, or null when there is none that can be read. */
+/** Returns the subject of a DER certificate, or null if it is empty or malformed. */
 export function distinguishedName(certificate: Uint8Array): string | null {
   try {
     const [signed] = childrenOf(certificate, elementAt(certificate, 0, certificate.length), SEQUENCE);
@@ -55,21 +55,21 @@ export function distinguishedName(certificate: Uint8Array): string | null {
 
 function elementAt(bytes: Uint8Array, start: number, limit: number): Element {
   const first = bytes[start + 1];
-  if (first === undefined) throw new RangeError("The value is cut off");
+  if (first === undefined) throw new RangeError("Truncated DER element");
   let content = start + 2;
   let length = first;
   if (first >= 0x80) {
     const count = first - 0x80;
-    if (count === 0 || count > LENGTH_BYTES_MAX) throw new RangeError("The length is not one of DER");
+    if (count === 0 || count > LENGTH_BYTES_MAX) throw new RangeError("Invalid DER length");
     length = 0;
     for (const end = content + count; content < end; content++) length = length * 256 + (bytes[content] ?? 0);
   }
-  if (content + length > limit) throw new RangeError("The value is longer than what it is in");
+  if (content + length > limit) throw new RangeError("DER element is longer than its parent");
   return { tag: bytes[start]!, start, content, end: content + length };
 }
 
 function childrenOf(bytes: Uint8Array, parent: Element | undefined, tag: number): Element[] {
-  if (parent?.tag !== tag) throw new RangeError("Another value was expected");
+  if (parent?.tag !== tag) throw new RangeError("Unexpected DER tag");
   const children: Element[] = [];
   for (let at = parent.content; at < parent.end;) {
     const child = elementAt(bytes, at, parent.end);
@@ -81,10 +81,10 @@ function childrenOf(bytes: Uint8Array, parent: Element | undefined, tag: number)
 
 function attributeText(bytes: Uint8Array, pair: Element): string {
   const [type, value] = childrenOf(bytes, pair, SEQUENCE);
-  if (type?.tag !== OBJECT_ID || value === undefined) throw new RangeError("An attribute has a type and a value");
+  if (type?.tag !== OBJECT_ID || value === undefined) throw new RangeError("An attribute must have a type and a value");
   const id = objectIdText(bytes.subarray(type.content, type.end));
   const name = NAMES[id];
-  if (name === undefined || !TEXTS.has(value.tag)) {
+  if (name === undefined || !STRING_TAGS.has(value.tag)) {
     const hex = Array.from(bytes.subarray(value.start, value.end), (byte) => byte.toString(16).padStart(2, "0"));
     return `${name ?? id}=#${hex.join("")}`;
   }
@@ -101,7 +101,7 @@ function objectIdText(content: Uint8Array): string {
     number = number * 128 + (byte & 0x7f);
     if (!Number.isSafeInteger(number)) throw new RangeError("The object id is too long");
     if (byte >= 0x80) continue;
-    // The first number holds two.
+    // The first number encodes the first two components.
     if (numbers.length === 0) numbers.push(Math.min(2, Math.floor(number / 40)));
     numbers.push(numbers.length === 1 ? number - numbers[0]! * 40 : number);
     number = 0;

@@ -1,4 +1,4 @@
-/** The variables that are Sentinel's; no other is read, but for those of AWS with a bucket. */
+/** Selects the `SENTINEL_*` variables. The only other configuration variables are the AWS ones for tiered storage. */
 export function sentinelEnvironment(all: Readonly<Record<string, string | undefined>>): ReadonlyMap<string, string> {
   const own = new Map<string, string>();
   for (const [name, value] of Object.entries(all)) {

@@ -1,6 +1,6 @@
 /**
- * One table from the operating system's error names to `PlatformErrorCode`s. Bun and Deno put the name in different
- * places, and Deno gives some failures (EFBIG, EDQUOT, EINTR) no `code` at all, only `os error 27` in the text.
+ * Maps operating system error names to `PlatformErrorCode`s. Bun and Deno expose the name differently, and some Deno
+ * errors (EFBIG, EDQUOT, EINTR) have no `code`, only a number such as `os error 27` in the message.
  */
 import { constants } from "node:os";
 import { PlatformError, type PlatformErrorCode } from "../../src/base/errors.ts";
@@ -33,7 +33,7 @@ const CODES: Readonly<Record<string, PlatformErrorCode>> = {
   ETIMEDOUT: "timed_out",
 };
 
-/** Names that only Deno's error classes carry. */
+/** Errors that Deno identifies only by their class. */
 const DENO_CLASSES: Readonly<Record<string, string>> = {
   BadResource: "EBADF",
   NotADirectory: "ENOTDIR",
@@ -47,7 +47,7 @@ const NAMES_BY_NUMBER = new Map<number, string>(
   Object.entries(constants.errno).map(([name, number]) => [number, name]),
 );
 
-/** The operating system's name of a failure (`ENOENT`), or null when nothing in the error tells it. */
+/** Returns the errno name of an error (`ENOENT`), or null if it cannot be determined. */
 export function errnoName(thrown: unknown): string | null {
   if (!(thrown instanceof Error)) return null;
   const { code, errno } = thrown as { code?: unknown; errno?: unknown };
@@ -59,7 +59,7 @@ export function errnoName(thrown: unknown): string | null {
   return DENO_CLASSES[thrown.name] ?? null;
 }
 
-/** Any failure of a runtime's call as a `PlatformError`; what has no name of its own is `io`. */
+/** Converts a runtime error to a `PlatformError`. Unrecognized errors get the code `io`. */
 export function platformError(thrown: unknown, operation: string, subject: string): PlatformError {
   if (thrown instanceof PlatformError) return thrown;
   const name = errnoName(thrown);

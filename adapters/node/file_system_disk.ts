@@ -1,19 +1,16 @@
 /**
- * The disk that the runtimes share: names, error codes, repeated calls, order of closing. What the runtimes do
- * differently (which call works off the event loop, what a descriptor allows at once) stands behind `RawFileSystem`.
+ * The `Disk` implementation shared by all runtimes: paths, error codes, retries and close ordering. `RawFileSystem`
+ * abstracts what differs, such as which calls run off the event loop and which may run concurrently on one descriptor.
+ * See each runtime's `disk.ts`.
  *
- * Reads are positional, by `node:fs` on both runtimes; so are Bun's writes. Deno's go through `FsFile`, one at a time,
- * since `node:fs` blocks its event loop while it writes. Deno has separate descriptors for reading, writing and
- * syncing (on Deno a read on the descriptor that is being synced waits for the sync, and its `FsFile` has no
- * positional read); Bun needs one. Bun's I/O pool has as many threads as cores, so at most cores − 1 syncs run at
- * once, and one stalled disk delays no read. The newest 2 MiB of each partition (64 MiB of a broker) stay in memory: a
- * consumer at the tail touches no file. A batch read from disk is verified once per process and region, before it is
- * served. Sockets are read in pieces of up to 512 KiB, so that most batches stay views of what came, from the socket
- * to the file and the tail cache, which counts the buffers that it keeps so, whole. Larger ones are put together once.
- * A large fetch must not hold up small requests: it is read in pieces of 1 MiB, since the memory for a read is zeroed
- * on the event loop, and Bun's socket, which takes megabytes at once on the same host, gives the others their turn
- * after each large write. A small produce beside clients that produce 0.9 MB and fetch 8 MB at a time then takes no
- * longer than in Kafka (`kafka-connections`).
+ * Related decisions in the I/O path:
+ * - The newest 2 MiB of each partition (64 MiB per broker) stay in memory, so a caught-up consumer causes no disk I/O.
+ * - A batch read from disk is verified once per process and region before it is served.
+ * - Sockets are read in chunks of up to 512 KiB, so most batches remain views of the received chunk all the way to the
+ *   file and the tail cache. The cache accounts for the full size of such buffers. Larger batches are reassembled once.
+ * - A large fetch must not delay small requests. It is read in 1 MiB pieces, because read buffers are zeroed on the
+ *   event loop, and Bun's socket yields after each large write. A small produce request alongside clients that produce
+ *   0.9 MB and fetch 8 MB at a time is then no slower than in Kafka (`kafka-connections` benchmark).
  */
 import { lstat, mkdir, readdir, rename, rmdir, statfs, unlink } from "node:fs/promises";
 import { Semaphore } from "../../src/base/async.ts";
@@ -22,12 +19,12 @@ import type { Disk, DiskFile, DiskLock, DiskSpace, FileStatus, OpenMode } from "
 import { errnoName, platformError } from "./errors.ts";
 import { coalesceSlices } from "./coalesce.ts";
 
-/** Mode of every file that we make: other users must not read a log. */
+/** The mode of every created file. Other users must not be able to read a log. */
 export const FILE_MODE = 0o600;
-/** writev's own limit on Linux and macOS (IOV_MAX). */
-export const SLICES_OF_ONE_WRITE_MAX = 1024;
+/** The writev limit on Linux and macOS (IOV_MAX). */
+export const WRITEV_SLICES_MAX = 1024;
 
-/** One open file as a runtime gives it. Calls fail with the runtime's own errors; reads and writes may be short. */
+/** A runtime's open file. Calls fail with the runtime's own errors, and reads and writes may be short. */
 export interface RawFile {
   read(position: number, into: Uint8Array): Promise<number>;
   write(position: number, slices: readonly Uint8Array[]): Promise<number>;
@@ -38,32 +35,32 @@ export interface RawFile {
   close(): Promise<void>;
 }
 
-/** What a runtime brings. */
+/** The runtime-specific file system operations. */
 export interface RawFileSystem {
   open(path: string, mode: OpenMode): Promise<RawFile>;
   syncDirectory(path: string): Promise<void>;
-  /** Null when another process or another open of the file holds the lock. */
+  /** Returns null if another process or another handle holds the lock. */
   lock(path: string): Promise<DiskLock | null>;
-  /** How many syncs may run at once and still leave the runtime a thread for reads. */
-  readonly syncsAtOnceMax: number;
+  /** The most concurrent syncs that still leave the runtime a thread for reads. */
+  readonly concurrentSyncsMax: number;
 }
 
-/** Faults that the conformance suite puts in; production gives none. */
+/** Fault injection hooks for the conformance suite. Unused in production. */
 export interface DiskFaults {
   /** Awaited inside every sync, before the real one. */
   readonly beforeSync?: (path: string) => Promise<void>;
-  /** One raw write takes no more than this many bytes, as a signal or a full disk may cause. */
+  /** Limits each raw write to this size, simulating the short writes caused by a signal or a full disk. */
   readonly writeBytesMax?: number;
-  /** Awaited before every raw write; what it throws is thrown by the write. */
+  /** Awaited before every raw write. If it throws, the write fails with that error. */
   readonly beforeWrite?: (path: string) => Promise<void>;
 }
 
-/** A disk over `raw`. */
-export function makeDisk(raw: RawFileSystem, faults: DiskFaults = {}): Disk {
+/** Creates a `Disk` on top of `raw`. */
+export function createDisk(raw: RawFileSystem, faults: DiskFaults = {}): Disk {
   return new NodeDisk(raw, faults);
 }
 
-/** Runs a call again for as long as a signal interrupts it, and turns its failure into a `PlatformError`. */
+/** Retries a call on EINTR and converts any other failure to a `PlatformError`. */
 async function attempt<Result>(operation: string, subject: string, call: () => Promise<Result>): Promise<Result> {
   while (true) {
     try {
@@ -82,7 +79,7 @@ class NodeDisk implements Disk {
   constructor(raw: RawFileSystem, faults: DiskFaults) {
     this.#raw = raw;
     this.#faults = faults;
-    this.#syncs = new Semaphore(raw.syncsAtOnceMax);
+    this.#syncs = new Semaphore(raw.concurrentSyncsMax);
   }
 
   async open(path: string, mode: OpenMode): Promise<DiskFile> {
@@ -97,7 +94,7 @@ class NodeDisk implements Disk {
 
   async status(path: string): Promise<FileStatus | null> {
     try {
-      const found = await attempt("look at", path, () => lstat(path));
+      const found = await attempt("stat", path, () => lstat(path));
       const kind = found.isFile() ? "file" : found.isDirectory() ? "directory" : "other";
       return { kind, sizeBytes: kind === "file" ? found.size : 0 };
     } catch (thrown) {
@@ -110,12 +107,12 @@ class NodeDisk implements Disk {
 
   async makeDirectory(path: string): Promise<void> {
     try {
-      await attempt("make directory", path, () => mkdir(path, { recursive: true, mode: 0o700 }));
+      await attempt("create directory", path, () => mkdir(path, { recursive: true, mode: 0o700 }));
     } catch (thrown) {
-      // The error for a path that is no directory has two codes. They depend on the runtime, and on whether it is the
-      // path itself or a parent.
+      // A path that is not a directory yields one of two codes, depending on the runtime and on whether it is the path
+      // itself or a parent.
       if (!(thrown instanceof PlatformError) || thrown.code !== "already_exists") throw thrown;
-      throw new PlatformError("not_a_directory", "make directory", path, { cause: thrown.cause });
+      throw new PlatformError("create directory", "make directory", path, { cause: thrown.cause });
     }
   }
 
@@ -142,7 +139,7 @@ class NodeDisk implements Disk {
   }
 
   async space(path: string): Promise<DiskSpace> {
-    const found = await attempt("measure", path, () => statfs(path));
+    const found = await attempt("stat", path, () => statfs(path));
     return { totalBytes: found.blocks * found.bsize, freeBytes: found.bavail * found.bsize };
   }
 }
@@ -183,12 +180,12 @@ class NodeDiskFile implements DiskFile {
       this.#mustBeWritable("write");
       let at = position;
       for (let rest = [...coalesceSlices(slices)]; rest.length > 0;) {
-        const now = this.#cutToFault(rest.slice(0, SLICES_OF_ONE_WRITE_MAX));
+        const now = this.#injectShortWrite(rest.slice(0, WRITEV_SLICES_MAX));
         const count = await attempt("write", this.#path, async () => {
           await this.#faults.beforeWrite?.(this.#path);
           return await this.#raw.write(at, now);
         });
-        if (count <= 0) throw new PlatformError("io", "write", this.#path, { detail: "nothing was taken" });
+        if (count <= 0) throw new PlatformError("io", "write", this.#path, { detail: "no bytes were written" });
         at += count;
         rest = withoutFirst(rest, count);
       }
@@ -211,7 +208,7 @@ class NodeDiskFile implements DiskFile {
   }
 
   sizeBytes(): Promise<number> {
-    return this.#run("measure", () => attempt("measure", this.#path, () => this.#raw.sizeBytes()));
+    return this.#run("stat", () => attempt("stat", this.#path, () => this.#raw.sizeBytes()));
   }
 
   close(): Promise<void> {
@@ -220,7 +217,7 @@ class NodeDiskFile implements DiskFile {
   }
 
   async #close(): Promise<void> {
-    // A descriptor's number is given to the next file that opens: a call that still runs would hit that file.
+    // Descriptor numbers are reused, so a call that is still running could hit the next file to be opened.
     if (this.#running > 0) await new Promise<void>((resolve) => this.#idle = resolve);
     await attempt("close", this.#path, () => this.#raw.close());
   }
@@ -235,20 +232,20 @@ class NodeDiskFile implements DiskFile {
     }
   }
 
-  /** The kernel's own answer is EBADF, which would be read as `closed`. */
+  /** The kernel would return EBADF, which maps to `closed`. */
   #mustBeWritable(operation: string): void {
     if (this.#isReadOnly) {
       throw new PlatformError("permission_denied", operation, this.#path, { detail: "opened for reading" });
     }
   }
 
-  #cutToFault(slices: readonly Uint8Array[]): readonly Uint8Array[] {
+  #injectShortWrite(slices: readonly Uint8Array[]): readonly Uint8Array[] {
     const bytesMax = this.#faults.writeBytesMax;
     return bytesMax === undefined ? slices : [slices[0]!.subarray(0, bytesMax)];
   }
 }
 
-/** `slices` after their first `count` bytes. */
+/** Returns `slices` without their first `count` bytes. */
 function withoutFirst(slices: readonly Uint8Array[], count: number): Uint8Array[] {
   let index = 0;
   let left = count;

@@ -1,4 +1,4 @@
-/** One connection of the HTTP server: request after request, each with its time and its bounds. */
+/** One HTTP connection. It serves requests sequentially and enforces their timeouts and size limits. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
@@ -13,21 +13,24 @@ import { readBody, readHead, type RequestHead } from "./http_request.ts";
 
 export type Handler = (request: Request, context: RequestContext) => Response | Promise<Response>;
 
-/** After a refusal, the peer's bytes are read and dropped for this long: a reset would take the answer from it. */
+/**
+ * After a rejection, input is read and discarded for this long, because a reset could make the client lose the
+ * response.
+ */
 const LINGER_MS = 1_000;
 const LINGER_BYTES_MAX = 8 * 1024 * 1024;
 
-/** The end of an answer up to this size is copied, so that it goes out with its head. */
+/** A final chunk up to this size is copied, so that it is sent together with the headers. */
 const JOINED_BYTES_MAX = 16 * 1024;
 
-/** A large answer over TLS goes out in pieces of this size: each must be taken in time. */
+/** A large response over TLS is written in pieces of this size, each with its own stall timeout. */
 const ENCRYPTED_PIECE_BYTES = 256 * 1024;
 
-/** What all connections of a server share. */
+/** State shared by all connections of a server. */
 export interface ConnectionHost {
   readonly clock: Clock;
   readonly bodyDeadlines: TimeoutQueue;
-  /** How long a new connection may take for its first head, and an old one for the next. */
+  /** Timeouts for the headers of a connection's first request, and of each later request. */
   readonly headDeadlines: TimeoutQueue;
   readonly idleDeadlines: TimeoutQueue;
   readonly handler: Handler;
@@ -47,14 +50,14 @@ export class HttpConnection {
   readonly #host: ConnectionHost;
   readonly #peer: string;
   readonly #tls: TlsPeer | null;
-  /** Requests that came before the one in work was answered. */
+  /** Pipelined requests waiting for the in-flight request to complete. */
   readonly #waiting: Exchange[] = [];
   #inFlight: Exchange | null = null;
   #isKeptOpen = false;
   #abort: AbortController | null = null;
   #stream: ReadableStreamDefaultReader<Uint8Array> | null = null;
   #onAbort: () => void = () => {};
-  #endHeadTime: () => void = () => {};
+  #cancelHeadTimeout: () => void = () => {};
 
   constructor(socket: Socket, tls: TlsPeer | null, host: ConnectionHost) {
     this.#socket = socket;
@@ -62,34 +65,38 @@ export class HttpConnection {
     this.#host = host;
     this.#peer = formatAddress({ host: socket.remoteAddress ?? "", port: socket.remotePort ?? 0 });
     socket.on("error", () => {});
-    socket.once("close", () => this.#leave());
+    socket.once("close", () => this.#onClose());
     if (tls === null) return;
     socket.setTimeout(host.options.idleMsMax, () => socket.destroy());
-    this.#beginHeadTime(host.headDeadlines);
+    this.#startHeadTimeout(host.headDeadlines);
   }
 
-  /** Bun's `node:http` keeps no time on connections that it did not accept itself, as the encrypted ones. */
-  #beginHeadTime(deadlines: TimeoutQueue): void {
+  /**
+   * Bun's `node:http` applies no timeouts to connections that it did not accept itself, which includes TLS connections.
+   */
+  #startHeadTimeout(deadlines: TimeoutQueue): void {
     if (this.#tls !== null && !this.#socket.destroyed) {
-      this.#endHeadTime = deadlines.begin(() => this.#socket.destroy());
+      this.#cancelHeadTimeout = deadlines.start(() => this.#socket.destroy());
     }
   }
 
-  /** Serves a request when those before it are answered. */
-  take(incoming: IncomingMessage, outgoing: ServerResponse): void {
-    this.#endHeadTime();
+  /** Serves a request once all earlier requests have completed. */
+  enqueue(incoming: IncomingMessage, outgoing: ServerResponse): void {
+    this.#cancelHeadTimeout();
     if (this.#inFlight === null) return void this.#serve({ incoming, outgoing });
-    // Node would call the handler for all that a peer sends ahead, and read on: that is without bound.
+    // Otherwise Node would keep reading and dispatching pipelined requests without limit.
     this.#waiting.push({ incoming, outgoing });
     this.#socket.pause();
   }
 
-  endIfIdle(): void {
+  closeIfIdle(): void {
     if (this.#inFlight === null) this.#socket.destroy();
   }
 
-  /** Whether bytes that cannot be read may be answered: not in front of or within the answer of another request. */
-  mayRefuse(): boolean {
+  /**
+   * Whether an error response to unparsable input may be sent, which must not precede or interrupt another response.
+   */
+  canReject(): boolean {
     if (!this.#socket.writable) return false;
     return this.#inFlight === null || (!this.#inFlight.incoming.complete && !this.#inFlight.outgoing.headersSent);
   }
@@ -102,7 +109,7 @@ export class HttpConnection {
       try {
         await this.#serveOne(next);
       } catch {
-        // The peer has left, was too slow, or the answer failed after its head was sent: no error can be sent.
+        // The client disconnected or stalled, or the response failed after its headers. No error can be sent.
         this.#socket.destroy();
       } finally {
         this.#inFlight = null;
@@ -113,7 +120,7 @@ export class HttpConnection {
       next = this.#waiting.shift();
       if (next !== undefined && this.#waiting.length === 0) this.#socket.resume();
     }
-    this.#beginHeadTime(this.#host.idleDeadlines);
+    this.#startHeadTimeout(this.#host.idleDeadlines);
   }
 
   async #serveOne({ incoming, outgoing }: Exchange): Promise<void> {
@@ -127,9 +134,9 @@ export class HttpConnection {
       response = await this.#handle(incoming, head, handler);
     }
     if (this.#socket.destroyed) {
-      // Cancel the body now: the connection's end was already reported.
+      // The close event has already fired, so cancel the body here.
       await response.body?.cancel();
-      throw gone();
+      throw disconnected();
     }
     const closes = !incoming.complete || typeof head === "number" || this.#host.isStopping();
     if (this.#isKeptOpen) this.#socket.setTimeout(options.writeStallMsMax);
@@ -140,7 +147,7 @@ export class HttpConnection {
         this.#stream = reader;
         if (this.#isKeptOpen) this.#socket.setTimeout(0);
       },
-      taken: () => this.#taken(outgoing),
+      drained: () => this.#drained(outgoing),
     });
     if (!incoming.complete) {
       if (last !== null) outgoing.write(last);
@@ -148,26 +155,26 @@ export class HttpConnection {
       await this.#linger(incoming);
     }
     while (this.#tls !== null && last !== null && last.length > ENCRYPTED_PIECE_BYTES) {
-      const isTaken = outgoing.write(last.subarray(0, ENCRYPTED_PIECE_BYTES));
+      const canWriteMore = outgoing.write(last.subarray(0, ENCRYPTED_PIECE_BYTES));
       last = last.subarray(ENCRYPTED_PIECE_BYTES);
-      if (!isTaken) await this.#taken(outgoing);
+      if (!canWriteMore) await this.#drained(outgoing);
     }
     if (this.#isKeptOpen) this.#socket.setTimeout(options.writeStallMsMax);
-    const endStall = this.#beginStall();
+    const cancelStallTimeout = this.#startStallTimeout();
     await new Promise<void>((resolve, reject) => {
-      if (this.#socket.destroyed) return reject(gone());
-      this.#onAbort = () => reject(gone());
+      if (this.#socket.destroyed) return reject(disconnected());
+      this.#onAbort = () => reject(disconnected());
       if (last === null) outgoing.end(resolve);
-      // Deno encrypts a text's UTF-8 and not its bytes.
+      // With TLS, write bytes: Deno would encrypt the string's UTF-8 encoding instead of its Latin-1 bytes.
       else if (last.length > JOINED_BYTES_MAX || this.#tls !== null) outgoing.end(last, resolve);
-      // As text it is joined with the head; bytes beside it would be a gathered write, which is a fifth of Deno's time.
+      // A string is joined with the headers. Bytes would need a vectored write, which costs a fifth of Deno's time.
       else outgoing.end(Buffer.from(last.buffer, last.byteOffset, last.length).toString("latin1"), "latin1", resolve);
     });
-    endStall();
+    cancelStallTimeout();
   }
 
-  /** The same for a peer that takes nothing: the socket's own time-out does not see it there. */
-  #beginStall(): Cancel {
+  /** Times out a TLS client that stops reading, which the socket's own timeout does not detect. */
+  #startStallTimeout(): Cancel {
     const { clock, options: { writeStallMsMax } } = this.#host;
     return this.#tls === null ? () => {} : clock.after(writeStallMsMax, () => this.#socket.destroy());
   }
@@ -182,10 +189,10 @@ export class HttpConnection {
     try {
       request = new Request(head.url, { method: incoming.method!, headers: head.headers });
     } catch {
-      // The parser accepted something that `Request` refuses.
+      // The parser accepted something that `Request` rejects.
       return new Response(null, { status: 400 });
     }
-    // A signal is made when somebody asks for it: most handlers do not, and it costs as much as the parsing.
+    // Create the signal lazily. Most handlers never use it, and it costs as much as parsing the request.
     Object.defineProperty(request, "signal", { get: () => (this.#abort ??= new AbortController()).signal });
     try {
       return await handler(request, {
@@ -204,30 +211,30 @@ export class HttpConnection {
     this.#socket.setTimeout(0);
   }
 
-  /** Waits until the socket has taken what was written. A peer that takes nothing holds bytes that others need. */
-  async #taken(outgoing: ServerResponse): Promise<void> {
+  /** Waits for the socket to drain, with a timeout so that a stalled client cannot hold memory indefinitely. */
+  async #drained(outgoing: ServerResponse): Promise<void> {
     if (this.#isKeptOpen) this.#socket.setTimeout(this.#host.options.writeStallMsMax);
-    const endStall = this.#beginStall();
+    const cancelStallTimeout = this.#startStallTimeout();
     await new Promise<void>((resolve, reject) => {
-      if (this.#socket.destroyed) return reject(gone());
-      this.#onAbort = () => reject(gone());
+      if (this.#socket.destroyed) return reject(disconnected());
+      this.#onAbort = () => reject(disconnected());
       outgoing.once("drain", resolve);
     });
-    endStall();
+    cancelStallTimeout();
     this.#onAbort = () => {};
     if (this.#isKeptOpen) this.#socket.setTimeout(0);
   }
 
   /** Aborts the work for this connection. */
-  #leave(): void {
-    const reason = gone();
-    this.#endHeadTime();
+  #onClose(): void {
+    const reason = disconnected();
+    this.#cancelHeadTimeout();
     this.#abort?.abort(reason);
     this.#stream?.cancel(reason).catch(() => {});
     this.#onAbort();
   }
 
-  /** Reads what the peer still sends, for a while: the connection ends after it. */
+  /** Briefly discards remaining input before the connection is closed. */
   #linger(incoming: IncomingMessage): Promise<void> {
     return new Promise((resolve) => {
       let leftBytes = LINGER_BYTES_MAX;
@@ -248,23 +255,23 @@ export class HttpConnection {
   }
 }
 
-const gone = (): SentinelError => new SentinelError("shutting_down", "The peer has left");
+const disconnected = (): SentinelError => new SentinelError("shutting_down", "The client disconnected");
 
-const REFUSALS: Readonly<Record<string, readonly [status: number, title: string]>> = {
+const PARSE_ERROR_STATUSES: Readonly<Record<string, readonly [status: number, title: string]>> = {
   HPE_HEADER_OVERFLOW: [431, "Request Header Fields Too Large"],
   HPE_CHUNK_EXTENSIONS_OVERFLOW: [413, "Content Too Large"],
   ERR_HTTP_REQUEST_TIMEOUT: [408, "Request Timeout"],
 };
 
-/** Answers what never became a request, and ends the connection. */
-export function refuseConnection(socket: Socket, code: string | undefined): void {
-  const [status, title] = REFUSALS[code ?? ""] ?? [400, "Bad Request"];
+/** Sends an error response to input that could not be parsed as a request, and closes the connection. */
+export function rejectConnection(socket: Socket, code: string | undefined): void {
+  const [status, title] = PARSE_ERROR_STATUSES[code ?? ""] ?? [400, "Bad Request"];
   const body = JSON.stringify({ type: "about:blank", title, status });
   socket.end(
     `HTTP/1.1 ${status} ${title}\r\ncontent-type: application/problem+json\r\ncontent-length: ${body.length}\r\n` +
       `connection: close\r\n\r\n${body}`,
   );
-  // What it still sends is read and dropped.
+  // Discard any further input.
   socket.resume();
   const timer = setTimeout(() => socket.destroy(), LINGER_MS);
   socket.once("close", () => clearTimeout(timer));

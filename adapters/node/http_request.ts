@@ -1,4 +1,4 @@
-/** What `node:http` has read of a request, as the `Request` that a handler gets. */
+/** Converts a `node:http` request to the parts of the `Request` that a handler receives. */
 import type { IncomingMessage } from "node:http";
 import { SentinelError } from "../../src/base/errors.ts";
 import { concatBytes } from "../../src/bytes/concat.ts";
@@ -14,7 +14,10 @@ export interface RequestHead {
   readonly headers: [name: string, value: string][];
 }
 
-/** The head, or the status with which it is refused: what the parser takes and two readers could understand in two ways. */
+/**
+ * Returns the URL and headers, or an error status for a request that `node:http` accepts but that is ambiguous or too
+ * large.
+ */
 export function readHead(
   incoming: IncomingMessage,
   headerBytesMax: number,
@@ -29,18 +32,18 @@ export function readHead(
     const value = rawHeaders[index + 1]!;
     headerBytes += name.length + value.length + 4;
     if (name.length === 4 && name.toLowerCase() === "host") {
-      // Which of two a proxy went by cannot be known (RFC 9112 §3.2).
+      // With two Host headers, it is unknown which one a proxy used (RFC 9112 §3.2).
       if (host !== null) return 400;
       host = value;
     }
     headers.push([name, value]);
   }
-  // Node refuses it before (RFC 9112 §3.2); Bun's `node:http` lets it through on connections that it did not accept itself.
+  // Node rejects this itself (RFC 9112 §3.2), but Bun's `node:http` allows it on connections that it did not accept.
   if (host === null && incoming.httpVersion === "1.1") return 400;
-  // Only "chunked" has a meaning here, which HTTP/1.0 does not know (RFC 9112 §6.1); the parser looks at the end alone.
+  // Only "chunked" is supported, and not in HTTP/1.0 (RFC 9112 §6.1). The parser checks only the last encoding.
   const encoding = incoming.headers["transfer-encoding"];
   if (encoding !== undefined && (encoding.toLowerCase() !== "chunked" || incoming.httpVersion === "1.0")) return 400;
-  // The parser counts names and values only: many short headers take far more room than it thinks.
+  // The parser counts only names and values, so it underestimates the size of many short headers.
   if (headerBytes > headerBytesMax) return 431;
   const url = absoluteUrl(target, `${scheme}://${host ?? "localhost"}`);
   return url === null || (host !== null && !HOST.test(host)) ? 400 : { url, headers };
@@ -52,32 +55,32 @@ function absoluteUrl(target: string, origin: string): string | null {
 }
 
 export interface BodyLimits {
-  /** Of `bodyMsMax`, and shared by the requests of a listener. */
+  /** The `bodyMsMax` timeout queue, shared by all requests of a listener. */
   readonly deadlines: TimeoutQueue;
   readonly bodyBytesMax: number;
   readonly bodyMsMax: number;
 }
 
-/** The body, whole, bounded in bytes and in time: see `RequestContext.readBody`. */
+/** Reads the complete body within the size and time limits. See `RequestContext.readBody`. */
 export async function readBody(
   incoming: IncomingMessage,
-  bounds: BodyLimits,
+  limits: BodyLimits,
   onBytes: (count: number) => void = () => {},
 ): Promise<Uint8Array> {
   const { "content-length": declared, "transfer-encoding": encoding } = incoming.headers;
   if (encoding === undefined && Number(declared ?? 0) === 0) return new Uint8Array(0);
-  if (Number(declared ?? 0) > bounds.bodyBytesMax) throw bodyTooLarge(bounds.bodyBytesMax);
+  if (Number(declared ?? 0) > limits.bodyBytesMax) throw bodyTooLarge(limits.bodyBytesMax);
   if (declared !== undefined) onBytes(Number(declared));
   const chunks: Uint8Array[] = [];
   let length = 0;
   let cancelTimer: Cancel = () => {};
   try {
     await new Promise<void>((resolve, reject) => {
-      cancelTimer = bounds.deadlines.begin(() => reject(bodyTooSlow(bounds.bodyMsMax)));
+      cancelTimer = limits.deadlines.start(() => reject(bodyTooSlow(limits.bodyMsMax)));
       incoming.on("data", (piece: Uint8Array) => {
         try {
           length += piece.length;
-          if (length > bounds.bodyBytesMax) throw bodyTooLarge(bounds.bodyBytesMax);
+          if (length > limits.bodyBytesMax) throw bodyTooLarge(limits.bodyBytesMax);
           if (declared === undefined) onBytes(piece.length);
           chunks.push(piece);
         } catch (thrown) {
@@ -85,11 +88,11 @@ export async function readBody(
         }
       });
       incoming.on("end", resolve);
-      incoming.on("error", () => reject(cutOff()));
-      incoming.on("close", () => reject(cutOff()));
+      incoming.on("error", () => reject(unreadableBody()));
+      incoming.on("close", () => reject(unreadableBody()));
     });
   } catch (thrown) {
-    // The rest, if any comes, is the connection's to read away.
+    // The connection discards any remaining input.
     incoming.pause();
     incoming.removeAllListeners("data");
     throw thrown;
@@ -99,5 +102,5 @@ export async function readBody(
   return concatBytes(chunks);
 }
 
-const cutOff = (): SentinelError =>
-  new SentinelError("invalid_request", "The body cannot be read: it is damaged or cut off");
+const unreadableBody = (): SentinelError =>
+  new SentinelError("invalid_request", "Cannot read the request body: it is malformed or truncated");

@@ -1,30 +1,31 @@
-/** A handler's `Response`, written by `node:http`. */
+/** Writes a handler's `Response` through `node:http`. */
 import type { ServerResponse } from "node:http";
 
 export type BodyReader = ReadableStreamDefaultReader<Uint8Array<ArrayBuffer>>;
 
-/** A larger piece is written in parts, so that a slow reader's progress can be seen. */
+/** Larger chunks are written in parts, so that the progress of a slow client is visible. */
 const WRITE_BYTES_MAX = 256 * 1024;
 
-export interface AnswerHooks {
-  /** The connection ends after this answer. */
+export interface ResponseHooks {
+  /** Whether to close the connection after this response. */
   readonly closes: boolean;
-  /** The request said so: its answer may be a stream. */
+  /** Whether the handler called `keepOpen`, in which case the response may be a stream. */
   readonly isKeptOpen: boolean;
-  /** Told the reader of a body that may take long, so that it can be ended when the peer leaves. */
+  /** Receives the reader of a streaming body, so that it can be canceled when the client disconnects. */
   readonly onStream: (reader: BodyReader) => void;
-  /** Waits until what was written has been taken; fails when the peer has left or takes nothing. */
-  readonly taken: () => Promise<void>;
+  /** Waits for the socket to drain. Fails if the client disconnects or stalls. */
+  readonly drained: () => Promise<void>;
 }
 
 /**
- * Writes all but the last piece, which it gives back: head, body and end then go out in one packet. The answer to a
- * request that is kept open goes piece by piece, as its reader takes it: in chunks, unless it brings a Content-Length.
+ * Writes the response except for its final chunk, which it returns so that the headers, body and terminator can be sent
+ * in one packet. The response to a `keepOpen` request is streamed with backpressure, using chunked encoding unless it
+ * has a Content-Length.
  */
 export async function writeResponse(
   response: Response,
   outgoing: ServerResponse,
-  hooks: AnswerHooks,
+  hooks: ResponseHooks,
 ): Promise<Uint8Array | null> {
   const isBodyless = outgoing.req.method === "HEAD" || response.status === 204 || response.status === 304;
   if (isBodyless || response.body === null) {
@@ -33,11 +34,11 @@ export async function writeResponse(
     return null;
   }
   if (!hooks.isKeptOpen) {
-    // Whole at once: its stream would cost more than all the rest.
-    const whole = new Uint8Array(await response.arrayBuffer());
-    writeHead(response, outgoing, hooks.closes, whole.length);
-    if (whole.length <= WRITE_BYTES_MAX) return whole;
-    await writePiece(whole, outgoing, hooks);
+    // Read the body in one call, because streaming it would dominate the cost of the request.
+    const body = new Uint8Array(await response.arrayBuffer());
+    writeHead(response, outgoing, hooks.closes, body.length);
+    if (body.length <= WRITE_BYTES_MAX) return body;
+    await writePiece(body, outgoing, hooks);
     return null;
   }
   const reader = response.body.getReader() as BodyReader;
@@ -49,15 +50,15 @@ export async function writeResponse(
     }
     return null;
   } catch (thrown) {
-    // Tell the body's source that it is no longer read. It may have failed itself: then there is nothing to end.
+    // Cancel the body's source. If the source itself failed, there is nothing to cancel.
     await reader.cancel(thrown).catch(() => {});
     throw thrown;
   }
 }
 
-async function writePiece(piece: Uint8Array, outgoing: ServerResponse, hooks: AnswerHooks): Promise<void> {
+async function writePiece(piece: Uint8Array, outgoing: ServerResponse, hooks: ResponseHooks): Promise<void> {
   for (let at = 0; at < piece.length; at += WRITE_BYTES_MAX) {
-    if (!outgoing.write(piece.subarray(at, at + WRITE_BYTES_MAX))) await hooks.taken();
+    if (!outgoing.write(piece.subarray(at, at + WRITE_BYTES_MAX))) await hooks.drained();
   }
 }
 

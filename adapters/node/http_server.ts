@@ -1,8 +1,7 @@
 /**
- * The HTTP server over `node:http`: what reads and writes HTTP/1.1 is the runtime's. It is not `Deno.serve`, which has no
- * time-outs and no bounds: slow heads, slow bodies and idle connections stay open for ever (measured, Deno 2.9.6), and
- * nothing in its interface can end them. Left to us: one request of a connection at a time, the bounds of a body, and
- * connections that end as they should.
+ * The HTTP/1.1 server based on `node:http`. Deno uses it too, because `Deno.serve` has no timeouts or limits: slow
+ * headers, slow bodies and idle connections stay open forever (measured with Deno 2.9.6), and its API cannot close
+ * them. This adapter adds sequential request handling per connection, body limits and orderly connection shutdown.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
@@ -14,16 +13,16 @@ import type { ServerIdentity, TlsPeer } from "../../src/platform/tls.ts";
 import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "./errors.ts";
 import { listenTls } from "./tls_listener.ts";
-import { type Handler, HttpConnection, refuseConnection } from "./http_connection.ts";
+import { type Handler, HttpConnection, rejectConnection } from "./http_connection.ts";
 
-/** How often node looks for heads and bodies that are late, as a part of the shortest time that one may take. */
+/** How many times per header timeout Node checks for overdue headers and bodies. */
 const CHECKS_PER_TIMEOUT = 10;
 const CHECK_MS_MAX = 1_000;
 
-export function makeHttpServer(clock: Clock): HttpServer {
+export function createHttpServer(clock: Clock): HttpServer {
   return {
     async listen(address, handler, options): Promise<HttpListener> {
-      const server = makeServer(options);
+      const server = createNodeServer(options);
       const peers = new Map<Socket, TlsPeer>();
       const listener = options.identity === undefined
         ? await listen(server, address)
@@ -33,17 +32,17 @@ export function makeHttpServer(clock: Clock): HttpServer {
   };
 }
 
-function makeServer(options: HttpServerOptions): Server {
+function createNodeServer(options: HttpServerOptions): Server {
   const server = createServer({
     headersTimeout: options.headerMsMax,
-    // Of the request as a whole. A body that the handler reads piece by piece has its own time, which ends before.
+    // Covers the entire request. `readBody` has its own timeout, which expires first.
     requestTimeout: options.headerMsMax + options.bodyMsMax,
     keepAliveTimeout: options.idleMsMax,
     connectionsCheckingInterval: Math.min(CHECK_MS_MAX, Math.ceil(options.headerMsMax / CHECKS_PER_TIMEOUT)),
     maxHeaderSize: options.headerBytesMax,
     noDelay: true,
   });
-  // Above a count of headers node drops the others without a word. Their bytes are bounded, so they need no count.
+  // Node silently drops headers above this count. Their total size is limited, so no count limit is needed.
   server.maxHeadersCount = 0;
   server.maxConnections = options.connectionsMax;
   server.setTimeout(options.idleMsMax);
@@ -63,7 +62,7 @@ async function listen(server: Server, address: Address): Promise<Listener> {
   };
 }
 
-/** `server` gets the connections of a TLS listener, as if it had accepted them itself. */
+/** Passes the connections of a TLS listener to `server` as if it had accepted them itself. */
 async function listenEncrypted(
   server: Server,
   address: Address,
@@ -78,8 +77,8 @@ async function listenEncrypted(
     socket.once("close", () => peers.delete(socket));
     server.emit("connection", socket);
   });
-  // From here on node looks for late heads, as it does for a server that listens itself. Deno ends a connection after its
-  // first request when the server does not listen.
+  // Pretend to be listening. Node then checks for overdue headers, and Deno would otherwise close each connection after
+  // its first request.
   let isOpen = true;
   Object.defineProperty(server, "listening", { get: () => isOpen });
   server.emit("listening");
@@ -94,7 +93,7 @@ async function listenEncrypted(
 
 interface Served {
   readonly listener: Listener;
-  /** By connection; those that are not encrypted are not there. */
+  /** The TLS identity of each connection. Plaintext connections have no entry. */
   readonly peers: ReadonlyMap<Socket, TlsPeer>;
   readonly clock: Clock;
   readonly handler: Handler;
@@ -120,23 +119,23 @@ function serve(server: Server, { listener, peers, clock, handler, options }: Ser
       if (openRequests === 0) onDrained?.();
     },
   };
-  // A failed accept (a peer that left again, no descriptor for it) is not the listener's end.
+  // A failed accept (the peer disconnected, or no descriptor was available) must not stop the listener.
   server.on("error", () => {});
   server.on("connection", (socket: Socket) => {
     connections.set(socket, new HttpConnection(socket, peers.get(socket) ?? null, shared));
     socket.once("close", () => connections.delete(socket));
   });
   server.on("request", (incoming: IncomingMessage, outgoing: ServerResponse) => {
-    connections.get(incoming.socket)?.take(incoming, outgoing);
+    connections.get(incoming.socket)?.enqueue(incoming, outgoing);
   });
-  const refused = new WeakSet<Socket>();
+  const rejected = new WeakSet<Socket>();
   server.on("clientError", (error: Error & { code?: string }, socket: Socket) => {
-    // On encrypted connections node goes on parsing, and tells of what follows too: the answer is still on its way.
-    if (refused.has(socket)) return;
-    refused.add(socket);
+    // On TLS connections, Node keeps parsing and reports further errors while the first error response is being sent.
+    if (rejected.has(socket)) return;
+    rejected.add(socket);
     const connection = connections.get(socket);
-    if (connection === undefined || !connection.mayRefuse()) socket.destroy();
-    else refuseConnection(socket, error.code);
+    if (connection === undefined || !connection.canReject()) socket.destroy();
+    else rejectConnection(socket, error.code);
   });
   return {
     address: listener.address,
@@ -144,11 +143,11 @@ function serve(server: Server, { listener, peers, clock, handler, options }: Ser
     close: () => listener.close(),
     async stop(deadlineMs) {
       isStopping = true;
-      // With TLS the server does not listen itself, and is closed at once.
+      // With TLS, `server` is not actually listening and closes immediately.
       const closed = new Promise<void>((resolve) => server.close(() => resolve()));
       await listener.close();
-      // Not `closeIdleConnections`: it does not know those that never sent a request.
-      for (const connection of connections.values()) connection.endIfIdle();
+      // `closeIdleConnections` would miss connections that never sent a request.
+      for (const connection of connections.values()) connection.closeIfIdle();
       if (openRequests > 0) {
         await new Promise<void>((resolve) => {
           const cancel = clock.after(deadlineMs, resolve);

@@ -1,4 +1,6 @@
-/** Modules of the runtime that are loaded at their first use. Each costs milliseconds that many brokers need not pay. */
+/**
+ * Runtime modules that are loaded on first use. Each adds milliseconds to startup, and many brokers never need them.
+ */
 
 export const nodeCrypto = () => process.getBuiltinModule("node:crypto");
 export const nodeZlib = () => process.getBuiltinModule("node:zlib");

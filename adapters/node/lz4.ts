@@ -11,9 +11,9 @@
  *     then blocks: 4 length (highest bit: stored as it is); data; 4 checksum, if flagged
  *     4  zero; 4 content checksum, if flagged
  *
- * We write independent blocks of 64 KiB without checksums (the batch has its own), as Kafka's Java does: its reader
- * refuses blocks that refer to each other. We read those too. The npm package `lz4js` is not used: it writes blocks that
- * refer to each other with a descriptor that says so, and on bad input it loops for ever and reads what is not there.
+ * Like Kafka's Java implementation, the compressor writes independent 64 KiB blocks without checksums (the batch has
+ * its own), because Kafka's reader rejects linked blocks. The decompressor also accepts linked blocks. The npm package
+ * `lz4js` is not used because it writes linked blocks, and on invalid input it loops forever and reads out of bounds.
  */
 import { blockTooLarge, corruptBlock } from "./corrupt_block.ts";
 import { COPY_MARGIN_BYTES, copyWords, repeatBytes, SHORT_COPY_BYTES_MAX, viewOf } from "./copy_bytes.ts";
@@ -28,7 +28,7 @@ const FLAG_CONTENT_CHECKSUM = 0x04;
 const FLAG_DICTIONARY = 0x01;
 const STORED = 0x80000000;
 const BLOCK_BYTES = 64 * 1024;
-/** A length byte of 255 adds as many bytes: no block expands more. */
+/** The maximum expansion ratio: one length byte adds at most 255 output bytes. */
 const EXPANSION_MAX = 255;
 const HASH_BITS = 12;
 /** The format's end rules: the last match starts at least 12 bytes before the end, the last 5 bytes are literals. */
@@ -45,10 +45,10 @@ function setU32(output: Uint8Array, to: number, value: number): void {
   output[to + 3] = value >>> 24;
 }
 
-/** `bytes` as one frame. */
+/** Compresses `bytes` into one frame. */
 export function compressLz4(bytes: Uint8Array): Uint8Array {
   const blockCount = Math.ceil(bytes.length / BLOCK_BYTES);
-  // A block that does not shrink is stored; until that is known it may grow by its length bytes.
+  // An incompressible block is stored as is, but the attempt may exceed its size by the length bytes.
   const output = new Uint8Array(7 + bytes.length + blockCount * 4 + Math.ceil(BLOCK_BYTES / 255) + 16 + 4);
   setU32(output, 0, MAGIC);
   output[4] = 0x40 | FLAG_INDEPENDENT;
@@ -72,13 +72,13 @@ export function compressLz4(bytes: Uint8Array): Uint8Array {
   return output.slice(0, to + 4);
 }
 
-/** Opens one frame that fills `bytes`. Errors: `corrupt_batch`, `too_large`. */
+/** Decompresses exactly one frame. Throws `corrupt_batch` or `too_large`. */
 export function decompressLz4(bytes: Uint8Array, outputBytesMax: number): Uint8Array {
-  return runSync(openLz4(bytes, outputBytesMax));
+  return runSync(decompressLz4InSlices(bytes, outputBytesMax));
 }
 
-/** As `decompressLz4`, in slices. */
-export function* openLz4(bytes: Uint8Array, outputBytesMax: number): SlicedWork<Uint8Array> {
+/** Like `decompressLz4`, but yields between slices. */
+export function* decompressLz4InSlices(bytes: Uint8Array, outputBytesMax: number): SlicedWork<Uint8Array> {
   const frame = readHeader(bytes);
   if (frame.contentSize !== null && frame.contentSize > outputBytesMax) throw blockTooLarge("lz4", outputBytesMax);
   let output: Uint8Array = new Uint8Array(
@@ -93,7 +93,7 @@ export function* openLz4(bytes: Uint8Array, outputBytesMax: number): SlicedWork<
     const isStored = length >= STORED;
     const blockBytes = isStored ? length - STORED : length;
     if (blockBytes > frame.blockBytesMax) throw corruptBlock("lz4", `a block of ${blockBytes} bytes is too large`);
-    if (blockBytes > bytes.length - at) throw corruptBlock("lz4", `a block of ${blockBytes} bytes is cut off`);
+    if (blockBytes > bytes.length - at) throw corruptBlock("lz4", `a block of ${blockBytes} bytes is truncated`);
     const block = bytes.subarray(at, at + blockBytes);
     at += blockBytes;
     if (frame.hasBlockChecksums) {
@@ -101,7 +101,7 @@ export function* openLz4(bytes: Uint8Array, outputBytesMax: number): SlicedWork<
       at += 4;
     }
     const addedMax = isStored ? blockBytes : Math.min(frame.blockBytesMax, blockBytes * EXPANSION_MAX);
-    output = withRoom(output, to, addedMax, outputBytesMax);
+    output = ensureCapacity(output, to, addedMax, outputBytesMax);
     const end = Math.min(to + addedMax, outputBytesMax);
     if (isStored) {
       if (blockBytes > end - to) throw blockTooLarge("lz4", outputBytesMax);
@@ -114,7 +114,7 @@ export function* openLz4(bytes: Uint8Array, outputBytesMax: number): SlicedWork<
     sliceEnd = to + SLICE_BYTES;
     yield;
   }
-  // A buffer of its own if much more was reserved.
+  // Copy the result if the buffer is much larger than needed.
   const result = output.length - to > 4096 ? output.slice(0, to) : output.subarray(0, to);
   if (frame.contentSize !== null && frame.contentSize !== to) throw corruptBlock("lz4", "the content size is wrong");
   if (frame.hasContentChecksum) {
@@ -125,8 +125,8 @@ export function* openLz4(bytes: Uint8Array, outputBytesMax: number): SlicedWork<
   return result;
 }
 
-/** `output`, of which `used` bytes are written, or a larger one in which `added` more find room, up to the bound. */
-function withRoom(output: Uint8Array, used: number, added: number, bytesMax: number): Uint8Array {
+/** Returns `output`, or a larger copy of its first `used` bytes, with capacity for `added` more up to `bytesMax`. */
+function ensureCapacity(output: Uint8Array, used: number, added: number, bytesMax: number): Uint8Array {
   const needed = Math.min(bytesMax, used + added) + COPY_MARGIN_BYTES;
   if (needed <= output.length) return output;
   const grown = new Uint8Array(Math.min(bytesMax + COPY_MARGIN_BYTES, Math.max(needed, output.length * 2)));
@@ -135,7 +135,7 @@ function withRoom(output: Uint8Array, used: number, added: number, bytesMax: num
 }
 
 function readU32(bytes: Uint8Array, at: number): number {
-  if (at + 4 > bytes.length) throw corruptBlock("lz4", "the frame is cut off");
+  if (at + 4 > bytes.length) throw corruptBlock("lz4", "the frame is truncated");
   return u32At(bytes, at) >>> 0;
 }
 
@@ -143,16 +143,16 @@ function readHeader(bytes: Uint8Array) {
   if (readU32(bytes, 0) !== MAGIC) throw corruptBlock("lz4", "the magic number is wrong");
   const flags = bytes[4];
   const blockCode = bytes[5];
-  if (flags === undefined || blockCode === undefined) throw corruptBlock("lz4", "the header is cut off");
+  if (flags === undefined || blockCode === undefined) throw corruptBlock("lz4", "the header is truncated");
   if (flags >>> 6 !== 1 || (flags & 0x02) !== 0 || (blockCode & 0x8f) !== 0) {
     throw corruptBlock("lz4", "the version is unknown");
   }
-  if ((flags & FLAG_DICTIONARY) !== 0) throw corruptBlock("lz4", "it needs a dictionary");
+  if ((flags & FLAG_DICTIONARY) !== 0) throw corruptBlock("lz4", "dictionaries are not supported");
   if (blockCode >>> 4 < 4) throw corruptBlock("lz4", "the block size is unknown");
   const hasContentSize = (flags & FLAG_CONTENT_SIZE) !== 0;
   const headerBytes = hasContentSize ? 15 : 7;
   const checksum = bytes[headerBytes - 1];
-  if (checksum === undefined) throw corruptBlock("lz4", "the header is cut off");
+  if (checksum === undefined) throw corruptBlock("lz4", "the header is truncated");
   if (checksum !== ((xxhash32(bytes.subarray(4, headerBytes - 1)) >>> 8) & 0xff)) {
     throw corruptBlock("lz4", "the header's checksum is wrong");
   }
@@ -166,16 +166,16 @@ function readHeader(bytes: Uint8Array) {
   };
 }
 
-/** `oldest`: how far back in the output a match may reach. `end`: the block's output may not pass it. */
-interface BlockBounds {
+/** `oldest` is the earliest output position that a match may reference. The block's output must not exceed `end`. */
+interface BlockLimits {
   readonly oldest: number;
   readonly end: number;
   readonly outputBytesMax: number;
 }
 
-/** Writes a block's content to `output` from `start` on, and returns where it ends. */
-function decompressBlock(block: Uint8Array, output: Uint8Array, start: number, bounds: BlockBounds): number {
-  const { oldest, end } = bounds;
+/** Decompresses a block into `output` at `start` and returns the end position. */
+function decompressBlock(block: Uint8Array, output: Uint8Array, start: number, limits: BlockLimits): number {
+  const { oldest, end } = limits;
   const blockEnd = block.length;
   const blockView = viewOf(block);
   const outputView = viewOf(output);
@@ -188,40 +188,40 @@ function decompressBlock(block: Uint8Array, output: Uint8Array, start: number, b
     if (literalBytes === 15) {
       for (let more = 255; more === 255; literalBytes += more) more = lengthByte(block, at++);
     }
-    if (literalBytes > blockEnd - at) throw corruptBlock("lz4", "literals are cut off");
-    if (literalBytes > end - to) throw outputTooLarge(bounds);
+    if (literalBytes > blockEnd - at) throw corruptBlock("lz4", "a literal is truncated");
+    if (literalBytes > end - to) throw outputTooLarge(limits);
     if (literalBytes > SHORT_COPY_BYTES_MAX || at + literalBytes + COPY_MARGIN_BYTES > blockEnd) {
       output.set(block.subarray(at, at + literalBytes), to);
     } else copyWords(blockView, at, outputView, to, literalBytes);
     at += literalBytes;
     to += literalBytes;
     if (at === blockEnd) return to;
-    if (at + 2 > blockEnd) throw corruptBlock("lz4", "a distance is cut off");
+    if (at + 2 > blockEnd) throw corruptBlock("lz4", "a match offset is truncated");
     const distance = block[at]! | (block[at + 1]! << 8);
     at += 2;
     let matchBytes = (token & 15) + 4;
     if (matchBytes === 19) {
       for (let more = 255; more === 255; matchBytes += more) more = lengthByte(block, at++);
     }
-    if (distance === 0 || distance > to - oldest) throw corruptBlock("lz4", "a match begins before the output");
-    if (matchBytes > end - to) throw outputTooLarge(bounds);
+    if (distance === 0 || distance > to - oldest) throw corruptBlock("lz4", "a match offset is out of range");
+    if (matchBytes > end - to) throw outputTooLarge(limits);
     repeatBytes(output, outputView, to, distance, matchBytes);
     to += matchBytes;
   }
 }
 
 function lengthByte(block: Uint8Array, at: number): number {
-  if (at >= block.length) throw corruptBlock("lz4", "a length is cut off");
+  if (at >= block.length) throw corruptBlock("lz4", "a length is truncated");
   return block[at]!;
 }
 
-function outputTooLarge({ end, outputBytesMax }: BlockBounds): Error {
+function outputTooLarge({ end, outputBytesMax }: BlockLimits): Error {
   return end === outputBytesMax
     ? blockTooLarge("lz4", outputBytesMax)
     : corruptBlock("lz4", "a block's output is too large");
 }
 
-/** Writes `block` (at most `BLOCK_BYTES`) and returns where it ends; the output may be larger than the block. */
+/** Compresses `block` (at most `BLOCK_BYTES`) and returns the end position. The output may be larger than the input. */
 function compressBlock(block: Uint8Array, output: Uint8Array, start: number, table: Int32Array): number {
   table.fill(-1);
   let to = start;
@@ -242,7 +242,7 @@ function compressBlock(block: Uint8Array, output: Uint8Array, start: number, tab
     while (end < matchEndMax && block[end] === block[candidate + end - at]) end++;
     to = writeSequence(block, literalStart, at, output, to, end - at - 4);
     const distance = at - candidate;
-    // The distance stands between the literals and the rest of the match's length: see `writeSequence`.
+    // The match offset goes between the literals and the extra match length bytes. See `writeSequence`.
     to = writeMatch(output, to, distance, end - at - 4);
     at = end;
     literalStart = end;
@@ -252,7 +252,7 @@ function compressBlock(block: Uint8Array, output: Uint8Array, start: number, tab
 
 const PRIME = 0x9e3779b1;
 
-/** The token and the literals [from, end). */
+/** Writes the token and the literals [from, end). */
 function writeSequence(
   block: Uint8Array,
   from: number,
@@ -274,7 +274,7 @@ function writeMatch(output: Uint8Array, start: number, distance: number, match: 
   return writeMoreLength(output, start + 2, match);
 }
 
-/** The part of a length that does not fit into the token's four bits. */
+/** Writes the part of a length that does not fit in the token's four bits. */
 function writeMoreLength(output: Uint8Array, start: number, length: number): number {
   if (length < 15) return start;
   let to = start;

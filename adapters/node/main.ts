@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 import process from "node:process";
 
-/** An older Node.js would stop at the first thing that it lacks, with an unclear message. */
+/** Checked up front, because an older Node.js would fail on a missing feature with an unclear message. */
 const MAJOR_MIN = 22;
 const MINOR_MIN = 18;
 

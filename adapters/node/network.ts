@@ -1,6 +1,6 @@
 /**
- * Node.js's sockets. They are streams that read ahead up to their own bound and then leave the rest to the operating
- * system; a connection takes what lies there.
+ * The `Network` for Node.js. Its sockets are streams that read ahead up to their high-water mark and leave the rest in
+ * the operating system. A connection's `read` returns what the stream has buffered.
  */
 import * as net from "node:net";
 import * as tls from "node:tls";
@@ -13,25 +13,25 @@ import { formatAddress } from "../../src/base/address.ts";
 import { platformError } from "./errors.ts";
 import { coalesceSlices } from "./coalesce.ts";
 import { clientContext } from "./tls.ts";
-import { pauseBelow } from "./tls_back_pressure.ts";
+import { enableTlsBackpressure } from "./tls_back_pressure.ts";
 import { listenTls } from "./tls_listener.ts";
 
 const READ_BYTES_MAX = LIMITS.connectionReadBytesMax;
 
-/** gRPC's clients insist on it. Those of Kafka name none. */
+/** ALPN protocols. gRPC clients require `h2`, and Kafka clients do not use ALPN. */
 const PROTOCOLS = ["h2"];
 
-/** How long an encrypted connection that we have closed waits for the other side to end. */
+/** How long a locally closed TLS connection waits for the peer to close. */
 const LINGER_MS = 1_000;
 
-/** Both directions end on their own: a peer that has sent its last request still gets the answer. */
+/** Allow half-close, so that a client that has sent its last request still receives the response. */
 const SOCKET_OPTIONS = { allowHalfOpen: true, noDelay: true } as const;
 
 class NodeConnection implements Connection {
   readonly peer: string;
   readonly tls: TlsPeer | null;
   readonly #socket: net.Socket;
-  /** What one read took from the stream beyond `READ_BYTES_MAX`. */
+  /** Bytes from the last stream read that exceeded `READ_BYTES_MAX`. */
   #rest: Uint8Array | null = null;
   #wake: (() => void) | null = null;
   #reading = false;
@@ -51,7 +51,7 @@ class NodeConnection implements Connection {
   }
 
   async read(): Promise<Uint8Array | null> {
-    assert(!this.#reading, "One read at a time");
+    assert(!this.#reading, "A read is already in progress");
     this.#reading = true;
     try {
       while (true) {
@@ -73,17 +73,17 @@ class NodeConnection implements Connection {
     const rest = this.#rest;
     const bytes = rest ?? this.#socket.read() as Uint8Array | null;
     if (bytes === null) return null;
-    // A Buffer has methods that a Uint8Array does not have, and some with another meaning (slice).
+    // Convert to a plain Uint8Array, because some Buffer methods, such as `slice`, behave differently.
     const count = Math.min(bytes.length, READ_BYTES_MAX);
     this.#rest = count === bytes.length ? null : bytes.subarray(count);
     return new Uint8Array(bytes.buffer, bytes.byteOffset, count);
   }
 
-  /** Left to the collector: the stream has no use for a buffer of ours. */
+  /** A no-op, because Node's streams cannot reuse a caller's buffer. */
   recycle(): void {}
 
   async write(slices: readonly Uint8Array[]): Promise<void> {
-    assert(!this.#writing, "One write at a time");
+    assert(!this.#writing, "A write is already in progress");
     this.#writing = true;
     try {
       for (const slice of coalesceSlices(slices)) await this.#writeOne(slice);
@@ -96,7 +96,7 @@ class NodeConnection implements Connection {
     return new Promise((resolve, reject) => {
       if (this.#closed) return reject(new PlatformError("closed", "write to", this.peer));
       if (this.#failure !== null) return reject(this.#failure);
-      // The callback comes when the kernel has taken all of it, or the socket is gone.
+      // The callback runs when the kernel has accepted all bytes or the socket has closed.
       this.#socket.write(slice, (thrown) => {
         if (!thrown) resolve();
         else if (this.#closed) reject(new PlatformError("closed", "write to", this.peer));
@@ -116,8 +116,8 @@ class NodeConnection implements Connection {
 }
 
 /**
- * TLS sends things of its own at any time. A socket that is closed before they are read answers with a reset, which takes
- * from the other side what it has not read yet: so we read on until it has ended too.
+ * TLS can send protocol messages at any time. Closing a socket with unread data sends a reset, which discards data that
+ * the peer has not read yet. So keep reading until the peer closes too.
  */
 function closeEncrypted(socket: net.Socket, isAborted: boolean): void {
   if (isAborted) return void socket.destroy();
@@ -129,7 +129,7 @@ function closeEncrypted(socket: net.Socket, isAborted: boolean): void {
   socket.resume();
 }
 
-/** The port that a listener has or a connect gets an answer from; rejects with the runtime's own error. */
+/** Resolves when `event` fires, or rejects with the runtime's error. */
 function untilReady(emitter: net.Server | net.Socket, event: "listening" | "connect" | "secureConnect"): Promise<void> {
   return new Promise((resolve, reject) => {
     emitter.once("error", reject);
@@ -140,7 +140,7 @@ function untilReady(emitter: net.Server | net.Socket, event: "listening" | "conn
   });
 }
 
-/** Encrypted connections, for Bun and Deno too: see `tls_listener.ts`. */
+/** Listens for TLS connections. Bun and Deno use this too (see `tls_listener.ts`). */
 export function listenEncrypted(
   address: Address,
   onConnection: (connection: Connection) => void,
@@ -150,15 +150,15 @@ export function listenEncrypted(
   return listenTls(address, identity, accept, { protocols: PROTOCOLS });
 }
 
-/** The other side must prove that it is `client.serverName` or else `address.host`. */
+/** The server's certificate must match `client.serverName`, or `address.host` if that is not set. */
 export async function connectEncrypted(address: Address, client: ClientTls): Promise<Connection> {
   const name = client.serverName === undefined ? {} : { servername: client.serverName };
   const options = { ...SOCKET_OPTIONS, ...clientContext(client), ...name, host: address.host, port: address.port };
   const socket = tls.connect(options);
   socket.setNoDelay(true);
-  // A peer that does not speak TLS may take the handshake for a request and wait for more.
+  // A plaintext server may mistake the handshake for a request and wait for more data.
   const timer = setTimeout(
-    () => socket.destroy(new Error(`no answer within ${LIMITS.tlsHandshakeMsMax} ms`)),
+    () => socket.destroy(new Error(`the TLS handshake timed out after ${LIMITS.tlsHandshakeMsMax} ms`)),
     LIMITS.tlsHandshakeMsMax,
   );
   try {
@@ -169,15 +169,17 @@ export async function connectEncrypted(address: Address, client: ClientTls): Pro
   } finally {
     clearTimeout(timer);
   }
-  pauseBelow(socket);
+  enableTlsBackpressure(socket);
   return new NodeConnection(socket, { certificateName: null });
 }
 
-/** Address errors of the operating system pass unchanged. All others are TLS errors. */
+/** Keeps address errors from the operating system and reports all other failures as `tls_failed`. */
 function connectError(thrown: unknown, address: Address): PlatformError {
   const error = platformError(thrown, "connect to", formatAddress(address));
   if (error.code !== "io" && error.code !== "connection_reset") return error;
-  const detail = error.code === "io" ? (thrown as Error).message : "the other side ended the handshake";
+  const detail = error.code === "io"
+    ? (thrown as Error).message
+    : "the peer closed the connection during the handshake";
   return new PlatformError("tls_failed", "connect to", formatAddress(address), { cause: thrown, detail });
 }
 
@@ -191,12 +193,12 @@ export const nodeNetwork: Network = {
     } catch (thrown) {
       throw platformError(thrown, "listen on", formatAddress(address));
     }
-    // A failed accept (a peer that left again, no descriptor for it) is not the listener's end.
+    // A failed accept (the peer disconnected, or no descriptor was available) must not stop the listener.
     server.on("error", () => {});
     return {
       address: { host: address.host, port: (server.address() as net.AddressInfo).port },
       close() {
-        // Its callback would come when the last connection has ended.
+        // Not awaited, because the callback runs only after the last connection has closed.
         server.close();
         return Promise.resolve();
       },

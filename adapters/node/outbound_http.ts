@@ -1,18 +1,18 @@
 import { PlatformError } from "../../src/base/errors.ts";
 import type { OutboundHttp } from "../../src/platform/outbound_http.ts";
 
-/** Longer answers are for people. */
-const ANSWER_CHARS_MAX = 10_000;
-/** What stands before the 32 bytes of a private key (RFC 8410 §7). */
+/** Longer response bodies, such as HTML error pages, are truncated. */
+const RESPONSE_CHARS_MAX = 10_000;
+/** The PKCS #8 prefix of a 32-byte Ed25519 private key (RFC 8410 §7). */
 const PKCS8_HEAD = [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
 
-/** By `fetch` and Web Crypto, which each runtime has. */
+/** Implemented with `fetch` and Web Crypto, which all runtimes provide. */
 export const webOutbound: OutboundHttp = {
   async put(url, body, { headers, timeoutMs }) {
     const signal = AbortSignal.timeout(timeoutMs);
     try {
-      const answer = await fetch(url, { method: "PUT", headers, body: body as Uint8Array<ArrayBuffer>, signal });
-      return { status: answer.status, text: (await answer.text()).slice(0, ANSWER_CHARS_MAX) };
+      const response = await fetch(url, { method: "PUT", headers, body: body as Uint8Array<ArrayBuffer>, signal });
+      return { status: response.status, text: (await response.text()).slice(0, RESPONSE_CHARS_MAX) };
     } catch (cause) {
       const detail = cause instanceof Error ? cause.message : String(cause);
       throw new PlatformError(signal.aborted ? "timed_out" : "connection_refused", "reach", url, { cause, detail });
@@ -23,12 +23,12 @@ export const webOutbound: OutboundHttp = {
     return new S3ObjectStore(url, process.env);
   },
   async sign(privateKey, message) {
-    const key = await imported(privateKey);
+    const key = await importPrivateKey(privateKey);
     return new Uint8Array(await crypto.subtle.sign("Ed25519", key, message as Uint8Array<ArrayBuffer>));
   },
-  publicKeyOf: async (privateKey) => (await crypto.subtle.exportKey("jwk", await imported(privateKey))).x!,
+  publicKeyOf: async (privateKey) => (await crypto.subtle.exportKey("jwk", await importPrivateKey(privateKey))).x!,
 };
 
-function imported(privateKey: Uint8Array): Promise<CryptoKey> {
+function importPrivateKey(privateKey: Uint8Array): Promise<CryptoKey> {
   return crypto.subtle.importKey("pkcs8", Uint8Array.of(...PKCS8_HEAD, ...privateKey), "Ed25519", true, ["sign"]);
 }

@@ -4,7 +4,7 @@ import { nodePbkdf2 } from "./pbkdf2.ts";
 import { systemClock } from "./clock.ts";
 import { nodeCompression } from "./compression.ts";
 import { nodeDisk } from "./disk.ts";
-import { makeHttpServer } from "./http_server.ts";
+import { createHttpServer } from "./http_server.ts";
 import { nodeNetwork } from "./network.ts";
 import { processUsage } from "./process_usage.ts";
 import { webOutbound } from "./outbound_http.ts";
@@ -12,7 +12,7 @@ import { systemRandom } from "./random.ts";
 import { clusterTls } from "./cluster_certificate.ts";
 import { nodeTls } from "./tls.ts";
 
-/** What Node.js provides; `disk` takes the place of the machine's files. */
+/** Creates the platform for Node.js. `disk` replaces the host's file system for broker data. */
 export function nodePlatform(options: { readonly disk?: Disk } = {}): Platform {
   const files = nodeDisk();
   return {
@@ -21,7 +21,7 @@ export function nodePlatform(options: { readonly disk?: Disk } = {}): Platform {
     compression: nodeCompression,
     disk: options.disk ?? files,
     files,
-    httpServer: makeHttpServer(systemClock),
+    httpServer: createHttpServer(systemClock),
     network: nodeNetwork,
     outbound: webOutbound,
     pbkdf2: nodePbkdf2,

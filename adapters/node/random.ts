@@ -3,11 +3,11 @@ import type { Random } from "../../src/platform/random.ts";
 /** The most that one call of getRandomValues may fill (Web Crypto §10.1.1). */
 const FILL_BYTES_MAX = 65_536;
 
-/** Numbers are drawn from a block: one call for each would cost a hundred times as much. */
+/** Numbers are generated in blocks, because one call per number is a hundred times slower. */
 const block = new Uint32Array(256);
 let used = block.length;
 
-/** The operating system's source of chance. */
+/** The operating system's secure random number generator. */
 export const systemRandom: Random = {
   fill(into) {
     for (let at = 0; at < into.length; at += FILL_BYTES_MAX) {

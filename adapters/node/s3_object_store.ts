@@ -1,4 +1,7 @@
-/** A bucket over S3's REST API, by `fetch`. Each body's SHA-256 is signed, so that the store checks what it got. */
+/**
+ * An `ObjectStore` over the S3 REST API, using `fetch`. Each body's SHA-256 is signed, so the store verifies what it
+ * receives.
+ */
 import { Buffer } from "node:buffer";
 import { AwsV4Signer } from "aws4fetch";
 import { PlatformError, SentinelError } from "../../src/base/errors.ts";
@@ -10,14 +13,14 @@ interface S3Request {
   readonly query?: Readonly<Record<string, string>>;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
-  /** Where the body of a good answer goes. Fresh memory for each would cost more than all else. */
+  /** The buffer for a successful response body. Allocating one per response would dominate the cost. */
   readonly into?: Uint8Array;
-  /** S3's error codes that are answers. */
+  /** S3 error codes to return as an unsuccessful response instead of throwing. */
   readonly expected?: readonly string[];
 }
 
-interface S3Answer {
-  readonly isDone: boolean;
+interface S3Response {
+  readonly isOk: boolean;
   readonly headers: Headers;
   readonly bytes: Uint8Array;
 }
@@ -29,13 +32,13 @@ const DISPLAY_CHARS_MAX = 200;
 export class S3ObjectStore implements ObjectStore {
   readonly name: string;
   readonly #root: string;
-  /** Empty, or it ends with a slash. */
+  /** Empty, or ends with a slash. */
   readonly #prefix: string;
   readonly #signing: Omit<ConstructorParameters<typeof AwsV4Signer>[0], "url">;
   readonly #running = new Set<AbortController>();
   #isClosed = false;
 
-  /** `url`: `s3://NAME/PREFIX`. Keys, region and endpoint are in the variables that AWS's own tools read. */
+  /** `url` is `s3://NAME/PREFIX`. Credentials, region and endpoint come from the standard AWS environment variables. */
   constructor(url: string, environment: Readonly<Record<string, string | undefined>>) {
     const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = environment;
     if (!accessKeyId || !secretAccessKey) {
@@ -44,7 +47,7 @@ export class S3ObjectStore implements ObjectStore {
     const region = environment["AWS_REGION"] || "us-east-1";
     const endpoint = environment["AWS_ENDPOINT_URL"] || `https://s3.${region}.amazonaws.com`;
     if (!/^https?:\/\//.test(endpoint) || !URL.canParse(endpoint)) {
-      throw new SentinelError("invalid_config", `AWS_ENDPOINT_URL is ${endpoint}, which is no http or https URL`);
+      throw new SentinelError("invalid_config", `AWS_ENDPOINT_URL must be an http or https URL, got ${endpoint}`);
     }
     const [bucket, ...folders] = url.slice("s3://".length).split("/").filter((part) => part !== "");
     const sessionToken = environment["AWS_SESSION_TOKEN"] ?? "";
@@ -55,14 +58,14 @@ export class S3ObjectStore implements ObjectStore {
   }
 
   async get(key: string): ReturnType<ObjectStore["get"]> {
-    const answer = await this.#ask("GET", key, { expected: ["NoSuchKey"] });
-    return answer.isDone ? { bytes: answer.bytes, etag: this.#etagOf(key, answer) } : null;
+    const response = await this.#request("GET", key, { expected: ["NoSuchKey"] });
+    return response.isOk ? { bytes: response.bytes, etag: this.#etagOf(key, response) } : null;
   }
 
   async getRange(key: string, position: number, into: Uint8Array): Promise<void> {
     const range = `bytes=${position}-${position + into.length - 1}`;
-    const { bytes } = await this.#ask("GET", key, { headers: { range }, into });
-    if (bytes.length !== into.length) throw this.#wrongAnswer(key, `${bytes.length} bytes came for ${range}`);
+    const { bytes } = await this.#request("GET", key, { headers: { range }, into });
+    if (bytes.length !== into.length) throw this.#invalidResponse(key, `received ${bytes.length} bytes for ${range}`);
   }
 
   async put(key: string, source: Pick<DiskFile, "readAt">, sizeBytes: number): Promise<void> {
@@ -70,22 +73,25 @@ export class S3ObjectStore implements ObjectStore {
     const partAt = async (position: number): Promise<Uint8Array> => {
       const part = buffer.subarray(0, sizeBytes - position);
       if (await source.readAt(position, part) === part.length) return part;
-      throw new PlatformError("io", "upload", key, { detail: `the file has less than ${sizeBytes} bytes` });
+      throw new PlatformError("io", "upload", key, { detail: `the file is shorter than ${sizeBytes} bytes` });
     };
-    if (sizeBytes === buffer.length) return void await this.#ask("PUT", key, { body: await partAt(0) });
-    const [uploadId] = textsOf(xmlOf(await this.#ask("POST", key, { query: { uploads: "" } })), "UploadId");
-    if (uploadId === undefined) throw this.#wrongAnswer(key, "the answer has no UploadId");
+    if (sizeBytes === buffer.length) return void await this.#request("PUT", key, { body: await partAt(0) });
+    const [uploadId] = textsOf(xmlOf(await this.#request("POST", key, { query: { uploads: "" } })), "UploadId");
+    if (uploadId === undefined) throw this.#invalidResponse(key, "the response has no UploadId");
     try {
       const parts: string[] = [];
       for (let position = 0; position < sizeBytes; position += buffer.length) {
         const partNumber = String(parts.length + 1);
-        const answer = await this.#ask("PUT", key, { query: { partNumber, uploadId }, body: await partAt(position) });
-        parts.push(`<Part><PartNumber>${partNumber}</PartNumber><ETag>${this.#etagOf(key, answer)}</ETag></Part>`);
+        const response = await this.#request("PUT", key, {
+          query: { partNumber, uploadId },
+          body: await partAt(position),
+        });
+        parts.push(`<Part><PartNumber>${partNumber}</PartNumber><ETag>${this.#etagOf(key, response)}</ETag></Part>`);
       }
       const body = new TextEncoder().encode(`<CompleteMultipartUpload>${parts.join("")}</CompleteMultipartUpload>`);
-      const ended = xmlOf(await this.#ask("POST", key, { query: { uploadId }, body }));
-      // S3 says 200 first, and then whether it worked.
-      if (!ended.includes("</CompleteMultipartUploadResult>")) throw this.#wrongAnswer(key, reasonOf(ended));
+      const ended = xmlOf(await this.#request("POST", key, { query: { uploadId }, body }));
+      // S3 sends status 200 first and reports a failure in the body.
+      if (!ended.includes("</CompleteMultipartUploadResult>")) throw this.#invalidResponse(key, reasonOf(ended));
     } catch (thrown) {
       await this.#abort(key, uploadId).catch(() => {});
       throw thrown;
@@ -94,25 +100,25 @@ export class S3ObjectStore implements ObjectStore {
 
   async swap(key: string, body: Uint8Array, etag: string | null): Promise<string | null> {
     const headers = etag === null ? { "if-none-match": "*" } : { "if-match": etag };
-    const answer = await this.#ask("PUT", key, { headers, body, expected: CONDITION_FAILED });
-    return answer.isDone ? this.#etagOf(key, answer) : null;
+    const response = await this.#request("PUT", key, { headers, body, expected: CONDITION_FAILED });
+    return response.isOk ? this.#etagOf(key, response) : null;
   }
 
   async remove(key: string): Promise<void> {
-    await this.#ask("DELETE", key, { expected: ["NoSuchKey"] });
+    await this.#request("DELETE", key, { expected: ["NoSuchKey"] });
   }
 
   async list(prefix: string, from: string | null): Promise<ObjectPage> {
     const query = { "list-type": "2", prefix: this.#prefix + prefix, ...(from ? { "continuation-token": from } : {}) };
-    const answer = await this.#ask("GET", null, { query });
-    const objects = this.#entriesOf(answer, "Contents", "LastModified").map(({ key, ageMs }) => ({ key, ageMs }));
-    return { objects, next: textsOf(xmlOf(answer), "NextContinuationToken")[0] || null };
+    const response = await this.#request("GET", null, { query });
+    const objects = this.#entriesOf(response, "Contents", "LastModified").map(({ key, ageMs }) => ({ key, ageMs }));
+    return { objects, next: textsOf(xmlOf(response), "NextContinuationToken")[0] || null };
   }
 
-  /** One page of them: the next call gets further. */
+  /** Processes one page of uploads. The next call continues with the remainder. */
   async removeUnfinished(prefix: string, ageMsMin: number): Promise<void> {
-    const answer = await this.#ask("GET", null, { query: { uploads: "", prefix: this.#prefix + prefix } });
-    for (const { key, ageMs, xml } of this.#entriesOf(answer, "Upload", "Initiated")) {
+    const response = await this.#request("GET", null, { query: { uploads: "", prefix: this.#prefix + prefix } });
+    for (const { key, ageMs, xml } of this.#entriesOf(response, "Upload", "Initiated")) {
       const [uploadId] = textsOf(xml, "UploadId");
       if (uploadId && ageMs >= ageMsMin) await this.#abort(key, uploadId);
     }
@@ -124,21 +130,21 @@ export class S3ObjectStore implements ObjectStore {
   }
 
   async #abort(key: string, uploadId: string): Promise<void> {
-    await this.#ask("DELETE", key, { query: { uploadId }, expected: ["NoSuchUpload"] });
+    await this.#request("DELETE", key, { query: { uploadId }, expected: ["NoSuchUpload"] });
   }
 
-  /** What says no time counts as new. */
-  #entriesOf(answer: S3Answer, element: string, time: string): { key: string; ageMs: number; xml: string }[] {
-    const nowMs = Date.parse(answer.headers.get("date") ?? "");
-    return elementsOf(xmlOf(answer), element).flatMap((xml) => {
+  /** An entry without a valid timestamp is treated as new. */
+  #entriesOf(response: S3Response, element: string, time: string): { key: string; ageMs: number; xml: string }[] {
+    const nowMs = Date.parse(response.headers.get("date") ?? "");
+    return elementsOf(xmlOf(response), element).flatMap((xml) => {
       const [key] = textsOf(xml, "Key");
       const ageMs = Math.max(0, nowMs - Date.parse(textsOf(xml, time)[0] ?? "") || 0);
       return key?.startsWith(this.#prefix) ? [{ key: key.slice(this.#prefix.length), ageMs, xml }] : [];
     });
   }
 
-  /** `key` null: the bucket itself. */
-  async #ask(method: string, key: string | null, request: S3Request): Promise<S3Answer> {
+  /** A null `key` addresses the bucket itself. */
+  async #request(method: string, key: string | null, request: S3Request): Promise<S3Response> {
     const subject = `${this.name}/${key ?? ""}`;
     const control = new AbortController();
     if (this.#isClosed) control.abort();
@@ -146,11 +152,11 @@ export class S3ObjectStore implements ObjectStore {
     this.#running.add(control);
     try {
       const response = await this.#send(method, key, request, control.signal);
-      const { ok: isDone, status, headers } = response;
-      const answer = { isDone, headers, bytes: await bodyOf(response, request.into) };
-      if (isDone || request.expected?.includes(textsOf(xmlOf(answer), "Code")[0] ?? "")) return answer;
+      const { ok: isOk, status, headers } = response;
+      const result = { isOk, headers, bytes: await bodyOf(response, request.into) };
+      if (isOk || request.expected?.includes(textsOf(xmlOf(result), "Code")[0] ?? "")) return result;
       const code = status === 403 ? "permission_denied" : status === 404 ? "not_found" : "io";
-      throw new PlatformError(code, method, subject, { detail: `${status} ${reasonOf(xmlOf(answer))}` });
+      throw new PlatformError(code, method, subject, { detail: `${status} ${reasonOf(xmlOf(result))}` });
     } catch (cause) {
       if (cause instanceof PlatformError) throw cause;
       const code = this.#isClosed ? "closed" : control.signal.aborted ? "timed_out" : "connection_refused";
@@ -169,18 +175,18 @@ export class S3ObjectStore implements ObjectStore {
     const hash = Buffer.from(await crypto.subtle.digest("SHA-256", body ?? new Uint8Array())).toString("hex");
     const signed = { ...request.headers, "x-amz-content-sha256": hash };
     const { headers } = await new AwsV4Signer({ ...this.#signing, method, url, headers: signed }).sign();
-    // An answer that was compressed on its way has another ETag.
+    // A response that is compressed in transit has a different ETag.
     headers.set("accept-encoding", "identity");
     return await fetch(url, { method, headers, body, signal, redirect: "manual" });
   }
 
-  #etagOf(key: string, { headers }: S3Answer): string {
+  #etagOf(key: string, { headers }: S3Response): string {
     const etag = headers.get("etag");
-    if (etag === null) throw this.#wrongAnswer(key, "the answer has no ETag");
+    if (etag === null) throw this.#invalidResponse(key, "the response has no ETag");
     return etag;
   }
 
-  #wrongAnswer(key: string, detail: string): PlatformError {
+  #invalidResponse(key: string, detail: string): PlatformError {
     return new PlatformError("io", "use", `${this.name}/${key}`, { detail });
   }
 }
@@ -189,20 +195,20 @@ async function bodyOf(response: Response, into: Uint8Array | undefined): Promise
   if (into === undefined || !response.ok || response.body === null) return new Uint8Array(await response.arrayBuffer());
   let count = 0;
   for await (const chunk of response.body) {
-    if (count + chunk.length > into.length) throw new RangeError(`more than ${into.length} bytes came`);
+    if (count + chunk.length > into.length) throw new RangeError(`received more than ${into.length} bytes`);
     into.set(chunk, count);
     count += chunk.length;
-    // Its memory serves the next one, without a wait for the collector.
+    // Free the chunk now, so that the next one reuses its memory without waiting for garbage collection.
     if (chunk.length === chunk.buffer.byteLength) chunk.buffer.transfer(0);
   }
   return into.subarray(0, count);
 }
 
-function xmlOf({ bytes }: S3Answer): string {
+function xmlOf({ bytes }: S3Response): string {
   return new TextDecoder().decode(bytes);
 }
 
-/** What the elements of this name hold. Those that we read have no attributes, and are not inside each other. */
+/** Returns the contents of all elements with this name. The elements used here have no attributes and do not nest. */
 function elementsOf(xml: string, name: string): string[] {
   return xml.split(`<${name}>`).slice(1).map((rest) => rest.split(`</${name}>`, 1)[0]!);
 }

@@ -1,6 +1,6 @@
 /**
- * Snappy, in both shapes that Kafka clients send (protocol.md §5.4): xerial's framing, which Java reads and writes, and
- * a single raw block, which librdkafka writes.
+ * Snappy in both formats that Kafka clients send: xerial framing, used by the Java client, and a single raw block,
+ * written by librdkafka.
  *
  *     Layout of xerial's framing:
  *     8  magic 82 'SNAPPY' 00
@@ -13,8 +13,8 @@
  *     then elements; the low two bits of the first byte say which:
  *     00 literal, 01 copy with an 11-bit distance, 10 copy with a 16-bit one, 11 copy with a 32-bit one
  *
- * It is written here since the npm package `snappyjs` does not survive bad input: a literal whose 32-bit length is
- * negative moves its reader back, and it loops for ever.
+ * The npm package `snappyjs` is not used because it is unsafe on invalid input: a literal with a negative 32-bit length
+ * moves its reader backward and causes an infinite loop.
  */
 import { blockTooLarge, corruptBlock } from "./corrupt_block.ts";
 import { COPY_MARGIN_BYTES, copyWords, repeatBytes, SHORT_COPY_BYTES_MAX, viewOf } from "./copy_bytes.ts";
@@ -22,12 +22,15 @@ import { runSync, SLICE_BYTES, type SlicedWork } from "./cooperative_work.ts";
 
 const MAGIC = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00);
 const HEADER_BYTES = 16;
-/** Java's own block size; distances fit into 16 bits. */
+/** The Java client's block size. Copy distances fit in 16 bits. */
 const BLOCK_BYTES = 32 * 1024;
-/** A copy of 64 bytes takes 3: no valid block expands more. A larger declared length is damage, and is not allocated. */
+/**
+ * The maximum expansion ratio: a 3-byte element copies 64 bytes. A larger declared length is corrupt and is not
+ * allocated.
+ */
 const EXPANSION_MAX = 22;
 
-/** `bytes` in xerial's framing. */
+/** Compresses `bytes` with xerial framing. */
 export function compressSnappy(bytes: Uint8Array): Uint8Array {
   const blockCount = Math.ceil(bytes.length / BLOCK_BYTES);
   const output = new Uint8Array(HEADER_BYTES + blockCount * (4 + 5 + 32) + bytes.length + Math.ceil(bytes.length / 6));
@@ -44,15 +47,15 @@ export function compressSnappy(bytes: Uint8Array): Uint8Array {
   return output.slice(0, to);
 }
 
-/** Opens either shape. Errors: `corrupt_batch`, `too_large`. */
+/** Decompresses either format. Throws `corrupt_batch` or `too_large`. */
 export function decompressSnappy(bytes: Uint8Array, outputBytesMax: number): Uint8Array {
-  return runSync(openSnappy(bytes, outputBytesMax));
+  return runSync(decompressSnappyInSlices(bytes, outputBytesMax));
 }
 
-/** As `decompressSnappy`, in slices. */
-export function* openSnappy(bytes: Uint8Array, outputBytesMax: number): SlicedWork<Uint8Array> {
+/** Like `decompressSnappy`, but yields between slices. */
+export function* decompressSnappyInSlices(bytes: Uint8Array, outputBytesMax: number): SlicedWork<Uint8Array> {
   const isFramed = MAGIC.every((byte, at) => bytes[at] === byte);
-  if (isFramed && bytes.length < HEADER_BYTES) throw corruptBlock("snappy", "the header is cut off");
+  if (isFramed && bytes.length < HEADER_BYTES) throw corruptBlock("snappy", "the header is truncated");
   const blocks = isFramed ? [...framedBlocks(bytes)] : [bytes];
   let total = 0;
   for (const block of blocks) total += declaredLength(block).value;
@@ -63,17 +66,17 @@ export function* openSnappy(bytes: Uint8Array, outputBytesMax: number): SlicedWo
   for (const block of blocks) {
     const length = declaredLength(block);
     const part = output.subarray(start, start + length.value + COPY_MARGIN_BYTES);
-    const place = { at: length.end, to: 0 };
-    while (place.at < block.length) {
-      const before = place.to;
-      decompressElements(block, place, part, { end: length.value, pauseAt: before + left });
-      left -= place.to - before;
+    const cursor = { at: length.end, to: 0 };
+    while (cursor.at < block.length) {
+      const before = cursor.to;
+      decompressElements(block, cursor, part, { end: length.value, pauseAt: before + left });
+      left -= cursor.to - before;
       if (left > 0) continue;
       left = SLICE_BYTES;
       yield;
     }
-    if (place.to !== length.value) {
-      throw corruptBlock("snappy", `${length.value} bytes are declared, ${place.to} are there`);
+    if (cursor.to !== length.value) {
+      throw corruptBlock("snappy", `a block declares ${length.value} bytes but contains ${cursor.to}`);
     }
     start += length.value;
   }
@@ -82,10 +85,10 @@ export function* openSnappy(bytes: Uint8Array, outputBytesMax: number): SlicedWo
 
 function* framedBlocks(bytes: Uint8Array): Generator<Uint8Array> {
   for (let at = HEADER_BYTES; at < bytes.length;) {
-    if (at + 4 > bytes.length) throw corruptBlock("snappy", "a block's length is cut off");
+    if (at + 4 > bytes.length) throw corruptBlock("snappy", "a block length is truncated");
     const length = ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0;
     at += 4;
-    if (length > bytes.length - at) throw corruptBlock("snappy", `a block of ${length} bytes is cut off`);
+    if (length > bytes.length - at) throw corruptBlock("snappy", `a block of ${length} bytes is truncated`);
     yield bytes.subarray(at, at + length);
     at += length;
   }
@@ -95,34 +98,36 @@ function declaredLength(block: Uint8Array): { value: number; end: number } {
   let value = 0;
   for (let at = 0; at < 5; at++) {
     const byte = block[at];
-    if (byte === undefined) throw corruptBlock("snappy", "the length is cut off");
+    if (byte === undefined) throw corruptBlock("snappy", "the length is truncated");
     value += (byte & 0x7f) * 2 ** (7 * at);
     if (byte >= 0x80) continue;
     if (value > block.length * EXPANSION_MAX) {
-      throw corruptBlock("snappy", `${block.length} bytes cannot become ${value}`);
+      throw corruptBlock("snappy", `${block.length} bytes cannot expand to ${value}`);
     }
     return { value, end: at + 1 };
   }
   throw corruptBlock("snappy", "the length is longer than five bytes");
 }
 
-/** Where the next element of a block is read from, and where its output goes to. */
-interface Place {
+/** The current input position (`at`) and output position (`to`) within a block. */
+interface BlockCursor {
   at: number;
   to: number;
 }
 
-/** Opens elements of `block` into `output`, up to `end`, until there are no more or `pauseAt` is reached. */
+/**
+ * Decompresses elements of `block` into `output`, up to `end`, until the input ends or the output reaches `pauseAt`.
+ */
 function decompressElements(
   block: Uint8Array,
-  place: Place,
+  cursor: BlockCursor,
   output: Uint8Array,
   { end, pauseAt }: { readonly end: number; readonly pauseAt: number },
 ): void {
   const blockEnd = block.length;
   const blockView = viewOf(block);
   const outputView = viewOf(output);
-  let { at, to } = place;
+  let { at, to } = cursor;
   while (at < blockEnd && to < pauseAt) {
     const tag = block[at++]!;
     const kind = tag & 3;
@@ -130,7 +135,7 @@ function decompressElements(
       let length = (tag >>> 2) + 1;
       if (length > 60) {
         const width = length - 60;
-        if (at + width > blockEnd) throw corruptBlock("snappy", "a literal's length is cut off");
+        if (at + width > blockEnd) throw corruptBlock("snappy", "a literal length is truncated");
         length = littleEndian(block, at, width) + 1;
         at += width;
       }
@@ -145,7 +150,7 @@ function decompressElements(
       continue;
     }
     const width = kind === 3 ? 4 : kind;
-    if (at + width > blockEnd) throw corruptBlock("snappy", "a copy is cut off");
+    if (at + width > blockEnd) throw corruptBlock("snappy", "a copy is truncated");
     const distance = kind === 1
       ? ((tag >>> 5) << 8) | block[at]!
       : kind === 2
@@ -153,23 +158,23 @@ function decompressElements(
       : littleEndian(block, at, 4);
     const length = kind === 1 ? ((tag >>> 2) & 7) + 4 : (tag >>> 2) + 1;
     at += width;
-    if (distance <= 0 || distance > to) throw corruptBlock("snappy", "a copy begins before the output");
+    if (distance <= 0 || distance > to) throw corruptBlock("snappy", "a copy offset is out of range");
     if (length > end - to) throw corruptBlock("snappy", "a copy is too long");
     repeatBytes(output, outputView, to, distance, length);
     to += length;
   }
-  place.at = at;
-  place.to = to;
+  cursor.at = at;
+  cursor.to = to;
 }
 
-/** One to four bytes. Negative where they pass 2^31, as no length and no distance does. */
+/** Reads one to four bytes. Values of 2^31 or more become negative, which no valid length or distance is. */
 function littleEndian(bytes: Uint8Array, at: number, width: number): number {
   let value = 0;
   for (let index = 0; index < width; index++) value |= bytes[at + index]! << (8 * index);
   return value;
 }
 
-/** Short runs are the most common: a call for each costs more than the bytes. */
+/** Most literals are short, and for them a loop is cheaper than a call to `set`. */
 function copyLiteral(from: Uint8Array, at: number, length: number, output: Uint8Array, to: number): void {
   if (length > SHORT_COPY_BYTES_MAX) {
     output.set(from.subarray(at, at + length), to);
@@ -179,7 +184,7 @@ function copyLiteral(from: Uint8Array, at: number, length: number, output: Uint8
 }
 
 const HASH_BITS = 13;
-/** Matches are not looked for at the end: four bytes are read at once. */
+/** Matches are not searched this close to the end, because four bytes are read at a time. */
 const MARGIN_BYTES = 8;
 
 const u32At = (bytes: Uint8Array, at: number): number =>
@@ -192,7 +197,7 @@ function setU32(output: Uint8Array, to: number, value: number): void {
   output[to + 3] = value;
 }
 
-/** Writes `block` (at most `BLOCK_BYTES`) as a raw block and returns where it ends. `table` may hold anything. */
+/** Compresses `block` (at most `BLOCK_BYTES`) to a raw block and returns the end position. `table` is scratch space. */
 function compressBlock(block: Uint8Array, output: Uint8Array, start: number, table: Uint16Array): number {
   let to = start;
   for (let rest = block.length;; rest >>>= 7) {
@@ -209,7 +214,7 @@ function compressBlock(block: Uint8Array, output: Uint8Array, start: number, tab
     const candidate = table[hash]!;
     table[hash] = at;
     if (candidate >= at || u32At(block, candidate) !== word) {
-      // Bytes that do not repeat are passed over faster and faster.
+      // Skip incompressible data in increasing steps.
       at += 1 + (misses++ >>> 5);
       continue;
     }

@@ -1,6 +1,6 @@
 import { platformError } from "./errors.ts";
 
-/** A runtime's stream of standard input, which fails as everything else of the platform does. */
+/** Wraps a runtime's standard input stream so that it fails with `PlatformError`s. */
 export async function* standardInput(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
     yield* stream;

@@ -4,7 +4,7 @@ import { sentinelEnvironment } from "./environment.ts";
 import { errnoName, platformError } from "./errors.ts";
 import { standardInput } from "./standard_input.ts";
 
-/** The callback comes when the bytes are with the operating system; the same failure is also an `error` event. */
+/** The callback runs once the operating system has the bytes. A failure is also emitted as an `error` event. */
 function write(stream: NodeJS.WriteStream, name: string, bytes: Uint8Array): Promise<boolean> {
   if (stream.listenerCount("error") === 0) stream.on("error", () => {});
   return new Promise((resolve, reject) => {
@@ -16,7 +16,7 @@ function write(stream: NodeJS.WriteStream, name: string, bytes: Uint8Array): Pro
   });
 }
 
-/** The process around a command, by `process`. */
+/** The `Terminal` for Node.js. */
 export function nodeTerminal(): Terminal {
   return {
     args: process.argv.slice(2),

@@ -2,18 +2,18 @@ import type { Cancel, Clock } from "../../src/platform/clock.ts";
 
 interface Deadline {
   readonly dueMs: number;
-  readonly onLate: () => void;
+  readonly onTimeout: () => void;
 }
 
 /**
- * Time-outs of one length, of which many run at once and hardly any passes: one timer serves them all, since they are due
- * in the order in which they began. With a timer and a race for each body, a handler that only parses a small one took 13
- * us of Bun's own time for a request, with these 11.
+ * Many concurrent timeouts with the same delay, few of which expire. They are due in the order in which they started,
+ * so one timer serves all of them. On Bun, this reduced a request whose handler only parses a small body from 13 µs
+ * (one timer and race per body) to 11 µs.
  */
 export class TimeoutQueue {
   readonly #clock: Clock;
   readonly #delayMs: number;
-  /** In the order in which they are due. As many as callers have begun and not cancelled. */
+  /** Active timeouts, in expiry order. */
   readonly #running = new Set<Deadline>();
   #isArmed = false;
 
@@ -22,9 +22,9 @@ export class TimeoutQueue {
     this.#delayMs = delayMs;
   }
 
-  /** Calls `onLate` once, not before the delay has passed, unless it is cancelled. */
-  begin(onLate: () => void): Cancel {
-    const deadline = { dueMs: this.#clock.monotonicMs() + this.#delayMs, onLate };
+  /** Calls `onTimeout` once after at least the delay, unless it is canceled. */
+  start(onTimeout: () => void): Cancel {
+    const deadline = { dueMs: this.#clock.monotonicMs() + this.#delayMs, onTimeout };
     this.#running.add(deadline);
     if (!this.#isArmed) this.#arm(this.#delayMs);
     return () => void this.#running.delete(deadline);
@@ -32,22 +32,25 @@ export class TimeoutQueue {
 
   #arm(delayMs: number): void {
     this.#isArmed = true;
-    this.#clock.after(delayMs, () => this.#look());
+    this.#clock.after(delayMs, () => this.#onTimer());
   }
 
-  /** Those that were cancelled are gone, so the timer often finds nothing due, and waits for what is due first now. */
-  #look(): void {
+  /**
+   * Canceled timeouts are already removed, so often nothing has expired. The timer is then rearmed for the earliest
+   * one.
+   */
+  #onTimer(): void {
     this.#isArmed = false;
     const nowMs = this.#clock.monotonicMs();
-    const late: Deadline[] = [];
+    const expired: Deadline[] = [];
     for (const deadline of this.#running) {
       if (deadline.dueMs > nowMs) {
         this.#arm(deadline.dueMs - nowMs);
         break;
       }
       this.#running.delete(deadline);
-      late.push(deadline);
+      expired.push(deadline);
     }
-    for (const { onLate } of late) onLate();
+    for (const { onTimeout } of expired) onTimeout();
   }
 }

@@ -1,4 +1,4 @@
-/** Certificates and keys, checked before they are used: Deno takes anything, and no client could connect then. */
+/** Validates certificates and keys before use. Deno accepts invalid ones, and then no client can connect. */
 import type { X509Certificate } from "node:crypto";
 import type * as tls from "node:tls";
 import { SentinelError } from "../../src/base/errors.ts";
@@ -6,7 +6,7 @@ import type { ClientTls, ServerIdentity, ServerTlsFiles, Tls, TlsPeer } from "..
 import { distinguishedName } from "./distinguished_name.ts";
 import { nodeCrypto, nodeTlsModule } from "./lazy_modules.ts";
 
-// Only these parts of a file are handed on. Tools write other text around them, which Deno does not skip.
+// Only these PEM blocks are passed on. Tools write other text around them, which Deno does not skip.
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?/g;
 const PRIVATE_KEY = /-----BEGIN (?:RSA |EC )?PRIVATE KEY-----[^-]+-----END (?:RSA |EC )?PRIVATE KEY-----\n?/;
 
@@ -17,65 +17,67 @@ export class NodeServerIdentity implements ServerIdentity {
 
   constructor({ certificate, key, clientAuthorities }: ServerTlsFiles) {
     const own = readPair(certificate, key);
-    const asks = clientAuthorities !== null;
+    const requiresClientCert = clientAuthorities !== null;
     this.expiresMs = Date.parse(own.leaf.validTo);
     this.context = {
       cert: own.cert,
       key: own.key,
       minVersion: "TLSv1.2",
-      ...(asks ? { ca: readCertificates(AUTHORITIES, clientAuthorities).pem } : {}),
-      requestCert: asks,
-      // Not `socket.authorized` later on: Deno says true there when nothing was checked.
-      rejectUnauthorized: asks,
+      ...(requiresClientCert ? { ca: readCertificates(AUTHORITIES, clientAuthorities).pem } : {}),
+      requestCert: requiresClientCert,
+      // Reject here instead of checking `socket.authorized`, which Deno sets to true even if nothing was verified.
+      rejectUnauthorized: requiresClientCert,
     };
   }
 }
 
 export const nodeTls: Tls = { serverIdentity: (files) => new NodeServerIdentity(files) };
 
-const AUTHORITIES = "the file of authorities";
+const AUTHORITIES = "the CA file";
 
-/** A certificate, with those behind it, and its key. */
+/** Reads a certificate chain and its private key, and checks that they match. */
 function readPair(certificate: string, keyFile: string): { leaf: X509Certificate; cert: string; key: string } {
   const { leaf, pem } = readCertificates("the certificate file", certificate);
   const key = PRIVATE_KEY.exec(keyFile)?.[0];
   if (key === undefined) {
-    throw refusal(
+    throw invalidConfig(
       keyFile.includes("ENCRYPTED")
-        ? "the key is encrypted with a password; `openssl pkey -in KEY -out NEW` writes it without one"
-        : 'the key file has no private key in PEM form ("-----BEGIN PRIVATE KEY-----")',
+        ? "the key is encrypted with a password; decrypt it with `openssl pkey -in KEY -out NEW`"
+        : 'the key file has no private key in PEM format ("-----BEGIN PRIVATE KEY-----")',
     );
   }
-  let isOwn: boolean;
+  let isMatch: boolean;
   try {
-    isOwn = leaf.checkPrivateKey(nodeCrypto().createPrivateKey(key));
+    isMatch = leaf.checkPrivateKey(nodeCrypto().createPrivateKey(key));
   } catch {
-    // The runtime's own text may show a piece of the key.
-    throw refusal("the private key cannot be read");
+    // Do not include the runtime's message, which may contain part of the key.
+    throw invalidConfig("the private key cannot be read");
   }
-  if (!isOwn) throw refusal("the key belongs to another certificate");
+  if (!isMatch) throw invalidConfig("the key belongs to another certificate");
   return { leaf, cert: pem, key };
 }
 
-/** The certificates of a file, and the first of them; there is at least one. */
+/** Returns a file's certificates as PEM, and the first one parsed. Throws if there is none. */
 function readCertificates(file: string, text: string): { readonly leaf: X509Certificate; readonly pem: string } {
   const found = text.match(CERTIFICATE) ?? [];
   const [leaf] = found.map((pem, index) => {
     try {
       return new (nodeCrypto().X509Certificate)(pem);
     } catch {
-      throw refusal(`certificate ${index + 1} of ${file} cannot be read`);
+      throw invalidConfig(`certificate ${index + 1} of ${file} cannot be read`);
     }
   });
-  if (leaf === undefined) throw refusal(`${file} has no certificate in PEM form ("-----BEGIN CERTIFICATE-----")`);
+  if (leaf === undefined) {
+    throw invalidConfig(`${file} has no certificate in PEM format ("-----BEGIN CERTIFICATE-----")`);
+  }
   return { leaf, pem: found.map((pem) => pem.endsWith("\n") ? pem : `${pem}\n`).join("") };
 }
 
-const refusal = (detail: string): SentinelError => new SentinelError("invalid_config", detail);
+const invalidConfig = (detail: string): SentinelError => new SentinelError("invalid_config", detail);
 
 /**
- * What the socket's certificate says. Null when a client that had to bring a certificate has none that can be read: it
- * would pass for somebody without one.
+ * Returns the peer's identity. Returns null if a required client certificate is missing or unreadable, because the
+ * client would otherwise be treated as one that needs no certificate.
  */
 export function peerOf(socket: tls.TLSSocket, isRequested: boolean): TlsPeer | null {
   if (!isRequested) return { certificateName: null };
@@ -84,7 +86,7 @@ export function peerOf(socket: tls.TLSSocket, isRequested: boolean): TlsPeer | n
   return certificateName === null ? null : { certificateName };
 }
 
-/** Authorities of the system and of the runtime. Node.js below 22.15 knows its own only. */
+/** The CAs of the system and the runtime. Node.js before 22.15 exposes only its bundled ones. */
 function knownAuthorities(): string[] {
   const tls = nodeTlsModule();
   const known = tls.getCACertificates as typeof tls.getCACertificates | undefined;

@@ -1,6 +1,6 @@
 import type { TLSSocket } from "node:tls";
 
-/** What `node:net` and `node:tls` read a socket with, one on top of the other. Not in their documentation. */
+/** The undocumented, stacked stream handles of `node:net` and `node:tls`. */
 interface Handle {
   readStop(): number;
   readStart(): number;
@@ -8,11 +8,11 @@ interface Handle {
 }
 
 /**
- * Under Deno (2.9.6) an encrypted socket that is paused goes on taking bytes from the network, without a bound: a client
- * that sends faster than the broker writes would fill the memory. And if the other side ends meanwhile, what was held
- * back is lost. So here it is the socket below that pauses. The other runtimes need none of this.
+ * Workaround for Deno (2.9.6), where a paused TLS socket keeps reading from the network without limit. A client that
+ * sends faster than the broker writes would exhaust memory, and the buffered data is lost if the peer closes. This
+ * pauses the underlying TCP socket instead. The other runtimes are not affected.
  */
-export function pauseBelow(socket: TLSSocket): void {
+export function enableTlsBackpressure(socket: TLSSocket): void {
   if (!("Deno" in globalThis)) return;
   const handle = (socket as unknown as { readonly _handle: Handle | null })._handle;
   const below = handle?._parent;

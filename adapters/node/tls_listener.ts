@@ -1,10 +1,11 @@
 /**
- * The listener for encrypted connections, on all three runtimes. Their own ones lack what a broker needs: Deno's cannot
- * ask for a client's certificate; Bun's cannot take a new certificate while it runs, and its HTTP server does not tell
- * whose certificate a request came with.
+ * The TLS listener for all three runtimes. The native listeners are insufficient: Deno's cannot request a client
+ * certificate, Bun's cannot reload its certificate, and Bun's HTTP server does not expose a request's client
+ * certificate.
  *
- * The first byte is looked at before TLS gets it. It is 22 in every handshake (RFC 8446 §5.1), a letter in HTTP, and 0 in
- * frames of Kafka and ours: so a caller with `http://` is told what to do, and the others are cut at once.
+ * The listener inspects the first byte before starting TLS. It is 22 in a TLS handshake (RFC 8446 §5.1), a letter in
+ * HTTP, and 0 in Kafka and native frames. A plaintext HTTP client gets an explanatory response, and other plaintext
+ * connections are closed immediately.
  */
 import * as net from "node:net";
 import * as tls from "node:tls";
@@ -18,15 +19,15 @@ import { systemClock } from "./clock.ts";
 import { TimeoutQueue } from "./timeout_queue.ts";
 import { errnoName, platformError } from "./errors.ts";
 import { NodeServerIdentity, peerOf } from "./tls.ts";
-import { pauseBelow } from "./tls_back_pressure.ts";
+import { enableTlsBackpressure } from "./tls_back_pressure.ts";
 
 const HANDSHAKE = 22;
-const TEXT = "This port speaks TLS: use https://\n";
-const PLAIN_HTTP_ANSWER = `HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\ncontent-length: ${TEXT.length}\r\n` +
+const TEXT = "This port requires TLS: use https://\n";
+const PLAIN_HTTP_REPLY = `HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\ncontent-length: ${TEXT.length}\r\n` +
   `connection: close\r\n\r\n${TEXT}`;
 
 export interface TlsListenerOptions extends Partial<TlsListenerLimits> {
-  /** What is spoken inside, for clients that insist on agreeing on it (ALPN). The others are served as well. */
+  /** ALPN protocols, for clients that require negotiation. Clients without ALPN are also accepted. */
   readonly protocols?: readonly string[];
 }
 
@@ -36,11 +37,11 @@ export interface TlsListenerLimits {
 }
 
 function contextOf(identity: ServerIdentity): NodeServerIdentity["context"] {
-  assert(identity instanceof NodeServerIdentity, "An identity is used on the platform that made it");
+  assert(identity instanceof NodeServerIdentity, "The server identity was created by another platform");
   return identity.context;
 }
 
-/** Connections that have not agreed on keys yet, the oldest first, by the address of their other side. */
+/** Connections with a pending handshake, oldest first, keyed by peer address. */
 class Handshakes {
   readonly #sockets = new Map<string, { readonly socket: net.Socket; readonly cancel: () => void }>();
   readonly #deadlines: TimeoutQueue;
@@ -53,11 +54,11 @@ class Handshakes {
 
   begin(peer: string, socket: net.Socket): void {
     if (this.#sockets.size >= this.#countMax) this.#sockets.values().next().value?.socket.destroy();
-    const cancel = this.#deadlines.begin(() => socket.destroy());
+    const cancel = this.#deadlines.start(() => socket.destroy());
     this.#sockets.set(peer, { socket, cancel });
   }
 
-  /** With `closed`, only if it is that one: its address may have been used again meanwhile. */
+  /** With `closed`, removes the entry only if it is that socket, because the address may have been reused. */
   end(peer: string, closed?: net.Socket): void {
     const handshake = this.#sockets.get(peer);
     if (handshake === undefined || (closed !== undefined && handshake.socket !== closed)) return;
@@ -65,12 +66,15 @@ class Handshakes {
     this.#sockets.delete(peer);
   }
 
-  cutAll(): void {
+  closeAll(): void {
     for (const { socket } of this.#sockets.values()) socket.destroy();
   }
 }
 
-/** `onSocket` gets each connection once it is encrypted and, where one is asked for, the client's certificate is checked. */
+/**
+ * Calls `onSocket` for each connection after the handshake, and after verifying the client certificate if one is
+ * required.
+ */
 export async function listenTls(
   address: Address,
   identity: () => ServerIdentity,
@@ -79,13 +83,13 @@ export async function listenTls(
 ): Promise<Listener> {
   const handshakes = new Handshakes({ ...LIMITS, ...options });
   const alpn = options.protocols === undefined ? {} : { ALPNProtocols: [...options.protocols] };
-  let shown = identity();
-  const encrypted = tls.createServer({ ...contextOf(shown), ...alpn, allowHalfOpen: true }, (socket) => {
-    // A connection that breaks before anybody listens for it.
+  let current = identity();
+  const encrypted = tls.createServer({ ...contextOf(current), ...alpn, allowHalfOpen: true }, (socket) => {
+    // The connection may fail before its owner has added an error listener.
     socket.on("error", () => {});
-    pauseBelow(socket);
+    enableTlsBackpressure(socket);
     handshakes.end(peerText(socket));
-    const peer = peerOf(socket, contextOf(shown).requestCert);
+    const peer = peerOf(socket, contextOf(current).requestCert);
     if (peer === null) socket.destroy();
     else onSocket(socket, peer);
   });
@@ -98,10 +102,10 @@ export async function listenTls(
     socket.once("readable", () => {
       const first = socket.read() as Uint8Array | null;
       if (first === null) return socket.destroy();
-      if (first[0] !== HANDSHAKE) return refusePlain(socket, first[0]!);
+      if (first[0] !== HANDSHAKE) return rejectPlaintext(socket, first[0]!);
       const now = identity();
-      if (now !== shown) encrypted.setSecureContext(contextOf(now));
-      shown = now;
+      if (now !== current) encrypted.setSecureContext(contextOf(now));
+      current = now;
       socket.unshift(first);
       encrypted.emit("connection", socket);
     });
@@ -113,30 +117,32 @@ export async function listenTls(
       server.listen(address.port, address.host, resolve);
     });
   } catch (thrown) {
-    // Deno's `node:net` says so of an address that is not ours.
+    // Deno's `node:net` reports EINVAL for an address that is not local.
     if (errnoName(thrown) === "EINVAL") {
       throw new PlatformError("address_not_available", "listen on", formatAddress(address), { cause: thrown });
     }
     throw platformError(thrown, "listen on", formatAddress(address));
   }
-  // A failed accept (a peer that left again, no descriptor for it) is not the listener's end.
+  // A failed accept (the peer disconnected, or no descriptor was available) must not stop the listener.
   server.on("error", () => {});
   return {
     address: { host: address.host, port: (server.address() as net.AddressInfo).port },
     close() {
       server.close();
-      handshakes.cutAll();
+      handshakes.closeAll();
       return Promise.resolve();
     },
   };
 }
 
-/** A letter is the beginning of an HTTP request. Its sender gets an answer and, with what is read, no reset before it. */
-function refusePlain(socket: net.Socket, first: number): void {
+/**
+ * An uppercase letter starts an HTTP request. The client gets a response, and its input is drained to avoid a reset.
+ */
+function rejectPlaintext(socket: net.Socket, first: number): void {
   if (first < 0x41 || first > 0x5a) return void socket.destroy();
-  socket.end(PLAIN_HTTP_ANSWER);
+  socket.end(PLAIN_HTTP_REPLY);
   socket.resume();
-  // Both sides have ended; a caller that does not is cut by the deadline of its handshake.
+  // Close once the client has closed too. Otherwise the handshake timeout closes the connection.
   socket.once("end", () => socket.destroySoon());
 }
 

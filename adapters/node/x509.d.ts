@@ -1,5 +1,6 @@
 /**
- * What is used of this library. Its own declarations take keys of the browsers' types only, and Node's are not quite those.
+ * Declarations for the parts of this library that are used. Its own declarations require the browser's key types, which
+ * differ slightly from Node's.
  */
 declare module "@peculiar/x509" {
   type Key = import("node:crypto").webcrypto.CryptoKey;

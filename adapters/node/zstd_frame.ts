@@ -1,7 +1,7 @@
 /**
- * The outline of a zstd frame (RFC 8878 §3.1.1): both runtimes' zstd takes a frame that is cut off for a whole one, and
- * gives what was there without an error. Deno's also passes over whatever follows the first frame in silence, and writes
- * an empty frame behind the first one when its output is larger than a chunk.
+ * Validates the structure of a zstd frame (RFC 8878 §3.1.1). zstd in Bun and Deno decompresses a truncated frame
+ * without an error. Deno also silently ignores anything after the first frame, and its compressor appends an empty
+ * frame when the output is larger than one chunk.
  *
  *     Layout, all little-endian:
  *     4  magic 0xFD2FB528
@@ -22,8 +22,8 @@ const REPEATED_BYTE = 1;
 const RESERVED_KIND = 3;
 
 /**
- * The one frame that `bytes` hold, without the empty frames that may follow it. Fails with `corrupt_batch` where there is
- * anything else by the frames' own lengths. The content is not looked at.
+ * Returns the single frame in `bytes`, without any trailing empty frames. Throws `corrupt_batch` if the declared
+ * lengths show truncation or other trailing data. The block contents are not checked.
  */
 export function onlyZstdFrame(bytes: Uint8Array): Uint8Array {
   const end = frameEnd(bytes, 0).at;
@@ -35,10 +35,10 @@ export function onlyZstdFrame(bytes: Uint8Array): Uint8Array {
   return bytes.subarray(0, end);
 }
 
-/** Where the frame at `start` ends, and whether it is one without content. */
+/** Returns the end of the frame at `start`, and whether the frame is empty. */
 function frameEnd(bytes: Uint8Array, start: number): { readonly at: number; readonly isEmpty: boolean } {
   const descriptor = bytes[start + 4];
-  if (descriptor === undefined) throw corruptBlock("zstd", "the header is cut off");
+  if (descriptor === undefined) throw corruptBlock("zstd", "the header is truncated");
   if (!MAGIC.every((byte, index) => bytes[start + index] === byte)) {
     throw corruptBlock("zstd", "the magic number is wrong");
   }
@@ -49,7 +49,7 @@ function frameEnd(bytes: Uint8Array, start: number): { readonly at: number; read
   if (isSingleSegment && contentSizeCode === 0) at++;
   let isEmpty = true;
   for (let isLast = false; !isLast;) {
-    if (at + 3 > bytes.length) throw corruptBlock("zstd", "a block's header is cut off");
+    if (at + 3 > bytes.length) throw corruptBlock("zstd", "a block header is truncated");
     const header = bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16);
     const kind = (header >>> 1) & 3;
     if (kind === RESERVED_KIND) throw corruptBlock("zstd", "a block's kind is unknown");
@@ -58,6 +58,6 @@ function frameEnd(bytes: Uint8Array, start: number): { readonly at: number; read
     at += 3 + (kind === REPEATED_BYTE ? 1 : header >>> 3);
   }
   if ((descriptor & 4) !== 0) at += 4;
-  if (at > bytes.length) throw corruptBlock("zstd", "it is cut off");
+  if (at > bytes.length) throw corruptBlock("zstd", "the frame is truncated");
   return { at, isEmpty };
 }

@@ -1,23 +1,23 @@
-/** The clock of one simulated process, over the world's virtual time. */
+/** The clock of one simulated process, based on the scheduler's virtual time. */
 import type { Cancel, Clock } from "../../src/platform/clock.ts";
 import type { ProcessEventQueue } from "./process_events.ts";
 import type { Scheduler } from "./scheduler.ts";
 
-/** 2026-01-01: a world begins at the same moment, whenever it is run. */
+/** 2026-01-01. Every simulation starts at the same wall-clock time. */
 const EPOCH_MS = 1_767_225_600_000;
-/** Beyond it, sums of microseconds are no longer exact; 140 years. */
+/** About 140 years. Beyond it, sums of microseconds lose precision. */
 const DELAY_US_MAX = 2 ** 52;
 
 export class SimulatedClock implements Clock {
   readonly #scheduler: Scheduler;
-  readonly #gate: ProcessEventQueue | null;
+  readonly #events: ProcessEventQueue | null;
   #isHalted = false;
-  /** How wrong the wall clock is. The monotonic one never jumps. */
+  /** Wall-clock skew. It does not affect the monotonic clock. */
   wallOffsetMs = 0;
 
-  constructor(scheduler: Scheduler, gate: ProcessEventQueue | null = null) {
+  constructor(scheduler: Scheduler, events: ProcessEventQueue | null = null) {
     this.#scheduler = scheduler;
-    this.#gate = gate;
+    this.#events = events;
   }
 
   nowMs(): number {
@@ -31,17 +31,21 @@ export class SimulatedClock implements Clock {
   after(delayMs: number, run: () => void): Cancel {
     const delayUs = Math.min(DELAY_US_MAX, Math.max(0, Math.ceil(delayMs * 1_000)));
     let isCancelled = false;
-    const ring = (): void => {
+    const fire = (): void => {
       if (!this.#isHalted && !isCancelled) run();
     };
-    const cancel = this.#scheduler.after(delayUs, "timer", () => this.#gate === null ? ring() : this.#gate.pass(ring));
+    const cancel = this.#scheduler.after(
+      delayUs,
+      "timer",
+      () => this.#events === null ? fire() : this.#events.sleep(fire),
+    );
     return () => {
       isCancelled = true;
       cancel();
     };
   }
 
-  /** The process is dead: its timers do not run any more. */
+  /** Stops all timers because the process has died. */
   halt(): void {
     this.#isHalted = true;
   }

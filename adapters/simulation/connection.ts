@@ -1,6 +1,7 @@
 /**
- * A byte stream of the simulated network: it is cut into segments at any byte, each arrives after its own delay and in
- * order, and a reader may get several at once. Unread bytes are bounded, which holds the writer back.
+ * A simulated TCP connection. The stream is split into segments at arbitrary bytes. Segments arrive in order, each
+ * after its own delay, and one read may return several. Unread bytes are limited, which applies backpressure to the
+ * writer.
  */
 import { assert } from "../../src/base/assert.ts";
 import { PlatformError } from "../../src/base/errors.ts";
@@ -10,7 +11,7 @@ import type { Address, Connection } from "../../src/platform/network.ts";
 import type { SimulatedNetworks } from "./network.ts";
 import type { ProcessEventQueue } from "./process_events.ts";
 
-/** Bytes between a writer and the reader: socket buffers of both sides. */
+/** The most bytes between the writer and the reader, modeling both socket buffers. */
 const WINDOW_BYTES = 256 * 1024;
 const READ_BYTES_MAX = 64 * 1024;
 
@@ -19,7 +20,7 @@ interface Pending<Value> {
   readonly reject: (reason: PlatformError) => void;
 }
 
-/** What travels: bytes, the end of the stream, or the news that it is broken. */
+/** Data, end of stream (FIN) or a reset (RST). */
 type Segment = Uint8Array | "end" | "reset";
 
 /** Both ends of a new connection. */
@@ -40,15 +41,15 @@ export class SimulatedConnection implements Connection {
   readonly #networks: SimulatedNetworks;
   readonly #from: string;
   readonly #to: string;
-  readonly #gate: ProcessEventQueue | undefined;
+  readonly #events: ProcessEventQueue | undefined;
   #other: SimulatedConnection | null = null;
   // Sending.
   #unsent: Uint8Array[] = [];
   #windowBytes = 0;
   #writer: Pending<void> | null = null;
   #inFlight: Segment[] = [];
-  /** Segments whose time has come while the link stood still. */
-  #owed = 0;
+  /** Segments that became due while the link was blocked. */
+  #overdue = 0;
   #lastArrivalUs = 0;
   // Receiving.
   #arrived: Uint8Array[] = [];
@@ -62,7 +63,7 @@ export class SimulatedConnection implements Connection {
     this.#networks = networks;
     this.#from = from.host;
     this.#to = to.host;
-    this.#gate = networks.hostOf(from.host)?.gate;
+    this.#events = networks.hostOf(from.host)?.events;
     this.peer = `${to.host}:${to.port}`;
   }
 
@@ -74,10 +75,10 @@ export class SimulatedConnection implements Connection {
     return (this.#from === one && this.#to === other) || (this.#from === other && this.#to === one);
   }
 
-  // -- The contract of Connection -----------------------------------------------------------------------------------
+  // -- Connection interface ------------------------------------------------------------------------------------------
 
   read(): Promise<Uint8Array | null> {
-    assert(this.#reader === null, "One read at a time");
+    assert(this.#reader === null, "A read is already in progress");
     if (this.#isClosed) return Promise.reject(new PlatformError("closed", "read from", this.peer));
     if (this.#arrived.length > 0) return Promise.resolve(this.#take());
     if (this.#failure !== null) return Promise.reject(this.#failure);
@@ -90,7 +91,7 @@ export class SimulatedConnection implements Connection {
   }
 
   write(slices: readonly Uint8Array[]): Promise<void> {
-    assert(this.#writer === null, "One write at a time");
+    assert(this.#writer === null, "A write is already in progress");
     if (this.#isClosed) return Promise.reject(new PlatformError("closed", "write to", this.peer));
     if (this.#failure !== null) return Promise.reject(this.#failure);
     this.#unsent = slices.filter((slice) => slice.length > 0);
@@ -103,31 +104,31 @@ export class SimulatedConnection implements Connection {
   close(options: { abort?: boolean } = {}): void {
     if (this.#isClosed || this.#isDead) return;
     this.#isClosed = true;
-    // A write that still waits has not reached the other side as a whole: its stream must not end as if it had.
-    this.#depart(options.abort === true || this.#unsent.length > 0 ? "reset" : "end", this.#networks.delayUs());
+    // If a write is incomplete, reset the connection so that the peer does not see a clean end of stream.
+    this.#transmit(options.abort === true || this.#unsent.length > 0 ? "reset" : "end", this.#networks.delayUs());
     this.#stop(new PlatformError("closed", "use", this.peer));
   }
 
-  // -- What the world does to it ------------------------------------------------------------------------------------
+  // -- Fault injection -----------------------------------------------------------------------------------------------
 
-  /** The connection breaks: this side hears of it after `delayUs`. */
+  /** Breaks the connection. This side notices after `delayUs`. */
   lose(delayUs: number): void {
     this.#networks.scheduler.after(delayUs, "connection lost", () => this.#fail());
   }
 
-  /** The process of this side is dead: nothing here is answered any more, the other side hears of it after `noticeUs`. */
+  /** This side's process has died. Its pending calls never complete, and the peer gets a reset after `noticeUs`. */
   die(noticeUs: number): void {
     this.#isDead = true;
     this.#reader = this.#writer = null;
     this.#unsent = [];
-    this.#depart("reset", noticeUs);
+    this.#transmit("reset", noticeUs);
     this.#networks.forget(this);
   }
 
-  /** The link from `from` to `to` works again. */
+  /** Resumes delivery after the link from `from` to `to` is unblocked. */
   resume(from: string, to: string): void {
     if (this.#from !== from || this.#to !== to) return;
-    for (; this.#owed > 0; this.#owed--) this.#scheduleArrival(this.#networks.delayUs(), 0);
+    for (; this.#overdue > 0; this.#overdue--) this.#scheduleArrival(this.#networks.delayUs(), 0);
   }
 
   // -- Sending ------------------------------------------------------------------------------------------------------
@@ -137,25 +138,25 @@ export class SimulatedConnection implements Connection {
     while (this.#unsent.length > 0) {
       const slice = this.#unsent[0]!;
       const bytesMax = Math.min(slice.length, READ_BYTES_MAX);
-      // Waiting for room for a whole segment: filling every small gap would end in segments of a few bytes.
+      // Wait until a full segment fits. Filling every small gap would degenerate into tiny segments.
       if (this.#windowBytes + bytesMax > WINDOW_BYTES) return;
       const length = random.chance(1, 2) ? bytesMax : Math.min(bytesMax, 1 + random.below(timing.segmentBytesMax));
       if (length === slice.length) this.#unsent.shift();
       else this.#unsent[0] = slice.subarray(length);
       this.#windowBytes += length;
-      this.#depart(slice.slice(0, length), this.#networks.delayUs());
+      this.#transmit(slice.slice(0, length), this.#networks.delayUs());
     }
     const writer = this.#writer;
     this.#writer = null;
-    if (writer !== null) this.#tell(() => writer.resolve());
+    if (writer !== null) this.#notify(() => writer.resolve());
   }
 
-  #depart(segment: Segment, delayUs: number): void {
+  #transmit(segment: Segment, delayUs: number): void {
     this.#inFlight.push(segment);
     this.#scheduleArrival(delayUs, typeof segment === "string" ? segment.length : crc32c(segment));
   }
 
-  /** Something arrives: whatever is first then, so that no delay changes the order. */
+  /** Schedules the arrival of whichever segment is oldest at that time, so that delays never reorder the stream. */
   #scheduleArrival(delayUs: number, payload: number): void {
     const { scheduler } = this.#networks;
     this.#lastArrivalUs = Math.max(this.#lastArrivalUs, scheduler.nowUs + delayUs);
@@ -164,7 +165,7 @@ export class SimulatedConnection implements Connection {
 
   #arrive(): void {
     if (this.#networks.isBlocked(this.#from, this.#to)) {
-      this.#owed += 1;
+      this.#overdue += 1;
       return;
     }
     const segment = this.#inFlight.shift();
@@ -179,8 +180,8 @@ export class SimulatedConnection implements Connection {
       return;
     }
     if (this.#isClosed || this.#isDead || this.#failure !== null) {
-      // Bytes for somebody who is gone are answered with a reset.
-      if (segment !== "end") this.#depart("reset", this.#networks.delayUs());
+      // Data for a closed endpoint triggers a reset.
+      if (segment !== "end") this.#transmit("reset", this.#networks.delayUs());
       return;
     }
     if (segment === "end") this.#hasEnded = true;
@@ -188,22 +189,22 @@ export class SimulatedConnection implements Connection {
     const reader = this.#reader;
     if (reader === null) return;
     this.#reader = null;
-    this.#tell(() => {
-      // While the process was stopped, the connection may have been lost with what had arrived.
+    this.#notify(() => {
+      // While the process was paused, the connection may have failed and dropped the received data.
       if (segment !== "end" && this.#arrived.length === 0) reader.reject(this.#failure!);
       else reader.resolve(segment === "end" ? null : this.#take());
     });
   }
 
-  /** The process of this side hears of it, unless it is dead by then. */
-  #tell(news: () => void): void {
-    if (this.#gate?.isStopped !== true) return news();
-    this.#gate.pass(() => {
-      if (!this.#isDead) news();
+  /** Runs the callback in this side's process, unless the process has died by then. */
+  #notify(callback: () => void): void {
+    if (this.#events?.isStopped !== true) return callback();
+    this.#events.sleep(() => {
+      if (!this.#isDead) callback();
     });
   }
 
-  /** The next chunk, often with what came right behind it. */
+  /** Returns the next chunk, half of the time coalesced with those after it. */
   #take(): Uint8Array {
     const chunks = [this.#arrived.shift()!];
     let bytes = chunks[0]!.length;
@@ -228,7 +229,7 @@ export class SimulatedConnection implements Connection {
     if (this.#writer !== null) this.#send();
   }
 
-  // -- The end ------------------------------------------------------------------------------------------------------
+  // -- Teardown ------------------------------------------------------------------------------------------------------
 
   #fail(): void {
     if (this.#isClosed || this.#isDead || this.#failure !== null) return;
@@ -243,12 +244,12 @@ export class SimulatedConnection implements Connection {
     const writer = this.#writer;
     this.#reader = this.#writer = null;
     this.#unsent = [];
-    this.#tell(() => {
+    this.#notify(() => {
       reader?.reject(reason);
       writer?.reject(reason);
     });
     this.#networks.hostOf(this.#from)?.disown(this);
-    // A side that has ended keeps its place for as long as what it has sent is under way.
+    // A closed endpoint stays registered while it has segments in flight.
     if (this.#inFlight.length === 0) this.#networks.forget(this);
   }
 }

@@ -1,40 +1,40 @@
 /**
- * The disk of one simulated process: handles over a `Volume`. Each change is an *effect* with a number, so that a run can
- * be cut after any of them; a process that is halted never hears from its disk again.
+ * The disk of one simulated process: file handles on a `Volume`. Each change is a numbered *effect*, so a run can be
+ * crashed after any of them. Disk calls of a halted process never complete.
  *
- * A new process over the same volume sees what a killed one left; `afterPowerLoss(volume, …)` makes what a power loss
- * leaves. `Volume.copy()` keeps a moment, so that many crashes can be tried on it.
+ * A new process on the same volume sees what a killed process left behind. `afterPowerLoss(volume, …)` returns the
+ * state after a power loss. `Volume.copy()` takes a snapshot, so that many crashes can be tried from one state.
  */
 import { PlatformError } from "../../src/base/errors.ts";
 import type { Disk, DiskFile, DiskLock, DiskSpace, FileStatus, OpenMode } from "../../src/platform/disk.ts";
 import { type DiskFault, DiskFaults, type DiskOperation, faultError } from "./disk_faults.ts";
-import { type DiskLatency, immediatePace } from "./disk_latency.ts";
+import { type DiskLatency, noLatency } from "./disk_latency.ts";
 import { SimulatedFile } from "./disk_file.ts";
 import type { ProcessEventQueue } from "./process_events.ts";
-import { DirectoryNode, type EntryOfChange, FileNode, partsOf, type TreeNode, type Volume } from "./volume.ts";
+import { DirectoryNode, type EntryUpdate, FileNode, type MemoryNode, partsOf, type Volume } from "./volume.ts";
 
-/** A change of the volume, as it is made. */
+/** One change to the volume. */
 export interface DiskEffect {
-  /** From 1. */
+  /** Starts at 1. */
   readonly number: number;
   readonly operation: DiskOperation;
   readonly path: string;
 }
 
 export interface SimulatedDiskOptions {
-  /** Default: in order, without time. */
-  readonly pace?: DiskLatency;
-  /** One read or write moves no more than this at a time; other operations come between. Default: all. */
+  /** By default, operations complete in order with no latency. */
+  readonly latency?: DiskLatency;
+  /** Splits reads and writes into pieces of this size, between which other operations may run. Unlimited by default. */
   readonly pieceBytesMax?: number;
-  /** The process dies right after the effect of this number, before it hears of it. */
+  /** The process dies right after the effect with this number, before the call returns. */
   readonly crashAfterEffect?: number;
-  /** Called after each effect, before its answer; may halt the disk or take copies of the volume. */
+  /** Called after each effect, before the call returns. It may halt the disk or copy the volume. */
   readonly onEffect?: (effect: DiskEffect) => void;
-  /** Where the process hears the answers. Default: it is never stopped. */
-  readonly gate?: ProcessEventQueue;
+  /** The queue that delivers completions to the process. By default the process is never paused. */
+  readonly events?: ProcessEventQueue;
 }
 
-/** What a dead process gets. */
+/** The result of any call in a dead process. */
 const never = <Result>(): Promise<Result> => new Promise<Result>(() => {});
 
 export class SimulatedDisk implements Disk {
@@ -44,7 +44,7 @@ export class SimulatedDisk implements Disk {
   /** Resolves when the process has died. */
   readonly halted: Promise<void>;
   readonly #options: SimulatedDiskOptions;
-  readonly #pace: DiskLatency;
+  readonly #latency: DiskLatency;
   readonly #open = new Set<FileNode[]>();
   #isHalted = false;
   #effects = 0;
@@ -53,12 +53,12 @@ export class SimulatedDisk implements Disk {
   constructor(volume: Volume, options: SimulatedDiskOptions = {}) {
     this.volume = volume;
     this.#options = options;
-    this.#pace = options.pace ?? immediatePace;
+    this.#latency = options.latency ?? noLatency;
     this.pieceBytesMax = options.pieceBytesMax ?? Infinity;
     this.halted = new Promise((resolve) => this.#resolveHalted = resolve);
   }
 
-  /** Changes made so far. */
+  /** The number of effects so far. */
   get effects(): number {
     return this.#effects;
   }
@@ -71,7 +71,7 @@ export class SimulatedDisk implements Disk {
     return this.#isHalted;
   }
 
-  /** The end of the process: nothing is answered any more, its open files and locks are freed. */
+  /** Kills the process: no call completes afterward, and its open files and locks are released. */
   halt(): void {
     if (this.#isHalted) return;
     this.#isHalted = true;
@@ -87,8 +87,8 @@ export class SimulatedDisk implements Disk {
   }
 
   /**
-   * Runs one operation at its pace. `effect` gets the fault that it meets with an effect other than `none`, and throws
-   * what it does not handle itself.
+   * Runs one operation with simulated latency. If an injected fault matches and its effect is not `none`, `effect`
+   * receives it and decides how much of the operation happens. The operation then fails with the fault's error.
    */
   async perform<Result>(
     operation: DiskOperation,
@@ -99,7 +99,7 @@ export class SimulatedDisk implements Disk {
     if (this.#isHalted) return await never();
     let fault: DiskFault | null = null;
     try {
-      const result = await this.#pace.perform(operation, bytes, () => {
+      const result = await this.#latency.perform(operation, bytes, () => {
         if (this.#isHalted) throw new PlatformError("closed", operation, path);
         fault = this.faults.take(operation, path);
         if (fault !== null && fault.effect === "none") throw faultError(fault, path);
@@ -107,33 +107,33 @@ export class SimulatedDisk implements Disk {
         if (fault !== null) throw faultError(fault, path);
         return done;
       });
-      if (this.#isDeaf) await this.#hearing();
+      if (this.#isSuspended) await this.#untilResumed();
       return result;
     } catch (thrown) {
-      if (this.#isDeaf) await this.#hearing();
-      if (fault !== null) this.faults.onTold?.(fault, path);
+      if (this.#isSuspended) await this.#untilResumed();
+      if (fault !== null) this.faults.onReported?.(fault, path);
       throw thrown;
     }
   }
 
-  get #isDeaf(): boolean {
-    return this.#isHalted || this.#options.gate?.isStopped === true;
+  get #isSuspended(): boolean {
+    return this.#isHalted || this.#options.events?.isStopped === true;
   }
 
-  /** A stopped process hears its answer when it goes on, a dead one never. */
-  async #hearing(): Promise<void> {
-    if (!this.#isHalted) await new Promise<void>((resolve) => this.#options.gate?.pass(resolve));
+  /** A paused process gets its result when it resumes. A dead process never does. */
+  async #untilResumed(): Promise<void> {
+    if (!this.#isHalted) await new Promise<void>((resolve) => this.#options.events?.sleep(resolve));
     if (this.#isHalted) await never();
   }
 
-  /** To be called after each change of the volume. */
+  /** Must be called after each change to the volume. */
   changed(operation: DiskOperation, path: string): void {
     this.#effects += 1;
     this.#options.onEffect?.({ number: this.#effects, operation, path });
     if (this.#effects === this.#options.crashAfterEffect) this.halt();
   }
 
-  // -- Names --------------------------------------------------------------------------------------------------------
+  // -- Directory operations ------------------------------------------------------------------------------------------
 
   open(path: string, mode: OpenMode): Promise<DiskFile> {
     return this.perform("open", path, 0, () => {
@@ -241,9 +241,9 @@ export class SimulatedDisk implements Disk {
     });
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals -----------------------------------------------------------------------------------------------------
 
-  /** The file, held once more for its opener. */
+  /** Returns the file with a reference added for the caller. */
   #openNode(operation: DiskOperation, path: string, mode: OpenMode): FileNode {
     if (this.#open.size >= this.faults.openFilesMax) throw new PlatformError("too_many_open_files", operation, path);
     const { directory, name } = this.#parent(operation, path);
@@ -259,7 +259,7 @@ export class SimulatedDisk implements Disk {
     return node;
   }
 
-  #changeEntries(operation: DiskOperation, path: string, entries: readonly EntryOfChange[]): void {
+  #changeEntries(operation: DiskOperation, path: string, entries: readonly EntryUpdate[]): void {
     this.volume.changeEntries(entries);
     this.changed(operation, path);
   }
@@ -285,16 +285,16 @@ export class SimulatedDisk implements Disk {
   #parent(operation: DiskOperation, path: string): { directory: DirectoryNode; name: string } {
     const parts = partsOf(path);
     const name = parts.pop();
-    if (name === undefined) throw new PlatformError("permission_denied", operation, path, { detail: "it is the root" });
+    if (name === undefined) throw new PlatformError("permission_denied", operation, path, { detail: "root directory" });
     const parent = parts.join("/");
     const node = this.volume.find(parent);
-    // A file where a directory should be has its own answer, however deep it lies.
+    // A file in place of any ancestor directory yields `not_a_directory` instead of `not_found`.
     if (node === null && this.#hasFileOn(parts)) throw new PlatformError("not_a_directory", operation, path);
     return { directory: this.#directory(operation, parent), name };
   }
 
   #hasFileOn(parts: readonly string[]): boolean {
-    let node: TreeNode | undefined = this.volume.root;
+    let node: MemoryNode | undefined = this.volume.root;
     for (const part of parts) {
       if (node === undefined) return false;
       if (node.kind === "file") return true;
@@ -304,7 +304,7 @@ export class SimulatedDisk implements Disk {
   }
 }
 
-function checkReplace(node: TreeNode, replaced: TreeNode, to: string): void {
+function checkReplace(node: MemoryNode, replaced: MemoryNode, to: string): void {
   if (node.kind === "directory" && replaced.kind === "file") throw new PlatformError("not_a_directory", "rename", to);
   if (node.kind === "file" && replaced.kind === "directory") {
     throw new PlatformError("io", "rename", to, { detail: "EISDIR" });

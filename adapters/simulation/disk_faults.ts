@@ -1,4 +1,4 @@
-/** Faults of a simulated disk: what fails, how often, and what the failed operation did all the same. */
+/** Fault injection for a simulated disk: which operations fail, how often, and what a failed operation still does. */
 import { PlatformError, type PlatformErrorCode } from "../../src/base/errors.ts";
 
 export type DiskOperation =
@@ -19,40 +19,43 @@ export type DiskOperation =
 
 export interface DiskFault {
   readonly operation: DiskOperation;
-  /** Part of the path; empty for every path. */
+  /** A substring of the path. The empty string matches every path. */
   readonly pathPart: string;
   readonly code: PlatformErrorCode;
-  /** How many operations fail; `Infinity`: for ever. */
+  /** How many operations fail. May be `Infinity`. */
   readonly times: number;
   /**
-   * What the failed operation did. `none`: nothing. `part`: the first half of a write. `all`: everything, only the answer
-   * is wrong. `lost`: a sync whose pages count as written and are not, so that the next one succeeds and proves nothing.
+   * What the failed operation still does:
+   * - `none`: nothing.
+   * - `part`: the first half of a write.
+   * - `all`: everything, but an error is reported.
+   * - `lost`: a sync marks its pages clean without writing them, so the next sync succeeds although the data is lost.
    */
   readonly effect: "none" | "part" | "all" | "lost";
 }
 
 export class DiskFaults {
   readonly #left: { fault: DiskFault; times: number }[] = [];
-  /** Faults that were met, by `operation code effect`. */
-  readonly met = new Map<string, number>();
-  /** Called for each operation that meets a fault. */
-  onMet: ((fault: DiskFault, path: string) => void) | null = null;
-  /** Called when the process hears of that fault, which may be later. */
-  onTold: ((fault: DiskFault, path: string) => void) | null = null;
-  /** Open files of the process; more fail with `too_many_open_files`. */
+  /** Counts of triggered faults, keyed by `operation code effect`. */
+  readonly triggered = new Map<string, number>();
+  /** Called when an operation triggers a fault. */
+  onTriggered: ((fault: DiskFault, path: string) => void) | null = null;
+  /** Called when the process receives the fault's error, which may be later. */
+  onReported: ((fault: DiskFault, path: string) => void) | null = null;
+  /** The open file limit. Further opens fail with `too_many_open_files`. */
   openFilesMax = Infinity;
 
   add(fault: DiskFault): void {
     this.#left.push({ fault, times: fault.times });
   }
 
-  /** Heals the disk. Earlier failures stay, and new operations work. */
+  /** Removes all faults. The effects of earlier failures remain. */
   clear(): void {
     this.#left.length = 0;
     this.openFilesMax = Infinity;
   }
 
-  /** The fault that this operation meets, or null. */
+  /** Triggers and returns the first fault that matches this operation, or returns null. */
   take(operation: DiskOperation, path: string): DiskFault | null {
     const at = this.#left.findIndex(({ fault }) => fault.operation === operation && path.includes(fault.pathPart));
     if (at < 0) return null;
@@ -60,12 +63,12 @@ export class DiskFaults {
     entry.times -= 1;
     if (entry.times <= 0) this.#left.splice(at, 1);
     const name = `${operation} ${entry.fault.code} ${entry.fault.effect}`;
-    this.met.set(name, (this.met.get(name) ?? 0) + 1);
-    this.onMet?.(entry.fault, path);
+    this.triggered.set(name, (this.triggered.get(name) ?? 0) + 1);
+    this.onTriggered?.(entry.fault, path);
     return entry.fault;
   }
 }
 
 export function faultError(fault: DiskFault, path: string): PlatformError {
-  return new PlatformError(fault.code, fault.operation, path, { detail: "a fault of the simulation" });
+  return new PlatformError(fault.code, fault.operation, path, { detail: "injected by the simulator" });
 }

@@ -6,9 +6,9 @@ import type { SimulatedDisk } from "./disk.ts";
 import type { DiskFault, DiskOperation } from "./disk_faults.ts";
 import type { FileNode } from "./volume.ts";
 
-/** Reads are seldom cut shorter: a scan of a large file would be nothing but events. */
+/** The minimum piece size for reads. Smaller pieces would make a scan of a large file generate too many events. */
 const READ_PIECE_BYTES_MIN = 8_192;
-/** The same holds for a large write: its last piece takes the rest. */
+/** For the same reason, a write has at most this many pieces. The last piece contains the remainder. */
 const WRITE_PIECES_MAX = 8;
 
 interface OpenedFile {
@@ -120,12 +120,12 @@ export class SimulatedFile implements DiskFile {
     }
   }
 
-  /** The contract of `DiskFile`: one write or truncate at a time. Here it is checked. */
+  /** Enforces the `DiskFile` contract that only one write or truncate runs at a time. */
   async #change(operation: DiskOperation, work: () => Promise<void>): Promise<void> {
     if (this.#isReadOnly) {
       throw new PlatformError("permission_denied", operation, this.#path, { detail: "opened for reading" });
     }
-    assert(!this.#isChanging, () => `${this.#path}: a ${operation} while another change runs`);
+    assert(!this.#isChanging, () => `${this.#path}: ${operation} started while another write or truncate was running`);
     this.#isChanging = true;
     try {
       await work();
@@ -141,26 +141,26 @@ export class SimulatedFile implements DiskFile {
     if (written < bytes.length) throw new PlatformError("no_space", "write", this.#path);
   }
 
-  /** The bytes of all slices, cut where one write may end. */
+  /** Concatenates the slices and splits them into the pieces that are written separately. */
   *#piecesOf(slices: readonly Uint8Array[]): Generator<Uint8Array> {
     const filled = slices.filter((slice) => slice.length > 0);
     const sizeBytes = filled.reduce((sum, slice) => sum + slice.length, 0);
     if (sizeBytes === 0) return;
-    const whole = filled.length === 1 ? filled[0]! : joined(filled, sizeBytes);
+    const combined = filled.length === 1 ? filled[0]! : joined(filled, sizeBytes);
     for (let at = 0, pieces = 1; at < sizeBytes; pieces += 1) {
       const end = pieces === WRITE_PIECES_MAX ? sizeBytes : Math.min(sizeBytes, at + this.#disk.pieceBytesMax);
-      yield whole.subarray(at, end);
+      yield combined.subarray(at, end);
       at = end;
     }
   }
 }
 
 function joined(slices: readonly Uint8Array[], sizeBytes: number): Uint8Array {
-  const whole = new Uint8Array(sizeBytes);
+  const combined = new Uint8Array(sizeBytes);
   let at = 0;
   for (const slice of slices) {
-    whole.set(slice, at);
+    combined.set(slice, at);
     at += slice.length;
   }
-  return whole;
+  return combined;
 }

@@ -1,14 +1,22 @@
-/** The pace of a disk in a simulated world: each operation is an event, later ones may overtake earlier ones. */
+/**
+ * Simulated disk latency. Each operation is a scheduler event, so later operations may complete before earlier ones.
+ */
 import type { DiskOperation } from "./disk_faults.ts";
 import type { SimulatedRandom } from "./random.ts";
 import type { Scheduler } from "./scheduler.ts";
 
+/** Decides when a simulated disk operation takes effect and when it completes. */
+export interface DiskLatency {
+  /** Runs `effect` once. Its result or exception is always delivered asynchronously. */
+  perform<Result>(operation: DiskOperation, bytes: number, effect: () => Result): Promise<Result>;
+}
+
 export interface DiskTiming {
-  /** Of an operation that waits for no device. */
+  /** Mean latency of an operation that is served from the page cache. */
   readonly cachedUs: number;
-  /** Of a sync, on the average. */
+  /** Mean latency of a sync. */
   readonly syncUs: number;
-  /** One of so many operations takes up to `stallUs`. */
+  /** One in this many operations stalls for up to `stallUs`. */
   readonly stallOneIn: number;
   readonly stallUs: number;
 }
@@ -16,7 +24,7 @@ export interface DiskTiming {
 export class ScheduledLatency implements DiskLatency {
   readonly #scheduler: Scheduler;
   readonly #random: SimulatedRandom;
-  /** May be changed at any time: a disk that becomes slow. */
+  /** May be changed at any time to simulate a disk that slows down. */
   timing: DiskTiming;
 
   constructor(scheduler: Scheduler, random: SimulatedRandom, timing: DiskTiming) {
@@ -26,13 +34,13 @@ export class ScheduledLatency implements DiskLatency {
   }
 
   perform<Result>(operation: DiskOperation, bytes: number, effect: () => Result): Promise<Result> {
-    // The effect is at the beginning or at the end: a process may die between it and the answer, or before it.
+    // The effect happens at the start or the end, so the process can die either before it or before seeing its result.
     const isEarly = this.#random.chance(1, 2);
     return new Promise((resolve, reject) => {
-      const answer = isEarly ? outcomeOf(effect) : null;
+      const earlyOutcome = isEarly ? outcomeOf(effect) : null;
       this.#scheduler.after(this.#durationUs(operation, bytes), operation, () => {
-        const outcome = answer ?? outcomeOf(effect);
-        if (outcome.isGood) resolve(outcome.value);
+        const outcome = earlyOutcome ?? outcomeOf(effect);
+        if (outcome.isOk) resolve(outcome.value);
         else reject(outcome.thrown);
       }, bytes);
     });
@@ -42,33 +50,26 @@ export class ScheduledLatency implements DiskLatency {
     const { cachedUs, syncUs, stallOneIn, stallUs } = this.timing;
     if (stallUs > 0 && this.#random.chance(1, stallOneIn)) return this.#random.below(stallUs);
     const meanUs = operation === "sync" || operation === "sync directory" ? syncUs : cachedUs;
-    // A gibibyte a second.
+    // Transfer time at about 1 GiB/s.
     return 1 + this.#random.below(2 * meanUs + 1) + (bytes >>> 10);
   }
 }
 
-type Outcome<Result> = { readonly isGood: true; readonly value: Result } | {
-  readonly isGood: false;
+type Outcome<Result> = { readonly isOk: true; readonly value: Result } | {
+  readonly isOk: false;
   readonly thrown: unknown;
 };
 
 function outcomeOf<Result>(effect: () => Result): Outcome<Result> {
   try {
-    return { isGood: true, value: effect() };
+    return { isOk: true, value: effect() };
   } catch (thrown) {
-    return { isGood: false, thrown };
+    return { isOk: false, thrown };
   }
 }
 
-/** When the operations of a simulated disk take effect, and when they are answered. */
-
-export interface DiskLatency {
-  /** Runs `effect` once; the answer, or what it throws, comes later, never in the same turn. */
-  perform<Result>(operation: DiskOperation, bytes: number, effect: () => Result): Promise<Result>;
-}
-
-/** Effects in the order of the calls, each a microtask later, without any time: for runs that count effects. */
-export const immediatePace: DiskLatency = {
+/** Applies effects in call order, each after one microtask and no virtual time. For runs that count effects. */
+export const noLatency: DiskLatency = {
   async perform(_operation, _bytes, effect) {
     await undefined;
     return effect();

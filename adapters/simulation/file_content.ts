@@ -1,4 +1,4 @@
-/** The bytes of a file. A copy shares them until one of the two is written to: images of a disk cost little. */
+/** The contents of a file. Copy-on-write makes disk snapshots cheap. */
 export class FileContent {
   #bytes: Uint8Array = new Uint8Array(0);
   #isShared = false;
@@ -8,7 +8,7 @@ export class FileContent {
     return this.#sizeBytes;
   }
 
-  /** All bytes. Not to be changed. */
+  /** A view of all bytes, which the caller must not modify. */
   view(): Uint8Array {
     return this.#bytes.subarray(0, this.#sizeBytes);
   }
@@ -19,7 +19,7 @@ export class FileContent {
     return count;
   }
 
-  /** Grows over its end; what lies between reads as zeros. */
+  /** Extends the file if needed. Any gap reads as zeros. */
   write(position: number, bytes: Uint8Array): void {
     if (bytes.length === 0) return;
     this.#own(position + bytes.length);

@@ -1,5 +1,5 @@
 import { setImmediate } from "node:timers";
 import type { Macrotask } from "./scheduler.ts";
 
-/** Both runtimes' quickest macrotask: about a million a second, where a timer of 0 ms gives a thousand. */
+/** The fastest macrotask on both runtimes: about a million per second, compared with a thousand for a 0 ms timer. */
 export const immediateMacrotask: Macrotask = () => new Promise((resolve) => void setImmediate(resolve));

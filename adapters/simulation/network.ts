@@ -1,4 +1,4 @@
-/** The network of a simulated world: named hosts, and links between them that may stand still in either direction. */
+/** The simulated network: named hosts, and links that can be blocked in either direction. */
 import { PlatformError } from "../../src/base/errors.ts";
 import type { Address, Connection, Listener, Network } from "../../src/platform/network.ts";
 import { connectPair, type SimulatedConnection } from "./connection.ts";
@@ -8,10 +8,10 @@ import type { Scheduler } from "./scheduler.ts";
 
 export interface NetworkTiming {
   readonly delayUsMin: number;
-  /** One of so many segments takes up to `slowUs`. */
+  /** One in this many segments is delayed by up to `slowUs`. */
   readonly slowOneIn: number;
   readonly slowUs: number;
-  /** A stream is cut into segments of 1 to so many bytes. */
+  /** Streams are split into segments of 1 to this many bytes. */
   readonly segmentBytesMax: number;
 }
 
@@ -22,7 +22,7 @@ export const QUICK_NETWORK: NetworkTiming = {
   segmentBytesMax: 65_536,
 };
 
-/** How long a connect waits for a host that does not answer. */
+/** The connect timeout for an unreachable host. */
 const CONNECT_US_MAX = 5_000_000;
 const EPHEMERAL_PORT = 32_768;
 
@@ -31,7 +31,7 @@ export class SimulatedNetworks {
   readonly random: SimulatedRandom;
   timing: NetworkTiming;
   readonly #hosts = new Map<string, SimulatedHost>();
-  /** `from>to` of links that stand still. */
+  /** Blocked links, as `from>to`. */
   readonly #blocked = new Set<string>();
   readonly #connections = new Set<SimulatedConnection>();
   #nextPort = EPHEMERAL_PORT;
@@ -42,9 +42,9 @@ export class SimulatedNetworks {
     this.timing = timing;
   }
 
-  /** A process of its own on a host of this name; it takes the name over from a process that is dead. */
-  host(name: string, gate = new ProcessEventQueue(this.scheduler)): SimulatedHost {
-    const host = new SimulatedHost(this, name, gate);
+  /** Registers a new process under this host name, replacing any dead process with the same name. */
+  host(name: string, events = new ProcessEventQueue(this.scheduler)): SimulatedHost {
+    const host = new SimulatedHost(this, name, events);
     this.#hosts.set(name, host);
     return host;
   }
@@ -63,7 +63,7 @@ export class SimulatedNetworks {
     return delayUsMin + this.random.below(delayUsMin + 1);
   }
 
-  /** Nothing goes from one host to the other until `unblock`; what is sent waits, as TCP would repeat it. */
+  /** Blocks one direction until `unblock`. Data is delayed, not lost, because TCP would retransmit it. */
   block(from: string, to: string): void {
     this.#blocked.add(`${from}>${to}`);
   }
@@ -73,7 +73,6 @@ export class SimulatedNetworks {
     for (const connection of [...this.#connections]) connection.resume(from, to);
   }
 
-  /** All links work again. */
   unblockAll(): void {
     for (const link of [...this.#blocked]) {
       const [from = "", to = ""] = link.split(">");
@@ -85,14 +84,14 @@ export class SimulatedNetworks {
     return this.#blocked.has(`${from}>${to}`);
   }
 
-  /** Loses the connections between two hosts: both sides hear of it, one after the other. */
+  /** Resets all connections between two hosts. Each side notices after its own delay. */
   resetBetween(one: string, other: string): void {
     for (const connection of [...this.#connections]) {
       if (connection.isBetween(one, other)) connection.lose(this.delayUs());
     }
   }
 
-  /** Connections that at least one side has not given up. */
+  /** Connection endpoints that are still open or have segments in flight. */
   get connections(): ReadonlySet<SimulatedConnection> {
     return this.#connections;
   }
@@ -101,14 +100,14 @@ export class SimulatedNetworks {
     const subject = `${address.host}:${address.port}`;
     const host = this.#hosts.get(address.host);
     if (host === undefined) {
-      await this.#pass(this.delayUs());
+      await this.#sleep(this.delayUs());
       throw new PlatformError("name_not_found", "connect to", subject);
     }
     if (this.isBlocked(from.name, host.name) || this.isBlocked(host.name, from.name)) {
-      await this.#pass(CONNECT_US_MAX);
+      await this.#sleep(CONNECT_US_MAX);
       throw new PlatformError("timed_out", "connect to", subject);
     }
-    await this.#pass(this.delayUs());
+    await this.#sleep(this.delayUs());
     // The process may have been replaced meanwhile.
     const accept = this.#hosts.get(address.host)?.acceptorOf(address.port);
     if (accept === undefined) throw new PlatformError("connection_refused", "connect to", subject);
@@ -121,8 +120,8 @@ export class SimulatedNetworks {
       this.#connections.add(end);
       owner.own(end);
     }
-    to.gate.pass(() => accept(server));
-    await this.#pass(this.delayUs());
+    to.events.sleep(() => accept(server));
+    await this.#sleep(this.delayUs());
     return client;
   }
 
@@ -130,23 +129,23 @@ export class SimulatedNetworks {
     this.#connections.delete(connection);
   }
 
-  #pass(delayUs: number): Promise<void> {
+  #sleep(delayUs: number): Promise<void> {
     return new Promise((resolve) => void this.scheduler.after(delayUs, "connect", resolve));
   }
 }
 
-/** The network as one process has it. */
+/** The `Network` of one simulated process. */
 export class SimulatedHost implements Network {
   readonly poisonsMemory = true;
   readonly name: string;
-  readonly gate: ProcessEventQueue;
+  readonly events: ProcessEventQueue;
   readonly #networks: SimulatedNetworks;
   readonly #acceptors = new Map<number, (connection: Connection) => void>();
   readonly #connections = new Set<SimulatedConnection>();
   #isHalted = false;
 
-  constructor(networks: SimulatedNetworks, name: string, gate: ProcessEventQueue) {
-    this.gate = gate;
+  constructor(networks: SimulatedNetworks, name: string, events: ProcessEventQueue) {
+    this.events = events;
     this.#networks = networks;
     this.name = name;
   }
@@ -167,7 +166,7 @@ export class SimulatedHost implements Network {
     try {
       return await this.#networks.connect(this, address);
     } finally {
-      if (this.gate.isStopped) await new Promise<void>((resolve) => this.gate.pass(resolve));
+      if (this.events.isStopped) await new Promise<void>((resolve) => this.events.sleep(resolve));
       if (this.#isHalted) await new Promise<never>(() => {});
     }
   }
@@ -184,7 +183,7 @@ export class SimulatedHost implements Network {
     this.#connections.delete(connection);
   }
 
-  /** The process is dead. Its peers hear of it after `noticeUs`: at once from a kernel that lives, late from a host without power. */
+  /** Kills the process. Peers notice after `noticeUs`: quickly if the kernel is still up, slowly after a power loss. */
   halt(noticeUs: number): void {
     this.#isHalted = true;
     this.#acceptors.clear();

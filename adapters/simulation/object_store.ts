@@ -1,4 +1,4 @@
-/** An object store in virtual time. A request takes its time there and back, and may fail on either way. */
+/** An object store in virtual time. Requests and responses have latency, and either can be lost. */
 import { PlatformError } from "../../src/base/errors.ts";
 import { crc32c } from "../../src/bytes/crc32c.ts";
 import type { ObjectPage, ObjectStore } from "../../src/platform/object_store.ts";
@@ -10,23 +10,23 @@ const PAGE_OBJECTS = 10;
 
 export type BucketOperation = "get" | "getRange" | "put" | "swap" | "remove" | "list";
 
-/** What becomes of one request; times count from when it is sent. */
+/** The outcome of one request. Times are relative to when it is sent. */
 export interface RequestOutcome {
-  /** When the store does it, also for a sender that has died or given up. Null: never. */
+  /** When the store applies the request, even if the sender has died or timed out. Null means never. */
   readonly doneMs: number | null;
-  /** When the sender hears of it: of an error, if it is not done by then. */
-  readonly answerMs: number;
-  readonly isAnswerLost?: boolean;
+  /** When the sender gets the result, which is an error if the request has not been applied by then. */
+  readonly responseMs: number;
+  readonly isResponseLost?: boolean;
 }
 
-export const SERVED: RequestOutcome = { doneMs: 1, answerMs: 2 };
-export const REFUSED: RequestOutcome = { doneMs: null, answerMs: 2 };
+export const SERVED: RequestOutcome = { doneMs: 1, responseMs: 2 };
+export const NOT_SERVED: RequestOutcome = { doneMs: null, responseMs: 2 };
 
 export class SimulatedStore {
   readonly scheduler: Scheduler;
   readonly objects = new Map<string, { readonly bytes: Uint8Array; readonly writtenMs: number }>();
-  fateOf: (operation: BucketOperation, key: string) => RequestOutcome = () => SERVED;
-  /** Makes all objects older. */
+  outcomeOf: (operation: BucketOperation, key: string) => RequestOutcome = () => SERVED;
+  /** Advances the store's clock, which ages all objects. */
   clockOffsetMs = 0;
 
   constructor(scheduler: Scheduler) {
@@ -42,7 +42,7 @@ export class SimulatedStore {
   }
 }
 
-/** One process's way to the store. Answers come by its clock: a process that is stopped or dead hears none. */
+/** One process's client for the store. Responses use the process's clock, so a paused or dead process receives none. */
 export class SimulatedObjectStore implements ObjectStore {
   readonly name = "s3://simulated";
   readonly #store: SimulatedStore;
@@ -56,11 +56,11 @@ export class SimulatedObjectStore implements ObjectStore {
   }
 
   get(key: string): ReturnType<ObjectStore["get"]> {
-    return this.#ask("get", key, (bytes) => bytes && { bytes: bytes.slice(), etag: etagOf(bytes) });
+    return this.#request("get", key, (bytes) => bytes && { bytes: bytes.slice(), etag: etagOf(bytes) });
   }
 
   async getRange(key: string, position: number, into: Uint8Array): Promise<void> {
-    const bytes = await this.#ask("getRange", key, (bytes) => bytes);
+    const bytes = await this.#request("getRange", key, (bytes) => bytes);
     if (bytes === null) throw new PlatformError("not_found", "getRange", key);
     if (position + into.length > bytes.length) throw new PlatformError("io", "getRange", key);
     into.set(bytes.subarray(position, position + into.length));
@@ -69,11 +69,11 @@ export class SimulatedObjectStore implements ObjectStore {
   async put(key: string, source: Pick<DiskFile, "readAt">, sizeBytes: number): Promise<void> {
     const bytes = new Uint8Array(sizeBytes);
     if (await source.readAt(0, bytes) < sizeBytes) throw new PlatformError("io", "put", key);
-    await this.#ask("put", key, () => this.#store.write(key, bytes));
+    await this.#request("put", key, () => this.#store.write(key, bytes));
   }
 
   swap(key: string, bytes: Uint8Array, etag: string | null): Promise<string | null> {
-    return this.#ask("swap", key, (before) => {
+    return this.#request("swap", key, (before) => {
       if ((before && etagOf(before)) !== etag) return null;
       this.#store.write(key, bytes);
       return etagOf(bytes);
@@ -81,11 +81,11 @@ export class SimulatedObjectStore implements ObjectStore {
   }
 
   remove(key: string): Promise<void> {
-    return this.#ask("remove", key, () => void this.#store.objects.delete(key));
+    return this.#request("remove", key, () => void this.#store.objects.delete(key));
   }
 
   list(prefix: string, from: string | null): Promise<ObjectPage> {
-    return this.#ask("list", prefix, () => {
+    return this.#request("list", prefix, () => {
       const { objects, nowMs } = this.#store;
       const keys = [...objects.keys()].filter((key) => key.startsWith(prefix) && key >= (from ?? "")).sort();
       const page = keys.slice(0, PAGE_OBJECTS).map((key) => ({ key, ageMs: nowMs - objects.get(key)!.writtenMs }));
@@ -93,7 +93,7 @@ export class SimulatedObjectStore implements ObjectStore {
     });
   }
 
-  /** No write has parts here. */
+  /** A no-op, because the simulated store has no multipart uploads. */
   async removeUnfinished(): Promise<void> {}
 
   close(): void {
@@ -101,27 +101,31 @@ export class SimulatedObjectStore implements ObjectStore {
     for (const abort of this.#aborts) abort();
   }
 
-  #ask<Answer>(operation: BucketOperation, key: string, work: (bytes: Uint8Array | null) => Answer): Promise<Answer> {
-    const { scheduler, objects, fateOf } = this.#store;
+  #request<Result>(
+    operation: BucketOperation,
+    key: string,
+    work: (bytes: Uint8Array | null) => Result,
+  ): Promise<Result> {
+    const { scheduler, objects, outcomeOf } = this.#store;
     return new Promise((resolve, reject) => {
       const abort = (): void => reject(new PlatformError("closed", operation, key));
       if (this.#isClosed) return abort();
       this.#aborts.add(abort);
-      const { doneMs, answerMs, isAnswerLost } = fateOf(operation, key);
-      let done: { readonly answer: Answer } | null = null;
+      const { doneMs, responseMs, isResponseLost } = outcomeOf(operation, key);
+      let done: { readonly result: Result } | null = null;
       if (doneMs !== null) {
-        scheduler.after(doneMs * 1_000, "bucket", () => done = { answer: work(objects.get(key)?.bytes ?? null) });
+        scheduler.after(doneMs * 1_000, "bucket", () => done = { result: work(objects.get(key)?.bytes ?? null) });
       }
-      this.#clock.after(answerMs, () => {
+      this.#clock.after(responseMs, () => {
         this.#aborts.delete(abort);
-        if (done === null || isAnswerLost) reject(new PlatformError("timed_out", operation, key));
-        else resolve(done.answer);
+        if (done === null || isResponseLost) reject(new PlatformError("timed_out", operation, key));
+        else resolve(done.result);
       });
     });
   }
 }
 
-/** As in S3, equal bytes have one ETag. */
+/** As in S3, identical contents have the same ETag. */
 function etagOf(bytes: Uint8Array): string {
   return `${bytes.length}-${crc32c(bytes)}`;
 }

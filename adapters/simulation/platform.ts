@@ -1,4 +1,4 @@
-/** One simulated process's machine room, put together from the parts of its world. */
+/** Assembles the `Platform` of one simulated process. */
 import { PlatformError, SentinelError } from "../../src/base/errors.ts";
 import type { HttpServer } from "../../src/platform/http_server.ts";
 import type { Platform } from "../../src/platform/platform.ts";
@@ -14,14 +14,14 @@ import type { ScheduledLatency } from "./disk_latency.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { Volume } from "./volume.ts";
 
-/** Nothing is encrypted there: nobody listens in. */
+/** The simulator does not support TLS. */
 export const noTls: Tls = {
   serverIdentity: () => {
     throw new SentinelError("invalid_config", "the simulation has no TLS");
   },
 };
 
-/** HTTP is simulated below its app: web streams wake their readers in another order on each runtime. */
+/** The simulator has no HTTP server, because web streams wake their readers in a different order on each runtime. */
 export const noHttpServer: HttpServer = {
   listen: (address) =>
     Promise.reject(
@@ -36,7 +36,7 @@ export interface ProcessParts {
   readonly networks: SimulatedNetworks;
   readonly hostName: string;
   readonly volume: Volume;
-  readonly pace: ScheduledLatency;
+  readonly latency: ScheduledLatency;
   readonly random: SimulatedRandom;
   readonly pieceBytesMax: number;
   readonly onEffect: (effect: DiskEffect) => void;
@@ -47,19 +47,18 @@ export interface SimulatedProcess {
   readonly disk: SimulatedDisk;
   readonly clock: SimulatedClock;
   readonly host: SimulatedHost;
-  /** Stops and goes on with what the process hears. */
-  readonly gate: ProcessEventQueue;
-  /** The end of the process: what it waits for never comes, what it holds is free. */
+  /** Pauses and resumes event delivery to the process. */
+  readonly events: ProcessEventQueue;
+  /** Kills the process. Its pending calls never complete, and its resources are released. */
   halt(noticeUs: number): void;
 }
 
-/** A process that starts now. */
 export function startProcess(parts: ProcessParts): SimulatedProcess {
-  const { scheduler, networks, pace, pieceBytesMax, onEffect } = parts;
-  const gate = new ProcessEventQueue(scheduler);
-  const disk = new SimulatedDisk(parts.volume, { pace, pieceBytesMax, onEffect, gate });
-  const clock = new SimulatedClock(scheduler, gate);
-  const host = networks.host(parts.hostName, gate);
+  const { scheduler, networks, latency, pieceBytesMax, onEffect } = parts;
+  const events = new ProcessEventQueue(scheduler);
+  const disk = new SimulatedDisk(parts.volume, { latency, pieceBytesMax, onEffect, events });
+  const clock = new SimulatedClock(scheduler, events);
+  const host = networks.host(parts.hostName, events);
   const platform: Platform = {
     runtime: "simulation",
     clock,
@@ -77,7 +76,7 @@ export function startProcess(parts: ProcessParts): SimulatedProcess {
     disk,
     clock,
     host,
-    gate,
+    events,
     halt(noticeUs) {
       disk.halt();
       clock.halt();

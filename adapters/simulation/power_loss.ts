@@ -1,38 +1,38 @@
 /**
- * What a power loss leaves of a volume: the durable part and some of the pending changes. The choices are FoundationDB's
- * (AsyncFileNonDurable) and those that an exhaustive run needs; every one of them is what some real disk may do.
+ * Simulates a power loss, which preserves a volume's durable state and some of its pending changes. The modes are those
+ * of FoundationDB's AsyncFileNonDurable, plus those needed for exhaustive runs. Each can occur on a real disk.
  */
 import { FileContent } from "./file_content.ts";
 import type { SimulatedRandom } from "./random.ts";
 import { applyEntry, applyFileChange, DirectoryNode, FileNode, Volume } from "./volume.ts";
-import type { EntryChange, FileChange, TreeNode } from "./volume.ts";
+import type { EntryChange, FileChange, MemoryNode } from "./volume.ts";
 
-/** Which pending changes are on the disk when the power comes back. */
+/** Which pending changes survive the power loss. */
 export type PowerLoss =
   | { readonly kind: "all-lost" }
   | { readonly kind: "all-kept" }
-  /** All but one; `index` counts the pending changes from the oldest. */
+  /** All but one survive. `index` counts pending changes from the oldest. */
   | { readonly kind: "one-lost"; readonly index: number }
   /**
-   * Each write is kept, lost, or torn by pages and sectors. `names`: those pending are a random prefix, as a journal
-   * gives, or any subset, as nothing forbids.
+   * Each write is kept, lost, or torn at page and sector boundaries. `names` selects the surviving directory changes: a
+   * random prefix, as with a journal, or any subset, which is also permitted.
    */
   | { readonly kind: "random"; readonly random: SimulatedRandom; readonly names: "prefix" | "subset" };
 
 const PAGE_BYTES = 4096;
 const SECTOR_BYTES = 512;
 
-/** The sequences of all changes that a power loss could take, oldest first. */
+/** Returns the sequence numbers of all changes that a power loss could discard, oldest first. */
 export function pendingSequences(volume: Volume): number[] {
   const sequences = volume.pendingEntries.map((change) => change.sequence);
   for (const file of filesOf(volume)) for (const change of file.pending) sequences.push(change.sequence);
   return sequences.sort((a, b) => a - b);
 }
 
-/** A new volume as the next start finds it. The old one stays as it was: many losses can be tried on one moment. */
+/** Returns a new volume as the next startup would find it. `volume` is unchanged, so many losses can be tried on it. */
 export function afterPowerLoss(volume: Volume, loss: PowerLoss): Volume {
   const lostSequence = loss.kind === "one-lost" ? pendingSequences(volume)[loss.index] : undefined;
-  const keptEntries = new Map<DirectoryNode, Map<string, TreeNode>>();
+  const keptEntries = new Map<DirectoryNode, Map<string, MemoryNode>>();
   for (const change of keptNames(volume.pendingEntries, loss, lostSequence)) {
     for (const entry of change.entries) {
       const entries = keptEntries.get(entry.directory) ?? new Map(entry.directory.durableEntries);
@@ -65,7 +65,7 @@ export function afterPowerLoss(volume: Volume, loss: PowerLoss): Volume {
 function filesOf(volume: Volume): Set<FileNode> {
   const files = new Set<FileNode>();
   const seen = new Set<DirectoryNode>();
-  const visit = (node: TreeNode): void => {
+  const visit = (node: MemoryNode): void => {
     if (node.kind === "file") {
       files.add(node);
       return;
@@ -80,8 +80,8 @@ function filesOf(volume: Volume): Set<FileNode> {
   return files;
 }
 
-/** By name: which draws a file gets must not depend on the order in which names were made. */
-function sortedEntries(entries: ReadonlyMap<string, TreeNode>): [string, TreeNode][] {
+/** Sorts by name, so that a file's random draws do not depend on the order of creation. */
+function sortedEntries(entries: ReadonlyMap<string, MemoryNode>): [string, MemoryNode][] {
   return [...entries].sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));
 }
 
@@ -112,9 +112,9 @@ function fileAfter(file: FileNode, loss: PowerLoss, lost: number | undefined): F
 }
 
 function applySome(content: FileContent, change: FileChange, random: SimulatedRandom): void {
-  const fate = random.below(3);
-  if (fate === 0) return;
-  if (fate === 1 || change.kind === "truncate") {
+  const outcome = random.below(3);
+  if (outcome === 0) return;
+  if (outcome === 1 || change.kind === "truncate") {
     applyFileChange(content, change);
     return;
   }
@@ -123,25 +123,25 @@ function applySome(content: FileContent, change: FileChange, random: SimulatedRa
   // The new size may be there without the data; then the data reads as zeros.
   if (random.chance(1, 2) && content.sizeBytes < end) content.resize(end);
   forEachUnit(position, end, PAGE_BYTES, (from, to) => {
-    const pageFate = random.below(3);
-    if (pageFate === 0) return;
-    if (pageFate === 1) content.write(from, bytes.subarray(from - position, to - position));
+    const pageOutcome = random.below(3);
+    if (pageOutcome === 0) return;
+    if (pageOutcome === 1) content.write(from, bytes.subarray(from - position, to - position));
     else {forEachUnit(from, to, SECTOR_BYTES, (start, stop) =>
         applySector(content, start, bytes.subarray(start - position, stop - position), random));}
   });
 }
 
 /**
- * One sector: old, new or garbage. Never garbage in the bytes at its beginning that are written as they are already: a log
- * grows inside a sector, and a start writes its kept tail once more in its place. Both rely on a device that does not lose
- * what it is given unchanged (SQLite's "powersafe overwrite").
+ * Leaves one sector with its old contents, its new contents or garbage. Leading bytes that the write does not change
+ * are never corrupted. Logs append within a sector and startup rewrites the retained tail in place, and both rely on
+ * this property of the device (SQLite's "powersafe overwrite").
  */
 function applySector(content: FileContent, position: number, bytes: Uint8Array, random: SimulatedRandom): void {
   switch (random.below(4)) {
     case 0:
       return;
     case 1: {
-      const same = sameBytes(content.view().subarray(position, position + bytes.length), bytes);
+      const same = commonPrefixBytes(content.view().subarray(position, position + bytes.length), bytes);
       content.write(position, bytes.subarray(0, same));
       content.write(position + same, random.bytes(bytes.length - same));
       return;
@@ -151,14 +151,14 @@ function applySector(content: FileContent, position: number, bytes: Uint8Array, 
   }
 }
 
-/** How many bytes both begin with. */
-function sameBytes(one: Uint8Array, other: Uint8Array): number {
+/** Returns the length of the common prefix. */
+function commonPrefixBytes(one: Uint8Array, other: Uint8Array): number {
   let at = 0;
   while (at < one.length && at < other.length && one[at] === other[at]) at += 1;
   return at;
 }
 
-/** Calls `visit` for each part of [from, end) that lies in one unit. */
+/** Splits [from, end) at multiples of `unitBytes` and calls `visit` for each part. */
 function forEachUnit(from: number, end: number, unitBytes: number, visit: (from: number, to: number) => void): void {
   for (let at = from; at < end;) {
     const to = Math.min(end, (Math.floor(at / unitBytes) + 1) * unitBytes);

@@ -1,6 +1,6 @@
 /**
- * What a process hears of the world: timers, answers of its disk, bytes of its connections. A stopped process (SIGSTOP)
- * hears all of it when it goes on, in its order; meanwhile its kernel works on.
+ * Delivers timers, disk completions and network data to a simulated process. While the process is paused (SIGSTOP), its
+ * kernel keeps working and events are queued. They are delivered in order when it resumes.
  */
 import type { Scheduler } from "./scheduler.ts";
 
@@ -17,20 +17,20 @@ export class ProcessEventQueue {
     return this.#held !== null;
   }
 
-  /** Now, or when the process goes on. */
-  pass(hear: () => void): void {
-    if (this.#held === null) hear();
-    else this.#held.push(hear);
+  /** Runs the callback now, or when the process resumes. */
+  sleep(callback: () => void): void {
+    if (this.#held === null) callback();
+    else this.#held.push(callback);
   }
 
   stop(): void {
     this.#held ??= [];
   }
 
-  goOn(): void {
+  resume(): void {
     const held = this.#held ?? [];
     this.#held = null;
-    // One event each: all promises that one of them settles have their say before the next.
-    for (const [at, hear] of held.entries()) this.#scheduler.after(at, "held", () => this.pass(hear));
+    // One event per callback, so that the promises settled by each one run before the next.
+    for (const [at, callback] of held.entries()) this.#scheduler.after(at, "held", () => this.sleep(callback));
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Chance from one seed, in 32-bit integers only: floats differ between engines. Each part of the
- * simulated world draws from a stream of its own, so that one draw more in the disk does not change the workload.
+ * A seeded random number generator. It uses only 32-bit integers, because floating-point results differ between
+ * engines. Each part of the simulator has its own stream, so an extra draw in the disk does not change the workload.
  */
 import type { Random } from "../../src/platform/random.ts";
 
@@ -30,11 +30,11 @@ export class SimulatedRandom implements Random {
     this.#a = scramble(seed + GOLDEN);
     this.#b = scramble(seed + Math.imul(GOLDEN, 2));
     this.#c = scramble(seed + Math.imul(GOLDEN, 3));
-    // The state of four zeros is the one that never changes.
+    // Avoid the all-zero state, which is a fixed point.
     this.#d = scramble(seed + Math.imul(GOLDEN, 4)) | 1;
   }
 
-  /** The stream of this name: always the same for a seed, whatever was drawn from this one. */
+  /** Returns a named substream. It depends only on the seed and the name, not on earlier draws. */
   stream(name: string): SimulatedRandom {
     let hash = scramble(this.#seed ^ GOLDEN);
     for (let at = 0; at < name.length; at++) hash = scramble(Math.imul(hash, 31) + name.charCodeAt(at) + at);
@@ -70,7 +70,7 @@ export class SimulatedRandom implements Random {
     return low + this.below(high - low + 1);
   }
 
-  /** True in n of d cases. */
+  /** True with probability n/d. */
   chance(n: number, d: number): boolean {
     return this.below(d) < n;
   }
@@ -79,7 +79,7 @@ export class SimulatedRandom implements Random {
     return choices[this.below(choices.length)]!;
   }
 
-  /** Small most of the time, up to `max` now and then: each doubling of the mean is half as likely. */
+  /** Usually around `mean`, occasionally up to `max`. Each doubling of the mean is half as likely. */
   skewed(mean: number, max: number): number {
     let bound = mean;
     while (bound < max && this.chance(1, 4)) bound *= 4;

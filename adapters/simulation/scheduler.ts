@@ -1,12 +1,12 @@
 /**
- * Virtual time. Everything that happens in a simulated world is an event in one heap, ordered by time and then by the
- * order of asking. One event runs in one macrotask: all promises that it settles have had their say before the next one
- * runs, in the same order on every runtime.
+ * Virtual time. Everything in a simulation is an event in one heap, ordered by time and then by scheduling order. Each
+ * event runs in its own macrotask, so all promises that it settles run before the next event, in the same order on
+ * every runtime.
  */
 import type { Cancel } from "../../src/platform/clock.ts";
 import { Trace } from "./trace.ts";
 
-/** Resolves in a later macrotask, when no microtask is left. The driver brings its runtime's own. */
+/** Resolves in a later macrotask, after the microtask queue is empty. Supplied by the driver for its runtime. */
 export type Macrotask = () => Promise<void>;
 
 interface ScheduledEvent {
@@ -14,7 +14,7 @@ interface ScheduledEvent {
   readonly sequence: number;
   readonly kind: string;
   readonly payload: number;
-  /** Null: cancelled. */
+  /** Null if the event was canceled. */
   run: (() => void) | null;
 }
 
@@ -23,7 +23,7 @@ const isBefore = (a: ScheduledEvent, b: ScheduledEvent): boolean =>
 
 export class Scheduler {
   readonly trace = new Trace();
-  /** Called when an event is added; a live world wakes up by it. */
+  /** Called when an event is added. `runLive` uses it to wake up. */
   onScheduled: (() => void) | null = null;
   readonly #heap: ScheduledEvent[] = [];
   #nowUs = 0;
@@ -41,20 +41,23 @@ export class Scheduler {
     return () => event.run = null;
   }
 
-  /** Runs the next event; false when there is none. Its promises have their say in the macrotask's end. */
+  /**
+   * Runs the next event, or returns false if there is none. The promises that it settles run at the end of the
+   * macrotask.
+   */
   step(): boolean {
     while (true) {
       const event = this.#pop();
       if (event === undefined) return false;
       if (event.run === null) continue;
       this.#nowUs = event.timeUs;
-      this.trace.note(event.timeUs, event.kind, event.payload);
+      this.trace.record(event.timeUs, event.kind, event.payload);
       event.run();
       return true;
     }
   }
 
-  /** Runs events until `isOver` or none is left; true when it was `isOver`. */
+  /** Runs events until `isOver` returns true or none remain. Returns whether `isOver` was reached. */
   async run(macrotask: Macrotask, isOver: () => boolean): Promise<boolean> {
     while (!isOver()) {
       if (!this.step()) return isOver();
@@ -94,7 +97,7 @@ export class Scheduler {
   }
 }
 
-/** Lets a world run by itself for as long as it has events: for tests that wait in real time. */
+/** Runs the scheduler in the background whenever it has events, for tests that wait in real time. */
 export function runLive(scheduler: Scheduler, macrotask: Macrotask): void {
   let isRunning = false;
   const loop = async (): Promise<void> => {

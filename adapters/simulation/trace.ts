@@ -1,6 +1,6 @@
 /**
- * What happened, as two numbers and a tail. The hash goes over every event's time, kind and payload: two runs of a seed
- * that differ in anything differ in it, on either runtime.
+ * A summary of a run: a 64-bit hash and the most recent events. The hash covers the time, kind and payload of every
+ * event, so it detects any divergence between two runs of a seed, on either runtime.
  */
 
 export interface TracedEvent {
@@ -9,7 +9,7 @@ export interface TracedEvent {
   readonly payload: number;
 }
 
-/** Events that are kept to be shown after a violation. */
+/** How many recent events are kept for display after an invariant violation. */
 const KEPT_EVENTS = 256;
 
 export class Trace {
@@ -29,8 +29,8 @@ export class Trace {
     return hex(this.#first) + hex(this.#second);
   }
 
-  /** `payload`: a 32-bit number that stands for the content, most often a checksum. */
-  note(timeUs: number, kind: string, payload: number): void {
+  /** `payload` is a 32-bit digest of the event's content, usually a checksum. */
+  record(timeUs: number, kind: string, payload: number): void {
     this.#mix(timeUs % 0x1_0000_0000);
     this.#mix(Math.floor(timeUs / 0x1_0000_0000));
     this.#mix(this.#kindNumber(kind));

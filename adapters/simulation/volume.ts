@@ -1,34 +1,33 @@
 /**
- * What a simulated disk holds: the file tree as the operating system shows it, and behind it what has reached the device.
- * The two differ by changes that are *pending*, in the order in which they were made:
+ * The contents of a simulated disk: the file system as the operating system shows it, and the state that has reached
+ * the device. They differ by an ordered list of *pending* changes:
+ * - A write or truncate becomes durable when that file is synced.
+ * - A create, rename or remove becomes durable only when its directory is synced.
  *
- * - a write or a cut of a file is durable after a sync of that file;
- * - a name that was made, moved or removed is durable after a sync of its directory, and of nothing else.
- *
- * A killed process leaves the volume as it is. A power loss leaves the durable part with some of the pending changes,
- * see `power_loss.ts`.
+ * Killing a process leaves the volume unchanged. A power loss keeps the durable state and some of the pending changes
+ * (see `power_loss.ts`).
  */
 import { crc32c } from "../../src/bytes/crc32c.ts";
 import { FileContent } from "./file_content.ts";
 
-/** The unit in which room is taken, as in most file systems. */
+/** The allocation unit, as in most file systems. */
 export const BLOCK_BYTES = 4096;
 
 export type FileChange =
   | { readonly sequence: number; readonly kind: "write"; readonly position: number; readonly bytes: Uint8Array }
   | { readonly sequence: number; readonly kind: "truncate"; readonly sizeBytes: number };
 
-/** One or two names that change at once; two in a rename. */
+/** An atomic change to one directory entry, or to two for a rename. */
 export interface EntryChange {
   readonly sequence: number;
-  readonly entries: readonly EntryOfChange[];
+  readonly entries: readonly EntryUpdate[];
 }
 
-export interface EntryOfChange {
+export interface EntryUpdate {
   readonly directory: DirectoryNode;
   readonly name: string;
-  /** Null: the name is gone. */
-  readonly node: TreeNode | null;
+  /** Null if the entry is removed. */
+  readonly node: MemoryNode | null;
 }
 
 export class FileNode {
@@ -36,17 +35,17 @@ export class FileNode {
   visible = new FileContent();
   durable = new FileContent();
   pending: FileChange[] = [];
-  /** Names and open files; the last of them frees the room. */
+  /** Directory entries and open handles. The last release frees the space. */
   references = 0;
 }
 
 export class DirectoryNode {
   readonly kind = "directory";
-  entries = new Map<string, TreeNode>();
-  durableEntries = new Map<string, TreeNode>();
+  entries = new Map<string, MemoryNode>();
+  durableEntries = new Map<string, MemoryNode>();
 }
 
-export type TreeNode = FileNode | DirectoryNode;
+export type MemoryNode = FileNode | DirectoryNode;
 
 export function applyFileChange(content: FileContent, change: FileChange): void {
   if (change.kind === "write") content.write(change.position, change.bytes);
@@ -58,7 +57,7 @@ const blocksOf = (sizeBytes: number): number => Math.ceil(sizeBytes / BLOCK_BYTE
 export class Volume {
   root = new DirectoryNode();
   pendingEntries: EntryChange[] = [];
-  /** Most bytes of all files, in whole blocks. May be changed at any time. */
+  /** Total capacity, used in units of blocks. May be changed at any time. */
   capacityBytes: number = 2 ** 40;
   /** The process that holds each file's lock. */
   readonly locks = new Map<FileNode, object>();
@@ -69,24 +68,24 @@ export class Volume {
     return Math.max(0, this.capacityBytes - this.#usedBlocks * BLOCK_BYTES);
   }
 
-  /** The number of the newest change. */
+  /** The sequence number of the latest change. */
   get sequence(): number {
     return this.#sequence;
   }
 
   // -- Files --------------------------------------------------------------------------------------------------------
 
-  /** Writes what there is room for; returns how many bytes that were. */
+  /** Writes as much as fits and returns the number of bytes written. */
   write(file: FileNode, position: number, bytes: Uint8Array): number {
-    const roomBytes = this.freeBytes + blocksOf(file.visible.sizeBytes) * BLOCK_BYTES - position;
-    const written = bytes.subarray(0, Math.max(0, Math.min(bytes.length, roomBytes)));
+    const availableBytes = this.freeBytes + blocksOf(file.visible.sizeBytes) * BLOCK_BYTES - position;
+    const written = bytes.subarray(0, Math.max(0, Math.min(bytes.length, availableBytes)));
     if (written.length > 0) {
       this.#change(file, { sequence: ++this.#sequence, kind: "write", position, bytes: written.slice() });
     }
     return written.length;
   }
 
-  /** False when there is no room. */
+  /** Returns false if the volume is full. */
   truncate(file: FileNode, sizeBytes: number): boolean {
     if ((blocksOf(sizeBytes) - blocksOf(file.visible.sizeBytes)) * BLOCK_BYTES > this.freeBytes) return false;
     this.#change(file, { sequence: ++this.#sequence, kind: "truncate", sizeBytes });
@@ -99,7 +98,7 @@ export class Volume {
     file.pending = file.pending.filter((change) => change.sequence > sequence);
   }
 
-  /** What a failed sync does on Linux: the pages count as written and are not (ATC'20, Rebello et al.). */
+  /** Models a failed sync on Linux: the pages are marked clean but not written (Rebello et al., ATC '20). */
   loseSync(file: FileNode, sequence: number): void {
     file.pending = file.pending.filter((change) => change.sequence > sequence);
   }
@@ -120,10 +119,10 @@ export class Volume {
     this.#usedBlocks += blocksOf(file.visible.sizeBytes) - blocksBefore;
   }
 
-  // -- Names --------------------------------------------------------------------------------------------------------
+  // -- Directory entries ---------------------------------------------------------------------------------------------
 
-  /** Changes names, all at once. */
-  changeEntries(entries: readonly EntryOfChange[]): void {
+  /** Applies the entry updates atomically. */
+  changeEntries(entries: readonly EntryUpdate[]): void {
     for (const { directory, name, node } of entries) {
       const before = directory.entries.get(name);
       if (node === null) directory.entries.delete(name);
@@ -135,8 +134,8 @@ export class Volume {
   }
 
   /**
-   * Makes a directory's changes up to `sequence` durable; a rename between two directories takes along what came before
-   * it in the other.
+   * Makes a directory's changes up to `sequence` durable. A rename between two directories also makes the other
+   * directory's earlier changes durable.
    */
   syncDirectory(directory: DirectoryNode, sequence: number): void {
     const touched = new Set([directory]);
@@ -153,12 +152,12 @@ export class Volume {
     this.pendingEntries = this.pendingEntries.filter((change) => !done.has(change));
   }
 
-  // -- Looking ------------------------------------------------------------------------------------------------------
+  // -- Inspection ----------------------------------------------------------------------------------------------------
 
-  find(path: string): TreeNode | null {
-    let node: TreeNode = this.root;
+  find(path: string): MemoryNode | null {
+    let node: MemoryNode = this.root;
     for (const part of partsOf(path)) {
-      const next: TreeNode | undefined = node.kind === "directory" ? node.entries.get(part) : undefined;
+      const next: MemoryNode | undefined = node.kind === "directory" ? node.entries.get(part) : undefined;
       if (next === undefined) return null;
       node = next;
     }
@@ -191,8 +190,8 @@ export class Volume {
         } else {
           const content = which === "entries" ? node.visible : node.durable;
           const bytes = content.view();
-          // Two checksums of different kinds: with one alone, many images would make a false equality likely.
-          parts.push(`${path}/${name} ${bytes.length} ${crc32c(bytes)} ${summarizeGroup(bytes)}`);
+          // Two different checksums, because one alone would make a collision likely across many images.
+          parts.push(`${path}/${name} ${bytes.length} ${crc32c(bytes)} ${sumOf(bytes)}`);
         }
       }
     };
@@ -200,10 +199,10 @@ export class Volume {
     parts.push("durable");
     walk(this.root, "durableEntries", "");
     const text = new TextEncoder().encode(parts.join("\n"));
-    return `${crc32c(text).toString(16)}-${(summarizeGroup(text) >>> 0).toString(16)}`;
+    return `${crc32c(text).toString(16)}-${(sumOf(text) >>> 0).toString(16)}`;
   }
 
-  /** Counts the room that the visible files take; for a volume that was put together from parts. */
+  /** Recomputes reference counts and used space, for a volume that was assembled from parts. */
   recount(sequence: number): void {
     this.#sequence = sequence;
     this.#usedBlocks = 0;
@@ -214,10 +213,10 @@ export class Volume {
     }
   }
 
-  /** An independent volume in the same state, as it is after every process was killed. */
+  /** Returns an independent copy of the volume, as if every process had been killed. */
   copy(): Volume {
-    const copies = new Map<TreeNode, TreeNode>();
-    const copyOf = (node: TreeNode): TreeNode => {
+    const copies = new Map<MemoryNode, MemoryNode>();
+    const copyOf = (node: MemoryNode): MemoryNode => {
       const known = copies.get(node);
       if (known !== undefined) return known;
       if (node.kind === "file") return copyFile(node, copies);
@@ -243,7 +242,7 @@ export class Volume {
   }
 }
 
-function copyFile(node: FileNode, copies: Map<TreeNode, TreeNode>): FileNode {
+function copyFile(node: FileNode, copies: Map<MemoryNode, MemoryNode>): FileNode {
   const file = new FileNode();
   file.visible = node.visible.copy();
   file.durable = node.durable.copy();
@@ -252,14 +251,14 @@ function copyFile(node: FileNode, copies: Map<TreeNode, TreeNode>): FileNode {
   return file;
 }
 
-export function applyEntry(entries: Map<string, TreeNode>, { name, node }: EntryOfChange): void {
+export function applyEntry(entries: Map<string, MemoryNode>, { name, node }: EntryUpdate): void {
   if (node === null) entries.delete(name);
   else entries.set(name, node);
 }
 
 export const partsOf = (path: string): string[] => path.split("/").filter((part) => part !== "" && part !== ".");
 
-function summarizeGroup(bytes: Uint8Array): number {
+function sumOf(bytes: Uint8Array): number {
   let sum = 1;
   for (let at = 0; at < bytes.length; at++) sum = Math.imul(sum, 0x01000193) + bytes[at]! | 0;
   return sum;

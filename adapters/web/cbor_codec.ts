@@ -1,16 +1,17 @@
-/** Records in CBOR, by cbor-x. The broker has a codec of its own, so that each tests the other. */
+/** Encodes records as CBOR with cbor-x. The broker has an independent implementation, so each one tests the other. */
 import { Encoder } from "cbor-x";
 import type { HeaderValue, RecordInput } from "../../src/client/http/client_interface.ts";
 import { ReadRecord, type RecordCodec } from "../../src/client/http/record_codec.ts";
 import { normalizeRecord } from "../../src/client/http/record_input.ts";
 
 /**
- * Plain maps in place of the library's own records, byte strings without its tag. Integers above 2^32 are numbers and not
- * BigInts: offsets and timestamps are below 2^53. The types do not know that option.
+ * Produces standard CBOR: plain maps instead of the library's record extension, and untagged byte strings. Decodes
+ * 64-bit integers as numbers instead of BigInts, which is safe because offsets and timestamps are below 2^53. That
+ * option is missing from the library's types.
  */
 const OPTIONS = { useRecords: false, tagUint8Array: false, variableMapSize: true, int64AsNumber: true };
 const cbor = new Encoder(OPTIONS);
-/** The head of a list whose length has four bytes (RFC 8949 §3). */
+/** The initial byte of an array with a 32-bit length (RFC 8949 §3). */
 const LIST_32 = 0x9a;
 
 interface CborStored {
@@ -22,7 +23,7 @@ interface CborStored {
   readonly headers: readonly (readonly [string, Uint8Array | null])[];
 }
 
-/** How the library fails when bytes end within an item. */
+/** The error that cbor-x throws if the input ends in the middle of an item. */
 interface Incomplete {
   readonly incomplete?: boolean;
   readonly lastPosition: number;
@@ -36,13 +37,13 @@ export const cborCodec: RecordCodec = {
 
   encodeRecord(record: RecordInput): Uint8Array {
     const { key, value, headers, timestamp, partition } = normalizeRecord(record);
-    const form: Record<string, unknown> = { value, headers };
-    if (key !== null) form["key"] = key;
-    // As a number it would go out as a float.
-    if (timestamp !== undefined) form["timestamp"] = BigInt(timestamp);
-    if (partition !== undefined) form["partition"] = partition;
-    // The library goes on writing into the buffer that it returns a part of.
-    return new Uint8Array(cbor.encode(form));
+    const fields: Record<string, unknown> = { value, headers };
+    if (key !== null) fields["key"] = key;
+    // cbor-x would encode a number this large as a float.
+    if (timestamp !== undefined) fields["timestamp"] = BigInt(timestamp);
+    if (partition !== undefined) fields["partition"] = partition;
+    // Copy the result, because cbor-x reuses its output buffer.
+    return new Uint8Array(cbor.encode(fields));
   },
 
   joinRecords(encoded) {
@@ -70,8 +71,8 @@ export const cborCodec: RecordCodec = {
     }
   },
 
-  storedRecord(form) {
-    const { partition, offset, timestamp, key, value, headers } = form as CborStored;
+  storedRecord(item) {
+    const { partition, offset, timestamp, key, value, headers } = item as CborStored;
     return new ReadRecord({
       partition,
       offset,

@@ -1,8 +1,8 @@
-/** What every runtime with `fetch` has: browsers, Workers, Deno, Bun, Node.js. */
+/** The client's platform for any runtime with `fetch`: browsers, Cloudflare Workers, Deno, Bun and Node.js. */
 import type { ClientPlatform } from "../../src/client/http/transport.ts";
 
-/** The globals are looked up at each call: Workers refuse a `fetch` that has lost its global, and tests replace them. */
-export const webWorld: ClientPlatform = {
+/** Looks up the globals on each call, because Workers reject an unbound `fetch` and tests replace globals. */
+export const webPlatform: ClientPlatform = {
   fetch: (url, init) => fetch(url, init),
   clock: {
     nowMs: () => Date.now(),

@@ -5,7 +5,7 @@
 import { readFile } from "node:fs/promises";
 import { LIMITS } from "../../src/base/limits.ts";
 import type { Connection } from "../../src/platform/network.ts";
-import { FrameDecoder, isFrameFault } from "../../src/protocols/native/wire/frame_decoder.ts";
+import { FrameDecoder, isFrameError } from "../../src/protocols/native/wire/frame_decoder.ts";
 import { currentPlatform } from "../runtime.ts";
 import { entryOptions, serveUntilInputEnds } from "./serve.ts";
 
@@ -38,7 +38,7 @@ async function serve(connection: Connection): Promise<void> {
     if (chunk === null) break;
     decoder.push(chunk);
     for (let body = decoder.next(); body !== null; body = decoder.next()) {
-      if (isFrameFault(body)) throw new Error(body.fault);
+      if (isFrameError(body)) throw new Error(body.error);
       if (reply === null) unsent.push(...echo(body));
       else unsent.push(reply);
     }

@@ -173,7 +173,7 @@ async function withTopic<Result>(
 
 async function memory(figure: string, theirs: Nodes, ours: Nodes): Promise<Figure> {
   const megabytes = (nodes: Nodes) =>
-    summarizeGroup(nodes, async ({ processId }) => await residentBytes(processId) / 1e6);
+    sumOf(nodes, async ({ processId }) => await residentBytes(processId) / 1e6);
   const named = { workload: WORKLOAD, figure, unit: "MB", beside: "Kafka's three" };
   const comparison = comparisonOf([await megabytes(theirs)], [await megabytes(ours)]);
   return besideFigure({ ...named, target: { of: "ratio", atMost: 0.33 } }, comparison);
@@ -181,7 +181,7 @@ async function memory(figure: string, theirs: Nodes, ours: Nodes): Promise<Figur
 
 /** Processor time of all nodes while nobody asks for anything. */
 async function idle(theirs: Nodes, ours: Nodes): Promise<Figure> {
-  const spent = (nodes: Nodes) => summarizeGroup(nodes, ({ processId }) => processorMs(processId));
+  const spent = (nodes: Nodes) => sumOf(nodes, ({ processId }) => processorMs(processId));
   const [theirsBefore, oursBefore] = [await spent(theirs), await spent(ours)];
   const seconds = 10;
   await pause(seconds * 1_000);
@@ -193,7 +193,7 @@ async function idle(theirs: Nodes, ours: Nodes): Promise<Figure> {
   );
 }
 
-async function summarizeGroup(nodes: Nodes, measure: (node: Nodes[number]) => Promise<number>): Promise<number> {
+async function sumOf(nodes: Nodes, measure: (node: Nodes[number]) => Promise<number>): Promise<number> {
   let sum = 0;
   for (const node of nodes) sum += await measure(node);
   return sum;

@@ -10,7 +10,7 @@ import { buildRecordBatch } from "../../src/records/build_batch.ts";
 import type { RecordBatch } from "../../src/records/record_batch.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { createLog } from "../../src/storage/segments/create_log.ts";
-import { createLogger, LOG_SETTINGS, logLocation } from "../bench_log.ts";
+import { openLog, LOG_SETTINGS, logLocation } from "../bench_log.ts";
 import type { Figure } from "../measurement.ts";
 import { KafkaConnection, produceWhenLed } from "../kafka_connection.ts";
 import { createTopicRequest, holdGood, produceRequest } from "../kafka_frames.ts";
@@ -106,7 +106,7 @@ async function compactOnce(
   const location = logLocation(platform, `${directory}/${name}`);
   await createLog(location);
   const settings = { ...LOG_SETTINGS, segmentBytes: Math.ceil(sizeBytes / 4), compaction: COMPACTION };
-  const { log } = await createLogger(platform, `${directory}/${name}`, settings);
+  const { log } = await openLog(platform, `${directory}/${name}`, settings);
   await fill(log, sizeBytes);
   const dirtyBytes =
     (await log.compaction.need({ nowMs: 0, upTo: log.endOffset, abortedTransactions: [] }))!.dirtyBytes;

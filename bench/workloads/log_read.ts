@@ -1,7 +1,7 @@
 /** `log-read`: reading a log from its files, everything checked once, beside reading and checksumming the same bytes. */
 import { crc32c } from "../../src/bytes/crc32c.ts";
 import { LIMITS } from "../../src/base/limits.ts";
-import { createBenchLog, createLogger, firstSegmentPath } from "../bench_log.ts";
+import { createBenchLog, openLog, firstSegmentPath } from "../bench_log.ts";
 import { makeBatch } from "../payloads.ts";
 import { RecordBatch } from "../../src/records/record_batch.ts";
 import { compareInRounds } from "../rounds.ts";
@@ -54,7 +54,7 @@ export async function checksumFile({ platform }: BenchContext, path: string, siz
 
 /** Each round opens the log anew: what a process has checked once it does not check again. */
 async function readLog({ platform }: BenchContext, path: string): Promise<number> {
-  const { log } = await createLogger(platform, path);
+  const { log } = await openLog(platform, path);
   const startMs = platform.clock.monotonicMs();
   let bytes = 0;
   for (let offset = log.startOffset; offset < log.endOffset;) {

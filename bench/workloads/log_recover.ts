@@ -4,7 +4,7 @@
  * walked, written again and synced.
  */
 import { copyFile, mkdir, readdir, rm, writeFile } from "node:fs/promises";
-import { createLogger, firstSegmentPath } from "../bench_log.ts";
+import { openLog, firstSegmentPath } from "../bench_log.ts";
 import type { Figure } from "../measurement.ts";
 import { compareInRounds } from "../rounds.ts";
 import { startServerProcess } from "../server_process.ts";
@@ -46,7 +46,7 @@ export const logRecover: Workload = {
 /** Milliseconds of the open. Its close, which marks a clean stop, is undone by the next round. */
 async function recover({ platform }: BenchContext, path: string, fileBytes: number): Promise<number> {
   const startMs = platform.clock.monotonicMs();
-  const { log } = await createLogger(platform, path);
+  const { log } = await openLog(platform, path);
   const elapsedMs = platform.clock.monotonicMs() - startMs;
   if (log.sizeBytes !== fileBytes) throw new Error(`Recovered ${log.sizeBytes} of ${fileBytes} bytes`);
   await log.close();

@@ -11,7 +11,7 @@ import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { ProducerBudget } from "../../src/storage/producer_states.ts";
 import { openLsmLog } from "../../src/storage/lsm_log/lsm_log_storage.ts";
 import { own } from "../../test/storage/log_fixture.ts";
-import { createBenchLog, createLogger, LOG_SETTINGS } from "../bench_log.ts";
+import { createBenchLog, openLog, LOG_SETTINGS } from "../bench_log.ts";
 import { openLsmStore } from "../bench_lsm.ts";
 import type { Figure } from "../measurement.ts";
 import { makeBatch } from "../payloads.ts";
@@ -68,7 +68,7 @@ async function reads(context: BenchContext): Promise<Figure> {
   const measure = (name: string, open: OpenLogs) => async (): Promise<number> => {
     const { logs, close } = await open(context, `${context.directory}/${name}`, 1);
     const startMs = context.platform.clock.monotonicMs();
-    const found = await readEncodedBody(logs[0]!);
+    const found = await readAll(logs[0]!);
     const elapsedMs = context.platform.clock.monotonicMs() - startMs;
     await close();
     return found / elapsedMs / 1_000;
@@ -112,7 +112,7 @@ async function segments({ platform }: BenchContext, path: string, count: number)
   for (let partition = 0; partition < count; partition++) {
     const directory = `${path}/log-${partition}`;
     const exists = await platform.disk.status(directory) !== null;
-    logs.push(exists ? (await createLogger(platform, directory)).log : await createBenchLog(platform, directory));
+    logs.push(exists ? (await openLog(platform, directory)).log : await createBenchLog(platform, directory));
   }
   return { logs, close: () => closeAll(logs) };
 }
@@ -147,7 +147,7 @@ async function fill(log: PartitionLog, bytes: number): Promise<void> {
   }
 }
 
-async function readEncodedBody(log: PartitionLog): Promise<number> {
+async function readAll(log: PartitionLog): Promise<number> {
   let bytes = 0;
   for (let offset = log.startOffset; offset < log.endOffset;) {
     const batches = await log.read(offset, { maxBytes: LIMITS.fetchBytesDefault, upTo: log.endOffset });

@@ -1,9 +1,10 @@
 /**
- * Works on what has come since the last run. The group keeps the place, and what a run does not finish is the next one's.
- * No mail is sent twice: its idempotency key is the event's place.
+ * Processes the records that arrived since the last run. The consumer group tracks progress, so the next run picks up
+ * whatever this one does not finish. The event's partition and offset form an idempotency key, which prevents duplicate
+ * mails.
  *
- * Cloudflare calls `scheduled`. Elsewhere: `Deno.cron("mails", "* * * * *", sendMails)`, `setInterval(sendMails, 60_000)`,
- * or any timer that can call a URL.
+ * Cloudflare calls `scheduled`. On other platforms, use `Deno.cron("mails", "* * * * *", sendMails)`,
+ * `setInterval(sendMails, 60_000)`, or any scheduler that can call a URL.
  */
 import { env } from "node:process";
 import { createClient } from "@sentinel-log/broker";

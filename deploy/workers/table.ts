@@ -1,6 +1,6 @@
 /**
- * A compacted topic as a table: `GET /u1` answers the newest value of the key `u1`, as of now. The client keeps what it has
- * read, so that the broker sends a row again only when it has changed.
+ * Serves a compacted topic as a key-value table: `GET /u1` returns the latest value of the key `u1`. The client caches
+ * records and revalidates them, so the broker resends a record only if it has changed.
  */
 import { env } from "node:process";
 import { createClient } from "@sentinel-log/broker";

@@ -53,7 +53,7 @@ export async function openStorage(
 ): Promise<OpenStorage> {
   const { data: path, flushIntervalMs, partitions: partitionsDefault, durability, segmentBytesMin } = settings;
   const { directoryId } = directory;
-  const wasMigrated = !directory.isNonceValid &&
+  const wasMigrated = !directory.isNew &&
     await raiseFormat(disk, path, () => migrateV1Votes(disk, random, directory));
   const state = await NodeState.open(disk, random, directory);
   if (state.wasLost && !wasMigrated) {
@@ -75,8 +75,8 @@ export async function openStorage(
   let topics: TopicRegistry | null = null;
   try {
     await store.openLsmStore();
-    const metadataReplica = await store.openMetadataLog(directory.isNonceValid, METADATA_REPLICA_SETTINGS);
-    if (directory.isNonceValid) await storeIdentity(disk, path, directory);
+    const metadataReplica = await store.openMetadataLog(directory.isNew, METADATA_REPLICA_SETTINGS);
+    if (directory.isNew) await storeIdentity(disk, path, directory);
     const metadata = new MetadataLog(metadataReplica, clock);
     const producerIds = new ProducerIdAllocator(metadata, clock.nowMs());
     const security = new SecurityStore({

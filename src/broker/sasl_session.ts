@@ -41,7 +41,7 @@ export class SaslSession {
   readonly #address: string;
   #broker: CallerDispatcher;
   #exchange: Exchange | null = null;
-  #isDone = false;
+  #isAuthenticated = false;
   #hasAuthenticated = false;
 
   constructor(services: SaslServices, { peer, isPrivate, certificateName }: ConnectionInfo) {
@@ -51,7 +51,7 @@ export class SaslSession {
     this.#broker = certificateName === null
       ? authenticator.anonymous
       : authenticator.byCertificate(certificateName, this.#address);
-    this.#isDone = certificateName !== null;
+    this.#isAuthenticated = certificateName !== null;
     this.mechanisms = [...SCRAM_MECHANISMS, ...(isPrivate ? ["PLAIN"] : [])];
   }
 
@@ -60,8 +60,8 @@ export class SaslSession {
     return this.#broker;
   }
 
-  get isDone(): boolean {
-    return this.#isDone;
+  get isAuthenticated(): boolean {
+    return this.#isAuthenticated;
   }
 
   /** A connection authenticates only once. One that presented a certificate may still do so, for example as the administrator. */
@@ -92,7 +92,7 @@ export class SaslSession {
       this.#exchange = exchange;
     } else {
       this.#broker = this.#services.authenticator.byUser(step.user, this.#address);
-      this.#isDone = this.#hasAuthenticated = true;
+      this.#isAuthenticated = this.#hasAuthenticated = true;
     }
     return step.reply;
   }
@@ -101,7 +101,7 @@ export class SaslSession {
   async authenticateWithToken(token: string): Promise<void> {
     try {
       this.#broker = this.#services.authenticator.byToken(token);
-      this.#isDone = this.#hasAuthenticated = true;
+      this.#isAuthenticated = this.#hasAuthenticated = true;
     } catch (thrown) {
       await this.#delay(LIMITS.authFailureDelayMs);
       throw thrown;

@@ -62,7 +62,7 @@ export async function recoverUnsafely(
     throw new SentinelError("storage_error", `${given.data} is not the data directory of a cluster node`);
   }
   const { identity, lock, path } = await openNodeDirectory(disk, random, given.data);
-  const directory = { ...identity!, lock, path, isNonceValid: false };
+  const directory = { ...identity!, lock, path, isNew: false };
   const settings = { ...given, nodeId: directory.nodeId };
   const node: ClusterNode = {
     directory,

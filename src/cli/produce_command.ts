@@ -200,7 +200,7 @@ class Production {
   /** Describes the failure and how much was stored, so that the user knows where to resume. */
   #describe(thrown: unknown, sender: RecordSender | null): string {
     const failure = sender?.failure ?? null;
-    const rejectedLine = failure?.refused?.line;
+    const rejectedLine = failure?.rejected?.line;
     const what = failure === null
       ? describeError(thrown)
       : rejectedLine === undefined || !(failure.reason instanceof SentinelError)
@@ -211,7 +211,7 @@ class Production {
     const hints = [
       ...(acknowledged === 0 ? [] : [`after ${acknowledged} acknowledged record(s)`]),
       ...(acknowledged === 0 || next === undefined ? [] : [`resume from line ${next}`]),
-      ...(failure?.isDoubtful === true ? ["later records may also have been stored"] : []),
+      ...(failure?.isAmbiguous === true ? ["later records may also have been stored"] : []),
     ];
     return hints.length === 0 ? what : `${what} (${hints.join("; ")})`;
   }

@@ -164,7 +164,7 @@ export class PartitionStore {
   async onlyVoterOf(key: PartitionKey, settings: ReplicaSettings): Promise<StoredReplica | null> {
     const { node, member } = this.#options;
     // Its errors are reported when it is opened.
-    const opened = member === null ? null : await this.#createLogger(key, settings).catch(() => null);
+    const opened = member === null ? null : await this.#openLog(key, settings).catch(() => null);
     await opened?.log.close();
     return opened === null ? firstReplica([node]) : this.#onlyVoterIn(opened.log, [node]);
   }
@@ -188,7 +188,7 @@ export class PartitionStore {
    */
   async open(key: PartitionKey, settings: ReplicaSettings): Promise<OpenedPartition> {
     try {
-      const { log, storage, report } = await this.#createLogger(key, settings);
+      const { log, storage, report } = await this.#openLog(key, settings);
       return { replica: this.#replicaOf(key, log, settings, storage), report };
     } catch (thrown) {
       if (thrown instanceof Error && thrown.name === "AssertionError") throw thrown;
@@ -266,7 +266,7 @@ export class PartitionStore {
    * A log that is marked corrupt is read completely. If that succeeds, the operator has restored its files or a rebuild
    * was interrupted, and the replica continues as a suspect.
    */
-  async #createLogger(key: PartitionKey, settings: ReplicaSettings): Promise<OpenedLog> {
+  async #openLog(key: PartitionKey, settings: ReplicaSettings): Promise<OpenedLog> {
     const { state, member } = this.#options;
     const group = partitionName(key.topicId, key.partition);
     const opened = await this.#openFiles(key, settings);
@@ -383,17 +383,17 @@ export class PartitionStore {
   }
 
   /**
-   * The metadata log: created when `isNonceValid`. In a cluster all nodes have a replica, and one that is corrupt or missing
+   * The metadata log: created when `isNew`. In a cluster all nodes have a replica, and one that is corrupt or missing
    * comes back offline until `rebuildMetadataLog`. Where no other replica could repair it, this fails instead.
    */
-  async openMetadataLog(isNonceValid: boolean, settings: ReplicaSettings): Promise<Replica> {
+  async openMetadataLog(isNew: boolean, settings: ReplicaSettings): Promise<Replica> {
     const { disk, path, node, member, state, random } = this.#options;
     // The log itself names the current replicas.
     const key = { ...METADATA_KEY, nodes: member === null ? null : [] };
     const location = this.#locate(key);
     const founders = member?.founders.map(({ id }) => id) ?? [node];
     const row = { group: METADATA_GROUP, since: 0, isRemoved: false };
-    if (isNonceValid) {
+    if (isNew) {
       await removeTree(disk, location.directory);
       await createLog(location);
       await storePartitionMetadata(disk, location.directory, METADATA_TOPIC_ID);
@@ -402,7 +402,7 @@ export class PartitionStore {
     }
     let log: PartitionLog;
     try {
-      ({ log } = await this.#createLogger(key, settings));
+      ({ log } = await this.#openLog(key, settings));
     } catch (thrown) {
       const stored = member === null || member.isRecovering ? null : state.get(METADATA_GROUP);
       if (stored === null || isSoleVoter(stored, node) || !isCorruptOrMissing(thrown)) throw thrown;
@@ -419,7 +419,7 @@ export class PartitionStore {
   async rebuildMetadataLog(settings: ReplicaSettings): Promise<Replica> {
     const key = { ...METADATA_KEY, nodes: [] };
     await this.rebuild(key);
-    return this.#replicaOf(key, (await this.#createLogger(key, settings)).log, settings);
+    return this.#replicaOf(key, (await this.#openLog(key, settings)).log, settings);
   }
 
   #locate(key: Pick<PartitionRef, "topic" | "topicId" | "partition">): LogLocation {

@@ -158,10 +158,10 @@ export class PartitionScan {
     if (batch.isControl) return;
     try {
       const { compression, limits } = this.#app;
-      const isUncompressed = batch.codec === "none";
+      const isPlain = batch.codec === "none";
       const plain = await decompressRecords(batch, compression, limits.decompressedBytesMax);
       if (!this.#filter.mayMatch(plain)) return;
-      const records = readRecords(batch, isUncompressed ? { from } : { from, plain });
+      const records = readRecords(batch, isPlain ? { from } : { from, plain });
       if (isRecordsDecodeError(records)) throw new SentinelError("corrupt_batch", records.error);
       for (const record of records) {
         if (record.offset >= this.#position) return;

@@ -86,8 +86,8 @@ async function search(app: HttpAppContext, exchange: Exchange, search: Search): 
   const searched = partitionsOf(app, description.name, states, query);
   const recordsMax = Math.min(query.limit, app.limits.httpReadRecordsMax);
   const filter = new RecordFilter({ ...query, previewBytes: query.preview });
-  const before = committedOffsets(description, "before", query.before);
-  const after = committedOffsets(description, "after", query.after);
+  const before = parsePositions(description, "before", query.before);
+  const after = parsePositions(description, "after", query.after);
   const problems: SentinelError[] = [];
   const scans: PartitionScan[] = [];
   for (const partition of searched) {
@@ -167,7 +167,7 @@ async function boundsOf(
 }
 
 /** Decodes a cursor into a lookup function, which returns `otherwise` for partitions that are not in the cursor. */
-function committedOffsets(
+function parsePositions(
   { name, topicId }: TopicDescription,
   parameter: string,
   text: string | undefined,

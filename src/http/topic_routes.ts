@@ -1,4 +1,4 @@
-/** Topics: list, make, show, change, remove. */
+/** Routes that list, create, describe, update and delete topics. */
 import type { z } from "zod";
 import { SentinelError } from "../base/errors.ts";
 import { decodeBase64, encodeBase64Url } from "../bytes/base64.ts";
@@ -16,7 +16,7 @@ import { alterTopicBodySchema, createTopicBodySchema, noQuerySchema, pageQuerySc
 const readPageQuery = queryReader(pageQuerySchema);
 const readNoQuery = queryReader(noQuerySchema);
 
-/** The topics of one page, in order of their names, and the token of the next page if there is one. */
+/** Returns one page of topic names in sorted order, and the token of the next page if there is one. */
 export function topicPage(
   app: HttpAppContext,
   url: string,
@@ -38,7 +38,7 @@ export async function listTopics(app: HttpAppContext, exchange: Exchange): Promi
   return respond(exchange, 200, { topics: await topicRows(app, names), ...next });
 }
 
-/** Without those that do not exist any more. */
+/** Summarizes the named topics, skipping those that no longer exist. */
 export async function topicRows({ broker }: HttpAppContext, names: readonly string[]): Promise<CborInput[]> {
   const known = names.map((name) => broker.describeTopic(name)).filter((topic) => topic !== null);
   return (await wholeTopics(broker, known)).map((topic) => ({ ...topicRow(topic) }));
@@ -49,10 +49,10 @@ export async function getTopic(app: HttpAppContext, exchange: Exchange, path: Pa
   readNoQuery(exchange.request.url);
   const description = app.broker.describeTopic(topic);
   if (description === null) throw new SentinelError("unknown_topic", `Topic ${topic} does not exist`);
-  return respond(exchange, 200, topicForm(await withPartitionStates(app.broker, description)));
+  return respond(exchange, 200, encodeTopic(await withPartitionStates(app.broker, description)));
 }
 
-/** Every setting that the topic has, also those that it leaves at their defaults. */
+/** Returns every config of the topic, including those that have their default value. */
 export function getTopicConfig(app: HttpAppContext, exchange: Exchange, path: PathParameters): Response {
   const topic = topicOf(path);
   readNoQuery(exchange.request.url);
@@ -62,25 +62,29 @@ export function getTopicConfig(app: HttpAppContext, exchange: Exchange, path: Pa
   return respond(exchange, 200, { settings });
 }
 
-/** 201 for a new topic, 200 when there is one and it is what was asked for, else `topic_exists`. */
+/**
+ * Responds with 201 for a new topic, or 200 if an identical one exists. Throws `topic_exists` if a different one does.
+ */
 export async function putTopic(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
   const topic = topicOf(path);
   readNoQuery(exchange.request.url);
-  const wanted = await readTopicBody(app, exchange, createTopicBodySchema);
-  const options: CreateTopicOptions = withoutUndefined(wanted);
+  const body = await readTopicBody(app, exchange, createTopicBodySchema);
+  const options: CreateTopicOptions = withoutUndefined(body);
   try {
-    const made = await app.broker.createTopic(topic, options);
-    return respond(exchange, 201, topicForm(made), { location: `/v1/topics/${topic}` });
+    const created = await app.broker.createTopic(topic, options);
+    return respond(exchange, 201, encodeTopic(created), { location: `/v1/topics/${topic}` });
   } catch (thrown) {
     if (!(thrown instanceof SentinelError) || thrown.code !== "topic_exists") throw thrown;
     await app.broker.refreshIfUnknown([topic]);
     const existing = app.broker.describeTopic(topic);
     if (existing === null) {
-      throw new SentinelError("not_leader", `Topic ${topic} was just made or deleted by another request; ask again`);
+      throw new SentinelError("not_leader", `Topic ${topic} was created or deleted concurrently. Retry the request`);
     }
     const difference = differenceBetween(app, existing, options);
-    if (difference === null) return respond(exchange, 200, topicForm(await withPartitionStates(app.broker, existing)));
-    throw new SentinelError("topic_exists", `Topic ${topic} exists and is another: ${difference}`);
+    if (difference === null) {
+      return respond(exchange, 200, encodeTopic(await withPartitionStates(app.broker, existing)));
+    }
+    throw new SentinelError("topic_exists", `Topic ${topic} already exists with different settings: ${difference}`);
   }
 }
 
@@ -88,7 +92,7 @@ export async function patchTopic(app: HttpAppContext, exchange: Exchange, path: 
   const topic = topicOf(path);
   readNoQuery(exchange.request.url);
   const change = await readTopicBody(app, exchange, alterTopicBodySchema);
-  return respond(exchange, 200, topicForm(await app.broker.alterTopic(topic, withoutUndefined(change))));
+  return respond(exchange, 200, encodeTopic(await app.broker.alterTopic(topic, withoutUndefined(change))));
 }
 
 export async function deleteTopic(app: HttpAppContext, exchange: Exchange, path: PathParameters): Promise<Response> {
@@ -99,7 +103,7 @@ export async function deleteTopic(app: HttpAppContext, exchange: Exchange, path:
   return new Response(null, { status: 204, headers: commonHeaders(exchange) });
 }
 
-/** No body at all asks for the defaults. */
+/** Reads and validates the body. An empty body selects the defaults. */
 async function readTopicBody<Schema extends z.ZodType>(
   app: HttpAppContext,
   exchange: Exchange,
@@ -108,8 +112,8 @@ async function readTopicBody<Schema extends z.ZodType>(
   const { value } = await readDocument(app, exchange, { isOptional: true });
   const config = typeof value === "object" && value !== null ? (value as { config?: unknown }).config : undefined;
   if (typeof config === "object" && config !== null && Object.hasOwn(config, "__proto__")) {
-    // A schema drops this name without a word.
-    throw new SentinelError("invalid_config", "There is no setting __proto__");
+    // The schema would drop this key silently.
+    throw new SentinelError("invalid_config", "Unknown config __proto__");
   }
   const parsed = schema.safeParse(value);
   if (parsed.success) return parsed.data;
@@ -118,47 +122,51 @@ async function readTopicBody<Schema extends z.ZodType>(
     detail: issue.message,
   }));
   const code = parsed.error.issues[0]!.path[0] === "config" ? "invalid_config" : "invalid_parameter";
-  throw new SentinelError(code, `The topic is not valid: ${errors[0]!.pointer} ${errors[0]!.detail}`, { errors });
+  throw new SentinelError(code, `Invalid topic settings: ${errors[0]!.pointer} ${errors[0]!.detail}`, { errors });
 }
 
-/** Optional members that are absent rather than undefined, as the broker's types want them. */
+/** Removes properties that are undefined, because the broker's option types require them to be absent. */
 function withoutUndefined<Value extends object>(
   value: Value,
 ): { [Key in keyof Value]: Exclude<Value[Key], undefined> } {
-  return Object.fromEntries(Object.entries(value).filter(([, member]) => member !== undefined)) as {
+  return Object.fromEntries(Object.entries(value).filter(([, field]) => field !== undefined)) as {
     [Key in keyof Value]: Exclude<Value[Key], undefined>;
   };
 }
 
-/** The difference from an existing topic, or null. Fields that the request leaves out are not compared. */
-function differenceBetween(app: HttpAppContext, existing: TopicDescription, wanted: CreateTopicOptions): string | null {
+/** Describes the first difference from the existing topic, or returns null. Omitted fields are not compared. */
+function differenceBetween(
+  app: HttpAppContext,
+  existing: TopicDescription,
+  requested: CreateTopicOptions,
+): string | null {
   const count = existing.partitions.length;
-  if (wanted.partitions !== undefined && wanted.partitions !== -1 && wanted.partitions !== count) {
-    return `it has ${count} partitions, not ${wanted.partitions}`;
+  if (requested.partitions !== undefined && requested.partitions !== -1 && requested.partitions !== count) {
+    return `it has ${count} partitions, not ${requested.partitions}`;
   }
   const replicas = existing.partitions[0]?.replicas.length ?? 1;
-  if (wanted.replicas !== undefined && wanted.replicas !== -1 && wanted.replicas !== replicas) {
-    return `it has ${replicas} replicas, not ${wanted.replicas}`;
+  if (requested.replicas !== undefined && requested.replicas !== -1 && requested.replicas !== replicas) {
+    return `it has ${replicas} replicas, not ${requested.replicas}`;
   }
-  if (wanted.config === undefined) return null;
+  if (requested.config === undefined) return null;
   // Compare effective values, so that an explicit default equals an absent config. The broker checks the lower bounds.
   const durability = app.durability === "os" || app.durability === "interval" ? app.durability : "fsync";
   const defaults = app.broker.describeConfig({});
   const engine = defaults.find(({ name }) => name === "storage.engine")?.value === "lsm" ? "lsm" : "log";
-  const config = normalizeTopicConfig(wanted.config, { durability, engine, segmentBytesMin: 0, hasBucket: true });
+  const config = normalizeTopicConfig(requested.config, { durability, engine, segmentBytesMin: 0, hasBucket: true });
   for (const name of new Set([...Object.keys(existing.config), ...Object.keys(config)])) {
-    const [is, should] = [existing.config[name], config[name]];
-    // A broker with a bucket sets this one by itself.
-    if (name === REMOTE_STORAGE && (should === undefined || should === String(isInBucket(existing)))) continue;
+    const [actual, expected] = [existing.config[name], config[name]];
+    // A broker with tiered storage sets this config automatically.
+    if (name === REMOTE_STORAGE && (expected === undefined || expected === String(isInBucket(existing)))) continue;
     const fallback = defaults.find((entry) => entry.name === name)?.value;
-    if ((is ?? fallback) !== (should ?? fallback)) {
-      return `its ${name} is ${is ?? "the default"}, not ${should ?? "the default"}`;
+    if ((actual ?? fallback) !== (expected ?? fallback)) {
+      return `its ${name} is ${actual ?? "the default"}, not ${expected ?? "the default"}`;
     }
   }
   return null;
 }
 
-function topicForm({ name, topicId, config, partitions }: TopicWithState): CborInput {
+function encodeTopic({ name, topicId, config, partitions }: TopicWithState): CborInput {
   return {
     name,
     topicId,
@@ -181,30 +189,30 @@ function topicForm({ name, topicId, config, partitions }: TopicWithState): CborI
   };
 }
 
-/** The last name of the page before, which a token holds. */
+/** Decodes a page token, which holds the last topic name of the previous page. */
 function decodePageToken(token: string): string {
   const bytes = token.length > 400 ? null : decodeBase64(token);
   const name = bytes === null ? null : decodeUtf8(bytes);
   if (name !== null && TOPIC_NAME.test(name)) return name;
   throw new SentinelError(
     "invalid_parameter",
-    `Parameter pageToken is ${JSON.stringify(token.slice(0, 100))}, which is no page`,
+    `Invalid pageToken ${JSON.stringify(token.slice(0, 100))}`,
   );
 }
 
-/** A topic in a line. */
+/** The summary of a topic in the topic list. */
 export interface TopicRow {
   readonly name: string;
   readonly topicId: string;
   readonly partitions: number;
-  /** From the start to the high watermark: compaction may have removed some. */
+  /** The number of offsets from the log start to the high watermark, including those removed by compaction. */
   readonly records: number;
   readonly bytes: number;
-  /** Sum of the high watermarks: it grows by each record that is written. */
+  /** The sum of the high watermarks. Increases by one for each record written. */
   readonly end: number;
-  /** Partitions that are offline, damaged, or not on all of their replicas. */
+  /** The number of offline, corrupt or under-replicated partitions. */
   readonly unhealthy: number;
-  /** Those of them that only lack replicas: they take and give records. */
+  /** The number of unhealthy partitions that are only under-replicated. */
   readonly underReplicated: number;
 }
 
@@ -212,13 +220,13 @@ function topicRow({ name, topicId, partitions }: TopicWithState): TopicRow {
   let records = 0;
   let bytes = 0;
   let end = 0;
-  let unwell = 0;
+  let offlineOrCorrupt = 0;
   let underReplicated = 0;
   for (const partition of partitions) {
     records += partition.highWatermark - partition.start;
     bytes += partition.bytes;
     end += partition.highWatermark;
-    if (partition.offline !== undefined || partition.damaged !== undefined) unwell += 1;
+    if (partition.offline !== undefined || partition.damaged !== undefined) offlineOrCorrupt += 1;
     else if (partition.isr.length < partition.replicas.length) underReplicated += 1;
   }
   return {
@@ -228,7 +236,7 @@ function topicRow({ name, topicId, partitions }: TopicWithState): TopicRow {
     records,
     bytes,
     end,
-    unhealthy: unwell + underReplicated,
+    unhealthy: offlineOrCorrupt + underReplicated,
     underReplicated,
   };
 }

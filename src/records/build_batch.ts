@@ -81,7 +81,7 @@ export function buildRecordBatch(records: readonly RecordInput[], options: Build
  * are exact if `buildRecordBatch` is called with the same `nowMs`. If a record fits in no batch, returns its index and
  * the batch size that it would need.
  */
-export function cutIntoBatches(
+export function splitRecords(
   records: readonly RecordInput[],
   options: { readonly batchBytesMax: number; readonly nowMs: TimestampMs },
 ): BatchSplit {

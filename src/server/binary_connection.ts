@@ -5,7 +5,7 @@ import { RefCount } from "../bytes/ref_count.ts";
 import type { Connection } from "../platform/network.ts";
 import type { TlsPeer } from "../platform/tls.ts";
 import { frameType } from "../protocols/native/wire/frame.ts";
-import { FrameDecoder, isFrameFault } from "../protocols/native/wire/frame_decoder.ts";
+import { FrameDecoder, isFrameError } from "../protocols/native/wire/frame_decoder.ts";
 import { type BudgetShare, MemoryBudget } from "./memory_budget.ts";
 import { beginsHttp2 } from "../protocols/grpc/http2/http2_frame.ts";
 import { GrpcConnection, type GrpcConnectionOptions } from "./grpc_connection.ts";
@@ -244,14 +244,14 @@ export class BinaryConnection {
           this.#hold();
           break;
         }
-        if (isFrameFault(body)) {
-          this.abort(body.fault);
+        if (isFrameError(body)) {
+          this.abort(body.error);
           return;
         }
         this.#frameWaitStartMs = -1;
         if (this.#throttleLeftMs() > 0) await this.#waitForThrottle();
         if (this.#isEnding) return;
-        this.#start(body, this.#decoder.lease);
+        this.#start(body, this.#decoder.refCount);
         if (this.#isFull()) await this.#waitForCapacity();
         if (this.#isEnding) return;
       }

@@ -397,7 +397,7 @@ class ServerParts implements Server {
       openNativeSession: (peer, tls) =>
         new NativeSession({
           broker: this.#authenticator.anonymous,
-          openSaslSession: this.#openSaslSession(this.#authenticator, peer, tls),
+          saslSession: this.#openSaslSession(this.#authenticator, peer, tls),
           clock,
           compression,
           nodeId,

@@ -48,7 +48,7 @@ export interface DirectoryIdentity {
 export interface DataDirectory extends DirectoryIdentity {
   readonly path: string;
   /** True if the directory has not been initialized, so no file can be expected in it. */
-  readonly isNonceValid: boolean;
+  readonly isNew: boolean;
   readonly lock: DiskLock;
   /** Set if this startup converts the directory of a standalone broker into the first node of a cluster. */
   readonly wasStandalone?: true;
@@ -59,7 +59,7 @@ export interface NodeDirectory {
   readonly path: string;
   readonly lock: DiskLock;
   readonly directoryId: string;
-  readonly isNonceValid: boolean;
+  readonly isNew: boolean;
   /** Null if the directory does not belong to a cluster yet. */
   readonly identity: (DirectoryIdentity & { readonly founders: readonly InitialVoter[] }) | null;
   /** Set if the directory has so far belonged to a standalone broker. */
@@ -81,7 +81,7 @@ export async function openDataDirectory(
     const identity = meta?.identity ?? null;
     if (identity === null) {
       const directoryId = meta?.directoryId ?? newUuid(random);
-      return { path, isNonceValid: true, lock, clusterId: newUuid(random), nodeId, directoryId };
+      return { path, isNew: true, lock, clusterId: newUuid(random), nodeId, directoryId };
     }
     if (identity.founders !== undefined) {
       const detail = `The data directory ${path} belongs to node ${identity.nodeId} of cluster ` +
@@ -94,7 +94,7 @@ export async function openDataDirectory(
         `The data directory ${path} belongs to node ${identity.nodeId}, but this is node ${nodeId}`,
       );
     }
-    return { path, isNonceValid: false, lock, ...identity };
+    return { path, isNew: false, lock, ...identity };
   });
 }
 
@@ -104,26 +104,26 @@ export async function openNodeDirectory(disk: Disk, random: Random, path: string
     if (meta === null) {
       const directoryId = newUuid(random);
       await writeMeta(disk, path, [`directory.id=${directoryId}`, EMPTY_LINE]);
-      return { path, lock, directoryId, isNonceValid: true, identity: null };
+      return { path, lock, directoryId, isNew: true, identity: null };
     }
     const { directoryId, identity, isEmpty } = meta;
-    if (identity === null) return { path, lock, directoryId, isNonceValid: true, identity };
+    if (identity === null) return { path, lock, directoryId, isNew: true, identity };
     const { founders } = identity;
     if (founders === undefined) {
-      return { path, lock, directoryId, isNonceValid: false, identity: null, standalone: identity };
+      return { path, lock, directoryId, isNew: false, identity: null, standalone: identity };
     }
-    return { path, lock, directoryId, isNonceValid: isEmpty, identity: { ...identity, founders } };
+    return { path, lock, directoryId, isNew: isEmpty, identity: { ...identity, founders } };
   });
 }
 
 /** Durably writes the identity, which marks the directory as initialized. */
 export function storeIdentity(disk: Disk, path: string, identity: DirectoryIdentity): Promise<void> {
-  return writeMeta(disk, path, parseNdjson(identity));
+  return writeMeta(disk, path, linesOf(identity));
 }
 
 /** Durably records the cluster of a new directory, which remains marked as empty. */
 export function storeMembership(disk: Disk, path: string, identity: DirectoryIdentity): Promise<void> {
-  return writeMeta(disk, path, [...parseNdjson(identity), EMPTY_LINE]);
+  return writeMeta(disk, path, [...linesOf(identity), EMPTY_LINE]);
 }
 
 /**
@@ -150,7 +150,7 @@ function writeMeta(disk: Disk, path: string, lines: readonly string[]): Promise<
   return replaceFile(disk, path, META_FILE, new TextEncoder().encode(text));
 }
 
-function parseNdjson({ clusterId, nodeId, directoryId, founders, hasJoined }: DirectoryIdentity): string[] {
+function linesOf({ clusterId, nodeId, directoryId, founders, hasJoined }: DirectoryIdentity): string[] {
   const lines = [`cluster.id=${clusterId}`, `node.id=${nodeId}`, `directory.id=${directoryId}`];
   if (founders === undefined) return lines;
   const voters = founders.map(({ id, address }) => `${id}@${formatAddress(address)}`);

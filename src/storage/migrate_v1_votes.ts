@@ -32,7 +32,7 @@ export async function migrateV1Votes(
   if (bytes !== null) {
     const rows = parseRows(decodeUtf8(bytes) ?? "");
     if (rows === null) throw new SentinelError("storage_error", `The file ${path}/votes is corrupt`);
-    const state = await NodeState.open(disk, random, { path, directoryId, isNonceValid: true });
+    const state = await NodeState.open(disk, random, { path, directoryId, isNew: true });
     await state.putRows(rows);
     await state.close();
     await disk.remove(`${path}/votes`);

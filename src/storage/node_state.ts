@@ -88,13 +88,13 @@ export class NodeState {
   static async open(
     disk: Disk,
     random: Random,
-    directory: StateDirectory & { isNonceValid: boolean },
+    directory: StateDirectory & { isNew: boolean },
   ): Promise<NodeState> {
     const location = locationOf(disk, directory);
-    const file = directory.isNonceValid ? null : await SlotFile.read(location);
+    const file = directory.isNew ? null : await SlotFile.read(location);
     if (file === null) {
       const bootId = { id: 1 + random.uint32() * 2 ** 20, previousId: null };
-      const state = new NodeState(new SlotFile(location), bootId, !directory.isNonceValid);
+      const state = new NodeState(new SlotFile(location), bootId, !directory.isNew);
       state.#setBootId();
       return state;
     }

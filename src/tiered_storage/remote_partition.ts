@@ -112,7 +112,7 @@ export class RemotePartition implements RemoteLog {
 
   whenKnown(): Promise<void> | null {
     if (!this.leads || this.#manifest !== null || this.localStartOffset === 0) return null;
-    return this.#tier.inTime(
+    return this.#tier.withBodyTimeout(
       this.#loading ??= this.#mutex.run(async () => {
         try {
           await this.#load(this.#present.replica.epoch);
@@ -196,7 +196,7 @@ export class RemotePartition implements RemoteLog {
     read: (reader: Segment["reader"]) => Promise<RecordBatch[]>,
   ): Promise<RecordBatch[]> {
     try {
-      const batches = await this.#tier.inTime(
+      const batches = await this.#tier.withBodyTimeout(
         this.#tier.segments.withReader(this.#folder, manifest.segments, at, read),
       );
       // The epochs of the cluster before a restore mean nothing in this one.
@@ -258,7 +258,7 @@ export class RemotePartition implements RemoteLog {
     const { log, replica } = this.#present;
     // A power loss must not leave a log that ends before its manifest begins.
     await log.checkpointAt(offset);
-    await this.#tier.inTime(this.#change((manifest) => this.#trimmed(manifest, offset)));
+    await this.#tier.withBodyTimeout(this.#change((manifest) => this.#trimmed(manifest, offset)));
     if (!this.leads) throw notLeader(replica);
     await replica.trimLocalBefore(offset);
   }

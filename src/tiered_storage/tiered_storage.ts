@@ -116,7 +116,7 @@ export class TieredStorage implements BucketHooks {
     for (let failures = 0; !this.#isClaimed;) {
       try {
         claiming = this.#claim({ atOnce: failures === 0 && !hasUsedIt && !this.settings.restore });
-        await (hasUsedIt ? this.inTime(claiming) : claiming);
+        await (hasUsedIt ? this.withBodyTimeout(claiming) : claiming);
       } catch (thrown) {
         const error = asSentinelError(thrown);
         const { isRestoring } = this.#catalog;
@@ -136,7 +136,9 @@ export class TieredStorage implements BucketHooks {
     this.#look();
     // Clients that ask where a log begins should hear it from the first moment on. Failures are told by the jobs.
     const pasts = this.#isClaimed ? [...this.#pasts] : [];
-    await this.inTime(inParallel(pasts.length, async (at) => void await pasts[at]!.whenKnown())).catch(() => {});
+    await this.withBodyTimeout(inParallel(pasts.length, async (at) => void await pasts[at]!.whenKnown())).catch(
+      () => {},
+    );
   }
 
   /** Ends all requests. What is not uploaded is on the disk for the next start. Idempotent. */
@@ -161,7 +163,7 @@ export class TieredStorage implements BucketHooks {
    * For work that a client waits for: fails with `storage_error` when it takes long, and the work goes on. Who comes just
    * after that waits less, or one fetch would wait once for each of its partitions.
    */
-  inTime<Result>(work: Promise<Result>): Promise<Result> {
+  withBodyTimeout<Result>(work: Promise<Result>): Promise<Result> {
     const { clock } = this;
     const isLate = clock.monotonicMs() - this.#lateMs < BUCKET_LIMITS.waitMsMax;
     const waitMs = isLate ? BUCKET_LIMITS.lateWaitMsMax : BUCKET_LIMITS.waitMsMax;

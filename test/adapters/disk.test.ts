@@ -16,15 +16,15 @@ describeDisk(`${currentRuntime} with short writes`, async () => {
   return { disk, directory: directory.path, [Symbol.asyncDispose]: () => directory.remove() };
 });
 
-test("new files and directories are private to their user", async () => {
+test("disk creates files and directories that only their owner can access", async () => {
   await using directory = await makeTemporaryDirectory();
   const disk = currentDisk();
-  const made = `${directory.path}/data/a`;
-  await disk.makeDirectory(made);
-  for (const mode of ["create", "write"] as const) await (await disk.open(`${made}/${mode}`, mode)).close();
-  await (await disk.lock(`${made}/lock`)).release();
+  const nested = `${directory.path}/data/a`;
+  await disk.makeDirectory(nested);
+  for (const mode of ["create", "write"] as const) await (await disk.open(`${nested}/${mode}`, mode)).close();
+  await (await disk.lock(`${nested}/lock`)).release();
   const modeOf = async (path: string): Promise<string> => ((await stat(path)).mode & 0o777).toString(8);
   equal(await modeOf(`${directory.path}/data`), "700");
-  equal(await modeOf(made), "700");
-  for (const name of ["create", "write", "lock"]) equal(await modeOf(`${made}/${name}`), "600", name);
+  equal(await modeOf(nested), "700");
+  for (const name of ["create", "write", "lock"]) equal(await modeOf(`${nested}/${name}`), "600", name);
 });

@@ -7,14 +7,14 @@ import { currentDisk, currentRuntime } from "./current.ts";
 const binary = (path: string): string => fileURLToPath(new URL(`../../node_modules/${path}`, import.meta.url));
 
 describeDiskFaults(currentRuntime, {
-  makeDisk: currentDisk,
+  createDisk: currentDisk,
   occupyThread(fifo) {
     execFileSync("mkfifo", [fifo]);
-    // Opening a FIFO for reading waits in the kernel until somebody opens it for writing.
+    // Opening a FIFO for reading blocks in the kernel until it is opened for writing.
     fs.open(fifo, "r", (_, descriptor) => fs.closeSync(descriptor));
     return () => fs.closeSync(fs.openSync(fifo, "w"));
   },
-  // Not the links in `.bin`: Deno's is a Node program, whose death does not end Deno.
+  // Avoid the links in `.bin`: Deno's is a Node wrapper, and killing it does not kill Deno.
   runtimes: [
     [binary("bun/bin/bun.exe")],
     [binary("deno/deno"), "run", "-A", "--no-check"],

@@ -6,7 +6,7 @@ import { certificateText, CLIENT_NAME } from "../certificates/certificates.ts";
 const der = (pem: string): Uint8Array =>
   Uint8Array.from(atob(pem.replace(/-----[^-]+-----|\s/g, "")), (char) => char.charCodeAt(0));
 
-/** A certificate as far as its subject is concerned; each part is a list of [object id, tag, bytes of the value]. */
+/** Builds a minimal certificate with the given subject. Each part is a list of [object id, tag, value]. */
 function certificate(parts: [id: number[], tag: number, value: string | number[]][][]): Uint8Array {
   const subject = parts.map((pairs) =>
     element(
@@ -43,13 +43,13 @@ const CN = [85, 4, 3];
 const OU = [85, 4, 11];
 const UTF8 = 12;
 
-test("a subject is written as Java does, the last part first", () => {
+test("distinguishedName() formats a subject as Java does, last component first", () => {
   assert.equal(distinguishedName(der(certificateText("client.pem"))), CLIENT_NAME);
   assert.equal(distinguishedName(der(certificateText("ca.pem"))), "CN=Sentinel test authority");
 });
 
-test("separators inside a part of a name are escaped, and nothing else splits a part", () => {
-  // The expected texts are those of Java 17's X500Principal.getName().
+test("distinguishedName() escapes separators within a value", () => {
+  // The expected strings come from Java 17's X500Principal.getName().
   const name = (value: string): string | null => distinguishedName(certificate([[[CN, UTF8, value]]]));
   assert.equal(name(' a=b#c "q" <x>; \\ p+ '), 'CN=\\ a\\=b\\#c \\"q\\" \\<x\\>\\; \\\\ p\\+\\ ');
   assert.equal(name("app,OU=Orders"), "CN=app\\,OU\\=Orders");
@@ -57,7 +57,7 @@ test("separators inside a part of a name are escaped, and nothing else splits a 
   assert.equal(name("   "), "CN=\\ \\ \\ ");
 });
 
-test("attributes without a name of their own are written by number, with the bytes of the value", () => {
+test("distinguishedName() formats an unknown attribute as its OID with a hex value", () => {
   const email = [42, 134, 72, 134, 247, 13, 1, 9, 1];
   assert.equal(
     distinguishedName(certificate([[[CN, UTF8, "x"]], [[email, 22, "a@b.c"]]])),
@@ -69,16 +69,16 @@ test("attributes without a name of their own are written by number, with the byt
   );
 });
 
-test("whatever the bytes are, the answer is a name or null", () => {
-  const whole = der(certificateText("client.pem"));
-  for (let length = 0; length < whole.length; length++) {
-    assert.equal(distinguishedName(whole.subarray(0, length)), null);
+test("distinguishedName() returns a name or null for any input", () => {
+  const intact = der(certificateText("client.pem"));
+  for (let length = 0; length < intact.length; length++) {
+    assert.equal(distinguishedName(intact.subarray(0, length)), null);
   }
-  for (let at = 0; at < whole.length; at++) {
+  for (let at = 0; at < intact.length; at++) {
     for (const value of [0, 0x30, 0x7f, 0x80, 0x84, 0xff]) {
-      const damaged = whole.slice();
-      damaged[at] = value;
-      const name = distinguishedName(damaged);
+      const corrupt = intact.slice();
+      corrupt[at] = value;
+      const name = distinguishedName(corrupt);
       assert.ok(name === null || name.includes("="), String(name));
     }
   }

@@ -1,4 +1,4 @@
-/** Node.js has no flock(2), so its disk asks the command of that name; every runtime can run that disk. */
+/** Node.js has no flock(2), so its disk runs the `flock` command. That disk works on every runtime. */
 import assert from "node:assert/strict";
 import process from "node:process";
 import { test } from "node:test";
@@ -6,7 +6,7 @@ import { nodeDisk } from "../../adapters/node/disk.ts";
 import { rejectsWith } from "../conformance/disk.ts";
 import { makeTemporaryDirectory } from "./temporary_directory.ts";
 
-test("the lock stays when the command has ended, and release() frees it", async () => {
+test("nodeDisk().lock() keeps the lock after the flock command exits, until release()", async () => {
   const directory = await makeTemporaryDirectory();
   const path = `${directory.path}/.lock`;
   const lock = await nodeDisk().lock(path);
@@ -16,14 +16,14 @@ test("the lock stays when the command has ended, and release() frees it", async 
   await directory.remove();
 });
 
-test("a host without the command is told what to install", async () => {
+test("nodeDisk().lock() explains what to install if the flock command is missing", async () => {
   const directory = await makeTemporaryDirectory();
   const path = process.env["PATH"];
   process.env["PATH"] = directory.path;
   try {
     await assert.rejects(nodeDisk().lock(`${directory.path}/.lock`), {
       code: "io",
-      message: /^Cannot lock .*: io \(Node\.js needs the command flock for it; install util-linux\)$/,
+      message: /^Cannot lock .*: io \(file locking on Node\.js requires the flock command; install util-linux\)$/,
     });
   } finally {
     process.env["PATH"] = path;

@@ -1,4 +1,4 @@
-/** A process of its own that takes the lock on the file that its argument names, says so, and waits to be killed. */
+/** A child process that locks the file given as its argument, prints the outcome and waits to be killed. */
 import { isPlatformError } from "../../src/base/errors.ts";
 import { currentDisk } from "./current.ts";
 

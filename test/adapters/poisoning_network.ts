@@ -1,17 +1,17 @@
 import { POISON_BYTE } from "../../src/bytes/buffer_pool.ts";
 import type { Connection, Network } from "../../src/platform/network.ts";
 
-/** A network on which memory that is used again is overwritten first: a late reader sees it, and so does the test. */
-export function spoilingNetwork(network: Network): Network {
+/** Wraps a network so that buffers are poisoned before reuse, which exposes any use after release. */
+export function poisoningNetwork(network: Network): Network {
   return {
     poisonsMemory: true,
     listen: (address, onConnection, identity) =>
-      network.listen(address, (connection) => onConnection(spoiling(connection)), identity),
+      network.listen(address, (connection) => onConnection(withPoisoning(connection)), identity),
     connect: (address, tls) => network.connect(address, tls),
   };
 }
 
-function spoiling(connection: Connection): Connection {
+function withPoisoning(connection: Connection): Connection {
   return {
     peer: connection.peer,
     tls: connection.tls,

@@ -7,7 +7,7 @@ export interface TemporaryDirectory extends AsyncDisposable {
   remove(): Promise<void>;
 }
 
-/** A fresh, empty directory; `await using` or `remove` takes it away with all that is in it. */
+/** Creates an empty directory. `await using` or `remove` deletes it recursively. */
 export async function makeTemporaryDirectory(): Promise<TemporaryDirectory> {
   const path = await mkdtemp(join(tmpdir(), "sentinel-"));
   const remove = () => rm(path, { recursive: true, force: true });

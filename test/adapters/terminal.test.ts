@@ -8,16 +8,16 @@ import { currentRuntime } from "./current.ts";
 
 const CHILD = fileURLToPath(new URL("./terminal_child.ts", import.meta.url));
 
-/** The tests' own environment may have variables of ours. */
-function withoutOurs(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+/** Removes any `SENTINEL_*` variables inherited from the test environment. */
+function withoutSentinelVariables(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(environment).filter(([name]) => !name.startsWith("SENTINEL_")));
 }
 
-function start(work: string): { child: ChildProcess; error: () => string; said: (text: string) => Promise<void> } {
+function start(work: string): { child: ChildProcess; error: () => string; declared: (text: string) => Promise<void> } {
   const before = currentRuntime === "deno" ? ["run", "-A", "--no-check"] : [];
   const child = spawn(process.execPath, [...before, CHILD, work], {
     stdio: ["pipe", "pipe", "pipe"],
-    env: { ...withoutOurs(process.env), SENTINEL_PORT: "1", OTHER: "2" },
+    env: { ...withoutSentinelVariables(process.env), SENTINEL_PORT: "1", OTHER: "2" },
   });
   let error = "";
   let onText: () => void = () => {};
@@ -25,13 +25,13 @@ function start(work: string): { child: ChildProcess; error: () => string; said: 
     error += String(chunk);
     onText();
   });
-  const said = async (text: string): Promise<void> => {
+  const declared = async (text: string): Promise<void> => {
     while (!error.includes(text)) await new Promise<void>((resolve) => onText = resolve);
   };
-  return { child, error: () => error, said };
+  return { child, error: () => error, declared };
 }
 
-test("standard input goes to standard output byte for byte", { timeout: HANG_MS_MAX }, async () => {
+test("Terminal copies standard input to standard output byte for byte", { timeout: HANG_MS_MAX }, async () => {
   const { child } = start("copy");
   const bytes = Buffer.from(Uint8Array.from({ length: 1_000_000 }, (_, at) => Math.imul(at, 2654435761) >>> 24));
   const chunks: Uint8Array[] = [];
@@ -41,30 +41,30 @@ test("standard input goes to standard output byte for byte", { timeout: HANG_MS_
   assert.equal(Buffer.compare(Buffer.concat(chunks), bytes), 0);
 });
 
-test("writeOut() waits for a slow reader and is false when the reader is gone", { timeout: HANG_MS_MAX }, async () => {
-  const { child, error, said } = start("flood");
-  await said("wrote 16384\n");
-  // Nobody reads: what was written stands still as soon as the pipe is full.
+test("writeOut() waits for a slow reader and returns false on EPIPE", { timeout: HANG_MS_MAX }, async () => {
+  const { child, error, declared } = start("flood");
+  await declared("wrote 16384\n");
+  // Nothing reads the pipe, so writes stop once it is full.
   for (let before = "", same = 0; same < 20; same = error() === before ? same + 1 : 0) {
     before = error();
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
-  assert.ok(!error().includes("wrote 1064960\n"), "more than 1 MiB was written that nobody read");
+  assert.ok(!error().includes("wrote 1064960\n"), "more than 1 MiB was written without being read");
   child.stdout!.destroy();
-  await said("reader gone");
+  await declared("reader gone");
   const [code] = await once(child, "close");
   assert.equal(code, 0);
 });
 
 for (const signal of ["SIGINT", "SIGTERM"] as const) {
   test(
-    `onStop() hears ${signal} in place of the end; only SENTINEL_ variables are seen`,
+    `onStop() handles ${signal} instead of exiting, and only SENTINEL_ variables are visible`,
     { timeout: HANG_MS_MAX },
     async () => {
-      const { child, error, said } = start("signal");
-      await said("\n");
+      const { child, error, declared } = start("signal");
+      await declared("\n");
       assert.equal(error(), `ready [["SENTINEL_PORT","1"]] false ${child.pid}\n`);
-      // Not `child.kill`: Deno then takes the child for killed, whatever its end.
+      // With `child.kill`, Deno would report the child as killed regardless of how it exits.
       process.kill(child.pid!, signal);
       const [code] = await once(child, "close");
       assert.equal(code, 0);
@@ -73,7 +73,7 @@ for (const signal of ["SIGINT", "SIGTERM"] as const) {
   );
 }
 
-test("exitNow() ends with its code", { timeout: HANG_MS_MAX }, async () => {
+test("exitNow() exits with the given code", { timeout: HANG_MS_MAX }, async () => {
   const [code] = await once(start("exit").child, "close");
   assert.equal(code, 7);
 });

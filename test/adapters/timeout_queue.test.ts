@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { TimeoutQueue } from "../../adapters/node/timeout_queue.ts";
 import type { Clock } from "../../src/platform/clock.ts";
 
-/** Time that goes on when it is told to, and the timers that wait. */
+/** A clock that advances only on request and exposes its timer count. */
 class ManualClock implements Clock {
   #atMs = 0;
   #timers: { readonly dueMs: number; readonly run: () => void }[] = [];
@@ -39,11 +39,11 @@ class ManualClock implements Clock {
   }
 }
 
-test("deadlines pass one by one, each after its whole delay, with one timer for all", () => {
+test("TimeoutQueue fires each timeout after its full delay, using a single timer", () => {
   const clock = new ManualClock();
   const deadlines = new TimeoutQueue(clock, 100);
-  const late: string[] = [];
-  const begin = (name: string) => deadlines.begin(() => late.push(`${name} at ${clock.monotonicMs()}`));
+  const fired: string[] = [];
+  const begin = (name: string) => deadlines.start(() => fired.push(`${name} at ${clock.monotonicMs()}`));
   begin("a");
   clock.advance(30);
   const cancelB = begin("b");
@@ -52,31 +52,31 @@ test("deadlines pass one by one, each after its whole delay, with one timer for 
   assert.equal(clock.timers, 1);
   cancelB();
   clock.advance(39);
-  assert.deepEqual(late, []);
+  assert.deepEqual(fired, []);
   clock.advance(1_000);
-  assert.deepEqual(late, ["a at 100", "c at 160"]);
+  assert.deepEqual(fired, ["a at 100", "c at 160"]);
   assert.equal(clock.timers, 0);
   begin("d");
   clock.advance(99);
-  assert.equal(late.length, 2);
+  assert.equal(fired.length, 2);
   clock.advance(1);
-  assert.equal(late[2], "d at 1199");
+  assert.equal(fired[2], "d at 1199");
 });
 
-test("a cancelled deadline is not called, also when it is cancelled twice or by another that passes", () => {
+test("TimeoutQueue skips canceled timeouts and allows starting one from a callback", () => {
   const clock = new ManualClock();
   const deadlines = new TimeoutQueue(clock, 100);
-  const late: string[] = [];
-  const cancel = deadlines.begin(() => late.push("cancelled"));
+  const fired: string[] = [];
+  const cancel = deadlines.start(() => fired.push("cancelled"));
   cancel();
   cancel();
   clock.advance(50);
-  deadlines.begin(() => {
-    late.push("first");
-    deadlines.begin(() => late.push(`again at ${clock.monotonicMs()}`));
+  deadlines.start(() => {
+    fired.push("first");
+    deadlines.start(() => fired.push(`again at ${clock.monotonicMs()}`));
   });
   clock.advance(20);
-  deadlines.begin(() => late.push(`second at ${clock.monotonicMs()}`));
+  deadlines.start(() => fired.push(`second at ${clock.monotonicMs()}`));
   clock.advance(500);
-  assert.deepEqual(late, ["first", "second at 170", "again at 250"]);
+  assert.deepEqual(fired, ["first", "second at 170", "again at 250"]);
 });

@@ -18,7 +18,7 @@ async function listen(limits: TlsListenerLimits) {
   return { listener, opened, port: listener.address.port, [Symbol.asyncDispose]: () => listener.close() };
 }
 
-/** A peer that sends `bytes` and then nothing. `closed` resolves when the other side has ended the connection. */
+/** A peer that sends `bytes` and then stays silent. `closed` resolves when the server closes the connection. */
 function silentPeer(port: number, bytes: Uint8Array): { readonly closed: Promise<void>; readonly open: Promise<void> } {
   const socket = net.connect(port, "127.0.0.1");
   socket.on("error", () => {});
@@ -40,20 +40,20 @@ const connect = (port: number): Promise<tls.TLSSocket> =>
     socket.on("error", reject);
   });
 
-/** The head of a record of a handshake, which says that 512 bytes follow. */
+/** The start of a handshake record that declares 512 more bytes. */
 const HALF_HANDSHAKE = new Uint8Array([22, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3]);
 
-test("a peer that says nothing, or stops within its handshake, is cut when its time is over", async () => {
+test("listenTls() closes a silent or stalled connection at the handshake timeout", async () => {
   await using server = await listen({ tlsHandshakeMsMax: 200, tlsHandshakesMax: 10 });
   const peers = [silentPeer(server.port, new Uint8Array(0)), silentPeer(server.port, HALF_HANDSHAKE)];
   await Promise.all(peers.map(({ closed }) => closed));
   assert.deepEqual(server.opened, []);
 });
 
-test("a connection that is encrypted stays for longer than a handshake may take", async () => {
+test("listenTls() keeps an established connection open past the handshake timeout", async () => {
   await using server = await listen({ tlsHandshakeMsMax: 500, tlsHandshakesMax: 10 });
   const socket = await connect(server.port);
-  // It begins later, so its end says that the time of the first one is over too.
+  // This connection starts later, so its timeout proves that the first one's deadline has passed too.
   await silentPeer(server.port, new Uint8Array(0)).closed;
   assert.equal(socket.destroyed, false);
   const ended = new Promise((resolve) => socket.on("close", resolve));
@@ -62,7 +62,7 @@ test("a connection that is encrypted stays for longer than a handshake may take"
   assert.equal(server.opened.length, 1);
 });
 
-test("of too many peers in their handshake the oldest is cut, and a client in earnest gets through", async () => {
+test("listenTls() evicts the oldest pending handshake at the limit, so that a real client can connect", async () => {
   await using server = await listen({ tlsHandshakeMsMax: 600_000, tlsHandshakesMax: 3 });
   const peers = [];
   for (let count = 0; count < 3; count++) {

@@ -1,4 +1,4 @@
-/** The package's main entry as a bundler sees it: small, and without anything that only one runtime has. */
+/** Verifies that the package's main entry bundles small and uses no runtime-specific API. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";
@@ -14,7 +14,7 @@ function bundle(entry: string): string {
   return stdout;
 }
 
-test("the client is below 30 KB minified, and names no runtime", () => {
+test("the client bundle is under 30 KB minified and references no runtime API", () => {
   const text = bundle("adapters/web/client.ts");
   assert.ok(text.length > 5_000 && text.length < BYTES_MAX, `${text.length} bytes`);
   assert.doesNotMatch(text, /\b(?:process|Buffer|Deno|Bun|require)\b|node:|\beval\b|new Function/);

@@ -3,7 +3,7 @@
  * with or without what was not committed, and leads them again in a later epoch.
  */
 import assert from "node:assert/strict";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextPartition } from "node:timers/promises";
 import { SentinelError } from "../../src/base/errors.ts";
 import type { Settings } from "../../src/base/settings.ts";
 import type { Broker } from "../../src/broker/broker.ts";
@@ -63,7 +63,7 @@ class SwitchedRule implements CommitPolicy {
 
   /** A leader knows all that is committed. */
   async lead(): Promise<void> {
-    while (this.#log.committedOffset < this.#log.endOffset) await nextTurn();
+    while (this.#log.committedOffset < this.#log.endOffset) await nextPartition();
     this.epoch += 1;
     this.isLeader = true;
     this.onRole?.();
@@ -100,7 +100,7 @@ export class MovingCoordinator implements AsyncDisposable {
     // Leaders change while records wait for their sync.
     disk.before = async ({ operation, path }) => {
       if (operation !== "sync" || !path.includes(movingTopic)) return;
-      for (let turns = random.below(4); turns > 0; turns--) await nextTurn();
+      for (let turns = random.below(4); turns > 0; turns--) await nextPartition();
     };
     const { broker } = await openBroker({ ...settings, ruleOf }, disk, clock);
     return new MovingCoordinator(broker, clock, random, rules);
@@ -120,7 +120,7 @@ export class MovingCoordinator implements AsyncDisposable {
 
   /** For a few turns of the event loop, or until the end. */
   async pause(turnsMax: number): Promise<void> {
-    for (let turns = this.random.below(turnsMax); turns >= 0 && !this.isOver; turns--) await nextTurn();
+    for (let turns = this.random.below(turnsMax); turns >= 0 && !this.isOver; turns--) await nextPartition();
   }
 
   /** Runs actors while the coordinator moves. Then it is gone for good, and every actor must be answered without any time. */
@@ -131,7 +131,7 @@ export class MovingCoordinator implements AsyncDisposable {
       actor().then(() => running -= 1, (thrown: unknown) => failures.push(thrown));
     }
     for (let turn = 0; turn < turns && failures.length === 0; turn++) {
-      await nextTurn();
+      await nextPartition();
       if (this.random.below(3) === 0) this.clock.advance(this.random.below(1_000));
       if (this.random.below(40) === 0) await this.#move();
     }
@@ -139,7 +139,7 @@ export class MovingCoordinator implements AsyncDisposable {
     this.loseAll();
     for (let turn = 0; running > 0 && failures.length === 0; turn++) {
       assert.ok(turn < TURNS_MAX, `${running} actors wait for an answer`);
-      await nextTurn();
+      await nextPartition();
     }
     if (failures.length > 0) throw failures[0];
   }

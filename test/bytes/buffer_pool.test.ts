@@ -4,7 +4,7 @@ import { BufferPool, POISON_BYTE } from "../../src/bytes/buffer_pool.ts";
 
 const KIB = 1024;
 
-test("a pool gives a buffer again when its lease has ended, and not before", () => {
+test("BufferPool reuses a buffer only after its last release", () => {
   const pool = new BufferPool();
   const first = pool.take(100 * KIB, 100 * KIB)!;
   ok(first.bytes.length >= 100 * KIB);
@@ -14,7 +14,7 @@ test("a pool gives a buffer again when its lease has ended, and not before", () 
   equal(pool.take(120 * KIB, 120 * KIB)!.bytes, first.bytes);
 });
 
-test("a pool makes a buffer for what has come, and gives a free one for what is announced", () => {
+test("BufferPool allocates only for received bytes, but reuses a free buffer for the declared size", () => {
   const pool = new BufferPool();
   const small = pool.take(50 * KIB, 1_000 * KIB)!;
   equal(small.bytes.length, 64 * KIB);
@@ -24,25 +24,25 @@ test("a pool makes a buffer for what has come, and gives a free one for what is 
   equal(pool.take(50 * KIB, 1_000 * KIB)!.bytes, large.bytes);
 });
 
-test("a pool has nothing for frames that are very small or larger than its largest buffer", () => {
+test("BufferPool returns null for sizes outside the pooled range", () => {
   const pool = new BufferPool();
   equal(pool.take(1_000, 1_000), null);
   equal(pool.take(64 * KIB, 1_089 * KIB), null);
 });
 
-test("a pool's free buffers are bounded", () => {
+test("BufferPool limits the total size of free buffers", () => {
   const pool = new BufferPool({ freeBytesMax: 300 * KIB });
   const taken = Array.from({ length: 4 }, () => pool.take(128 * KIB, 128 * KIB)!);
-  for (const { refCount: lease } of taken) lease.release();
+  for (const { refCount } of taken) refCount.release();
   equal(pool.freeBytes, 256 * KIB);
   pool.take(128 * KIB, 128 * KIB);
   equal(pool.freeBytes, 128 * KIB);
 });
 
-test("a pool that spoils overwrites what comes back", () => {
+test("BufferPool poisons released buffers when configured to", () => {
   const pool = new BufferPool({ poisons: true });
-  const { bytes, refCount: lease } = pool.take(64 * KIB, 64 * KIB)!;
+  const { bytes, refCount } = pool.take(64 * KIB, 64 * KIB)!;
   bytes.fill(1);
-  lease.release();
+  refCount.release();
   ok(bytes.every((byte) => byte === POISON_BYTE));
 });

@@ -5,7 +5,7 @@ import { SeededRandom } from "../seeded_random.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-test("BytePattern finds what a search in lower case finds", () => {
+test("BytePattern matches a case-insensitive substring search", () => {
   const random = new SeededRandom(7);
   const text = (length: number): string => Array.from({ length }, () => random.pick([..."aAbB{ä"])).join("");
   let found = 0;

@@ -8,7 +8,7 @@ import { SeededRandom } from "../seeded_random.ts";
 
 const SAFE = Number.MAX_SAFE_INTEGER;
 
-/** Numbers around every power of two within ±2^53, and some by chance. */
+/** Numbers around every power of two within ±2^53, plus random ones. */
 function integers(random: SeededRandom, bits: number): number[] {
   const numbers = [0, -1, 1];
   for (let bit = 1; bit <= bits; bit++) {
@@ -21,7 +21,7 @@ function integers(random: SeededRandom, bits: number): number[] {
   return numbers;
 }
 
-/** Zig-zag LEB128 by its definition, with BigInt. */
+/** Reference implementation of zig-zag LEB128, using BigInt. */
 function slowVarlong(value: bigint): number[] {
   let rest = BigInt.asUintN(64, (value << 1n) ^ (value >> 63n));
   const bytes: number[] = [];
@@ -42,7 +42,7 @@ test("putInt64() and int64At() agree with BigInt for both signs", () => {
   assert.equal(int64At(bytes, 0), -(2 ** 63));
 });
 
-test("varint() round-trips every int32 edge in the bytes of the definition", () => {
+test("varint() round-trips int32 boundary values and matches the reference encoding", () => {
   for (const value of integers(new SeededRandom(10), 31)) {
     if (value !== (value | 0)) continue;
     const writer = new ByteWriter();
@@ -56,7 +56,7 @@ test("varint() round-trips every int32 edge in the bytes of the definition", () 
   }
 });
 
-test("varlong() round-trips every safe integer edge in the bytes of the definition", () => {
+test("varlong() round-trips safe integer boundary values and matches the reference encoding", () => {
   for (const value of integers(new SeededRandom(11), 53)) {
     if (!Number.isSafeInteger(value)) continue;
     const writer = new ByteWriter();
@@ -86,8 +86,8 @@ test("unsignedVarint() has the right size at every bit length", () => {
   }
 });
 
-test("ByteReader refuses varints that are cut off or too long", () => {
-  const faults: readonly (readonly ["varint" | "unsignedVarint" | "varlong", number[]])[] = [
+test("ByteReader rejects truncated and overlong varints", () => {
+  const invalidCases: readonly (readonly ["varint" | "unsignedVarint" | "varlong", number[]])[] = [
     ["varint", []],
     ["varint", [0x80]],
     ["varint", [0x80, 0x80, 0x80, 0x80]],
@@ -97,7 +97,7 @@ test("ByteReader refuses varints that are cut off or too long", () => {
     ["varlong", [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x02]],
     ["varlong", [0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x00]],
   ];
-  for (const [kind, bytes] of faults) {
+  for (const [kind, bytes] of invalidCases) {
     const reader = new ByteReader(Uint8Array.from(bytes));
     assert.equal(reader[kind](), 0);
     assert.notEqual(reader.error, null, `${kind} ${bytes}`);
@@ -106,7 +106,7 @@ test("ByteReader refuses varints that are cut off or too long", () => {
   assert.equal(new ByteReader(Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0x0f)).unsignedVarint(), 2 ** 32 - 1);
 });
 
-test("ByteWriter grows and ByteReader reads back every kind", () => {
+test("ByteWriter grows as needed and ByteReader reads back every type", () => {
   const writer = new ByteWriter(1);
   writer.uint8(200);
   writer.int8(-3);
@@ -137,23 +137,23 @@ test("ByteWriter grows and ByteReader reads back every kind", () => {
   assert.equal(reader.error, null);
 });
 
-test("ByteReader keeps its first fault and then gives zeros without moving", () => {
+test("ByteReader keeps its first error and then returns zeros without advancing", () => {
   const reader = new ByteReader(Uint8Array.of(1, 2, 3));
   assert.equal(reader.uint8(), 1);
   assert.equal(reader.int32(), 0);
-  const fault = reader.error;
-  assert.match(fault ?? "", /4 bytes do not fit into 2 at byte 1/);
+  const firstError = reader.error;
+  assert.match(firstError ?? "", /Expected 4 bytes but only 2 remain at byte 1/);
   assert.equal(reader.uint8(), 0);
   assert.equal(reader.varint(), 0);
   assert.equal(reader.varlong(), 0);
   assert.equal(reader.take(1).length, 0);
   assert.equal(reader.left, 0);
   reader.fail("Another");
-  assert.equal(reader.error, fault);
+  assert.equal(reader.error, firstError);
   assert.equal(reader.at, 1);
 });
 
-test("ByteReader stays in its range and takes views", () => {
+test("ByteReader stays within its range and returns views", () => {
   const bytes = Uint8Array.of(9, 1, 2, 9);
   const reader = new ByteReader(bytes, 1, 3);
   const view = reader.take(2);
@@ -164,10 +164,10 @@ test("ByteReader stays in its range and takes views", () => {
   assert.equal(new ByteReader(bytes, 0, 100).end, 4);
   const negative = new ByteReader(bytes);
   negative.take(-1);
-  assert.match(negative.error ?? "", /length of -1/);
+  assert.match(negative.error ?? "", /Invalid length -1/);
 });
 
-test("checkCount() lets no count through that the bytes cannot hold", () => {
+test("checkCount() rejects a count that the remaining bytes cannot hold", () => {
   const three = new Uint8Array(3);
   assert.equal(new ByteReader(three).checkCount(3, 1), 3);
   assert.equal(new ByteReader(three).checkCount(1, 2), 1);
@@ -178,7 +178,7 @@ test("checkCount() lets no count through that the bytes cannot hold", () => {
   }
 });
 
-test("ByteReader never throws, whatever it is asked of whatever bytes", () => {
+test("ByteReader never throws on random reads of random bytes", () => {
   const random = new SeededRandom(12);
   const kinds = [
     "uint8",
@@ -205,9 +205,9 @@ test("ByteReader never throws, whatever it is asked of whatever bytes", () => {
   }
 });
 
-test("memory that was given back is not read as zeros", () => {
+test("int64At() throws on an out-of-range read or a detached buffer", () => {
   const bytes = new Uint8Array(8);
-  assert.throws(() => int64At(bytes, 1), /beyond the end/);
+  assert.throws(() => int64At(bytes, 1), /past the end/);
   bytes.buffer.transfer(0);
-  assert.throws(() => int64At(bytes, 0), /beyond the end/);
+  assert.throws(() => int64At(bytes, 0), /past the end/);
 });

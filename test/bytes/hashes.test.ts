@@ -5,7 +5,7 @@ import { murmur2, toPositive } from "../../src/bytes/murmur2.ts";
 
 const bytesOf = (text: string) => new TextEncoder().encode(text);
 
-test("murmur2() gives what Kafka's Java client gives (UtilsTest.testMurmur2)", () => {
+test("murmur2() matches Kafka's Java client (UtilsTest.testMurmur2)", () => {
   const vectors: readonly (readonly [string, number])[] = [
     ["21", -973932308],
     ["foobar", -790332482],
@@ -17,7 +17,7 @@ test("murmur2() gives what Kafka's Java client gives (UtilsTest.testMurmur2)", (
   for (const [text, hash] of vectors) assert.equal(murmur2(bytesOf(text)), hash, text);
 });
 
-test("murmur2() takes bytes above 127 as unsigned and every length of the rest", () => {
+test("murmur2() handles bytes above 127 and every tail length", () => {
   const bytes = Uint8Array.of(0xff, 0x80, 0xfe, 0x81, 0xfd, 0x82, 0xfc);
   const hashes = Array.from({ length: 8 }, (_, length) => murmur2(bytes.subarray(0, length)));
   assert.equal(new Set(hashes).size, 8);
@@ -31,7 +31,7 @@ test("toPositive() drops the sign bit and is not the absolute value", () => {
   assert.equal(toPositive(5), 5);
 });
 
-test("fnv1a() gives the known vectors", () => {
+test("fnv1a() matches known vectors", () => {
   const vectors: readonly (readonly [string, number])[] = [
     ["", 0x811c9dc5],
     ["a", 0xe40c292c],

@@ -8,7 +8,7 @@ export function encodeHex(bytes: Uint8Array): string {
   return text;
 }
 
-/** The bytes of an even number of hex digits, or null when `text` is something else. */
+/** Decodes an even number of hex digits. Returns null for any other string. */
 export function decodeHex(text: string): Uint8Array | null {
   if (!HEX.test(text)) return null;
   const bytes = new Uint8Array(text.length / 2);

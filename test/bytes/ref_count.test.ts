@@ -2,38 +2,38 @@ import { equal, throws } from "node:assert/strict";
 import { test } from "node:test";
 import { RefCount } from "../../src/bytes/ref_count.ts";
 
-function counted(): { readonly lease: RefCount; readonly reuses: () => number } {
+function counted(): { readonly refCount: RefCount; readonly reuses: () => number } {
   let count = 0;
-  return { lease: new RefCount(() => count += 1), reuses: () => count };
+  return { refCount: new RefCount(() => count += 1), reuses: () => count };
 }
 
-test("a lease ends with its last hold, once", () => {
-  const { lease, reuses } = counted();
-  lease.hold();
-  lease.hold();
-  lease.release();
-  lease.release();
+test("RefCount calls reuse once, on the last release", () => {
+  const { refCount, reuses } = counted();
+  refCount.hold();
+  refCount.hold();
+  refCount.release();
+  refCount.release();
   equal(reuses(), 0);
-  lease.release();
+  refCount.release();
   equal(reuses(), 1);
 });
 
-test("a lease that has ended is neither held nor released", () => {
-  const { lease, reuses } = counted();
-  lease.release();
-  throws(() => lease.release(), /released once/);
-  throws(() => lease.hold(), /cannot be held/);
+test("RefCount rejects hold() and release() after the last release", () => {
+  const { refCount, reuses } = counted();
+  refCount.release();
+  throws(() => refCount.release(), /released more often/);
+  throws(() => refCount.hold(), /Cannot hold/);
   equal(reuses(), 1);
 });
 
-test("a lease is held while work goes on, whether it ends well or not", async () => {
-  for (const endsWell of [true, false]) {
-    const { lease, reuses } = counted();
+test("RefCount.holdWhile() holds a reference until the promise resolves or rejects", async () => {
+  for (const succeeds of [true, false]) {
+    const { refCount, reuses } = counted();
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    lease.holdWhile(promise);
-    lease.release();
+    refCount.holdWhile(promise);
+    refCount.release();
     equal(reuses(), 0);
-    if (endsWell) resolve();
+    if (succeeds) resolve();
     else reject(new Error("no"));
     await promise.then(() => {}, () => {});
     equal(reuses(), 1);

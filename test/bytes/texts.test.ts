@@ -23,7 +23,7 @@ function runtimeDecodes(bytes: Uint8Array): string | null {
   }
 }
 
-test("decodeBase64() takes both alphabets, padded or not", () => {
+test("decodeBase64() accepts both alphabets, with or without padding", () => {
   assert.deepEqual(decodeBase64(""), new Uint8Array(0));
   assert.deepEqual(decodeBase64("3q2+7w=="), Uint8Array.of(0xde, 0xad, 0xbe, 0xef));
   assert.deepEqual(decodeBase64("3q2+7w"), Uint8Array.of(0xde, 0xad, 0xbe, 0xef));
@@ -32,7 +32,7 @@ test("decodeBase64() takes both alphabets, padded or not", () => {
   assert.deepEqual(decodeBase64("_-8="), Uint8Array.of(0xff, 0xef));
 });
 
-test("decodeBase64() refuses what is not exactly one byte string", () => {
+test("decodeBase64() rejects malformed and non-canonical input", () => {
   const bad = [
     "A",
     "AAAAA",
@@ -65,7 +65,7 @@ test("base64 round-trips bytes of every small length", () => {
   }
 });
 
-test("base64 is the same where the runtime has no encoder", () => {
+test("encodeBase64Fallback() matches the native encoder", () => {
   const texts: readonly [bytes: number[], standard: string, url: string][] = [
     [[], "", ""],
     [[0xff], "/w==", "_w"],
@@ -85,7 +85,7 @@ test("base64 is the same where the runtime has no encoder", () => {
   }
 });
 
-test("decodeBase64() accepts only texts that it would write itself", () => {
+test("decodeBase64() accepts only canonical encodings", () => {
   const random = new SeededRandom(6);
   const characters = "AQgwZ+/-_= é";
   for (let round = 0; round < 20_000; round++) {
@@ -94,11 +94,11 @@ test("decodeBase64() accepts only texts that it would write itself", () => {
     if (bytes === null) continue;
     const standard = encodeBase64(bytes);
     const url = standard.replaceAll("+", "-").replaceAll("/", "_");
-    assert.ok([standard, url].some((form) => form === text || form.replaceAll("=", "") === text), text);
+    assert.ok([standard, url].some((canonical) => canonical === text || canonical.replaceAll("=", "") === text), text);
   }
 });
 
-test("hex round-trips and refuses other texts", () => {
+test("hex encoding round-trips and rejects invalid strings", () => {
   const bytes = Uint8Array.of(0, 1, 0x7f, 0x80, 0xff);
   assert.equal(encodeHex(bytes), "00017f80ff");
   assert.deepEqual(decodeHex("00017F80ff"), bytes);
@@ -106,7 +106,7 @@ test("hex round-trips and refuses other texts", () => {
   for (const text of ["0", "0g", "0x", " 00", "00 ", "００"]) assert.equal(decodeHex(text), null, text);
 });
 
-test("decodeUtf8() keeps a byte order mark and refuses what is not UTF-8", () => {
+test("decodeUtf8() keeps a byte order mark and rejects invalid UTF-8", () => {
   assert.equal(decodeUtf8(Uint8Array.of(0xef, 0xbb, 0xbf, 0x61)), "\ufeffa");
   assert.equal(decodeUtf8(new Uint8Array(0)), "");
   assert.equal(decodeUtf8(Uint8Array.of(0x61, 0xff)), null);
@@ -115,7 +115,7 @@ test("decodeUtf8() keeps a byte order mark and refuses what is not UTF-8", () =>
   assert.equal(decodeUtf8Leniently(Uint8Array.of(0x61, 0xff)), "a\ufffd");
 });
 
-test("encodeUtf8() refuses lone surrogates", () => {
+test("encodeUtf8() rejects lone surrogates", () => {
   assert.deepEqual(encodeUtf8("é😀"), Uint8Array.of(0xc3, 0xa9, 0xf0, 0x9f, 0x98, 0x80));
   assert.equal(encodeUtf8("a\ud800"), null);
   assert.equal(encodeUtf8("\udc00a"), null);
@@ -169,7 +169,7 @@ test("utf8Bytes() and writeUtf8() agree with the runtime's encoder", () => {
   }
 });
 
-test("concatBytes() puts pieces one after another", () => {
+test("concatBytes() joins pieces in order", () => {
   const piece = Uint8Array.of(1, 2);
   assert.deepEqual(concatBytes([piece, new Uint8Array(0), Uint8Array.of(3)]), Uint8Array.of(1, 2, 3));
   assert.equal(concatBytes([piece]), piece);

@@ -14,17 +14,17 @@ const ROUNDS = bySize(5_000, 50_000, 1_000_000);
 const DEPTH = { depthMax: 64 };
 
 function decodeHexText(hex: string, options: { depthMax: number; itemsMax?: number } = DEPTH): CborValue {
-  const answer = decodeCbor(decodeHex(hex)!, options);
-  if (isCborError(answer)) throw new Error(answer.error);
-  return answer.value;
+  const result = decodeCbor(decodeHex(hex)!, options);
+  if (isCborError(result)) throw new Error(result.error);
+  return result.value;
 }
 
 function errorOf(hex: string, options: { depthMax: number; itemsMax?: number } = DEPTH): string | null {
-  const answer = decodeCbor(decodeHex(hex)!, options);
-  return isCborError(answer) ? answer.error : null;
+  const result = decodeCbor(decodeHex(hex)!, options);
+  return isCborError(result) ? result.error : null;
 }
 
-/** A value by chance: every kind, integers at the edges of their widths. */
+/** A random value of any type, with integers at the boundaries of each width. */
 function randomValue(random: SeededRandom, depth: number): CborInput {
   const integers = [0, 23, 24, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32, Number.MAX_SAFE_INTEGER];
   switch (random.below(depth === 0 ? 6 : 8)) {
@@ -57,13 +57,13 @@ test("encodeCbor() writes the bytes that cborg writes, and decodeCbor() reads th
   for (let round = 0; round < 2_000; round++) {
     const value = randomValue(random, 3);
     const bytes = encodeCbor(value);
-    // cborg sorts members unless it is told not to; both write the shortest forms, floats here in 64 bits.
+    // cborg sorts map keys by default. Both use the shortest encodings, and 64-bit floats with these options.
     assert.equal(encodeHex(bytes), encodeHex(encodeWithCborg(value, { float64: true, mapSorter: () => 0 })));
     assert.deepEqual(decodeCbor(bytes, DEPTH), { value });
   }
 });
 
-test("decodeCbor() reads what cborg and cbor-x read from RFC 8949's own examples", () => {
+test("decodeCbor() agrees with cborg and cbor-x on the examples of RFC 8949", () => {
   const examples: readonly (readonly [string, CborValue])[] = [
     ["00", 0],
     ["1818", 24],
@@ -98,7 +98,7 @@ test("decodeCbor() reads what cborg and cbor-x read from RFC 8949's own examples
   assert.deepEqual(cborX.decode(decodeHex("a26161016162820203")!), { a: 1, b: [2, 3] });
 });
 
-test("decodeCbor() takes indefinite lengths, which other encoders send", () => {
+test("decodeCbor() accepts indefinite lengths, which other encoders send", () => {
   assert.deepEqual(decodeHexText("5f42010243030405ff"), Uint8Array.of(1, 2, 3, 4, 5));
   assert.equal(decodeHexText("7f657374726561646d696e67ff"), "streaming");
   assert.deepEqual(decodeHexText("9fff"), []);
@@ -125,10 +125,10 @@ test("decodeCbor() takes indefinite lengths, which other encoders send", () => {
   }
 });
 
-test("decodeCbor() refuses what has no one meaning for us", () => {
-  const refused: readonly (readonly [string, RegExp])[] = [
-    ["", /ends early/],
-    ["0000", /left over/],
+test("decodeCbor() rejects malformed, ambiguous and unsupported input", () => {
+  const rejected: readonly (readonly [string, RegExp])[] = [
+    ["", /end of input/],
+    ["0000", /trailing bytes/],
     ["c11a514b67b0", /Tags/],
     ["d84043010203", /Tags/],
     ["c249010000000000000000", /Tags/],
@@ -140,43 +140,43 @@ test("decodeCbor() refuses what has no one meaning for us", () => {
     ["61ff", /UTF-8/],
     ["62c328", /UTF-8/],
     ["63eda080", /UTF-8/],
-    ["a200000101", /not a text string/],
-    ["a1410001", /not a text string/],
-    ["a2616101616102", /twice/],
-    ["a2687661726961626c6500687661726961626c6501", /twice/],
+    ["a200000101", /must be text strings/],
+    ["a1410001", /must be text strings/],
+    ["a2616101616102", /Duplicate key/],
+    ["a2687661726961626c6500687661726961626c6501", /Duplicate key/],
     ["a1695f5f70726f746f5f5f80", /__proto__/],
-    ["f97e00", /not finite/],
-    ["f97c00", /not finite/],
-    ["fb7ff0000000000000", /not finite/],
-    ["faff800000", /not finite/],
+    ["f97e00", /must be finite/],
+    ["f97c00", /must be finite/],
+    ["fb7ff0000000000000", /must be finite/],
+    ["faff800000", /must be finite/],
     ["1b0020000000000000", /2\^53/],
     ["3b001fffffffffffff", /2\^53/],
     ["1bffffffffffffffff", /2\^53/],
-    ["5a7fffffff00", /does not fit/],
-    ["5bffffffffffffffff00", /does not fit/],
-    ["7affffffff61", /does not fit/],
-    ["9affffffff00", /does not fit/],
-    ["9bffffffffffffffff00", /does not fit/],
-    ["ba7fffffff00", /does not fit/],
-    ["a1", /does not fit/],
-    ["1903", /ends early/],
-    ["fb00", /ends early/],
+    ["5a7fffffff00", /exceeds the remaining input/],
+    ["5bffffffffffffffff00", /exceeds the remaining input/],
+    ["7affffffff61", /exceeds the remaining input/],
+    ["9affffffff00", /exceeds the remaining input/],
+    ["9bffffffffffffffff00", /exceeds the remaining input/],
+    ["ba7fffffff00", /exceeds the remaining input/],
+    ["a1", /exceeds the remaining input/],
+    ["1903", /end of input/],
+    ["fb00", /end of input/],
   ];
-  for (const [hex, fault] of refused) assert.match(errorOf(hex) ?? "none", fault, hex);
+  for (const [hex, pattern] of rejected) assert.match(errorOf(hex) ?? "none", pattern, hex);
 });
 
-test("decodeCbor() takes integers up to 2^53 - 1 of both signs", () => {
+test("decodeCbor() accepts integers up to ±(2^53 - 1)", () => {
   assert.equal(decodeHexText("1b001fffffffffffff"), Number.MAX_SAFE_INTEGER);
   assert.equal(decodeHexText("3b001ffffffffffffe"), -Number.MAX_SAFE_INTEGER);
 });
 
-test("decodeCbor() cannot be made to change a prototype", () => {
+test("decodeCbor() is not vulnerable to prototype pollution", () => {
   const value = decodeHexText(encodeHex(encodeCbor({ constructor: { prototype: { polluted: true } }, toString: 1 })));
   assert.deepEqual(Object.keys(value as object), ["constructor", "toString"]);
   assert.equal("polluted" in {}, false);
 });
 
-test("decodeCbor() has limits for depth and items: below, at and above", () => {
+test("decodeCbor() enforces the depth and item limits exactly", () => {
   const nested = (depth: number) => "81".repeat(depth) + "00";
   assert.equal(errorOf(nested(63)), null);
   assert.equal(errorOf(nested(64)), null);
@@ -186,25 +186,25 @@ test("decodeCbor() has limits for depth and items: below, at and above", () => {
   assert.equal(errorOf("00", { depthMax: 0 }), null);
   assert.match(errorOf("80", { depthMax: 0 }) ?? "", /too deep/);
   assert.equal(errorOf("83f6f6f6", { depthMax: 64, itemsMax: 4 }), null);
-  assert.match(errorOf("83f6f6f6", { depthMax: 64, itemsMax: 3 }) ?? "", /too many/);
+  assert.match(errorOf("83f6f6f6", { depthMax: 64, itemsMax: 3 }) ?? "", /Too many/);
   assert.equal(errorOf("a16161f6", { depthMax: 64, itemsMax: 3 }), null);
-  assert.match(errorOf("a16161f6", { depthMax: 64, itemsMax: 2 }) ?? "", /too many/);
-  assert.match(errorOf(`5f${"40".repeat(100)}ff`, { depthMax: 64, itemsMax: 50 }) ?? "", /too many/);
+  assert.match(errorOf("a16161f6", { depthMax: 64, itemsMax: 2 }) ?? "", /Too many/);
+  assert.match(errorOf(`5f${"40".repeat(100)}ff`, { depthMax: 64, itemsMax: 50 }) ?? "", /Too many/);
   assert.throws(() => decodeCbor(Uint8Array.of(0), { depthMax: 65 }), { name: "AssertionError" });
   assert.equal(LIMITS.bodyDepthMax, 64);
 });
 
-test("decodeCbor() gives byte strings as plain views into the input", () => {
+test("decodeCbor() returns byte strings as plain views into the input", () => {
   const input = encodeCbor({ value: Uint8Array.of(1, 2, 3) });
-  const answer = decodeCbor(input, DEPTH);
-  assert.ok(!isCborError(answer));
-  const value = (answer.value as { value: Uint8Array }).value;
+  const result = decodeCbor(input, DEPTH);
+  assert.ok(!isCborError(result));
+  const value = (result.value as { value: Uint8Array }).value;
   assert.equal(value.constructor, Uint8Array);
   assert.equal(value.buffer, input.buffer);
 });
 
-test("decodeCbor() does not take bytes for a short text that it has seen, unless they say it", () => {
-  // "éé" has the character codes of the bytes E9 E9, which are no UTF-8.
+test("decodeCbor() returns a cached string only for identical bytes", () => {
+  // "éé" has the character codes E9 E9, which are invalid UTF-8 as bytes.
   const seen = "64c3a9c3a9";
   for (let first = 0; first < 256; first += 3) {
     for (const bytes of [[0xe9, 0xe9], [first, 0xe9], [0xe9, first]]) {
@@ -219,7 +219,7 @@ test("decodeCbor() does not take bytes for a short text that it has seen, unless
   assert.deepEqual(decodeCbor(encodeCbor(texts), DEPTH), { value: texts });
 });
 
-test("encodeCbor() leaves undefined members out and writes bigints as integers", () => {
+test("encodeCbor() omits undefined fields and encodes bigints as integers", () => {
   assert.equal(encodeHex(encodeCbor({ a: undefined, b: 1 })), "a1616201");
   assert.equal(encodeHex(encodeCbor(2n ** 63n)), "1b8000000000000000");
   assert.equal(encodeHex(encodeCbor(-(2n ** 63n))), "3b7fffffffffffffff");
@@ -228,7 +228,7 @@ test("encodeCbor() leaves undefined members out and writes bigints as integers",
   assert.equal(encodeHex(encodeCbor("a\ud800")), "6461efbfbd");
 });
 
-test(`decodeCbor() answers for ${ROUNDS} damaged inputs, and never takes what cborg refuses as malformed`, () => {
+test(`decodeCbor() handles ${ROUNDS} mutated inputs and accepts nothing that cborg rejects`, () => {
   const random = new SeededRandom(32);
   const record = {
     key: random.bytes(3),
@@ -244,12 +244,12 @@ test(`decodeCbor() answers for ${ROUNDS} damaged inputs, and never takes what cb
   let read = 0;
   for (let round = 0; round < ROUNDS; round++) {
     const bytes = random.mutate(random.pick(inputs));
-    const answer = decodeCbor(bytes, DEPTH);
-    if (isCborError(answer)) continue;
+    const result = decodeCbor(bytes, DEPTH);
+    if (isCborError(result)) continue;
     read++;
-    // What we accept, a second library reads as the same value (it has no strings of indefinite length).
+    // cborg must decode accepted input to the same value. It does not support indefinite-length strings.
     if (round % 10 === 0 && !bytes.includes(0x5f) && !bytes.includes(0x7f)) {
-      assert.deepEqual(decodeWithCborg(bytes, { rejectDuplicateMapKeys: true }), answer.value, encodeHex(bytes));
+      assert.deepEqual(decodeWithCborg(bytes, { rejectDuplicateMapKeys: true }), result.value, encodeHex(bytes));
     }
   }
   assert.ok(read > ROUNDS / 100, `only ${read} inputs were read`);

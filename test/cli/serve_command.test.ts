@@ -235,8 +235,8 @@ test("serve reports startup failures and exits with 1", async () => {
     if (hasRecovered) reportProgress(hooks);
     return Promise.reject(error);
   };
-  const groupNotEmptyError = new PlatformError("address_in_use", "listen on", "127.0.0.1:9092");
-  const listening = await cli(["serve"], {}, { ...noParts, startServer: failing(true, groupNotEmptyError) });
+  const portInUse = new PlatformError("address_in_use", "listen on", "127.0.0.1:9092");
+  const listening = await cli(["serve"], {}, { ...noParts, startServer: failing(true, portInUse) });
   deepEqual([listening.code, listening.errors], [
     1,
     "Server error: failed to listen: address_in_use: Cannot listen on 127.0.0.1:9092: address in use\n",

@@ -34,7 +34,7 @@ async function compact(nodes: ThreeNodes): Promise<void> {
   }
 }
 
-async function parseNdjson(nodes: ThreeNodes, node: NodeId, key: string): Promise<string[]> {
+async function linesOf(nodes: ThreeNodes, node: NodeId, key: string): Promise<string[]> {
   const records = await recordsOf(await readAll(nodes.logOf(node)));
   return records.filter((record) => textOf(record.key) === key).map(({ value }) =>
     value === null ? "-" : textOf(value)
@@ -51,12 +51,12 @@ for (const engine of ENGINES) {
     nodes.crash(away, "kill");
     await put(nodes, "k", null);
     await compact(nodes);
-    assert.deepEqual(await parseNdjson(nodes, nodes.leader!, "k"), ["-"]);
+    assert.deepEqual(await linesOf(nodes, nodes.leader!, "k"), ["-"]);
 
     await nodes.startNode(away);
     while (!nodes.isHealthy) await nodes.pass(50, true);
     await compact(nodes);
     await compact(nodes);
-    for (const node of [1, 2, 3]) assert.deepEqual(await parseNdjson(nodes, node, "k"), [], `node ${node}`);
+    for (const node of [1, 2, 3]) assert.deepEqual(await linesOf(nodes, node, "k"), [], `node ${node}`);
   });
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextPartition } from "node:timers/promises";
 import type { NodeId } from "../../src/base/ids.ts";
 import type { Broker } from "../../src/broker/broker.ts";
 import { OFFSETS_TOPIC } from "../../src/metadata/internal_topics.ts";
@@ -38,7 +38,7 @@ class Clients implements MembersWorld {
   }
 
   async pause(turnsMax: number): Promise<void> {
-    for (let turns = this.random.below(turnsMax); turns >= 0 && !this.isOver; turns--) await nextTurn();
+    for (let turns = this.random.below(turnsMax); turns >= 0 && !this.isOver; turns--) await nextPartition();
   }
 }
 
@@ -73,7 +73,7 @@ test("a group keeps its positions and has one owner a partition while nodes hand
     let shown: number | null = null;
     while (shown === null) {
       shown = await members.show(partition);
-      await nextTurn();
+      await nextPartition();
     }
   }
   assert.ok(seen.moved > 0);
@@ -83,7 +83,7 @@ deepTest("positions that have outlived their topic do not count for the next of 
   await using cluster = await TestCluster.start(1, SETTINGS);
   await cluster.createTopic(GROUP_TOPIC);
   const loaded = async () => {
-    while (await cluster.broker(1).groups.prepare(GROUP) !== null) await nextTurn();
+    while (await cluster.broker(1).groups.prepare(GROUP) !== null) await nextPartition();
     return cluster.broker(1).groups;
   };
   const position = { topic: GROUP_TOPIC, partition: 0, offset: 5, leaderEpoch: -1, metadata: "" };

@@ -38,7 +38,7 @@ test("Metadata waits for the first leaders of a topic that is being created", as
     includeClusterAuthorizedOperations: false,
     includeTopicAuthorizedOperations: false,
   });
-  gate.goOn();
+  gate.resume();
   equal((await world.done(response)).topics[0]!.partitions[0]!.errorCode, 0);
   await world.done(creating);
 });

@@ -1,4 +1,4 @@
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextPartition } from "node:timers/promises";
 import type { NodeId } from "../../src/base/ids.ts";
 import type { ErrorCode, SentinelError } from "../../src/base/errors.ts";
 import type { Broker } from "../../src/broker/broker.ts";
@@ -40,7 +40,7 @@ class Clients implements WorkersWorld {
   }
 
   async pause(turnsMax: number): Promise<void> {
-    for (let turns = this.random.below(turnsMax); turns >= 0 && !this.isOver; turns--) await nextTurn();
+    for (let turns = this.random.below(turnsMax); turns >= 0 && !this.isOver; turns--) await nextPartition();
   }
 
   /** Any node is asked who it is. Now and then a client still holds another one for it. */
@@ -82,7 +82,7 @@ for (const mode of ["ordered", "share"] satisfies LeaseMode[]) {
     clients.isOver = true;
     await running;
     while (workers.left > 0) {
-      await nextTurn();
+      await nextPartition();
       for (const lease of await workers.take(LEASE_MS)) await workers.acknowledge(lease);
     }
   });

@@ -87,7 +87,7 @@ test("a replica without others stays offline when it is damaged, and keeps its f
 });
 
 async function rowsOn(disk: FaultyDisk): Promise<ReplicaRow[]> {
-  const directory = { ...(await readIdentity(disk, "/data"))!, path: "/data", isNonceValid: false };
+  const directory = { ...(await readIdentity(disk, "/data"))!, path: "/data", isNew: false };
   return (await NodeState.open(disk.crash("lost"), currentPlatform({ memory: true }).random, directory)).rows();
 }
 

@@ -1,5 +1,5 @@
 /** Connections between the brokers of one process: what is sent arrives in a later turn, and nothing is lost while both are up. */
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextPartition } from "node:timers/promises";
 import type { NodeId } from "../../src/base/ids.ts";
 import { type JoiningNode, type PeerEvents, type Peers, type PendingCall, RpcError } from "../../src/cluster/peers.ts";
 
@@ -53,7 +53,7 @@ export class MemoryPeers {
   }
 
   async #deliver(from: NodeId, to: NodeId, frame: Uint8Array): Promise<void> {
-    await nextTurn();
+    await nextPartition();
     if (this.#events.has(from) && !this.#isPartitioned(from, to)) this.#events.get(to)?.onFrame(from, frame);
   }
 
@@ -64,7 +64,7 @@ export class MemoryPeers {
     }
     const pending = events.onCall(from, request);
     const answer = async (): Promise<Uint8Array> => {
-      await nextTurn();
+      await nextPartition();
       const bytes = await pending.result;
       if (this.#events.get(to) === events && !this.#isPartitioned(to, from)) return bytes.slice();
       throw new RpcError(`Node ${to} has ended before it answered`, true);

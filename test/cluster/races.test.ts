@@ -211,7 +211,7 @@ deepTest(
     await world.pass(5_000);
     const { topicId } = await world.done(others[0]!.broker.routed.getOrCreateTopic("twice"));
     await world.pass(55_000);
-    old.gate.goOn();
+    old.gate.resume();
     const heardOf = new Set<number>();
     for (let step = 0; step < 40; step++) {
       await world.pass(50);

@@ -27,7 +27,7 @@ const STOPS = new SentinelError("shutting_down", "The node stops");
 async function replicaAmong(voters: readonly number[], knowsMembers = () => true) {
   const [scheduler, disk, stored] = [new Scheduler(), new FaultyDisk(), [] as StoredReplica[]];
   const clock = new SimulatedClock(scheduler);
-  const { log } = await SEGMENTS.open(disk, {}, { clock, isNonceValid: true, commits: false });
+  const { log } = await SEGMENTS.open(disk, {}, { clock, isNew: true, commits: false });
   const [sent, errors] = [[] as RaftMessage[], [] as SentinelError[]];
   const send = (_: number, slices: readonly Uint8Array[]): void =>
     void sent.push(...decodeRaftFrame(joined(slices)).map(({ message }) => message));

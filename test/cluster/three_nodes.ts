@@ -3,7 +3,7 @@
  * Replicas can be lost, and move to two other nodes. Everything but network and time is what a broker runs.
  */
 import assert from "node:assert/strict";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextPartition } from "node:timers/promises";
 import type { NodeId } from "../../src/base/ids.ts";
 import { PlatformError, SentinelError } from "../../src/base/errors.ts";
 import type { StoredReplica } from "../../src/storage/node_state.ts";
@@ -37,7 +37,7 @@ class Votes implements VoteStore {
   }
 
   async put(group: string, replica: StoredReplica): Promise<void> {
-    await nextTurn();
+    await nextPartition();
     if (this.#random.below(10) === 0) throw new PlatformError("no_space", "write", "votes");
     this.#stored.set(group, replica);
   }
@@ -159,13 +159,13 @@ export class ThreeNodes {
   }
 
   async startNode(node: NodeId): Promise<void> {
-    const isNonceValid = !this.#disks.has(node);
+    const isNew = !this.#disks.has(node);
     const disk = this.#disks.get(node) ?? new FaultyDisk();
     const votes = this.#votes.get(node) ?? new Votes(this.#random);
     this.#disks.set(node, disk);
     this.#votes.set(node, votes);
     const { clock } = this;
-    const { log } = await this.#engine.open(disk, this.#settings, { clock, isNonceValid, commits: false });
+    const { log } = await this.#engine.open(disk, this.#settings, { clock, isNew, commits: false });
     const peers = {
       hasCapacity: () => true,
       send: (to: NodeId, slices: readonly Uint8Array[]) => {
@@ -252,7 +252,7 @@ export class ThreeNodes {
   async pass(ms: number, isReliable = false): Promise<void> {
     this.clock.advance(ms);
     for (let turns = 0; turns < 3; turns += 1) {
-      await nextTurn();
+      await nextPartition();
       const flight = this.#flight;
       this.#flight = [];
       for (const frame of flight) {

@@ -141,10 +141,10 @@ for (const engine of ENGINES) {
       waitMs: 9_000,
     });
     const polls = positions.map((wanted) => cluster.startFetch({ ...wanted, maxBytes: 1 }, 9_000));
-    let isReconnect = false;
-    void Promise.race([leased.result, ...polls]).then(() => isReconnect = true);
+    let hasReturned = false;
+    void Promise.race([leased.result, ...polls]).then(() => hasReturned = true);
     await cluster.pass(500);
-    assert.equal(isReconnect, false);
+    assert.equal(hasReturned, false);
 
     const offset = await cluster.produce("b");
     for (const fetched of await cluster.done(Promise.all(polls))) {

@@ -1,4 +1,4 @@
-/** What every `Disk` must do. An adapter's test gives a maker of disks and of empty directories. */
+/** Conformance suite for `Disk`. Each adapter's test supplies a factory for a disk with an empty directory. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isPlatformError, type PlatformErrorCode } from "../../src/base/errors.ts";
@@ -6,13 +6,13 @@ import type { Disk } from "../../src/platform/disk.ts";
 
 export interface DiskUnderTest extends AsyncDisposable {
   readonly disk: Disk;
-  /** An empty directory on it. */
+  /** An empty directory on the disk. */
   readonly directory: string;
 }
 
 const bytesOf = (...values: number[]): Uint8Array => Uint8Array.from(values);
 
-/** `length` bytes that tell their own position, so that a read from the wrong place is seen. */
+/** Returns `length` bytes derived from their position, so that a read from the wrong position is detected. */
 export function pattern(position: number, length: number): Uint8Array {
   const bytes = new Uint8Array(length);
   for (let index = 0; index < length; index++) bytes[index] = Math.imul(position + index, 2654435761) >>> 24;
@@ -26,15 +26,15 @@ export async function rejectsWith(code: PlatformErrorCode, work: Promise<unknown
   });
 }
 
-export function describeDisk(name: string, makeDisk: () => Promise<DiskUnderTest>): void {
+export function describeDisk(name: string, createDisk: () => Promise<DiskUnderTest>): void {
   const scenario = (title: string, run: (disk: Disk, directory: string) => Promise<void>): void => {
     test(`${name}: ${title}`, async () => {
-      await using made = await makeDisk();
-      await run(made.disk, made.directory);
+      await using fixture = await createDisk();
+      await run(fixture.disk, fixture.directory);
     });
   };
 
-  scenario("readAt() returns what writeAt() put, across slices, and stops at the end", async (disk, directory) => {
+  scenario("readAt() returns the slices written by writeAt() and stops at end of file", async (disk, directory) => {
     const file = await disk.open(`${directory}/a`, "create");
     await file.writeAt(0, [bytesOf(1, 2), new Uint8Array(0), bytesOf(3), bytesOf(4, 5, 6)]);
     const into = new Uint8Array(4);
@@ -48,7 +48,7 @@ export function describeDisk(name: string, makeDisk: () => Promise<DiskUnderTest
     await file.close();
   });
 
-  scenario("writeAt() takes more slices than one system call may", async (disk, directory) => {
+  scenario("writeAt() accepts more slices than one system call allows", async (disk, directory) => {
     const file = await disk.open(`${directory}/a`, "create");
     for (const sliceCount of [1023, 1024, 1025, 5000]) {
       const slices = Array.from({ length: sliceCount }, (_, index) => pattern(index * 7, 7));
@@ -61,7 +61,7 @@ export function describeDisk(name: string, makeDisk: () => Promise<DiskUnderTest
   });
 
   scenario(
-    "writeAt() behind the end leaves zeros between, and over the middle changes only that",
+    "writeAt() zero-fills a gap past the end and overwrites only its own range",
     async (disk, directory) => {
       const file = await disk.open(`${directory}/a`, "create");
       await file.writeAt(100_000, [bytesOf(9)]);
@@ -76,7 +76,7 @@ export function describeDisk(name: string, makeDisk: () => Promise<DiskUnderTest
     },
   );
 
-  scenario("truncate() cuts, and what grows again over the cut is zeros", async (disk, directory) => {
+  scenario("truncate() shrinks a file, and regrown bytes read as zeros", async (disk, directory) => {
     const file = await disk.open(`${directory}/a`, "create");
     await file.writeAt(0, [pattern(0, 200_000)]);
     await file.truncate(70_000);
@@ -92,7 +92,7 @@ export function describeDisk(name: string, makeDisk: () => Promise<DiskUnderTest
     await file.close();
   });
 
-  scenario("open() keeps the three modes apart", async (disk, directory) => {
+  scenario("open() enforces the read, write and create modes", async (disk, directory) => {
     await rejectsWith("not_found", disk.open(`${directory}/a`, "read"));
     await rejectsWith("not_found", disk.open(`${directory}/none/a`, "create"));
     const created = await disk.open(`${directory}/a`, "create");
@@ -105,13 +105,13 @@ export function describeDisk(name: string, makeDisk: () => Promise<DiskUnderTest
     await rejectsWith("permission_denied", read.truncate(0));
     await read.sync();
     assert.equal(await read.sizeBytes(), 1);
-    const made = await disk.open(`${directory}/b`, "write");
-    assert.equal(await made.sizeBytes(), 0);
-    for (const file of [created, written, read, made]) await file.close();
+    const createdByWrite = await disk.open(`${directory}/b`, "write");
+    assert.equal(await createdByWrite.sizeBytes(), 0);
+    for (const file of [created, written, read, createdByWrite]) await file.close();
     await rejectsWith("not_a_directory", disk.open(`${directory}/a/b`, "write"));
   });
 
-  scenario("close() waits for what runs, may come twice, and ends the file", async (disk, directory) => {
+  scenario("close() waits for running operations, is idempotent and fails later calls", async (disk, directory) => {
     const file = await disk.open(`${directory}/a`, "create");
     const running = Promise.all([file.writeAt(0, [pattern(0, 1_000_000)]), file.sync()]);
     const closed = file.close();
@@ -124,7 +124,7 @@ export function describeDisk(name: string, makeDisk: () => Promise<DiskUnderTest
     assert.deepEqual(await disk.status(`${directory}/a`), { kind: "file", sizeBytes: 1_000_000 });
   });
 
-  scenario("reads beside writes and syncs return the bytes of their own place", async (disk, directory) => {
+  scenario("readAt() returns the right bytes during concurrent reads, writes and syncs", async (disk, directory) => {
     const file = await disk.open(`${directory}/a`, "create");
     await file.writeAt(0, [pattern(0, 400_000)]);
     let isWriting = true;
@@ -150,7 +150,7 @@ export function describeDisk(name: string, makeDisk: () => Promise<DiskUnderTest
     await file.close();
   });
 
-  scenario("an open file survives that its name is removed or given to another", async (disk, directory) => {
+  scenario("an open file stays usable after its path is removed or reused", async (disk, directory) => {
     const first = await disk.open(`${directory}/first`, "create");
     await first.writeAt(0, [bytesOf(1)]);
     await disk.rename(`${directory}/first`, `${directory}/second`);
@@ -185,7 +185,7 @@ export function describeDisk(name: string, makeDisk: () => Promise<DiskUnderTest
     await rejectsWith("not_found", disk.rename(`${directory}/none`, `${directory}/x`));
   });
 
-  scenario("rename() moves a directory with what is in it", async (disk, directory) => {
+  scenario("rename() moves a directory with its contents", async (disk, directory) => {
     await disk.makeDirectory(`${directory}/a/b`);
     await (await disk.open(`${directory}/a/b/file`, "create")).close();
     await disk.rename(`${directory}/a`, `${directory}/c`);
@@ -194,7 +194,7 @@ export function describeDisk(name: string, makeDisk: () => Promise<DiskUnderTest
     await rejectsWith("directory_not_empty", disk.rename(`${directory}/c`, `${directory}/full`));
   });
 
-  scenario("makeDirectory() makes parents and is content with what is there", async (disk, directory) => {
+  scenario("makeDirectory() creates parents and succeeds if the directory exists", async (disk, directory) => {
     await disk.makeDirectory(`${directory}/a/b/c`);
     await disk.makeDirectory(`${directory}/a/b/c`);
     assert.deepEqual(await disk.status(`${directory}/a/b/c`), { kind: "directory", sizeBytes: 0 });
@@ -203,7 +203,7 @@ export function describeDisk(name: string, makeDisk: () => Promise<DiskUnderTest
     await rejectsWith("not_a_directory", disk.makeDirectory(`${directory}/file/below`));
   });
 
-  scenario("list() sorts by code unit and names only what is there", async (disk, directory) => {
+  scenario("list() returns the existing names sorted by code unit", async (disk, directory) => {
     for (const name of ["b", "a", "B", "10", "9", "é", "_"]) {
       await (await disk.open(`${directory}/${name}`, "create")).close();
     }
@@ -213,7 +213,7 @@ export function describeDisk(name: string, makeDisk: () => Promise<DiskUnderTest
     await rejectsWith("not_a_directory", disk.list(`${directory}/a`));
   });
 
-  scenario("remove() takes a file or an empty directory", async (disk, directory) => {
+  scenario("remove() deletes a file or an empty directory", async (disk, directory) => {
     await disk.makeDirectory(`${directory}/a/b`);
     await rejectsWith("directory_not_empty", disk.remove(`${directory}/a`));
     await disk.remove(`${directory}/a/b`);
@@ -224,21 +224,21 @@ export function describeDisk(name: string, makeDisk: () => Promise<DiskUnderTest
     assert.deepEqual(await disk.list(directory), []);
   });
 
-  scenario("status() is null where nothing is", async (disk, directory) => {
+  scenario("status() returns null for a missing path", async (disk, directory) => {
     assert.equal(await disk.status(`${directory}/none`), null);
     await (await disk.open(`${directory}/file`, "create")).close();
     assert.equal(await disk.status(`${directory}/file/below`), null);
     assert.deepEqual(await disk.status(`${directory}/file`), { kind: "file", sizeBytes: 0 });
   });
 
-  scenario("syncDirectory() wants a directory", async (disk, directory) => {
+  scenario("syncDirectory() requires a directory", async (disk, directory) => {
     await disk.syncDirectory(directory);
     await rejectsWith("not_found", disk.syncDirectory(`${directory}/none`));
     await (await disk.open(`${directory}/file`, "create")).close();
     await rejectsWith("not_a_directory", disk.syncDirectory(`${directory}/file`));
   });
 
-  scenario("lock() has one holder, also within a process", async (disk, directory) => {
+  scenario("lock() is exclusive, even within one process", async (disk, directory) => {
     const lock = await disk.lock(`${directory}/.lock`);
     await rejectsWith("locked", disk.lock(`${directory}/.lock`));
     await lock.release();
@@ -249,7 +249,7 @@ export function describeDisk(name: string, makeDisk: () => Promise<DiskUnderTest
     await next.release();
   });
 
-  scenario("space() is what the disk has, and has left", async (disk, directory) => {
+  scenario("space() reports total and free bytes", async (disk, directory) => {
     const { totalBytes, freeBytes } = await disk.space(directory);
     assert.ok(Number.isSafeInteger(freeBytes) && freeBytes > 0, String(freeBytes));
     assert.ok(totalBytes === null || (Number.isSafeInteger(totalBytes) && totalBytes >= freeBytes), String(totalBytes));

@@ -1,4 +1,4 @@
-/** A real disk whose syncs stall, whose writes fail, and whose lock other processes want. */
+/** Tests a real disk with stalled syncs, failed writes and lock contention between processes. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -10,12 +10,12 @@ import { HANG_MS_MAX } from "../test_timeout.ts";
 import { pattern, rejectsWith } from "./disk.ts";
 
 export interface DiskFaultsUnderTest {
-  makeDisk(faults: {
+  createDisk(faults: {
     readonly beforeSync?: (path: string) => Promise<void>;
     readonly beforeWrite?: (path: string) => Promise<void>;
     readonly writeBytesMax?: number;
   }): Disk;
-  /** Keeps one thread of the runtime's pool busy until the result is called. */
+  /** Occupies one thread of the runtime's pool until the returned function is called. */
   occupyThread(fifo: string): () => void;
   /** Commands that run a TypeScript file, one for each runtime. */
   readonly runtimes: readonly (readonly string[])[];
@@ -23,11 +23,11 @@ export interface DiskFaultsUnderTest {
 
 const LOCK_HOLDER = fileURLToPath(new URL("../adapters/lock_holder.ts", import.meta.url));
 
-/** Starts a process that takes the lock, and waits for what it says: `held` or `locked`. */
-async function startHolder(command: readonly string[], path: string): Promise<{ child: ChildProcess; said: string }> {
+/** Starts a process that tries to acquire the lock, and waits for its output: `held` or `locked`. */
+async function startHolder(command: readonly string[], path: string): Promise<{ child: ChildProcess; output: string }> {
   const child = spawn(command[0]!, [...command.slice(1), LOCK_HOLDER, path], { stdio: ["pipe", "pipe", "inherit"] });
   const [chunk] = await once(child.stdout!, "data");
-  return { child, said: String(chunk).trim() };
+  return { child, output: String(chunk).trim() };
 }
 
 async function kill(child: ChildProcess): Promise<void> {
@@ -42,7 +42,7 @@ export function describeDiskFaults(name: string, under: DiskFaultsUnderTest): vo
     let release: () => void = () => {};
     const stalled = new Promise<void>((resolve) => release = resolve);
     let stalls = 0;
-    const disk = under.makeDisk({ beforeSync: () => (stalls++, stalled) });
+    const disk = under.createDisk({ beforeSync: () => (stalls++, stalled) });
     const files = await Promise.all([0, 1, 2, 3].map((index) => disk.open(`${directory.path}/${index}`, "create")));
     for (const file of files) await file.writeAt(0, [pattern(0, 1000)]);
     let synced = 0;
@@ -62,9 +62,9 @@ export function describeDiskFaults(name: string, under: DiskFaultsUnderTest): vo
     for (const file of files) await file.close();
   });
 
-  test(`${name}: as many threads as syncs may hold leave one for reads`, async () => {
+  test(`${name}: reads proceed while a pool thread is blocked`, async () => {
     await using directory = await makeTemporaryDirectory();
-    const disk = under.makeDisk({});
+    const disk = under.createDisk({});
     const file = await disk.open(`${directory.path}/file`, "create");
     await file.writeAt(0, [pattern(0, 1000)]);
     const release = under.occupyThread(`${directory.path}/fifo`);
@@ -74,10 +74,10 @@ export function describeDiskFaults(name: string, under: DiskFaultsUnderTest): vo
     await file.close();
   });
 
-  test(`${name}: syncs get their turn in the order in which they asked`, async () => {
+  test(`${name}: syncs run in FIFO order`, async () => {
     await using directory = await makeTemporaryDirectory();
     const order: string[] = [];
-    const disk = under.makeDisk({
+    const disk = under.createDisk({
       beforeSync: (path) => {
         order.push(path.slice(-1));
         return Promise.resolve();
@@ -90,14 +90,14 @@ export function describeDiskFaults(name: string, under: DiskFaultsUnderTest): vo
     for (const file of files) await file.close();
   });
 
-  test(`${name}: a failed write has its own code, whatever form the runtime gives the error`, async () => {
+  test(`${name}: a failed write maps every runtime's error format to the right code`, async () => {
     await using directory = await makeTemporaryDirectory();
     let failure: unknown = null;
-    const disk = under.makeDisk({
+    const disk = under.createDisk({
       beforeWrite: () => (failure === null ? Promise.resolve() : Promise.reject(failure)),
     });
     const file = await disk.open(`${directory.path}/file`, "create");
-    const forms: readonly (readonly [unknown, "no_space" | "io"])[] = [
+    const cases: readonly (readonly [unknown, "no_space" | "io"])[] = [
       [Object.assign(new Error("no space left on device, write"), { code: "ENOSPC", errno: -28 }), "no_space"],
       [new Error("File too large (os error 27)"), "no_space"],
       [new Error("Disk quota exceeded (os error 122)"), "no_space"],
@@ -105,8 +105,8 @@ export function describeDiskFaults(name: string, under: DiskFaultsUnderTest): vo
       [new Error("Input/output error (os error 5)"), "io"],
       [new Error("something else"), "io"],
     ];
-    for (const [form, code] of forms) {
-      failure = form;
+    for (const [error, code] of cases) {
+      failure = error;
       await rejectsWith(code, file.writeAt(0, [pattern(0, 10)]));
     }
     failure = null;
@@ -114,10 +114,10 @@ export function describeDiskFaults(name: string, under: DiskFaultsUnderTest): vo
     await file.close();
   });
 
-  test(`${name}: a write that a signal interrupts is done again`, async () => {
+  test(`${name}: a write is retried after EINTR`, async () => {
     await using directory = await makeTemporaryDirectory();
     let interruptions = 3;
-    const disk = under.makeDisk({
+    const disk = under.createDisk({
       beforeWrite: () =>
         interruptions-- > 0 ? Promise.reject(new Error("Interrupted system call (os error 4)")) : Promise.resolve(),
     });
@@ -129,36 +129,36 @@ export function describeDiskFaults(name: string, under: DiskFaultsUnderTest): vo
     await file.close();
   });
 
-  test(`${name}: the real full disk is no_space, and works again when there is room`, async () => {
-    const disk = under.makeDisk({});
+  test(`${name}: a write to /dev/full fails with no_space`, async () => {
+    const disk = under.createDisk({});
     const full = await disk.open("/dev/full", "write");
     await rejectsWith("no_space", full.writeAt(0, [pattern(0, 10)]));
     await full.close();
   });
 
   for (const command of under.runtimes) {
-    test(`${name}: lock() excludes ${command[0]!.split("/").at(-1)}, and is free when its holder is killed`, {
+    test(`${name}: lock() excludes ${command[0]!.split("/").at(-1)} and is released when its holder is killed`, {
       timeout: HANG_MS_MAX,
     }, async () => {
       await using directory = await makeTemporaryDirectory();
-      const disk = under.makeDisk({});
+      const disk = under.createDisk({});
       const path = `${directory.path}/.lock`;
       const holder = await startHolder(command, path);
-      assert.equal(holder.said, "held");
+      assert.equal(holder.output, "held");
       await rejectsWith("locked", disk.lock(path));
       await kill(holder.child);
       const lock = await disk.lock(path);
       const second = await startHolder(command, path);
-      assert.equal(second.said, "locked");
+      assert.equal(second.output, "locked");
       await kill(second.child);
       await lock.release();
     });
   }
 
-  test(`${name}: files and directories are nobody else's`, async () => {
+  test(`${name}: files and directories are accessible only to their owner`, async () => {
     const { stat } = await import("node:fs/promises");
     await using directory = await makeTemporaryDirectory();
-    const disk = under.makeDisk({});
+    const disk = under.createDisk({});
     await disk.makeDirectory(`${directory.path}/a/b`);
     await (await disk.open(`${directory.path}/a/file`, "create")).close();
     await (await disk.lock(`${directory.path}/a/.lock`)).release();

@@ -1,4 +1,7 @@
-/** What every `HttpServer` must do, seen from a raw socket: an HTTP library would not send most of this. */
+/**
+ * Conformance suite for `HttpServer`. It uses raw sockets, because an HTTP library would not send most of these
+ * requests.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
@@ -9,15 +12,15 @@ import { GET, postHead, RawClient } from "./raw_client.ts";
 
 export interface ServedTls {
   readonly identity: () => ServerIdentity;
-  /** What the clients trust. */
+  /** The CAs that the clients trust. */
   readonly authorities: string;
 }
 
 export interface HttpServerUnderTest {
   readonly httpServer: HttpServer;
-  /** Whether the server counts connections; one that counts requests only answers 503. */
+  /** Whether the server counts connections. A server that counts only requests responds with 503 at the limit. */
   readonly countsConnections: boolean;
-  /** Serve and speak `https`. */
+  /** Runs the suite over HTTPS. */
   readonly tls?: ServedTls;
 }
 
@@ -33,7 +36,7 @@ export const OPTIONS: HttpServerOptions = {
 
 export type Handler = (request: Request, context: RequestContext) => Response | Promise<Response>;
 
-/** Says what it got: method, path, body; a body that fails is told by its error's code. */
+/** Responds with the method, path and body size, or with the error code if reading the body fails. */
 export const echo: Handler = async (request, context) => {
   try {
     const body = await context.readBody();
@@ -50,7 +53,7 @@ export interface Scenario {
   readonly options?: Partial<HttpServerOptions>;
 }
 
-/** Gives a scenario a server of its own, and removes what is left of it. */
+/** Runs a scenario against its own server and cleans up afterward. */
 export async function runScenario(httpServer: HttpServer, scenario: Scenario, tls?: ServedTls): Promise<void> {
   const listener = await httpServer.listen({ host: "127.0.0.1", port: 0 }, scenario.handler, {
     ...OPTIONS,
@@ -71,7 +74,7 @@ export async function runScenario(httpServer: HttpServer, scenario: Scenario, tl
   }
 }
 
-export function describeHttpServer(name: string, made: HttpServerUnderTest): void {
+export function describeHttpServer(name: string, server: HttpServerUnderTest): void {
   const scenario = (
     title: string,
     handler: Handler,
@@ -81,14 +84,14 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     test(
       `${name}: ${title}`,
       { timeout: HANG_MS_MAX },
-      () => runScenario(made.httpServer, { title, handler, run, options }, made.tls),
+      () => runScenario(server.httpServer, { title, handler, run, options }, server.tls),
     );
   };
 
   const everyByte = Uint8Array.from({ length: 256 }, (_, byte) => byte);
   for (const length of [256, 64 * 1024]) {
     scenario(
-      `each of ${length} bytes of an answer arrives as it is`,
+      `a ${length}-byte binary response arrives unchanged`,
       () => new Response(Uint8Array.from({ length }, (_, at) => everyByte[at % 256]!)),
       async (connect) => {
         const client = connect();
@@ -97,12 +100,12 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
         const headChars = client.text.indexOf("\r\n\r\n") + 4;
         await client.untilChars(headChars + length, Infinity);
         const expected = String.fromCharCode(...everyByte).repeat(length / 256);
-        assert.ok(client.text.slice(headChars) === expected, "other bytes have come");
+        assert.ok(client.text.slice(headChars) === expected, "the body differs");
       },
     );
   }
 
-  scenario("a connection carries request after request", echo, async (connect) => {
+  scenario("a connection serves consecutive requests", echo, async (connect) => {
     const client = connect();
     client.send(GET);
     await client.until(`"path":"/a"`);
@@ -114,7 +117,7 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     await client.until(`"path":"/a"`, 3);
   });
 
-  scenario("a request may come byte by byte", echo, async (connect) => {
+  scenario("a request may arrive byte by byte", echo, async (connect) => {
     const client = connect();
     for (const character of `${postHead("Content-Length: 5")}hello`) {
       client.send(character);
@@ -123,7 +126,7 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     await client.until(`"bodyBytes":5`);
   });
 
-  scenario("the handler learns who calls", (_, context) => new Response(context.peer), async (connect) => {
+  scenario("the handler receives the client's address", (_, context) => new Response(context.peer), async (connect) => {
     const client = connect();
     client.send(GET);
     await client.until("127.0.0.1:");
@@ -131,7 +134,7 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
 
   const early: Handler = () => new Response("no", { status: 413 });
   scenario(
-    "an answer that comes before its body was read reaches the caller, and the connection ends",
+    "a response sent before the body is read reaches the client, and the connection closes",
     early,
     async (connect) => {
       const client = connect();
@@ -141,7 +144,7 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     },
   );
 
-  scenario("Expect: 100-continue is answered before the body is sent", echo, async (connect) => {
+  scenario("Expect: 100-continue gets an interim response before the body is sent", echo, async (connect) => {
     const client = connect();
     client.send(postHead("Content-Length: 2\r\nExpect: 100-continue"));
     await client.until("100 Continue\r\n\r\n");
@@ -149,11 +152,11 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     await client.until(`"bodyBytes":2`);
   });
 
-  scenario("trailers are passed over or refused, never taken for a request", echo, async (connect) => {
+  scenario("trailers are skipped or rejected, never parsed as a request", echo, async (connect) => {
     const client = connect();
     client.send(`${postHead("Transfer-Encoding: chunked")}3\r\nabc\r\n0\r\nA: b\r\nC: d\r\n\r\n${GET}`);
     await Promise.race([client.until(`"path":"/a"`).catch(() => {}), client.closed]);
-    // A server that knows no trailers may end the connection there, but not take them for something else.
+    // A server without trailer support may close the connection, but must not misinterpret them.
     const paths = client.text.match(/"path":"[^"]*"/g) ?? [];
     assert.deepEqual(paths, [`"path":"/b"`, `"path":"/a"`].slice(0, paths.length));
     assert.ok(client.isClosed || paths.length === 2, client.text);
@@ -169,7 +172,7 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     assert.match(client.text, /x-a: \xe9\r\n/i);
   });
 
-  scenario("HTTP/1.0 gets its answer without chunks, and the connection's end", () => {
+  scenario("an HTTP/1.0 response is not chunked and closes the connection", () => {
     const parts = ["part", "part"].map((part) => new TextEncoder().encode(part));
     return new Response(
       new ReadableStream({
@@ -188,22 +191,26 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     assert.match(client.text, /\r\n\r\npartpart$/);
   });
 
-  scenario("HTTP/1.0 without a Host, which is how balancers ask for health, is served", echo, async (connect) => {
-    const get = connect();
-    get.send("GET /readyz?a=b HTTP/1.0\r\n\r\n");
-    await get.closed;
-    assert.equal(get.status, 200);
-    assert.match(get.text, /"path":"\/readyz"/);
-    const post = connect();
-    post.send("POST /a HTTP/1.0\r\nContent-Length: 3\r\n\r\nabc");
-    await post.closed;
-    assert.match(post.text, /"bodyBytes":3/);
-  });
+  scenario(
+    "an HTTP/1.0 request without a Host, as in load balancer health checks, is served",
+    echo,
+    async (connect) => {
+      const get = connect();
+      get.send("GET /readyz?a=b HTTP/1.0\r\n\r\n");
+      await get.closed;
+      assert.equal(get.status, 200);
+      assert.match(get.text, /"path":"\/readyz"/);
+      const post = connect();
+      post.send("POST /a HTTP/1.0\r\nContent-Length: 3\r\n\r\nabc");
+      await post.closed;
+      assert.match(post.text, /"bodyBytes":3/);
+    },
+  );
 
-  const doubtful: readonly (readonly [string, string])[] = [
+  const ambiguous: readonly (readonly [string, string])[] = [
     ["no Host", "GET / HTTP/1.1\r\n\r\n"],
     ["two Hosts", "GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n"],
-    ["a length beside chunks", `${postHead("Content-Length: 5\r\nTransfer-Encoding: chunked")}0\r\n\r\n`],
+    ["a length with chunked encoding", `${postHead("Content-Length: 5\r\nTransfer-Encoding: chunked")}0\r\n\r\n`],
     ["two lengths", `${postHead("Content-Length: 5\r\nContent-Length: 6")}hello!`],
     ["a negative length", postHead("Content-Length: -1")],
     ["a length with a sign", `${postHead("Content-Length: +5")}hello`],
@@ -220,9 +227,9 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     ["CONNECT", "CONNECT b:80 HTTP/1.1\r\nHost: b:80\r\n\r\n"],
     ["a space in the target", "GET /a b HTTP/1.1\r\nHost: a\r\n\r\n"],
   ];
-  for (const [what, text] of doubtful) {
+  for (const [what, text] of ambiguous) {
     let calls = 0;
-    scenario(`refuses ${what}`, () => new Response(String(++calls)), async (connect) => {
+    scenario(`rejects ${what}`, () => new Response(String(++calls)), async (connect) => {
       calls = 0;
       const client = connect();
       client.send(new Uint8Array(Array.from(text, (character) => character.charCodeAt(0))));
@@ -232,7 +239,7 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     });
   }
 
-  scenario("refuses a head above its bound with 431, and takes one below", echo, async (connect) => {
+  scenario("rejects headers above the limit with 431 and accepts smaller ones", echo, async (connect) => {
     const [small, large, huge] = [connect(), connect(), connect()];
     const many = connect();
     const withHeader = (bytes: number): string =>
@@ -247,7 +254,7 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     assert.deepEqual([small.status, large.status, huge.status], [200, 431, 431]);
   });
 
-  scenario("a body at its bound is taken, above it fails, whatever was declared", echo, async (connect) => {
+  scenario("accepts a body at the limit and rejects a larger one, declared or chunked", echo, async (connect) => {
     const bytesMax = OPTIONS.bodyBytesMax;
     const [at, above, chunked] = [connect(), connect(), connect()];
     at.send(postHead(`Content-Length: ${bytesMax}`));
@@ -261,7 +268,7 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     await Promise.all([at.until(`"bodyBytes":${bytesMax}`), above.until(`"too_large"`), chunked.until(`"too_large"`)]);
   });
 
-  scenario("a body without an end is not taken for ever", echo, async (connect) => {
+  scenario("stops reading an endless body", echo, async (connect) => {
     const client = connect();
     client.send(postHead("Content-Length: 1000000000"));
     const chunk = new Uint8Array(64 * 1024);
@@ -271,20 +278,20 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     assert.ok((await sent) * chunk.length < 100_000_000);
   });
 
-  const damaged: readonly (readonly [string, string])[] = [
-    ["a length that is no number", "xyz\r\n"],
+  const malformedBodies: readonly (readonly [string, string])[] = [
+    ["a length that is not a number", "xyz\r\n"],
     ["a length with a sign", "+3\r\nabc\r\n0\r\n\r\n"],
     ["a length of 17 digits", "10000000000000000\r\n"],
     ["a line that ends with LF only", "3\nabc\r\n0\r\n\r\n"],
     ["data longer than its length", "3\r\nabcd\r\n0\r\n\r\n"],
-    ["an extension without an end", `3;${"x".repeat(40_000)}`],
+    ["an unterminated extension", `3;${"x".repeat(40_000)}`],
   ];
-  scenario("trailers without an end end the connection", echo, async (connect) => {
+  scenario("unterminated trailers close the connection", echo, async (connect) => {
     const client = connect();
     client.send(`${postHead("Transfer-Encoding: chunked")}0\r\n${"A: bbbbbbbbbbbbbbbb\r\n".repeat(3_000)}`);
     await client.closed;
   });
-  for (const [what, body] of damaged) {
+  for (const [what, body] of malformedBodies) {
     scenario(`a chunked body with ${what} fails`, echo, async (connect) => {
       const client = connect();
       client.send(postHead("Transfer-Encoding: chunked") + body);
@@ -304,7 +311,7 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
       }),
     );
   };
-  scenario("a stream whose reader leaves is cancelled", endless, async (connect, listener) => {
+  scenario("a response stream is canceled when the client disconnects", endless, async (connect, listener) => {
     const client = connect();
     client.send(GET);
     await client.until("begun");
@@ -313,7 +320,7 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     while (listener.openRequests() > 0) await new Promise((resolve) => setImmediate(resolve));
   });
 
-  // What makes a stream holds a place and a wait: it must hear of the end also where no byte was sent yet.
+  // A stream's source holds resources, so it must be canceled even if no byte has been sent yet.
   for (const isLate of [false, true]) {
     const callers = 20;
     let cancels = 0;
@@ -327,8 +334,8 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
       };
       return new Response(new ReadableStream({ pull: () => new Promise(() => {}), cancel }, { highWaterMark: 0 }));
     };
-    const when = isLate ? "before its request is answered" : "before the first byte";
-    scenario(`a stream whose reader leaves ${when} is cancelled`, quiet, async (connect, listener) => {
+    const when = isLate ? "before the handler returns" : "before the first byte";
+    scenario(`a response stream is canceled when the client disconnects ${when}`, quiet, async (connect, listener) => {
       const clients = Array.from({ length: callers }, connect);
       for (const client of clients) client.send(GET);
       while (listener.openRequests() < callers) await new Promise((resolve) => setImmediate(resolve));
@@ -346,7 +353,7 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     await whenAborted;
     return new Response("nobody");
   };
-  scenario("a request whose caller leaves is aborted", untilAborted, async (connect, listener) => {
+  scenario("the request signal aborts when the client disconnects", untilAborted, async (connect, listener) => {
     const client = connect();
     client.send(GET);
     while (listener.openRequests() === 0) await new Promise((resolve) => setImmediate(resolve));
@@ -368,15 +375,15 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
       }),
     );
   };
-  scenario("a stream is made no faster than its reader takes it", flood, async (connect) => {
+  scenario("a response stream is pulled no faster than the client reads", flood, async (connect) => {
     const client = connect();
     client.pause();
     client.send(GET);
     await Promise.race([new Promise((resolve) => setTimeout(resolve, 500)), client.closed]);
-    assert.ok(pulledBytes > 0 && pulledBytes < 64 * 1024 * 1024, `${pulledBytes} bytes were made`);
+    assert.ok(pulledBytes > 0 && pulledBytes < 64 * 1024 * 1024, `${pulledBytes} bytes were pulled`);
   }, { writeStallMsMax: 30_000 });
 
-  scenario("a handler that throws is a 500 without its text", () => {
+  scenario("a handler exception yields 500 without leaking its message", () => {
     throw new Error("secret");
   }, async (connect) => {
     const client = connect();
@@ -392,7 +399,7 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     if (path === "/empty") return new Response("");
     return new Response("~".repeat(300_000), { headers: { etag: "1" } });
   };
-  scenario("answers without a body, and large ones, keep the connection usable", statuses, async (connect) => {
+  scenario("empty and large responses keep the connection usable", statuses, async (connect) => {
     const client = connect();
     for (const request of ["HEAD /", "GET /204", "GET /empty", "GET /large", "HEAD /large", "GET /204"]) {
       const before = client.text.split("HTTP/1.1 20").length;
@@ -410,12 +417,12 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     await new Promise<void>((resolve) => release = resolve);
     return new Response("finished");
   };
-  scenario("stop() lets a request finish and takes no other", held, async (connect, listener) => {
+  scenario("stop() lets an in-flight request finish and accepts no new ones", held, async (connect, listener) => {
     const client = connect();
     const idle = connect();
     idle.send(GET);
     await idle.until("at once");
-    // The other request may still count as open: only the handler itself knows that this one is there.
+    // The earlier request may still count as open, so wait for the handler instead of `openRequests`.
     const isHeld = new Promise<void>((resolve) => onHeld = resolve);
     client.send("GET /held HTTP/1.1\r\nHost: a\r\n\r\n");
     await isHeld;
@@ -431,7 +438,7 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
   });
 
   scenario(
-    "stop() cuts what does not finish in its time",
+    "stop() aborts requests that miss the deadline",
     () => new Promise<Response>(() => {}),
     async (connect, listener) => {
       const client = connect();
@@ -442,13 +449,13 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     },
   );
 
-  scenario("stop() ends connections without a request", echo, async (connect, listener) => {
+  scenario("stop() closes connections that have no request", echo, async (connect, listener) => {
     const [fresh, used, half] = [connect(), connect(), connect()];
     used.send(GET);
     half.send("GET / HTTP/1.1\r\nHos");
     await Promise.all([used.until(`"path":"/a"`), fresh.connected, half.connected]);
     await Promise.all([listener.stop(60_000), used.closed, half.closed]);
-    // The system may hold a connection for a server that has not accepted it; then its first bytes end it.
+    // The kernel may have queued a connection that the server never accepted. Its first bytes then close it.
     fresh.send(GET);
     await fresh.closed;
     assert.equal(fresh.text, "");
@@ -460,15 +467,15 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     await new Promise((resolve) => setImmediate(resolve));
     return new Response(`one of ${inFlight--}`);
   };
-  scenario("what a peer sends ahead is answered in turn, one at a time", oneAtATime, async (connect) => {
+  scenario("pipelined requests are served one at a time", oneAtATime, async (connect) => {
     const client = connect();
     const count = 300;
     client.send(GET.repeat(count));
-    // Bun closes a connection whose peer does not wait for a slow answer.
+    // Bun closes a connection that pipelines requests behind a slow response.
     await Promise.race([client.until("one of 1", count).catch(() => {}), client.closed]);
-    const answers = client.text.match(/one of \d+/g) ?? [];
-    assert.ok(client.isClosed || answers.length === count, `${answers.length} answers`);
-    assert.deepEqual(new Set(answers).size <= 1, true, "several at a time");
+    const responses = client.text.match(/one of \d+/g) ?? [];
+    assert.ok(client.isClosed || responses.length === count, `${responses.length} responses`);
+    assert.deepEqual(new Set(responses).size <= 1, true, "several at a time");
   });
 
   const waits: (() => void)[] = [];
@@ -480,19 +487,19 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     }
     return new Response("served");
   };
-  scenario("connections above their bound are not served", untilReleased, async (connect, listener) => {
+  scenario("connections above the limit are not served", untilReleased, async (connect, listener) => {
     const held = [connect(), connect()];
     for (const client of held) client.send(GET);
     while (listener.openRequests() < 2) await new Promise((resolve) => setImmediate(resolve));
     const third = connect();
     third.send(GET);
     await third.closed;
-    assert.ok(third.text === "" || (!made.countsConnections && third.status === 503), third.text);
+    assert.ok(third.text === "" || (!server.countsConnections && third.status === 503), third.text);
     for (const free of waits) free();
     await Promise.all(held.map((client) => client.until("served")));
     for (const client of held) client.end();
     await Promise.all(held.map((client) => client.closed));
-    // The server may learn of it later than its peer.
+    // The server may notice the close later than the client.
     let fourth = connect();
     fourth.send("GET /free HTTP/1.1\r\nHost: a\r\n\r\n");
     while (await Promise.race([fourth.closed.then(() => true), fourth.until("served").then(() => false, () => true)])) {
@@ -501,9 +508,9 @@ export function describeHttpServer(name: string, made: HttpServerUnderTest): voi
     }
   }, { connectionsMax: 2 });
 
-  test(`${name}: a port that is taken is address_in_use`, async () => {
-    const first = await made.httpServer.listen({ host: "127.0.0.1", port: 0 }, echo, OPTIONS);
-    await assert.rejects(made.httpServer.listen(first.address, echo, OPTIONS), { code: "address_in_use" });
+  test(`${name}: listen() fails with address_in_use for an occupied port`, async () => {
+    const first = await server.httpServer.listen({ host: "127.0.0.1", port: 0 }, echo, OPTIONS);
+    await assert.rejects(server.httpServer.listen(first.address, echo, OPTIONS), { code: "address_in_use" });
     await first.stop(0);
   });
 }

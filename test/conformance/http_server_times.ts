@@ -1,4 +1,4 @@
-/** What an `HttpServer` must do about time. The scenarios wait for time-outs, so they run at once. */
+/** Conformance suite for the timeouts of `HttpServer`. The scenarios wait in real time, so they run concurrently. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { HttpServer } from "../../src/platform/http_server.ts";
@@ -8,13 +8,13 @@ import { GET, postHead, type RawClient } from "./raw_client.ts";
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-const waitThenAnswer: Handler = async (_, context) => {
+const waitThenRespond: Handler = async (_, context) => {
   context.keepOpen();
   await sleep(4_000);
   return new Response("waited");
 };
 
-/** A part every 700 ms. */
+/** Sends one chunk every 700 ms. */
 const countdown: Handler = (_, context) => {
   context.keepOpen();
   let left = 5;
@@ -31,7 +31,7 @@ const countdown: Handler = (_, context) => {
   );
 };
 
-/** One piece, then nothing for longer than a reader may stall: a quiet stream is not a stalled one. */
+/** Sends one chunk, then idles for longer than the stall timeout. An idle stream must not count as stalled. */
 const quietStream: Handler = (_, context) => {
   context.keepOpen();
   const texts = ["first", "second"];
@@ -51,7 +51,7 @@ function stalledReader(): Scenario {
   let whenCancelled: () => void = () => {};
   const cancelled = new Promise<void>((resolve) => whenCancelled = resolve);
   return {
-    title: "a stream whose reader takes nothing is cut",
+    title: "a stream is aborted if the client stops reading",
     handler: (_, context) => {
       context.keepOpen();
       return new Response(
@@ -71,9 +71,9 @@ function stalledReader(): Scenario {
   };
 }
 
-/** Larger than what the system's buffers take. */
-const stalledWholeAnswer: Scenario = {
-  title: "a large answer of a long poll whose reader takes nothing is cut",
+/** The response is larger than the kernel's socket buffers. */
+const stalledLargeResponse: Scenario = {
+  title: "a large long-poll response is aborted if the client stops reading",
   handler: (_, context) => {
     context.keepOpen();
     return new Response(new Uint8Array(24 * 1024 * 1024));
@@ -90,9 +90,9 @@ const stalledWholeAnswer: Scenario = {
   },
 };
 
-/** Takes a part every 300 ms, for longer than the bound: slow, but never still. The bound leaves a loaded machine room. */
+/** Reads every 300 ms, for longer in total than the stall timeout. The timeout leaves a margin for a loaded machine. */
 const slowReader: Scenario = {
-  title: "a reader that is slow but takes is not cut",
+  title: "a slow client that keeps reading is not disconnected",
   options: { writeStallMsMax: 2_000 },
   handler: (_, context) => {
     context.keepOpen();
@@ -108,14 +108,14 @@ const slowReader: Scenario = {
       client.resume();
       await client.untilChars(client.text.length + 2 * 1024 * 1024, wantedChars);
     }
-    assert.ok(client.text.length >= wantedChars, `cut after ${client.text.length} bytes`);
+    assert.ok(client.text.length >= wantedChars, `closed after ${client.text.length} bytes`);
   },
 };
 
-/** New ones for each server: some have a state of their own. */
+/** Creates fresh scenarios for each server, because some are stateful. */
 const scenarios = (): readonly Scenario[] => [
   {
-    title: "a head that drips and a connection without a request are cut",
+    title: "slow headers and idle connections time out",
     handler: echo,
     run: async (connect) => {
       const [slow, idle, used] = [connect(), connect(), connect()];
@@ -129,7 +129,7 @@ const scenarios = (): readonly Scenario[] => [
     },
   },
   {
-    title: "a body that does not arrive in time fails, small or large",
+    title: "an incomplete body of any size times out",
     handler: echo,
     run: async (connect) => {
       const started = Date.now();
@@ -141,11 +141,11 @@ const scenarios = (): readonly Scenario[] => [
       });
       await Promise.all(clients.map((client) => client.closed));
       for (const client of clients) assert.ok(client.status === 0 || client.status >= 400, client.text);
-      assert.ok(Date.now() - started >= 900, "cut before its time");
+      assert.ok(Date.now() - started >= 900, "closed before the timeout");
     },
   },
   {
-    title: "a body that drips fails in its time",
+    title: "a slowly sent body times out",
     handler: echo,
     run: async (connect) => {
       const clients = ["Content-Length: 1000", "Content-Length: 100000"].map((header) => {
@@ -160,21 +160,21 @@ const scenarios = (): readonly Scenario[] => [
     },
   },
   {
-    title: "a request that is kept open outlives the idle time",
-    handler: waitThenAnswer,
+    title: "a keepOpen request outlives the idle timeout",
+    handler: waitThenRespond,
     run: async (connect) => {
       const client = connect();
       client.send(GET);
       await client.until("waited");
       client.send(GET);
       await client.until("waited", 2);
-      // And the idle time counts again behind it.
+      // The idle timeout applies again afterward.
       await client.closed;
     },
     options: { idleMsMax: 1_000 },
   },
   {
-    title: "a request that is not kept open is cut",
+    title: "a request without keepOpen times out",
     handler: () => new Promise(() => {}),
     run: async (connect) => {
       const client = connect();
@@ -185,7 +185,7 @@ const scenarios = (): readonly Scenario[] => [
     options: { idleMsMax: 1_000 },
   },
   {
-    title: "a stream's parts come as they are made and may take long",
+    title: "stream chunks are sent as they are produced, however slowly",
     handler: countdown,
     run: async (connect) => {
       const client = connect();
@@ -198,7 +198,7 @@ const scenarios = (): readonly Scenario[] => [
     options: { idleMsMax: 1_000 },
   },
   {
-    title: "a stream that is quiet for longer than a stall goes on",
+    title: "a stream may idle for longer than the stall timeout",
     handler: quietStream,
     run: async (connect) => {
       const client = connect();
@@ -208,40 +208,40 @@ const scenarios = (): readonly Scenario[] => [
     options: { idleMsMax: 1_000 },
   },
   {
-    title: "a connection that rests between two requests is not cut before its time",
+    title: "an idle keep-alive connection is not closed early",
     handler: echo,
     run: async (connect) => {
       const clients: RawClient[] = [];
-      const restedMs: number[] = [];
-      // Some servers look for idle connections every few seconds: one of these rests just before a look.
+      const idleMs: number[] = [];
+      // Some servers check for idle connections every few seconds. One of these goes idle just before a check.
       for (let count = 0; count < 8; count++) {
         const client = connect();
         clients.push(client);
-        // Not from the answer on: a busy machine may show it to the client long after it was sent.
-        const restsSince = performance.now();
+        // Measure from before the request, because a busy machine may deliver the response long after it was sent.
+        const idleSince = performance.now();
         client.send(GET);
         await client.until(`"path":"/a"`);
-        void client.closed.then(() => restedMs.push(performance.now() - restsSince));
+        void client.closed.then(() => idleMs.push(performance.now() - idleSince));
         await sleep(500);
       }
       await Promise.all(clients.map((client) => client.closed));
-      assert.ok(Math.min(...restedMs) >= 5_000, `cut after ${restedMs.map(Math.round).join(", ")} ms`);
+      assert.ok(Math.min(...idleMs) >= 5_000, `closed after ${idleMs.map(Math.round).join(", ")} ms`);
     },
     options: { idleMsMax: 5_000 },
   },
   stalledReader(),
-  stalledWholeAnswer,
+  stalledLargeResponse,
   slowReader,
 ];
 
-/** A server that the scenarios run against; with `tls` it serves and speaks `https`. */
+/** A server to run the scenarios against, over HTTPS if `tls` is set. */
 export interface TimedServer {
   readonly name: string;
   readonly httpServer: HttpServer;
   readonly tls?: ServedTls;
 }
 
-/** One test for all: each scenario waits, so all of them wait at the same time. */
+/** Runs all scenarios in one test, so that their waits overlap. */
 export function describeHttpServerTimes(servers: readonly TimedServer[]): void {
   const names = servers.map(({ name }) => name).join(" and ");
   test(`${names}: ${scenarios().map(({ title }) => title).join("; ")}`, { timeout: HANG_MS_MAX }, async () => {

@@ -1,4 +1,4 @@
-/** What every `KeyValueStore` must do. A store's test gives a maker of empty stores. */
+/** Conformance suite for `KeyValueStore`. Each store's test supplies a factory for empty stores. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type ErrorCode, SentinelError } from "../../src/base/errors.ts";
@@ -10,7 +10,7 @@ import { bytesOf, pairsOf, putText, valueOf } from "../storage/lsm_fixture.ts";
 
 export interface StoreUnderTest extends AsyncDisposable {
   readonly store: KeyValueStore;
-  /** Moves what is in memory to wherever the store keeps it for good; nothing for a store without such a place. */
+  /** Flushes in-memory data to the store's permanent storage. A no-op for a store that has none. */
   settle(): Promise<void>;
 }
 
@@ -23,14 +23,14 @@ async function rejectsWith(code: ErrorCode, work: () => unknown): Promise<void> 
 }
 
 export function describeKeyValueStore(name: string, open: () => Promise<StoreUnderTest>): void {
-  const scenario = (title: string, run: (store: KeyValueStore, made: StoreUnderTest) => Promise<void>): void => {
+  const scenario = (title: string, run: (store: KeyValueStore, fixture: StoreUnderTest) => Promise<void>): void => {
     test(`${name}: ${title}`, async () => {
-      await using made = await open();
-      await run(made.store, made);
+      await using fixture = await open();
+      await run(fixture.store, fixture);
     });
   };
 
-  scenario("get() finds what was put last, and nothing that was deleted", async (store, made) => {
+  scenario("get() returns the latest value, and null for a deleted key", async (store, fixture) => {
     await putText(store, "a", "1");
     await putText(store, "b", "2");
     await putText(store, "a", "3");
@@ -41,21 +41,21 @@ export function describeKeyValueStore(name: string, open: () => Promise<StoreUnd
       assert.equal(await valueOf(store, "b"), null);
       assert.equal(await valueOf(store, "never"), null);
       assert.equal(await valueOf(store, "c"), null);
-      await made.settle();
+      await fixture.settle();
     }
     await putText(store, "b", "4");
     assert.equal(await valueOf(store, "b"), "4");
   });
 
-  scenario("a value may be empty, and is not nothing", async (store, made) => {
+  scenario("an empty value is distinct from a missing key", async (store, fixture) => {
     await store.put(bytesOf("k"), new Uint8Array(0));
     assert.deepEqual(await store.get(bytesOf("k")), new Uint8Array(0));
-    await made.settle();
+    await fixture.settle();
     assert.deepEqual(await store.get(bytesOf("k")), new Uint8Array(0));
     assert.deepEqual(await pairsOf(store), ["k="]);
   });
 
-  scenario("bytes that are given may change afterwards, and so may those that are returned", async (store, made) => {
+  scenario("callers may modify the buffers that they pass in and get back", async (store, fixture) => {
     const key = bytesOf("key");
     const value = bytesOf("value");
     await store.put(key, value);
@@ -71,12 +71,12 @@ export function describeKeyValueStore(name: string, open: () => Promise<StoreUnd
       pair.value.fill(0);
       assert.equal(await scan.next(), null);
       assert.deepEqual(await pairsOf(store), ["key=value"]);
-      await made.settle();
+      await fixture.settle();
     }
     assert.equal(await valueOf(store, "key"), "value");
   });
 
-  scenario("scan() goes in the order of unsigned bytes, both ways, within its bounds", async (store, made) => {
+  scenario("scan() orders keys as unsigned bytes, in both directions and within its bounds", async (store, fixture) => {
     const keys = [
       [0],
       [0, 0],
@@ -114,11 +114,11 @@ export function describeKeyValueStore(name: string, open: () => Promise<StoreUnd
           }
         }
       }
-      await made.settle();
+      await fixture.settle();
     }
   });
 
-  scenario("scan() with bounds that are no keys, or the wrong way round", async (store) => {
+  scenario("scan() handles bounds that are not keys and inverted bounds", async (store) => {
     for (const key of ["b", "d", "f"]) await putText(store, key, key);
     assert.deepEqual(await pairsOf(store, { from: bytesOf("a"), to: bytesOf("e") }), ["b=b", "d=d"]);
     assert.deepEqual(await pairsOf(store, { from: bytesOf("c"), to: bytesOf("z"), reverse: true }), ["f=f", "d=d"]);
@@ -127,7 +127,7 @@ export function describeKeyValueStore(name: string, open: () => Promise<StoreUnd
     assert.deepEqual(await pairsOf(store, { from: bytesOf("b"), to: bytesOf("b") }), []);
   });
 
-  scenario("write() does all of a batch, in its order", async (store) => {
+  scenario("write() applies a batch completely and in order", async (store) => {
     await putText(store, "a", "0");
     const batch = new WriteBatch().put(bytesOf("a"), bytesOf("1")).put(bytesOf("b"), bytesOf("2"))
       .delete(bytesOf("a")).put(bytesOf("c"), bytesOf("3")).put(bytesOf("c"), bytesOf("4"));
@@ -139,7 +139,7 @@ export function describeKeyValueStore(name: string, open: () => Promise<StoreUnd
     assert.deepEqual(await pairsOf(store), ["c=4"]);
   });
 
-  scenario("snapshot() sees its moment for get() and scan(), until it is released", async (store, made) => {
+  scenario("snapshot() gives get() and scan() a fixed view until it is released", async (store, fixture) => {
     await putText(store, "a", "1");
     await putText(store, "b", "1");
     const first = store.snapshot();
@@ -156,7 +156,7 @@ export function describeKeyValueStore(name: string, open: () => Promise<StoreUnd
       assert.equal(new TextDecoder().decode((await store.get(bytesOf("b"), first))!), "1");
       assert.equal(await store.get(bytesOf("b"), second), null);
       assert.equal(await store.get(bytesOf("c"), second), null);
-      await made.settle();
+      await fixture.settle();
     }
     assert.equal(store.stats().snapshots, 2);
     first.release();
@@ -164,11 +164,11 @@ export function describeKeyValueStore(name: string, open: () => Promise<StoreUnd
     assert.equal(store.stats().snapshots, 1);
     assert.deepEqual(await pairsOf(store, { snapshot: second }), ["a=2"]);
     second.release();
-    await made.settle();
+    await fixture.settle();
     assert.deepEqual(await pairsOf(store), ["a=3", "b=3", "c=3"]);
   });
 
-  scenario("a scan that is open sees its moment, and writers go on", async (store, made) => {
+  scenario("an open scan has a fixed view and does not block writers", async (store, fixture) => {
     for (let number = 0; number < 50; number++) await putText(store, `k${String(number).padStart(2, "0")}`, "old");
     const scan = store.scan();
     const found: string[] = [];
@@ -177,7 +177,7 @@ export function describeKeyValueStore(name: string, open: () => Promise<StoreUnd
       found.push(new TextDecoder().decode(pair!.value));
       await putText(store, `k${String(number + 1).padStart(2, "0")}`, "new");
       await store.delete(bytesOf(`k${String(49 - number).padStart(2, "0")}`));
-      if (number === 20) await made.settle();
+      if (number === 20) await fixture.settle();
     }
     assert.deepEqual(found, Array.from({ length: 50 }, () => "old"));
     assert.equal(await scan.next(), null);
@@ -186,8 +186,8 @@ export function describeKeyValueStore(name: string, open: () => Promise<StoreUnd
   });
 
   scenario(
-    "discardRange() leaves everything outside, and nothing inside once the range is deleted",
-    async (store, made) => {
+    "discardRange() preserves keys outside the range, and deleteRange() then empties the range",
+    async (store, fixture) => {
       for (let at = 0; at < 60; at++) await putText(store, `${"abc"[at % 3]}${at}`, "v".repeat(50));
       await store.deleteRange({ from: bytesOf("b1"), to: bytesOf("b2") });
       const expected = (await pairsOf(store)).filter((pair) => !pair.startsWith("b"));
@@ -198,26 +198,26 @@ export function describeKeyValueStore(name: string, open: () => Promise<StoreUnd
       assert.deepEqual(await pairsOf(store), expected);
       await putText(store, "b", "again");
       assert.equal(await valueOf(store, "b"), "again");
-      await made.settle();
+      await fixture.settle();
       assert.equal(await valueOf(store, "b"), "again");
     },
   );
 
-  scenario("deleteRange() removes a range and nothing else", async (store, made) => {
+  scenario("deleteRange() removes a range and nothing else", async (store, fixture) => {
     for (const key of "abcdef") await putText(store, key, key);
-    await made.settle();
+    await fixture.settle();
     await putText(store, "cc", "new");
     assert.equal(await store.deleteRange({ from: bytesOf("b"), to: bytesOf("d") }), 3);
     assert.deepEqual(await pairsOf(store), ["a=a", "d=d", "e=e", "f=f"]);
     assert.equal(await store.deleteRange({ from: bytesOf("b"), to: bytesOf("d") }), 0);
     assert.equal(await store.deleteRange({ to: bytesOf("b") }), 1);
-    await made.settle();
+    await fixture.settle();
     assert.deepEqual(await pairsOf(store), ["d=d", "e=e", "f=f"]);
     assert.equal(await store.deleteRange({}), 3);
     assert.deepEqual(await pairsOf(store), []);
   });
 
-  scenario("keys and values beyond their limits are refused and change nothing", async (store) => {
+  scenario("keys and values outside the size limits are rejected without effect", async (store) => {
     const key = bytesOf("k");
     await rejectsWith("invalid_parameter", () => store.put(new Uint8Array(0), key));
     await rejectsWith("invalid_parameter", () => store.delete(new Uint8Array(0)));
@@ -230,7 +230,7 @@ export function describeKeyValueStore(name: string, open: () => Promise<StoreUnd
     assert.deepEqual(await store.get(long), long);
   });
 
-  scenario("values of all sizes come back whole", async (store, made) => {
+  scenario("values of all sizes round-trip", async (store, fixture) => {
     const random = new SeededRandom(5);
     const sizes = [0, 1, 47, 48, 49, 4_000, 4_095, 4_096, 4_097, 8_170, 8_192, 65_536, 300_000];
     const values = sizes.map((size) => random.bytes(size));
@@ -240,11 +240,11 @@ export function describeKeyValueStore(name: string, open: () => Promise<StoreUnd
         const found = await store.get(bytesOf(`v${at}`));
         assert.ok(found !== null && Buffer.compare(found, value) === 0, `${sizes[at]} bytes`);
       }
-      await made.settle();
+      await fixture.settle();
     }
   });
 
-  scenario("close() can be called twice; then reads and writes fail", async (store) => {
+  scenario("close() is idempotent, and later reads and writes fail", async (store) => {
     await putText(store, "a", "1");
     const scan = store.scan();
     await Promise.all([store.close(), store.close()]);

@@ -1,4 +1,4 @@
-/** What compaction does and leaves, case by case, in every engine. */
+/** Conformance suite for log compaction, run against every storage engine. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { rebuiltBatch } from "../../src/records/rebuild_batch.ts";
@@ -35,7 +35,7 @@ export const settingsOf = (settings: Partial<LogSettings>): LogSettings => ({
   ...settings,
 });
 
-/** `k=v k2= k3=x`: a batch of three records, the second a tombstone. */
+/** Appends a batch. For example, `k=v k2= k3=x` is three records, of which the second is a tombstone. */
 export async function append(log: PartitionLog, text: string, options: BatchOptions = {}): Promise<Uint8Array> {
   const records = text.split(" ").map((part) => {
     const [key, value] = part.split("=");
@@ -44,7 +44,7 @@ export async function append(log: PartitionLog, text: string, options: BatchOpti
   return await store(log, await keyedBatch(records, options));
 }
 
-/** Seals what is there: the next batch goes into another segment. */
+/** Seals the active segment by appending a batch to a new one. */
 export async function seal(log: PartitionLog, settings: Partial<LogSettings>): Promise<void> {
   log.configure({ ...settingsOf(settings), segmentBytes: 1 });
   await append(log, "seal=1");
@@ -60,21 +60,24 @@ export const lines = async (log: PartitionLog): Promise<string[]> => (await reco
 export const shape = ({ baseOffset, lastOffset, recordCount }: RecordBatch): string =>
   `${baseOffset}–${lastOffset}: ${recordCount}`;
 
-/** `open` gives a new log with these settings, over a clock that lets whoever only gives way go on. */
+/**
+ * `open` returns a new log with these settings. Its clock must run zero-delay timers, so that work that yields
+ * continues.
+ */
 export function describeLogCompaction(name: string, open: (settings: LogSettings) => Promise<LogUnderTest>): void {
   const scenario = (
     title: string,
     settings: Partial<LogSettings>,
-    run: (log: PartitionLog, made: LogUnderTest) => Promise<void>,
+    run: (log: PartitionLog, fixture: LogUnderTest) => Promise<void>,
   ): void => {
     test(`${name}: ${title}`, async () => {
-      await using made = await open(settingsOf(settings));
-      await run(made.log, made);
+      await using fixture = await open(settingsOf(settings));
+      await run(fixture.log, fixture);
     });
   };
 
   scenario(
-    "the newest record of each key stays, at its offset, and batches keep their ranges",
+    "compaction keeps the newest record of each key at its offset and preserves batch ranges",
     ONE_BATCH_EACH,
     async (log) => {
       await append(log, "a=1 b=1 a=2");
@@ -84,19 +87,19 @@ export function describeLogCompaction(name: string, open: (settings: LogSettings
       const result = await compact(log);
       assert.deepEqual([result.outcome, result.compactedOffset, result.removedRecords], ["compacted", 8, 4]);
       assert.deepEqual(await lines(log), ["3 c=1", "4 b=2", "6 d=1", "7 a=4", "8 active=1"]);
-      // The first batch lost everything; it ends its segment, which must end where the next begins.
+      // The emptied first batch stays because it is last in its segment, which must end where the next one starts.
       assert.deepEqual((await readAll(log)).map(shape), ["0–2: 0", "3–4: 2", "5–7: 2", "8–8: 1"]);
     },
   );
 
   scenario(
-    "a compressed batch that nobody can read stays as it is, and takes no other record away",
+    "compaction keeps an unreadable compressed batch, which supersedes no other record",
     MERGING,
     async (log) => {
       await append(log, "a=1 b=1 c=1");
       const good = await keyedBatch([{ key: "a", value: "2" }, { key: "b", value: "2" }], { codec: "gzip" });
       const { maxTimestamp } = good;
-      // Of garbage; and of fewer records than it says.
+      // One batch contains garbage, and the other has a wrong record count.
       const garbage = new Uint8Array(20).fill(0x41);
       const bad = [
         rebuiltBatch(good, { payload: garbage, recordCount: 2, maxTimestamp }),
@@ -115,7 +118,7 @@ export function describeLogCompaction(name: string, open: (settings: LogSettings
     },
   );
 
-  scenario("a read in a gap gives the next batch, and a search by time sees no emptied batch", {
+  scenario("a read in a gap returns the next batch, and a timestamp lookup skips emptied batches", {
     ...ONE_BATCH_EACH,
     segmentBytes: 1_000,
   }, async (log) => {
@@ -129,18 +132,22 @@ export function describeLogCompaction(name: string, open: (settings: LogSettings
     assert.equal((await log.batchForTimestamp(6_000, 4))?.baseOffset, 2);
   });
 
-  scenario("nothing at or above the bound is compacted, nor supersedes anything", ONE_BATCH_EACH, async (log) => {
-    for (const text of ["a=1", "a=2", "a=3", "b=1"]) await append(log, text);
-    assert.equal((await compact(log, NOW_MS, 2)).compactedOffset, 2);
-    assert.deepEqual(await lines(log), ["1 a=2", "2 a=3", "3 b=1"]);
-    // The active segment is never compacted: nothing is left below the end.
-    assert.equal((await compact(log)).compactedOffset, 3);
-    assert.deepEqual(await lines(log), ["2 a=3", "3 b=1"]);
-    assert.equal((await compact(log)).outcome, "nothing");
-  });
+  scenario(
+    "records at or above the compaction bound are neither compacted nor supersede others",
+    ONE_BATCH_EACH,
+    async (log) => {
+      for (const text of ["a=1", "a=2", "a=3", "b=1"]) await append(log, text);
+      assert.equal((await compact(log, NOW_MS, 2)).compactedOffset, 2);
+      assert.deepEqual(await lines(log), ["1 a=2", "2 a=3", "3 b=1"]);
+      // The active segment is never compacted, so the pass stops before the log end.
+      assert.equal((await compact(log)).compactedOffset, 3);
+      assert.deepEqual(await lines(log), ["2 a=3", "3 b=1"]);
+      assert.equal((await compact(log)).outcome, "nothing");
+    },
+  );
 
   scenario(
-    "a tombstone stays for delete.retention.ms after its first pass, as KIP-534 has it, then it goes",
+    "a tombstone is removed delete.retention.ms after its first pass (KIP-534)",
     ONE_BATCH_EACH,
     async (log) => {
       await append(log, "a=1");
@@ -150,7 +157,7 @@ export function describeLogCompaction(name: string, open: (settings: LogSettings
       assert.deepEqual(await lines(log), ["1 a=", "2 b=1", "3 c=1"]);
       const [tombstoned] = await log.read(1, { maxBytes: 1, upTo: 4 });
       assert.equal(tombstoned!.deleteHorizonMs, NOW_MS + 1_000);
-      // The deltas count from the horizon now; the records' own times are what they were.
+      // The deltas are now relative to the delete horizon, but the record timestamps are unchanged.
       assert.deepEqual((await recordsOf([tombstoned!])).map(({ timestamp }) => timestamp), [NOW_MS, NOW_MS]);
       await append(log, "d=1");
       await compact(log, NOW_MS + 999);
@@ -162,21 +169,21 @@ export function describeLogCompaction(name: string, open: (settings: LogSettings
   );
 
   scenario(
-    "neighbours become one segment, as large as segment.bytes, and read on after a restart",
+    "compaction merges adjacent segments up to segment.bytes, and the result survives a restart",
     ONE_BATCH_EACH,
-    async (log, made) => {
+    async (log, fixture) => {
       for (let round = 0; round < 20; round++) await append(log, `k${round % 3}=${round}`);
       log.configure(settingsOf({ ...MERGING, segmentBytes: 600 }));
       await compact(log);
       const expected = ["16 k1=16", "17 k2=17", "18 k0=18", "19 k1=19"];
       assert.deepEqual(await lines(log), expected);
-      const again = await made.reopen();
+      const again = await fixture.reopen();
       assert.deepEqual(await lines(again), expected);
       assert.equal(await again.compaction!.need(boundsOf(20)), null);
     },
   );
 
-  scenario("compressed batches are opened, and written again in their codec", ONE_BATCH_EACH, async (log) => {
+  scenario("compaction rewrites compressed batches with their original codec", ONE_BATCH_EACH, async (log) => {
     for (const codec of ["gzip", "snappy", "lz4", "zstd"] as const) await append(log, `a=1 ${codec}=1 a=2`, { codec });
     await append(log, "active=1");
     await compact(log);
@@ -185,7 +192,7 @@ export function describeLogCompaction(name: string, open: (settings: LogSettings
   });
 
   scenario(
-    "the last batch of a producer that is alive survives without records, with its sequence",
+    "the last batch of an active producer is kept as an empty batch with its sequence",
     MERGING,
     async (log) => {
       await append(log, "a=1 b=1", { producerId: 7n });
@@ -199,7 +206,7 @@ export function describeLogCompaction(name: string, open: (settings: LogSettings
     },
   );
 
-  scenario("records of aborted transactions go and supersede nothing; markers stay", MERGING, async (log) => {
+  scenario("aborted transactional records are removed and supersede nothing", MERGING, async (log) => {
     await append(log, "a=kept b=old");
     await append(log, "a=aborted", { producerId: 5n, isTransactional: true });
     await append(log, "b=new", { producerId: 6n, isTransactional: true });
@@ -209,14 +216,14 @@ export function describeLogCompaction(name: string, open: (settings: LogSettings
     assert.deepEqual(await lines(log), ["0 a=kept", "3 b=new", "4 seal=1"]);
   });
 
-  scenario("records without a key, from before the topic was compacted, go", MERGING, async (log) => {
+  scenario("keyless records from before the topic was compacted are removed", MERGING, async (log) => {
     await append(log, "=1 a=1 =2");
     await seal(log, MERGING);
     assert.equal((await compact(log)).removedRecords, 2);
     assert.deepEqual(await lines(log), ["1 a=1", "3 seal=1"]);
   });
 
-  scenario("need(): the dirty part, the lags, the ratio", ONE_BATCH_EACH, async (log) => {
+  scenario("need() accounts for dirty bytes, compaction lags and the dirty ratio", ONE_BATCH_EACH, async (log) => {
     const compaction = (change: Partial<typeof COMPACTION>): void =>
       log.configure(settingsOf({ ...ONE_BATCH_EACH, compaction: { ...COMPACTION, ...change } }));
     for (const [text, timestamp] of [["a", 100], ["b", 200], ["c", 300], ["d", 400]] as const) {
@@ -227,9 +234,9 @@ export function describeLogCompaction(name: string, open: (settings: LogSettings
     assert.deepEqual([(await need(0))!.dirtyRatio, (await need(0))!.isDue], [1, false]);
     compaction({ dirtyRatioMin: 0.99 });
     assert.ok((await need(0))!.isDue);
-    const whole = (await need(0))!.dirtyBytes;
+    const allDirtyBytes = (await need(0))!.dirtyBytes;
     compaction({ lagMsMin: 150 });
-    assert.equal((await need(350))!.dirtyBytes, whole / 3 * 2);
+    assert.equal((await need(350))!.dirtyBytes, allDirtyBytes / 3 * 2);
     assert.equal(await need(240), null);
     compaction({ dirtyRatioMin: 1, lagMsMax: 50 });
     assert.equal((await need(150))!.isDue, false);
@@ -239,7 +246,7 @@ export function describeLogCompaction(name: string, open: (settings: LogSettings
   });
 
   scenario(
-    "a trim ends a pass too",
+    "trimming stops a running compaction pass",
     ONE_BATCH_EACH,
     async (log) => {
       for (let round = 0; round < 6; round++) await append(log, `k=${round}`);
@@ -253,7 +260,7 @@ export function describeLogCompaction(name: string, open: (settings: LogSettings
 
   const KEPT_A_SECOND = { ...ONE_BATCH_EACH, retentionMs: 1_000 };
 
-  scenario("retention goes by the records where their batches say no newest time", KEPT_A_SECOND, async (log) => {
+  scenario("retention uses record timestamps if a batch has no maximum timestamp", KEPT_A_SECOND, async (log) => {
     for (const timestamp of [100, 200, 5_000]) {
       const batch = await keyedBatch([{ key: "a", value: "1", timestamp }], { codec: "gzip" });
       const { payload, recordCount } = batch;
@@ -265,7 +272,7 @@ export function describeLogCompaction(name: string, open: (settings: LogSettings
     assert.equal(log.startOffset, 2);
   });
 
-  scenario("records without any time go when retention has known them for its time", KEPT_A_SECOND, async (log) => {
+  scenario("retention ages records without timestamps from when it first saw them", KEPT_A_SECOND, async (log) => {
     const untimed = () => keyedBatch([{ key: "a", value: "1", timestamp: -1 }]);
     for (let round = 0; round < 3; round += 1) await store(log, await untimed());
     await log.applyRetention(5_000);
@@ -273,7 +280,7 @@ export function describeLogCompaction(name: string, open: (settings: LogSettings
     assert.equal(log.startOffset, 0);
     await store(log, await untimed());
     await log.applyRetention(6_001);
-    // The last one came later than the others.
+    // The last record was appended later than the others.
     assert.equal(log.startOffset, 3);
     await log.applyRetention(7_001);
     assert.equal(log.startOffset, 3);
@@ -281,7 +288,7 @@ export function describeLogCompaction(name: string, open: (settings: LogSettings
     assert.equal(log.startOffset, 4);
   });
 
-  scenario("retention takes a segment that holds nothing but an emptied batch with the next one that goes", {
+  scenario("retention deletes a segment with only an emptied batch together with the next expired one", {
     ...ONE_BATCH_EACH,
     retentionMs: 1_000,
   }, async (log) => {

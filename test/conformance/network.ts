@@ -1,4 +1,4 @@
-/** What every `Network` must do. */
+/** Conformance suite for `Network`. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
@@ -14,7 +14,7 @@ interface Pair extends AsyncDisposable {
   readonly listener: Listener;
 }
 
-/** With it, all connections of the suite are encrypted. */
+/** If given, all connections of the suite use TLS. */
 export interface NetworkTls {
   readonly identity: () => ServerIdentity;
   readonly client: ClientTls;
@@ -38,7 +38,7 @@ async function connectPair(network: Network, tls?: NetworkTls): Promise<Pair> {
   };
 }
 
-/** Reads `count` bytes, or up to the peer's end. */
+/** Reads `count` bytes, or fewer if the peer closes first. */
 async function readBytes(connection: Connection, count: number): Promise<Uint8Array> {
   const bytes = new Uint8Array(count);
   let at = 0;
@@ -60,7 +60,7 @@ export function describeNetwork(name: string, network: Network, tls?: NetworkTls
     });
   };
 
-  scenario("slices arrive in order, whatever their size", async ({ client, server }) => {
+  scenario("slices of any size arrive in order", async ({ client, server }) => {
     const sizes = [0, 1, 65_536, 3, 0, 65_535, 65_537, 1_000_000, 5, 5, 5, 300_000];
     const slices = sizes.map((size, index) => pattern(index * 1000, size));
     const total = sizes.reduce((sum, size) => sum + size, 0);
@@ -72,7 +72,7 @@ export function describeNetwork(name: string, network: Network, tls?: NetworkTls
     }
   });
 
-  scenario("what is read after a chunk was given back is what was sent", async ({ client, server }) => {
+  scenario("recycle() does not corrupt later reads", async ({ client, server }) => {
     const sent = pattern(7, 3_000_000);
     const writing = client.write([sent]);
     for (let at = 0; at < sent.length;) {
@@ -85,7 +85,7 @@ export function describeNetwork(name: string, network: Network, tls?: NetworkTls
     await writing;
   });
 
-  scenario("a chunk that was not given back stays as it is, also after the end", async ({ client, server }) => {
+  scenario("a chunk that was not recycled stays intact, even after close()", async ({ client, server }) => {
     const sent = pattern(8, 2_000_000);
     const writing = client.write([sent]);
     const kept: Uint8Array[] = [];
@@ -109,7 +109,7 @@ export function describeNetwork(name: string, network: Network, tls?: NetworkTls
     }
   });
 
-  scenario("many small writes arrive as one stream, in both directions at once", async ({ client, server }) => {
+  scenario("many small writes arrive as one stream in both directions concurrently", async ({ client, server }) => {
     const send = async (connection: Connection): Promise<void> => {
       for (let index = 0; index < 500; index++) {
         await connection.write([pattern(index * 10, 4), pattern(index * 10 + 4, 6)]);
@@ -125,7 +125,7 @@ export function describeNetwork(name: string, network: Network, tls?: NetworkTls
     assert.deepEqual(back, pattern(0, 5000));
   });
 
-  scenario("what read() gave stays as it is while more arrives", async ({ client, server }) => {
+  scenario("a chunk from read() stays intact while more data arrives", async ({ client, server }) => {
     const chunks: Uint8Array[] = [];
     for (let index = 0; index < 50; index++) {
       await client.write([new Uint8Array(20_000).fill(index)]);
@@ -142,7 +142,7 @@ export function describeNetwork(name: string, network: Network, tls?: NetworkTls
     }
   });
 
-  scenario("a writer waits for a reader that does not read, and loses nothing", async ({ client, server }) => {
+  scenario("write() applies backpressure without losing data", async ({ client, server }) => {
     const total = 64 * 1024 * 1024;
     const chunk = new Uint8Array(1024 * 1024);
     let written = 0;
@@ -152,17 +152,17 @@ export function describeNetwork(name: string, network: Network, tls?: NetworkTls
         written += chunk.length;
       }
     })();
-    // What the writer got rid of stands still once the buffers of the operating system are full.
+    // Writes stop making progress once the operating system's buffers are full.
     for (let before = -1, same = 0; same < 20; same = written === before ? same + 1 : 0) {
       before = written;
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
-    assert.ok(written < total / 2, `${written} bytes were taken that nobody read`);
+    assert.ok(written < total / 2, `${written} bytes were accepted without being read`);
     assert.equal((await readBytes(server, total)).length, total);
     await writing;
   });
 
-  scenario("close() is read as the end, after what was sent before it", async ({ client, server }) => {
+  scenario("the peer reads end of stream after all data sent before close()", async ({ client, server }) => {
     await client.write([pattern(0, 200_000)]);
     client.close();
     assert.deepEqual(await readBytes(server, 1_000_000), pattern(0, 200_000));
@@ -180,7 +180,7 @@ export function describeNetwork(name: string, network: Network, tls?: NetworkTls
     await rejectsWith("closed", client.write([new Uint8Array(1)]));
   });
 
-  scenario("close() ends a write that waits", async ({ client }) => {
+  scenario("close() fails a pending write", async ({ client }) => {
     const writing = client.write([new Uint8Array(64 * 1024 * 1024)]);
     const failed = assert.rejects(writing);
     await new Promise((resolve) => setTimeout(resolve, 20));
@@ -188,7 +188,7 @@ export function describeNetwork(name: string, network: Network, tls?: NetworkTls
     await failed;
   });
 
-  scenario("writing to a peer that is gone fails", async ({ client, server }) => {
+  scenario("writing to a closed peer fails with connection_reset", async ({ client, server }) => {
     server.close({ abort: true });
     await assert.rejects(async () => {
       for (let index = 0; index < 1000; index++) {
@@ -204,23 +204,26 @@ export function describeNetwork(name: string, network: Network, tls?: NetworkTls
     assert.notEqual(server.peer, client.peer);
   });
 
-  scenario("a closed listener takes nobody new and keeps those it has", async ({ client, server, listener }) => {
-    await listener.close();
-    await listener.close();
-    await rejectsWith("connection_refused", network.connect(listener.address, tls?.client));
-    await client.write([pattern(0, 10)]);
-    assert.deepEqual(await readBytes(server, 10), pattern(0, 10));
-  });
+  scenario(
+    "a closed listener accepts no new connections and keeps existing ones",
+    async ({ client, server, listener }) => {
+      await listener.close();
+      await listener.close();
+      await rejectsWith("connection_refused", network.connect(listener.address, tls?.client));
+      await client.write([pattern(0, 10)]);
+      assert.deepEqual(await readBytes(server, 10), pattern(0, 10));
+    },
+  );
 
-  scenario("a port that is taken is address_in_use", async ({ listener }) => {
+  scenario("listen() fails with address_in_use for an occupied port", async ({ listener }) => {
     await rejectsWith("address_in_use", network.listen(listener.address, () => {}, tls?.identity));
   });
 
-  test(`${name}: a host that is not ours is address_not_available`, async () => {
+  test(`${name}: listen() fails with address_not_available for a non-local address`, async () => {
     await rejectsWith("address_not_available", network.listen({ host: "192.0.2.1", port: 0 }, () => {}, tls?.identity));
   });
 
-  test(`${name}: a name that does not exist is name_not_found`, async () => {
+  test(`${name}: connect() fails with name_not_found for an unknown host`, async () => {
     await rejectsWith("name_not_found", network.connect({ host: "does-not-exist.invalid", port: 1 }, tls?.client));
   });
 }

@@ -3,7 +3,7 @@ import { sourceOf } from "../../src/tiered_storage/remote_segments.ts";
 import type { ObjectPage, ObjectStore } from "../../src/platform/object_store.ts";
 import { inParallel } from "../../src/base/async.ts";
 
-/** What `platform/bucket.ts` promises, of an empty bucket. So many `objects` are listed. */
+/** Verifies the `ObjectStore` contract against an empty bucket. `objects` is how many objects to create and list. */
 export async function checkBucket(bucket: ObjectStore, objects: number): Promise<void> {
   const [one, two] = [Uint8Array.of(1, 2, 3), Uint8Array.of(4)];
   assert.equal(await bucket.get("a"), null);
@@ -13,7 +13,7 @@ export async function checkBucket(bucket: ObjectStore, objects: number): Promise
   assert.equal(await bucket.swap("missing", two, etag), null);
   const next = await bucket.swap("a", two, etag);
   assert.equal(await bucket.swap("a", one, etag), null);
-  // This is why documents have a nonce.
+  // Identical contents get the same ETag (the ABA problem), which is why stored documents include a nonce.
   assert.equal(await bucket.swap("a", one, next), etag);
 
   const into = new Uint8Array(2);

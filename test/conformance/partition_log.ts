@@ -1,7 +1,7 @@
-/** What every `PartitionLog` must do. An engine's test gives a maker of empty logs that can be opened again. */
+/** Conformance suite for `PartitionLog`. Each engine's test supplies a factory for empty logs that can be reopened. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextPartition } from "node:timers/promises";
 import { type ErrorCode, SentinelError } from "../../src/base/errors.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { batchOf, NOW_MS, readAll, store, textOf } from "../storage/log_fixture.ts";
@@ -20,16 +20,16 @@ async function rejectsWith(code: ErrorCode, work: () => unknown): Promise<void> 
   });
 }
 
-/** `open` gives a log whose segments hold about 1,000 bytes, and of which the test says what is committed. */
+/** `open` returns a log with segments of about 1,000 bytes, whose commit offset is controlled by the test. */
 export function describePartitionLog(name: string, open: () => Promise<LogUnderTest>): void {
-  const scenario = (title: string, run: (log: PartitionLog, made: LogUnderTest) => Promise<void>): void => {
+  const scenario = (title: string, run: (log: PartitionLog, fixture: LogUnderTest) => Promise<void>): void => {
     test(`${name}: ${title}`, async () => {
-      await using made = await open();
-      await run(made.log, made);
+      await using fixture = await open();
+      await run(fixture.log, fixture);
     });
   };
 
-  scenario("appendAsLeader() gives dense offsets and the epoch", async (log) => {
+  scenario("appendAsLeader() assigns consecutive offsets and the epoch", async (log) => {
     for (const [records, first] of [[1, 0], [3, 1], [2, 4]] as const) {
       const batch = batchOf(first, { records });
       assert.deepEqual(log.appendAsLeader(batch, 7), { baseOffset: first, endOffset: first + records });
@@ -67,7 +67,7 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
     }
   });
 
-  scenario("read() returns the first batch whole and the next ones within maxBytes", async (log) => {
+  scenario("read() always returns the first batch, and further ones within maxBytes", async (log) => {
     for (let seed = 0; seed < 4; seed++) await store(log, batchOf(seed, { valueBytes: 100 }));
     const sizeBytes = (await log.read(0, { maxBytes: 1, upTo: 4 }))[0]!.sizeBytes;
     for (
@@ -80,14 +80,14 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
     }
   });
 
-  scenario("read() returns nothing that reaches above upTo", async (log) => {
+  scenario("read() returns no batch that extends past upTo", async (log) => {
     for (let seed = 0; seed < 3; seed++) await store(log, batchOf(seed, { records: 2 }));
     for (const [upTo, count] of [[0, 0], [1, 0], [2, 1], [3, 1], [4, 2], [6, 3], [100, 3]] as const) {
       assert.equal((await log.read(0, { maxBytes: 10_000, upTo })).length, count, `upTo ${upTo}`);
     }
   });
 
-  scenario("read() outside the log is offset_out_of_range with both ends", async (log) => {
+  scenario("read() outside the log fails with offset_out_of_range and reports the valid range", async (log) => {
     await store(log, batchOf(1, { records: 3 }));
     assert.deepEqual(await log.read(3, { maxBytes: 100, upTo: 3 }), []);
     for (const offset of [-1, 4, 1.5, NaN]) {
@@ -99,7 +99,7 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
     );
   });
 
-  scenario("truncateFrom() cuts at every boundary, and offsets go on there", async (log, made) => {
+  scenario("truncateFrom() works at batch boundaries, and appends continue from there", async (log, fixture) => {
     const stored = [];
     for (let seed = 0; seed < 24; seed++) stored.push(await store(log, batchOf(seed, { records: 2 })));
     let current = log;
@@ -111,7 +111,7 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
         boundary,
       ]);
       assert.deepEqual(textOf(await readAll(current)), textOf(stored.slice(0, boundary / 2)));
-      current = await made.reopen();
+      current = await fixture.reopen();
       assert.equal(current.endOffset, boundary);
       assert.deepEqual(textOf(await readAll(current)), textOf(stored.slice(0, boundary / 2)));
     }
@@ -119,7 +119,7 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
     await current.flush();
   });
 
-  scenario("nothing that is committed can be truncated", async (log) => {
+  scenario("truncateFrom() throws for committed offsets", async (log) => {
     for (let seed = 0; seed < 3; seed++) await store(log, batchOf(seed, { records: 2 }));
     log.commitTo(4);
     for (const offset of [0, 2, 7]) assert.throws(() => log.truncateFrom(offset), /truncation offset/);
@@ -129,7 +129,7 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
     assert.equal((await readAll(log)).length, 3);
   });
 
-  scenario("truncateFrom() leaves nobody waiting for what it takes", async (log) => {
+  scenario("truncateFrom() fails pending flushes of the truncated batches", async (log) => {
     await store(log, batchOf(1));
     log.appendAsLeader(batchOf(2), 0);
     const waited = log.flush();
@@ -139,7 +139,7 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
     await log.flush();
   });
 
-  scenario("a batch of a truncated log that is still being written never counts as the new one", async (log) => {
+  scenario("an in-flight write of a truncated batch is never mistaken for its replacement", async (log) => {
     for (let round = 0; round < 20; round += 1) {
       log.appendAsLeader(batchOf(100 + round, { records: 2 }), 2 * round);
       for (let turns = 0; turns < round; turns += 1) await Promise.resolve();
@@ -153,7 +153,7 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
     );
   });
 
-  scenario("read() has what is appended and not written yet", async (log) => {
+  scenario("read() returns appended batches that are not written yet", async (log) => {
     const batches = [batchOf(1), batchOf(2, { records: 2 }), batchOf(3)];
     for (const batch of batches) log.appendAsLeader(batch, 0);
     const found = log.read(1, { maxBytes: 10_000, upTo: 3 });
@@ -161,7 +161,7 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
     assert.deepEqual(textOf(found), textOf([batches[1]!]));
   });
 
-  scenario("trimBefore() moves the start up, never down, and survives", async (log, made) => {
+  scenario("trimBefore() only advances the start offset, which survives a restart", async (log, fixture) => {
     for (let seed = 0; seed < 24; seed++) await store(log, batchOf(seed, { records: 2 }));
     let current = log;
     for (const offset of [1, 2, 7, 30, 30, 29, 48]) {
@@ -170,7 +170,7 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
       await current.trimBefore(offset);
       assert.equal(current.startOffset, expected);
       await rejectsWith("offset_out_of_range", () => current.read(expected - 1, { maxBytes: 1, upTo: 48 }));
-      current = await made.reopen();
+      current = await fixture.reopen();
       assert.equal(current.startOffset, expected);
       assert.equal(current.endOffset, 48);
       if (expected < 48) assert.ok((await readAll(current))[0]!.lastOffset >= expected);
@@ -182,7 +182,7 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
     await current.flush();
   });
 
-  scenario("batchForTimestamp() finds the first batch that reaches a time", async (log) => {
+  scenario("batchForTimestamp() finds the first batch at or after a timestamp", async (log) => {
     const times = [50, 10, 70, 30, 70, 90];
     for (const [seed, time] of times.entries()) await store(log, batchOf(seed, { timestamp: time, valueBytes: 300 }));
     for (let timestamp = 0; timestamp <= 91; timestamp++) {
@@ -197,7 +197,7 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
     assert.equal((await log.batchForTimestamp(0, 6))!.baseOffset, 3);
   });
 
-  scenario("epochAt() and endOffsetForEpoch() follow the epochs", async (log, made) => {
+  scenario("epochAt() and endOffsetForEpoch() follow the epochs", async (log, fixture) => {
     for (const [seed, epoch] of [[0, 1], [1, 1], [2, 4], [3, 6]] as const) {
       await store(log, batchOf(seed, { records: 2 }), epoch);
     }
@@ -213,7 +213,7 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
       ]);
     };
     check(log);
-    const reopened = await made.reopen();
+    const reopened = await fixture.reopen();
     check(reopened);
     reopened.truncateFrom(4);
     assert.equal(reopened.endOffsetForEpoch(4), null);
@@ -221,7 +221,7 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
     assert.throws(() => reopened.appendAsLeader(batchOf(9), 0), /epoch 0/);
   });
 
-  scenario("close() can be called twice, keeps all that was appended, and ends appends", async (log, made) => {
+  scenario("close() is idempotent, persists all appends and rejects later calls", async (log, fixture) => {
     const batches = [batchOf(1), batchOf(2)];
     for (const batch of batches) log.appendAsLeader(batch, 0);
     await Promise.all([log.close(), log.close()]);
@@ -229,11 +229,11 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
     await rejectsWith("storage_error", () => log.appendAsLeader(batchOf(3), 0));
     await rejectsWith("storage_error", () => log.flush());
     await rejectsWith("storage_error", () => log.read(0, { maxBytes: 1, upTo: 2 }));
-    const reopened = await made.reopen();
+    const reopened = await fixture.reopen();
     assert.deepEqual(textOf(await readAll(reopened)), textOf(batches));
   });
 
-  scenario("reads run beside appends and see only whole batches in order", async (log) => {
+  scenario("reads during appends see only complete batches, in order", async (log) => {
     let next = 0;
     const reader = async (): Promise<void> => {
       while (next < 60) {
@@ -242,8 +242,8 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
           assert.ok(batch.baseOffset === next && batch.hasValidCrc());
           next = batch.endOffset;
         }
-        // A turn of the event loop: without it nothing that waits for the disk would ever run.
-        await nextTurn();
+        // Yield to the event loop so that disk I/O can complete.
+        await nextPartition();
       }
     };
     const reading = reader();

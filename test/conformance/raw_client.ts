@@ -1,10 +1,10 @@
-/** A peer that sends any bytes to an HTTP server: a library would not send most of what the suites need. */
+/** A raw HTTP test client, because a library would not send most of what the suites need. */
 import assert from "node:assert/strict";
 import * as net from "node:net";
 import * as tls from "node:tls";
-import { pauseBelow } from "../../adapters/node/tls_back_pressure.ts";
+import { enableTlsBackpressure } from "../../adapters/node/tls_back_pressure.ts";
 
-/** A client that sends what it is told and keeps what comes. */
+/** Sends arbitrary bytes and records everything that it receives. */
 export class RawClient {
   text = "";
   isClosed = false;
@@ -13,13 +13,13 @@ export class RawClient {
   readonly #socket: net.Socket;
   #onText: (() => void) | null = null;
 
-  /** `authorities`: speaks TLS, and trusts these. */
+  /** With `authorities`, connects over TLS and trusts those CAs. */
   constructor(port: number, authorities?: string) {
     const to = { port, host: "127.0.0.1", noDelay: true };
     if (authorities === undefined) {
       this.#socket = net.connect(to);
     } else {
-      const encrypted = tls.connect({ ...to, ca: authorities }, () => pauseBelow(encrypted));
+      const encrypted = tls.connect({ ...to, ca: authorities }, () => enableTlsBackpressure(encrypted));
       this.#socket = encrypted;
     }
     this.#socket.on("data", (chunk) => {
@@ -41,7 +41,7 @@ export class RawClient {
     this.#socket.write(text);
   }
 
-  /** Sends as fast as the server takes it, until all is sent or the connection has ended. */
+  /** Sends `chunk` `count` times with backpressure, or until the connection closes. Returns how many were sent. */
   async sendMany(chunk: Uint8Array, count: number): Promise<number> {
     for (let sent = 0; sent < count; sent++) {
       if (this.isClosed) return sent;
@@ -52,18 +52,18 @@ export class RawClient {
     return count;
   }
 
-  /** Waits until `wanted` has come; fails when the connection ends before. */
+  /** Waits until `wanted` has been received `times` times. Fails if the connection closes first. */
   async until(wanted: string, times = 1): Promise<void> {
     while (this.text.split(wanted).length <= times) {
       assert.ok(
         !this.isClosed,
-        `the connection ended, wanted ${JSON.stringify(wanted)}, got ${JSON.stringify(this.text)}`,
+        `the connection closed: expected ${JSON.stringify(wanted)}, got ${JSON.stringify(this.text)}`,
       );
       await new Promise<void>((resolve) => this.#onText = resolve);
     }
   }
 
-  /** Waits until `chars` have come in all, or `atMost` if that is less, or the connection has ended. */
+  /** Waits until a total of `min(chars, atMost)` characters has been received or the connection closes. */
   async untilChars(chars: number, atMost: number): Promise<void> {
     while (this.text.length < Math.min(chars, atMost) && !this.isClosed) {
       await new Promise<void>((resolve) => this.#onText = resolve);

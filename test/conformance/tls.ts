@@ -1,4 +1,4 @@
-/** What every runtime's encrypted connections must do beyond those that are not. */
+/** Conformance suite for TLS-specific behavior. */
 import assert from "node:assert/strict";
 import * as net from "node:net";
 import { connect as connectTls } from "node:tls";
@@ -9,7 +9,7 @@ import { CLIENT_NAME, clientTls, serverFiles } from "../certificates/certificate
 
 const LOOPBACK = { host: "127.0.0.1", port: 0 };
 
-/** A listener that answers `hello` with `hello` and keeps who said it. */
+/** A listener that echoes one chunk and records each accepted connection. */
 interface Greeter extends AsyncDisposable {
   readonly listener: Listener;
   readonly greeted: Connection[];
@@ -27,14 +27,14 @@ async function greeter(network: Network, identity: () => ServerIdentity): Promis
   return { listener, greeted, [Symbol.asyncDispose]: () => listener.close() };
 }
 
-/** The answer, or the code of what came in its place. In TLS 1.3 a client hears of a refusal only after its handshake. */
+/** Returns the response or the error code. In TLS 1.3, a client learns of a rejection only after its handshake. */
 async function greet(network: Network, listener: Listener, client: ClientTls): Promise<string> {
   let connection: Connection | null = null;
   try {
     connection = await network.connect(listener.address, client);
     await connection.write([new TextEncoder().encode("hello")]);
-    const answer = await connection.read();
-    return answer === null ? "ended" : new TextDecoder().decode(answer);
+    const response = await connection.read();
+    return response === null ? "ended" : new TextDecoder().decode(response);
   } catch (thrown) {
     return (thrown as { code: string }).code;
   } finally {
@@ -42,44 +42,44 @@ async function greet(network: Network, listener: Listener, client: ClientTls): P
   }
 }
 
-/** What a raw peer gets that sends `bytes`, until the connection ends. */
+/** Sends `bytes` over a plaintext socket and returns everything received until the connection closes. */
 function sendRaw(port: number, bytes: string | Uint8Array): Promise<string> {
   return new Promise((resolve) => {
-    let answer = "";
+    let response = "";
     const socket = net.connect(port, "127.0.0.1", () => socket.write(bytes));
-    socket.on("data", (chunk) => answer += chunk.toString("latin1"));
+    socket.on("data", (chunk) => response += chunk.toString("latin1"));
     socket.on("error", () => {});
-    socket.on("close", () => resolve(answer));
+    socket.on("close", () => resolve(response));
   });
 }
 
 export function describeTls(name: string, { network, tls }: { network: Network; tls: Tls }): void {
-  test(`${name}: a connection says that it is encrypted, and whose certificate it brought`, async () => {
-    const asking = tls.serverIdentity(serverFiles({ asks: true }));
-    await using asks = await greeter(network, () => asking);
-    assert.equal(await greet(network, asks.listener, clientTls({ brings: "client" })), "hello");
-    assert.deepEqual(asks.greeted[0]?.tls, { certificateName: CLIENT_NAME });
+  test(`${name}: a TLS connection reports the client certificate's name only if one was required`, async () => {
+    const mutualIdentity = tls.serverIdentity(serverFiles({ asks: true }));
+    await using mutual = await greeter(network, () => mutualIdentity);
+    assert.equal(await greet(network, mutual.listener, clientTls({ brings: "client" })), "hello");
+    assert.deepEqual(mutual.greeted[0]?.tls, { certificateName: CLIENT_NAME });
     const open = tls.serverIdentity(serverFiles());
-    await using asksNot = await greeter(network, () => open);
-    assert.equal(await greet(network, asksNot.listener, clientTls({ brings: "client" })), "hello");
-    assert.deepEqual(asksNot.greeted[0]?.tls, { certificateName: null });
+    await using serverOnly = await greeter(network, () => open);
+    assert.equal(await greet(network, serverOnly.listener, clientTls({ brings: "client" })), "hello");
+    assert.deepEqual(serverOnly.greeted[0]?.tls, { certificateName: null });
   });
 
-  test(`${name}: a client without the certificate that is asked for, or with a stranger's, gets nowhere`, async () => {
+  test(`${name}: a client with a missing or untrusted certificate is rejected`, async () => {
     const identity = tls.serverIdentity(serverFiles({ asks: true }));
-    await using asks = await greeter(network, () => identity);
+    await using mutual = await greeter(network, () => identity);
     for (const client of [clientTls(), clientTls({ brings: "second-client" })]) {
-      assert.match(await greet(network, asks.listener, client), /^(tls_failed|connection_reset|io|ended)$/);
+      assert.match(await greet(network, mutual.listener, client), /^(tls_failed|connection_reset|io|ended)$/);
     }
-    assert.deepEqual(asks.greeted, []);
+    assert.deepEqual(mutual.greeted, []);
   });
 
-  test(`${name}: a client refuses a broker of another authority, and one with another name`, async () => {
+  test(`${name}: a client rejects a server with an untrusted CA or a mismatched name`, async () => {
     const identity = tls.serverIdentity(serverFiles());
     await using server = await greeter(network, () => identity);
     assert.equal(await greet(network, server.listener, clientTls({ trusts: "second-ca" })), "tls_failed");
     const { port } = server.listener.address;
-    // The same machine under an address that the certificate does not name.
+    // The same host at an address that the certificate does not cover.
     await assert.rejects(network.connect({ host: "127.0.0.2", port }, clientTls()));
     await using everywhere = await network.listen({ host: "0.0.0.0", port: 0 }, () => {}, () => identity).then((
       listener,
@@ -91,7 +91,7 @@ export function describeTls(name: string, { network, tls }: { network: Network; 
     assert.deepEqual(server.greeted, []);
   });
 
-  test(`${name}: new connections get the new certificate, and those that exist go on`, async () => {
+  test(`${name}: new connections use a reloaded certificate, and existing ones stay open`, async () => {
     let identity = tls.serverIdentity(serverFiles());
     await using server = await greeter(network, () => identity);
     const before = await network.connect(server.listener.address, clientTls());
@@ -103,7 +103,7 @@ export function describeTls(name: string, { network, tls }: { network: Network; 
     before.close();
   });
 
-  test(`${name}: a client that insists on HTTP/2, as those of gRPC do, gets it`, async () => {
+  test(`${name}: ALPN negotiates h2, which gRPC clients require`, async () => {
     const identity = tls.serverIdentity(serverFiles());
     await using server = await greeter(network, () => identity);
     const authorities = clientTls().authorities!;
@@ -118,32 +118,32 @@ export function describeTls(name: string, { network, tls }: { network: Network; 
     assert.equal(agreed, "h2");
   });
 
-  test(`${name}: who speaks no TLS is cut, and told why where it understands`, async () => {
+  test(`${name}: plaintext connections are closed, and HTTP clients get an explanation`, async () => {
     const identity = tls.serverIdentity(serverFiles());
     await using server = await greeter(network, () => identity);
     const { port } = server.listener.address;
-    assert.match(await sendRaw(port, "GET / HTTP/1.1\r\nhost: x\r\n\r\n"), /^HTTP\/1\.1 400 .*This port speaks TLS/s);
+    assert.match(await sendRaw(port, "GET / HTTP/1.1\r\nhost: x\r\n\r\n"), /^HTTP\/1\.1 400 .*This port requires TLS/s);
     assert.equal(await sendRaw(port, new Uint8Array([0, 0, 0, 20, 0, 18, 0, 4])), "");
-    // A whole record of a handshake, with nothing sensible in it. What may come back is TLS's alert.
+    // A complete but invalid handshake record. The server may respond with a TLS alert.
     assert.doesNotMatch(await sendRaw(port, new Uint8Array([22, 3, 1, 0, 4, 9, 0, 0, 0])), /HTTP/);
     assert.equal(await greet(network, server.listener, clientTls()), "hello");
     assert.equal(server.greeted.length, 1);
   });
 
-  test(`${name}: a client that knows no newer TLS than 1.1 is refused`, async () => {
+  test(`${name}: a client limited to TLS 1.1 is rejected`, async () => {
     const identity = tls.serverIdentity(serverFiles());
     await using server = await greeter(network, () => identity);
     const random = Array<number>(32).fill(7);
     const hello = [3, 2, ...random, 0, 0, 4, 0xc0, 0x13, 0, 0x2f, 1, 0];
     const record = new Uint8Array([22, 3, 1, 0, hello.length + 4, 1, 0, 0, hello.length, ...hello]);
     const alert = [...await sendRaw(server.listener.address.port, record)].map((letter) => letter.charCodeAt(0));
-    // protocol_version, or handshake_failure; the version that the record itself names may be any.
+    // Expect protocol_version or handshake_failure. The record's own version field may have any value.
     assert.deepEqual(alert.toSpliced(2, 1).slice(0, 5), [21, 3, 0, 2, 2]);
     assert.ok([40, 70].includes(alert[6]!), `${alert}`);
     assert.deepEqual(server.greeted, []);
   });
 
-  test(`${name}: a client with TLS is told when the other side has none`, async () => {
+  test(`${name}: connect() fails with tls_failed if the server does not use TLS`, async () => {
     const listener = await network.listen(LOOPBACK, (connection) => {
       connection.read().then(() => connection.close(), () => connection.close());
     });
@@ -151,7 +151,7 @@ export function describeTls(name: string, { network, tls }: { network: Network; 
     await listener.close();
   });
 
-  test(`${name}: files that no client could connect with are refused with the reason`, () => {
+  test(`${name}: serverIdentity() rejects unusable files with the reason`, () => {
     const files = serverFiles();
     const cases: [Partial<typeof files>, RegExp][] = [
       [{ certificate: "nothing" }, /the certificate file has no certificate/],
@@ -161,12 +161,12 @@ export function describeTls(name: string, { network, tls }: { network: Network; 
       ],
       [{ key: "nothing" }, /no private key/],
       [{ key: serverFiles({ name: "second-server" }).key }, /the key belongs to another certificate/],
-      [{ clientAuthorities: "" }, /the file of authorities has no certificate/],
+      [{ clientAuthorities: "" }, /the CA file has no certificate/],
     ];
     for (const [part, message] of cases) {
       assert.throws(() => tls.serverIdentity({ ...files, ...part }), { code: "invalid_config", message });
     }
-    // As openssl writes it beside other things, and without the last line's end.
+    // PEM surrounded by other text, as openssl writes it, and without a final newline.
     const wordy = {
       certificate: `Bag Attributes\n  x: - y\n${files.certificate.trimEnd()}`,
       key: `${files.certificate}${files.key}`,

@@ -3,7 +3,7 @@
  * corruption cannot be a torn write: it must be reported, and never served or truncated. Corrupt indexes, producer
  * snapshots and recovery points must be repaired silently.
  */
-import { cutShort, flipBit } from "../../adapters/simulation/disk_corruption.ts";
+import { flipBit, truncateOnVolume } from "../../adapters/simulation/disk_corruption.ts";
 import { afterPowerLoss } from "../../adapters/simulation/power_loss.ts";
 import { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import type { Volume } from "../../adapters/simulation/volume.ts";
@@ -109,7 +109,7 @@ function corruptFile(volume: Volume, path: string, random: SimulatedRandom, canT
   if (sizeBytes === 0) return null;
   if (canTruncate && random.chance(1, 8)) {
     const keptBytes = truncationPosition(path, sizeBytes, random);
-    cutShort(volume, path, keptBytes);
+    truncateOnVolume(volume, path, keptBytes);
     return `${path} truncated to ${keptBytes} of ${sizeBytes} bytes`;
   }
   const position = path.endsWith("recovery-point") ? slotPosition(random) : random.below(sizeBytes);

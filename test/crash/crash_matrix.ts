@@ -129,8 +129,8 @@ class CrashMatrix<Recovery extends Outcome, Expectation> {
 
   #isCrashedAgain(image: CrashImage): boolean {
     const { imagesMax, secondCrashOneIn } = this.#options;
-    const isUncompressed = image.isKill || image.name.startsWith("all");
-    const isAlways = imagesMax === Infinity ? isUncompressed : image.isKill && this.#options.crashesKillsAgain === true;
+    const isPlain = image.isKill || image.name.startsWith("all");
+    const isAlways = imagesMax === Infinity ? isPlain : image.isKill && this.#options.crashesKillsAgain === true;
     return isAlways || this.#random.chance(1, secondCrashOneIn);
   }
 

@@ -39,7 +39,7 @@ export interface CrashProcessOptions {
 export function startCrashProcess(volume: Volume, options: CrashProcessOptions = {}): CrashProcess {
   const { latency, onEffect } = options;
   const disk = new SimulatedDisk(volume, {
-    ...(latency === undefined ? {} : { pace: latency }),
+    ...(latency === undefined ? {} : { latency }),
     ...(onEffect === undefined ? {} : { onEffect }),
   });
   const clock = new SimulatedClock(options.scheduler ?? new Scheduler());

@@ -90,11 +90,11 @@ export class Script {
     return Array.from({ length: count }, (): RecordInput => {
       const number = ++this.#recordNumber;
       const value = `${connection}-${number}-`.padEnd(valueBytes, String(number));
-      const isUncompressed = number % 3 === 0;
+      const isPlain = number % 3 === 0;
       return {
-        key: isUncompressed ? null : encode(`key ${number}`),
+        key: isPlain ? null : encode(`key ${number}`),
         value: encode(value),
-        headers: isUncompressed ? [] : [{ key: "number", value: encode(String(number)) }, { key: "none", value: null }],
+        headers: isPlain ? [] : [{ key: "number", value: encode(String(number)) }, { key: "none", value: null }],
         timestamp: RECORD_TIME_MS + number * 10 - this.random.below(50),
       };
     });

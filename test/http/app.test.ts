@@ -8,7 +8,7 @@ import { cborOf, expectProblem, type Json, testApp } from "./test_app.ts";
 test("every row of the error table becomes a problem of its status, in JSON and in CBOR", async () => {
   const { broker, post, call } = testApp();
   for (const code of Object.keys(ERRORS) as ErrorCode[]) {
-    broker.produceFault = new SentinelError(code, "because \ud800 of it");
+    broker.produceError = new SentinelError(code, "because \ud800 of it");
     const response = await post("/v1/topics/orders/records", { value: "a" });
     const retries = [429, 503].includes(ERRORS[code].httpStatus) || code === "request_in_flight";
     assert.equal(response.headers.get("retry-after"), retries ? "1" : null);

@@ -23,7 +23,10 @@ test("decodeCursor() gives back what encodeCursor() was given, in characters of 
 
 test("decodeCursor() takes as many offsets as one read may go over, and not one more", () => {
   for (
-    const [count, isTaken] of [[LIMITS.httpReadPartitionsMax, true], [LIMITS.httpReadPartitionsMax + 1, false]] as const
+    const [count, isTaken] of [[LIMITS.httpReadPartitionsMax, true], [
+      LIMITS.httpReadPartitionsMax + 1,
+      false,
+    ]] as const
   ) {
     const text = encodeCursor({ kind: "all", topicId: "a", first: 0, offsets: new Array(count).fill(1) });
     assert.equal(decodeCursor(text) !== null, isTaken);

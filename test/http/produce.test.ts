@@ -398,7 +398,7 @@ test("207: a failure of some partitions names what happened to each record", asy
 
 test("the broker's pointers are turned into pointers into the body", async () => {
   const { post, broker } = testApp();
-  broker.produceFault = new SentinelError("too_large", "a record is too large", {
+  broker.produceError = new SentinelError("too_large", "a record is too large", {
     errors: [{ pointer: "/records/1/value", detail: "large" }],
   });
   const pointers = async (body: unknown) =>

@@ -229,13 +229,13 @@ for (
 test("with cursors=true NDJSON and CBOR say after each page, each ping and at the end where to go on", async () => {
   const { call, json } = await filled(["a", "b", "c"]);
   const ndjson = { headers: { accept: "application/x-ndjson" } };
-  const parseNdjson = async (query: string) =>
+  const linesOf = async (query: string) =>
     (await (await call(ALL + query, ndjson)).text()).trimEnd().split("\n").map((line) => JSON.parse(line));
-  const lines = await parseNdjson("?cursors=true&limit=2");
+  const lines = await linesOf("?cursors=true&limit=2");
   assert.deepEqual(lines.map((line) => line.value ?? line.tails ?? line.reason), ["a", "b", { 0: 3 }, "complete"]);
   assert.equal(lines[2].cursor, lines[3].cursor);
   assert.deepEqual((await json(`${ALL}?cursor=${lines[2].cursor}`)).records.map((stored: Json) => stored.value), ["c"]);
-  const [end] = await parseNdjson("?cursors=true&wait=0&from=latest");
+  const [end] = await linesOf("?cursors=true&wait=0&from=latest");
   assert.deepEqual([end.reason, end.cursor], ["idle", (await json(`${ALL}?from=latest`)).cursor]);
   const reader = (await call(`${ALL}?cursors=true&from=latest`, { headers: { accept: "application/cbor-seq" } })).body!
     .getReader();

@@ -11,11 +11,11 @@ const COMMAND = `${TOOLS}.consumer.group.ConsumerGroupCommand`;
 const RECORDS = 300;
 const PARTITIONS = 3;
 
-export const parseNdjson = (text) => text.split("\n").filter((line) => line !== "");
+export const linesOf = (text) => text.split("\n").filter((line) => line !== "");
 
 /** A table that the tool prints, as an object a row. Its columns are as wide as what is in them; an empty one is "". */
 function rowsOf(text) {
-  const lines = parseNdjson(text);
+  const lines = linesOf(text);
   const at = lines.findIndex((line) => /^(?:GROUP|TOPIC)\s/.test(line));
   if (at < 0) return [];
   const names = lines[at].trim().split(/\s+/);
@@ -99,7 +99,7 @@ export async function groupCommandChecks(check, tool, at, address) {
 
 async function describeEmpty(groups) {
   const { group } = groups;
-  hold(parseNdjson(await groups.command(["--list"])).includes(group), "not listed");
+  hold(linesOf(await groups.command(["--list"])).includes(group), "not listed");
   for (const [column, value] of [["STATE", "Empty"], ["TYPE", "Classic"]]) {
     const rows = rowsOf(await groups.command(["--list", `--${column.toLowerCase()}`]));
     equal(rows.find(({ GROUP }) => GROUP === group)?.[column], value, column);
@@ -148,7 +148,7 @@ async function resetEachWay(groups) {
   const file = await groups.command([
     ...["--reset-offsets", "--group", groups.group, "--topic", groups.topic, "--to-latest", "--export"],
   ]);
-  hold(parseNdjson(file).some((line) => /^"?tools-group\S*"?,0,\d+$/.test(line)), `--export: ${file}`);
+  hold(linesOf(file).some((line) => /^"?tools-group\S*"?,0,\d+$/.test(line)), `--export: ${file}`);
   await groups.reset(["--to-earliest"]);
   equal(await groups.sum("LAG"), total(ends), "the lag at the end");
 }
@@ -163,8 +163,8 @@ async function withMember(groups, address) {
   const ended = once(member, "exit");
   try {
     await until(
-      () => parseNdjson(lines).length >= RECORDS,
-      () => `${parseNdjson(lines).length} of ${RECORDS} records are read`,
+      () => linesOf(lines).length >= RECORDS,
+      () => `${linesOf(lines).length} of ${RECORDS} records are read`,
     );
     const [state] = rowsOf(await groups.command(["--describe", "--group", group, "--state", "--verbose"]));
     hold(Object.values(state).includes("Stable") && Object.values(state).includes("range"), JSON.stringify(state));
@@ -197,6 +197,6 @@ async function deleteAll(groups) {
   equal(await groups.sum("CURRENT-OFFSET", other), RECORDS, "the other topic's offsets");
   const text = await groups.command(["--delete", "--group", group]);
   hold(text.includes("Deletion of requested consumer groups"), text);
-  hold(!parseNdjson(await groups.command(["--list"])).includes(group), "still listed");
+  hold(!linesOf(await groups.command(["--list"])).includes(group), "still listed");
   hold((await groups.refusal(["--delete", "--group", group])).includes("GroupIdNotFoundException"), "deleted again");
 }

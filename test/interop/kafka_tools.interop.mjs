@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { IS_CLUSTER } from "../clients/broker_process.mjs";
 import { equal, freshName, hold, numbered, until } from "../clients/checks.mjs";
-import { groupCommandChecks, parseNdjson } from "./kafka_group_tools.mjs";
+import { groupCommandChecks, linesOf } from "./kafka_group_tools.mjs";
 import { JAVA_FLAGS, kafkaClassPath } from "./kafka_libraries.mjs";
 import { install, runSuite } from "./suite.mjs";
 import { compileToolRunner, ToolRunner, TOOLS } from "./tool_runner.mjs";
@@ -24,7 +24,7 @@ async function topicTools(check, tool, at) {
   await check("admin", "TopicCommand: create, list, describe, grow, refuse a second", async () => {
     const config = ["--config", "retention.ms=123456"];
     await tool("TopicCommand", [...at, "--create", "--topic", topic, "--partitions", "3", ...config]);
-    hold(parseNdjson(await tool("TopicCommand", [...at, "--list"])).includes(topic), "not listed");
+    hold(linesOf(await tool("TopicCommand", [...at, "--list"])).includes(topic), "not listed");
     await tool("TopicCommand", [...at, "--alter", "--topic", topic, "--partitions", "5"]);
     const text = await tool("TopicCommand", [...at, "--describe", "--topic", topic]);
     hold(
@@ -33,7 +33,7 @@ async function topicTools(check, tool, at) {
     );
     hold(/Configs: .*retention.ms=123456/.test(text), text);
     equal(
-      parseNdjson(text).filter((line) => /Partition: \d+\s+Leader: \d+/.test(line)).length,
+      linesOf(text).filter((line) => /Partition: \d+\s+Leader: \d+/.test(line)).length,
       5,
       "lines of partitions",
     );
@@ -124,7 +124,7 @@ async function recordTools(check, tool, at) {
       "20000",
       ...show,
     ]);
-    equal(parseNdjson(text), numbered(100).map((value, index) => `Offset:${index}\tk${index}\t${value}`));
+    equal(linesOf(text), numbered(100).map((value, index) => `Offset:${index}\tk${index}\t${value}`));
   });
   await check("headers", "ConsoleProducer and ConsoleConsumer", async () => {
     const withHeaders = freshName("tools-headers");
@@ -142,7 +142,7 @@ async function recordTools(check, tool, at) {
       "20000",
       ...show,
     ]);
-    equal(parseNdjson(text), ["one:1,two:2\tvalue"]);
+    equal(linesOf(text), ["one:1,two:2\tvalue"]);
   });
   await check("admin", "GetOffsetShell and DeleteRecordsCommand", async () => {
     const offsets = async (time) => (await tool("GetOffsetShell", [...at, "--topic", topic, "--time", time])).trim();
@@ -166,7 +166,7 @@ async function recordTools(check, tool, at) {
     const text = await tool("BrokerApiVersionsCommand", at);
     hold(/Produce\(0\): 0 to \d+ \[usable: \d+\]/.test(text), text.slice(0, 300));
     equal(
-      parseNdjson(text).filter((line) => /UNSUPPORTED/.test(line) && /\((?:[0-3]|8|9|1[0-689]|2[0-2])\)/.test(line)),
+      linesOf(text).filter((line) => /UNSUPPORTED/.test(line) && /\((?:[0-3]|8|9|1[0-689]|2[0-2])\)/.test(line)),
       [],
     );
     hold(
@@ -183,12 +183,12 @@ async function groupTools(check, tool, at, classPath) {
     // It tells of the last acknowledgements while the JVM ends.
     const args = [...at, "--topic", topic, "--max-messages", "5000", "--acks", "-1"];
     const text = install("java", [...JAVA_FLAGS, "-cp", classPath, `${TOOLS}.VerifiableProducer`, ...args]);
-    const acknowledged = parseNdjson(text).filter((line) => line.includes('"producer_send_success"'));
+    const acknowledged = linesOf(text).filter((line) => line.includes('"producer_send_success"'));
     equal(acknowledged.length, 5000, "acknowledged");
   });
   await check("group", "VerifiableConsumer reads and commits them", async () => {
     const args = [...at, "--topic", topic, "--group-id", group, "--max-messages", "5000", "--session-timeout", "10000"];
-    const events = parseNdjson(await tool("VerifiableConsumer", [...args, "--reset-policy", "earliest"]))
+    const events = linesOf(await tool("VerifiableConsumer", [...args, "--reset-policy", "earliest"]))
       .filter((line) => line.startsWith("{")).map((line) => JSON.parse(line));
     const consumed = events.filter(({ name }) => name === "records_consumed").reduce(
       (sum, { count }) => sum + count,
@@ -220,7 +220,7 @@ async function performanceTools(check, tool, at, address) {
       "--timeout",
       "20000",
     ]);
-    const row = parseNdjson(text).at(-1).split(",").map((cell) => cell.trim());
+    const row = linesOf(text).at(-1).split(",").map((cell) => cell.trim());
     hold(Number(row[4]) >= 50_000, text);
   });
   await check("produce", "EndToEndLatency: 200 records there and back", async () => {

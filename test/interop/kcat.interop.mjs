@@ -44,7 +44,7 @@ function watched(child, input = null) {
 }
 
 const lines = (values) => values.map((value) => `${value}\n`).join("");
-const parseNdjson = (text) => text.split("\n").slice(0, -1);
+const linesOf = (text) => text.split("\n").slice(0, -1);
 
 async function checkAll(clientRun, broker) {
   const b = ["-b", broker, "-m", "20"];
@@ -58,7 +58,7 @@ async function checkAll(clientRun, broker) {
   };
   const produce = (topic, input, ...more) => run([...b, "-P", "-t", topic, ...more], input);
   const consume = async (topic, ...more) =>
-    parseNdjson(await run([...b, "-C", "-t", topic, "-o", "beginning", "-e", "-q", ...more]));
+    linesOf(await run([...b, "-C", "-t", topic, "-o", "beginning", "-e", "-q", ...more]));
 
   await check("produce", "keys, tombstones and empty values, in a topic that is created by it", async () => {
     const topic = freshName("kcat-shapes");
@@ -105,7 +105,7 @@ async function checkAll(clientRun, broker) {
     await produce(topic, lines(numbered(3, 3)), "-p", "0");
     hold((await run([...b, "-Q", "-t", `${topic}:0:${betweenMs}`])).includes("offset 3"), "the query does not say 3");
     equal(
-      parseNdjson(await run([...b, "-C", "-t", topic, "-p", "0", "-o", `s@${betweenMs}`, "-e", "-q"])),
+      linesOf(await run([...b, "-C", "-t", topic, "-p", "0", "-o", `s@${betweenMs}`, "-e", "-q"])),
       numbered(3, 3),
     );
     hold((await run([...b, "-Q", "-t", `${topic}:0:-1`])).includes("offset 6"), "the end is not 6");
@@ -153,7 +153,7 @@ async function groupChecks(check, b, produce) {
       await until(() => one.lines().length >= 40, () => `${one.lines().length} of 40 records`);
       one.child.kill("SIGTERM");
       const { out } = await one.ended;
-      equal(parseNdjson(out).sort(), numbered(40, from).sort(), "what the member is given");
+      equal(linesOf(out).sort(), numbered(40, from).sort(), "what the member is given");
     }
   });
   await check("rebalance", "members come and go while a producer writes: no record is missed", async () => {

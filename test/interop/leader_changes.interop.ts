@@ -25,7 +25,7 @@ const VALUES = ["a", "b", "c"];
 const STATEMENTS = ["CREATE TABLE a (id INT)", "CREATE TABLE b (id INT)"];
 
 /** Runs a program and returns the lines that it printed. */
-async function parseNdjson(command: string, args: readonly string[], env?: NodeJS.ProcessEnv): Promise<string[]> {
+async function linesOf(command: string, args: readonly string[], env?: NodeJS.ProcessEnv): Promise<string[]> {
   const { stdout } = await promisify(execFile)(command, args, { timeout: HANG_MS_MAX, ...(env && { env }) });
   return stdout.split("\n").slice(0, -1);
 }
@@ -36,7 +36,7 @@ function installDebezium(cache: string): (...args: string[]) => Promise<string[]
   const classes = join(cache, "debezium-classes");
   install("javac", ["-cp", libraries, "-d", classes, join(PROGRAMS, "DebeziumHistory.java")]);
   return (...args) =>
-    parseNdjson("java", [...JAVA_FLAGS, "-cp", `${classes}:${libraries}`, "DebeziumHistory", ...args]);
+    linesOf("java", [...JAVA_FLAGS, "-cp", `${classes}:${libraries}`, "DebeziumHistory", ...args]);
 }
 
 async function restartLeaders(cluster: ClusterProcesses, admin: kafkajs.Admin): Promise<void> {
@@ -104,7 +104,7 @@ await runChecks(async () => {
   await restartLeaders(cluster, admin);
 
   await check("kcat -o -1 -e prints the last record", async () => {
-    const lines = await parseNdjson(
+    const lines = await linesOf(
       kcat.command,
       ["-b", servers, "-C", "-t", ORDERS, "-o", "-1", "-e", "-q"],
       kcat.env,
@@ -113,7 +113,7 @@ await runChecks(async () => {
   });
   await check("kafkajs reaches lag 0", async () => assert.equal(await lagAfterConsuming(kafka, admin), 0));
   await check("kafka-go receives only data", async () => {
-    assert.deepEqual(await parseNdjson(kafkaGo, [cluster.addresses[0]!, ORDERS]), VALUES.map((value) => `"${value}"`));
+    assert.deepEqual(await linesOf(kafkaGo, [cluster.addresses[0]!, ORDERS]), VALUES.map((value) => `"${value}"`));
   });
   await check("Debezium recovers its schema history", async () => {
     assert.deepEqual(await debezium(servers, HISTORY), STATEMENTS);

@@ -90,7 +90,8 @@ async function fill(kafka: Kafka): Promise<void> {
   const offset = String(RECORDS / PARTITIONS);
   const partitions = Array.from({ length: PARTITIONS }, (_, partition) => ({ partition, offset }));
   // A coordinator that has just been made takes a while before it takes offsets.
-  const isTaken = () => admin.setOffsets({ groupId: GROUP, topic: TOPIC, partitions }).then(() => true, () => false);
+  const isTaken = () =>
+    admin.setOffsets({ groupId: GROUP, topic: TOPIC, partitions }).then(() => true, () => false);
   await until(isTaken, "the group has its offsets", WAIT_MS_MAX);
   await admin.disconnect();
 }
@@ -112,7 +113,7 @@ async function committed(kafka: Kafka): Promise<number[]> {
 }
 
 /** What the group is given when it goes on, until `count` records have come. */
-async function goOn(kafka: Kafka, count: number): Promise<string[]> {
+async function resume(kafka: Kafka, count: number): Promise<string[]> {
   const given: string[] = [];
   const consumer = kafka.consumer({ groupId: GROUP });
   await consumer.connect();
@@ -197,7 +198,7 @@ async function changeOver(target: Kafka): Promise<void> {
   const values = numbered(10, RECORDS) as string[];
   await producer.send({ topic: TOPIC, messages: values.map((value) => ({ key: value, value })) });
   await producer.disconnect();
-  equal((await goOn(target, values.length)).sort(), values, "what the group is given");
+  equal((await resume(target, values.length)).sort(), values, "what the group is given");
 }
 
 async function stop(child: ChildProcess): Promise<void> {

@@ -379,7 +379,7 @@ try {
     Object.assign(readers, installReaders());
   }
   const results = await runChecks(root);
-  const failed = results.filter((isGood) => !isGood).length;
+  const failed = results.filter((isOk) => !isOk).length;
   if (failed > 0) console.log(readFileSync(join(root, "store/log"), "utf8").slice(-5_000));
   console.log(`${results.length - failed} passed, ${failed} failed`);
   process.exitCode = Number(failed > 0);

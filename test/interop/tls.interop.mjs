@@ -44,7 +44,7 @@ function run(command, args, { input = "", env = process.env } = {}) {
   });
 }
 
-const parseNdjson = (text) => text.split("\n").filter((line) => line !== "");
+const linesOf = (text) => text.split("\n").filter((line) => line !== "");
 const lines = (values) => values.map((value) => `${value}\n`).join("");
 
 /** librdkafka's settings. */
@@ -102,7 +102,7 @@ const CLIENTS = [
       const settings = Object.entries(librdkafka(isMutual)).flatMap((pair) => ["-X", pair.join("=")]);
       const base = ["-b", address, "-t", topic, "-p", "0", ...settings];
       await run(command, ["-P", ...base], { input: lines(values), env });
-      return parseNdjson(await run(command, ["-C", ...base, "-o", "beginning", "-e", "-q"], { env }));
+      return linesOf(await run(command, ["-C", ...base, "-o", "beginning", "-e", "-q"], { env }));
     },
   },
   {
@@ -110,7 +110,7 @@ const CLIENTS = [
     prepare: (cache) => pythonEnvironment(cache, "confluent-kafka==2.16.1"),
     async roundTrip({ address, topic, values, isMutual, prepared: env }) {
       const input = JSON.stringify({ address, topic, values, settings: librdkafka(isMutual) });
-      return parseNdjson(await run("python3", ["-c", PYTHON], { input, env }));
+      return linesOf(await run("python3", ["-c", PYTHON], { input, env }));
     },
   },
   {
@@ -125,7 +125,7 @@ const CLIENTS = [
       const tool = (name, args, options) => run("java", [...JAVA_FLAGS, "-cp", classPath, name, ...args], options);
       await tool("org.apache.kafka.tools.ConsoleProducer", base, { input: lines(values) });
       const count = ["--from-beginning", "--max-messages", String(values.length), "--timeout-ms", "30000"];
-      return parseNdjson(await tool("org.apache.kafka.tools.consumer.ConsoleConsumer", [...base, ...count]));
+      return linesOf(await tool("org.apache.kafka.tools.consumer.ConsoleConsumer", [...base, ...count]));
     },
   },
   {
@@ -171,7 +171,7 @@ const CLIENTS = [
     async roundTrip({ http, topic, values, isMutual }) {
       const own = isMutual ? ", cert: Bun.file(cert), key: Bun.file(key)" : "";
       const program = fetching(`{ tls: { ca: Bun.file(ca)${own} } }`);
-      return parseNdjson(
+      return linesOf(
         await run(BUN, ["-e", program, ...httpArguments(http, topic, isMutual)], { input: lines(values) }),
       );
     },
@@ -186,14 +186,14 @@ const CLIENTS = [
       const program = join(directory, "fetch.mjs");
       writeFileSync(program, `import process from "node:process";\n${fetching(`{ client: ${client} }`)}`);
       const args = ["run", "-A", "--no-config", program, ...httpArguments(http, topic, isMutual)];
-      return parseNdjson(await run(DENO, args, { input: lines(values) }));
+      return linesOf(await run(DENO, args, { input: lines(values) }));
     },
   },
 ];
 
 async function runJavaScript(command, args, { address, topic, values, isMutual }) {
   const own = isMutual ? ["client.pem", "client.key"].map(file) : [];
-  return parseNdjson(await run(command, [...args, address, topic, file("ca.pem"), ...own], { input: lines(values) }));
+  return linesOf(await run(command, [...args, address, topic, file("ca.pem"), ...own], { input: lines(values) }));
 }
 
 const runs = CLIENTS.map((client) => ({ client, run: new ClientRun(client.name, "", `${client.name} tls`) }));

@@ -28,7 +28,7 @@ test("a node without a replica learns of a new leader that is elected while its 
   }
   equal(await world.done(broker.placement.electPreferred("idle", 0)), "elected");
   await world.pass(2_000);
-  nodes[4].gate.goOn();
+  nodes[4].gate.resume();
 
   await world.pass(100_000);
   const leaders = ([1, 2, 3, 4] as const).map((id) => nodes[id].broker.describeTopic("idle")!.partitions[0]!.leader);

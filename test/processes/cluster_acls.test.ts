@@ -43,7 +43,7 @@ deepTest("node without a quorum authenticates only the administrator and makes o
   await retried(() => admin.access.setPassword("app", "password", platform));
   await admin.access.revokeToken(revoked.description.id);
   admin.close();
-  const lasting = await connect("app", "password", { lasting: {} });
+  const lasting = await connect("app", "password", { reconnect: {} });
 
   await Promise.all(cluster.nodes.map(({ process }) => process.kill()));
   const ready = node.start(["--http-port", new URL(http).port]);

@@ -30,7 +30,7 @@ const GROWTH_BYTES_MAX = 200_000_000;
 /** Returns every request type, including writes, and the beginnings of oversized requests. */
 function binaryInputs(random: SeededRandom): Uint8Array[] {
   const batch = makeBatch(1, 100).bytes;
-  const openSaslSession = (mechanism: string, message: string) =>
+  const authenticate = (mechanism: string, message: string) =>
     Buffer.concat([
       requestFrame(saslHandshakeApi, 1, { mechanism }),
       requestFrame(saslAuthenticateApi, 2, { authBytes: Buffer.from(message) }),
@@ -39,8 +39,8 @@ function binaryInputs(random: SeededRandom): Uint8Array[] {
   return [
     createTopicRequest("theirs", 1, {}),
     produceRequest("theirs", 0, batch),
-    openSaslSession("PLAIN", "\0admin\0wrong"),
-    openSaslSession("SCRAM-SHA-256", "n,,n=admin,r=nonce"),
+    authenticate("PLAIN", "\0admin\0wrong"),
+    authenticate("SCRAM-SHA-256", "n,,n=admin,r=nonce"),
     ...KAFKA_HANDLERS.map(({ api, versions: { max: version } }) =>
       requestFrame(api, version, randomStruct(random, api.request.fields, { version }) as never)
     ),

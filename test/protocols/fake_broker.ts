@@ -1,4 +1,4 @@
-/** A small broker in memory for tests of the protocols alone: topics, arrays of batches, fetches that wait. */
+/** A minimal in-memory broker for protocol tests. It stores batches in arrays and supports long-poll fetches. */
 import { LIMITS } from "../../src/base/limits.ts";
 import type { Epoch, Offset, PartitionId, TimestampMs } from "../../src/base/ids.ts";
 import { SentinelError } from "../../src/base/errors.ts";
@@ -52,10 +52,10 @@ interface FakeTopic {
 }
 
 export interface FakeBrokerOptions {
-  /** Partitions of a topic that is made without a number. */
+  /** The default partition count of new topics. */
   readonly partitions?: number;
   readonly autoCreate?: boolean;
-  /** The append time of records that bring none. */
+  /** The timestamp for records that have none. */
   readonly nowMs?: () => TimestampMs;
 }
 
@@ -81,13 +81,13 @@ export class FakeBroker implements BrokerApi {
   };
   readonly partitionsDefault: number = 1;
   isReady = true;
-  /** Set: the next produce calls wait for this before they append. */
+  /** If set, produce calls wait for this promise before appending. */
   produceGate: Promise<void> | null = null;
-  /** Set: produce calls fail with it. */
-  produceFault: SentinelError | null = null;
-  /** Every produce's options, in the order of the calls. */
+  /** If set, produce calls fail with this error. */
+  produceError: SentinelError | null = null;
+  /** The options of every produce call, in call order. */
   readonly produceCalls: ProduceOptions[] = [];
-  /** Fetches that wait now. */
+  /** The number of fetches that are currently waiting. */
   waits = 0;
 
   readonly #options: FakeBrokerOptions;
@@ -105,7 +105,7 @@ export class FakeBroker implements BrokerApi {
   ): Promise<ProduceOutcome[]> {
     this.produceCalls.push(options);
     if (this.produceGate !== null) await this.produceGate;
-    if (this.produceFault !== null) throw this.produceFault;
+    if (this.produceError !== null) throw this.produceError;
     const count = this.#topicFor(topic).partitions.length;
     const sticky = this.#nextPartition++ % count;
     const indexesByPartition = new Map<PartitionId, number[]>();
@@ -127,7 +127,7 @@ export class FakeBroker implements BrokerApi {
     }));
   }
 
-  /** Answers by topic and idempotency key. */
+  /** Stored results by topic and idempotency key. */
   readonly keyed = new Map<string, readonly ProduceOutcome[]>();
 
   async produceIdempotent(
@@ -144,7 +144,7 @@ export class FakeBroker implements BrokerApi {
     return { replayed: false, outcomes };
   }
 
-  /** Every lookup by key, in the order of the calls, and what each is answered with. */
+  /** Every key lookup, in call order. Tests replace `lookUp` to control the result. */
   readonly lookups: KeyLookupRequest[] = [];
   lookUp: (request: KeyLookupRequest) => KeyLookup | Promise<KeyLookup> = ({ topic }) => {
     throw new SentinelError("unknown_topic", `topic ${topic} does not exist`);
@@ -159,7 +159,7 @@ export class FakeBroker implements BrokerApi {
   };
 
   producerIds = 0;
-  /** Of every partition. */
+  /** Returned for every partition. */
   producers: ProducerDescription[] = [];
 
   async produceBatch(
@@ -170,7 +170,7 @@ export class FakeBroker implements BrokerApi {
   ): Promise<ProduceAck> {
     this.produceCalls.push(options);
     if (this.produceGate !== null) await this.produceGate;
-    if (this.produceFault !== null) throw this.produceFault;
+    if (this.produceError !== null) throw this.produceError;
     const count = this.#topicFor(topic).partitions.length;
     const chosen = partition ?? this.#nextPartition++ % count;
     if (chosen >= count) throw new SentinelError("unknown_partition", `partition ${chosen} does not exist`);
@@ -178,7 +178,7 @@ export class FakeBroker implements BrokerApi {
     return this.append(topic, chosen, new RecordBatch(batch.bytes.slice()));
   }
 
-  /** Puts a batch at the end of a partition, which is made when it is missing. */
+  /** Appends a batch to a partition, auto-creating the topic if needed. */
   append(topic: string, partition: PartitionId, batch: RecordBatch): ProduceAck {
     const log = this.#topicFor(topic).partitions[partition]!;
     const first = log.highWatermark;
@@ -223,7 +223,7 @@ export class FakeBroker implements BrokerApi {
 
   #fetch(request: FetchRequest): PendingFetch {
     const read = (): FetchedPartition[] => request.partitions.map((part) => this.#read(part));
-    // "latest" and "earliest" mean the ends at the time of the call.
+    // Resolve "latest" and "earliest" once, at the time of the call.
     const resolved = read();
     const fixed = request.partitions.map((part, index) => ({ ...part, offset: resolved[index]!.offset }));
     const readFixed = (): FetchedPartition[] => fixed.map((part) => this.#read(part));
@@ -338,7 +338,7 @@ export class FakeBroker implements BrokerApi {
 
   async createTopic(name: string, options: CreateTopicOptions = {}): Promise<TopicWithState> {
     if (this.topics.has(name)) throw new SentinelError("topic_exists", `topic ${name} exists`);
-    this.#make(name, options.partitions);
+    this.#create(name, options.partitions);
     this.topics.get(name)!.config = { ...options.config };
     return await withPartitionStates(this, this.describeTopic(name)!);
   }
@@ -470,11 +470,11 @@ export class FakeBroker implements BrokerApi {
   }
 
   #topicFor(name: string): FakeTopic {
-    if (!this.topics.has(name) && (this.#options.autoCreate ?? true)) this.#make(name, undefined);
+    if (!this.topics.has(name) && (this.#options.autoCreate ?? true)) this.#create(name, undefined);
     return this.#existing(name);
   }
 
-  #make(name: string, partitions: number | undefined): void {
+  #create(name: string, partitions: number | undefined): void {
     if (!TOPIC_NAME.test(name) || name === "." || name === "..") {
       throw new SentinelError("invalid_topic", `topic name ${JSON.stringify(name)} is not valid`);
     }

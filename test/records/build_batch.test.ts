@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BufferPool } from "../../src/bytes/buffer_pool.ts";
-import { buildRecordBatch, cutIntoBatches } from "../../src/records/build_batch.ts";
+import { buildRecordBatch, splitRecords } from "../../src/records/build_batch.ts";
 import { isRecordsDecodeError, readRecords } from "../../src/records/read_records.ts";
 import type { RecordInput } from "../../src/records/record.ts";
 import { BATCH_HEADER_BYTES, isBatchParseError, parseRecordBatch } from "../../src/records/record_batch.ts";
@@ -49,7 +49,7 @@ test("buildRecordBatch() writes every header field it is given", () => {
   assert.equal(batch.hasValidCrc(), true);
 });
 
-test("buildRecordBatch() makes batches that parse, validate and read back as they were", () => {
+test("buildRecordBatch() builds batches that parse, validate and round-trip", () => {
   const random = new SeededRandom(20);
   for (let round = 0; round < 300; round++) {
     const records = Array.from({ length: 1 + random.below(80) }, () => randomRecord(random));
@@ -75,27 +75,27 @@ test("buildRecordBatch() makes batches that parse, validate and read back as the
   }
 });
 
-test("buildRecordBatch() refuses to make a batch of no records", () => {
+test("buildRecordBatch() throws for an empty record list", () => {
   assert.throws(() => buildRecordBatch([], { nowMs: NOW }), { name: "AssertionError" });
 });
 
-test("cutIntoBatches() computes exactly the sizes that buildRecordBatch() makes", () => {
+test("splitRecords() computes exactly the sizes that buildRecordBatch() produces", () => {
   const random = new SeededRandom(21);
   for (let round = 0; round < 200; round++) {
     const records = Array.from({ length: 1 + random.below(40) }, () => randomRecord(random));
     const batchBytesMax = 400 + random.below(3_000);
-    const cut = cutIntoBatches(records, { batchBytesMax, nowMs: NOW });
+    const split = splitRecords(records, { batchBytesMax, nowMs: NOW });
     const bytesOf = (run: readonly RecordInput[]) => buildRecordBatch(run, { nowMs: NOW }).sizeBytes;
-    if ("tooLargeRecordIndex" in cut) {
-      const alone = bytesOf([records[cut.tooLargeRecordIndex]!]);
-      assert.equal(alone, cut.batchBytes);
+    if ("tooLargeRecordIndex" in split) {
+      const alone = bytesOf([records[split.tooLargeRecordIndex]!]);
+      assert.equal(alone, split.batchBytes);
       assert.ok(alone > batchBytesMax);
       continue;
     }
-    assert.deepEqual(cut.batches.flat(), records);
-    for (const [index, run] of cut.batches.entries()) {
+    assert.deepEqual(split.batches.flat(), records);
+    for (const [index, run] of split.batches.entries()) {
       assert.ok(bytesOf(run) <= batchBytesMax);
-      const next: readonly RecordInput[] | undefined = cut.batches[index + 1];
+      const next: readonly RecordInput[] | undefined = split.batches[index + 1];
       if (next !== undefined) {
         assert.ok(bytesOf([...run, next[0]!]) > batchBytesMax, "the next record would have fitted");
       }
@@ -103,26 +103,26 @@ test("cutIntoBatches() computes exactly the sizes that buildRecordBatch() makes"
   }
 });
 
-test("cutIntoBatches() takes a record at the limit, and names one that is a byte above it", () => {
+test("splitRecords() accepts a record at the limit and reports one that is a byte larger", () => {
   const records = [1, 10, 1].map((length) => ({ key: null, value: new Uint8Array(length), headers: [] }));
   const middleBytes = buildRecordBatch([records[1]!], { nowMs: NOW }).sizeBytes;
-  const cut = cutIntoBatches(records, { batchBytesMax: middleBytes, nowMs: NOW });
-  assert.ok("batches" in cut);
-  assert.deepEqual(cut.batches.map((run) => run.length), [1, 1, 1]);
+  const split = splitRecords(records, { batchBytesMax: middleBytes, nowMs: NOW });
+  assert.ok("batches" in split);
+  assert.deepEqual(split.batches.map((run) => run.length), [1, 1, 1]);
   assert.deepEqual(
-    cutIntoBatches(records, { batchBytesMax: middleBytes - 1, nowMs: NOW }),
+    splitRecords(records, { batchBytesMax: middleBytes - 1, nowMs: NOW }),
     { tooLargeRecordIndex: 1, batchBytes: middleBytes },
   );
-  const whole = buildRecordBatch(records, { nowMs: NOW }).sizeBytes;
-  const one = cutIntoBatches(records, { batchBytesMax: whole, nowMs: NOW });
+  const totalBytes = buildRecordBatch(records, { nowMs: NOW }).sizeBytes;
+  const one = splitRecords(records, { batchBytesMax: totalBytes, nowMs: NOW });
   assert.ok("batches" in one && one.batches.length === 1);
-  const two = cutIntoBatches(records, { batchBytesMax: whole - 1, nowMs: NOW });
+  const two = splitRecords(records, { batchBytesMax: totalBytes - 1, nowMs: NOW });
   assert.ok("batches" in two && two.batches.length === 2);
-  assert.deepEqual(cutIntoBatches([], { batchBytesMax: 100, nowMs: NOW }), { batches: [] });
+  assert.deepEqual(splitRecords([], { batchBytesMax: 100, nowMs: NOW }), { batches: [] });
   assert.equal(BATCH_HEADER_BYTES, 61);
 });
 
-test("a batch in a buffer that is used again has no byte of the one before", () => {
+test("buildRecordBatch() leaves no stale bytes in a reused buffer", () => {
   const random = new SeededRandom(4);
   const records = Array.from({ length: 500 }, () => randomRecord(random));
   const buffers = new BufferPool({ poisons: true });

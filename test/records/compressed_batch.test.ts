@@ -12,7 +12,7 @@ import { readRecords } from "../../src/records/read_records.ts";
 import { isBatchParseError, parseRecordBatch, RecordBatch } from "../../src/records/record_batch.ts";
 import { GOLDEN_RECORDS, goldenBatchBytes } from "./golden_batch.ts";
 
-/** Stands in for the platform's codecs: a block is a mark of its codec and the bytes as they are. */
+/** A fake codec: a block is one byte that identifies the codec, followed by the uncompressed bytes. */
 const MARKING: Compression = {
   compress: (codec, bytes) => Promise.resolve(Uint8Array.of(codec.length, ...bytes)),
   decompress(codec, bytes, outputBytesMax) {
@@ -25,7 +25,7 @@ const MARKING: Compression = {
 
 const CODECS: readonly (readonly [Codec, number])[] = [["gzip", 1], ["snappy", 2], ["lz4", 3], ["zstd", 4]];
 
-test("compressBatch() keeps the header but for codec, length and checksum, and decompressRecords() gives the records back", async () => {
+test("compressBatch() changes only codec, length and checksum, and decompressRecords() restores the records", async () => {
   for (const [codec, number] of CODECS) {
     const plain = new RecordBatch(goldenBatchBytes());
     plain.stamp(1_000, 5);
@@ -38,20 +38,20 @@ test("compressBatch() keeps the header but for codec, length and checksum, and d
     const parsed = parseRecordBatch(batch.bytes, 0, { verifyCrc: true, batchBytesMax: 1e6 });
     assert.ok(!isBatchParseError(parsed));
     assert.deepEqual([batch.baseOffset, batch.leaderEpoch, batch.recordCount], [1_000, 5, 3]);
-    const opened = await decompressRecords(batch, MARKING, 1e6);
-    assert.deepEqual(opened, before.subarray(61));
-    assert.deepEqual(decompressedBatch(batch, opened).bytes, before);
+    const decompressed = await decompressRecords(batch, MARKING, 1e6);
+    assert.deepEqual(decompressed, before.subarray(61));
+    assert.deepEqual(decompressedBatch(batch, decompressed).bytes, before);
     assert.deepEqual(plain.bytes, before, "the plain batch is not changed");
-    assert.equal((readRecords(batch, { plain: opened }) as unknown[]).length, GOLDEN_RECORDS.length);
+    assert.equal((readRecords(batch, { plain: decompressed }) as unknown[]).length, GOLDEN_RECORDS.length);
   }
 });
 
-test("decompressRecords() gives a plain batch's records as they are", async () => {
+test("decompressRecords() returns the records of an uncompressed batch unchanged", async () => {
   const batch = new RecordBatch(goldenBatchBytes());
   assert.deepEqual(await decompressRecords(batch, MARKING, 0), batch.payload);
 });
 
-test("decompressRecordsSync() gives the records at once, and null for more than its limit; a plain batch has none", async () => {
+test("decompressRecordsSync() returns null above its limit, which does not apply to uncompressed batches", async () => {
   const plain = new RecordBatch(goldenBatchBytes());
   const { length } = plain.payload;
   const compressed = await compressBatch(plain, "lz4", MARKING);
@@ -70,14 +70,14 @@ test("decompressRecords() fails with corrupt_batch for a codec that does not exi
   }
 });
 
-test("decompressRecords() hands its limit to the codec", async () => {
+test("decompressRecords() passes its limit to the codec", async () => {
   const batch = await compressBatch(new RecordBatch(goldenBatchBytes()), "zstd", MARKING);
   const sizeBytes = goldenBatchBytes().length - 61;
   assert.equal((await decompressRecords(batch, MARKING, sizeBytes)).length, sizeBytes);
   await assert.rejects(async () => await decompressRecords(batch, MARKING, sizeBytes - 1), { code: "too_large" });
 });
 
-test("compressBatch() refuses to compress twice", async () => {
+test("compressBatch() throws for a batch that is already compressed", async () => {
   const batch = await compressBatch(new RecordBatch(goldenBatchBytes()), "gzip", MARKING);
   await assert.rejects(compressBatch(batch, "gzip", MARKING), { name: "AssertionError" });
 });

@@ -1,7 +1,7 @@
 import { crc32c } from "../../src/bytes/crc32c.ts";
 import { decodeHex } from "../bytes/hex.ts";
 
-/** The records of `goldenBatchBytes`, as a producer gives them. */
+/** The records of `goldenBatchBytes`, as producer input. */
 export const GOLDEN_RECORDS = [
   {
     key: Uint8Array.of(0x6b),

@@ -7,7 +7,7 @@ const bytesOf = (text: string) => new TextEncoder().encode(text);
 const textsOf = (document: string, place: ValueLocation) =>
   findRawValues(bytesOf(document), place).map((text) => text === null ? null : new TextDecoder().decode(text));
 
-test("findRawValues() finds the values of a list, of an envelope, of one record, and plain ones", () => {
+test("findRawValues() extracts values from a list, an envelope, a single record and bare values", () => {
   const list = ' [ {"key":"a","value":{"x": 1}} , {"value":1.0,"value":2.0},{}, 7, {"value":"a b"} ] ';
   const found = ['{"x":1}', "2.0", null, null, '"a b"'];
   assert.deepEqual(textsOf(list, { records: "list", value: "member" }), found);
@@ -28,7 +28,7 @@ test("findRawValues() finds the values of a list, of an envelope, of one record,
   for (const empty of ["[]", " [ ] "]) assert.deepEqual(textsOf(empty, { records: "list", value: "record" }), []);
 });
 
-test("findRawValues() gives what the parser gives, for any JSON", () => {
+test("findRawValues() agrees with JSON.parse on any valid JSON", () => {
   const random = new SeededRandom(51);
   const sample = bytesOf('[{"key":"k\\\\","value":{"a":[1.50,"x\\"y",null],"é":{}}} , {"value":[true,[],"\\u00e9"]}]');
   let compared = 0;
@@ -51,7 +51,7 @@ test("findRawValues() gives what the parser gives, for any JSON", () => {
   assert.ok(compared > 300, `only ${compared} were JSON`);
 });
 
-test("hasLoneSurrogate() looks at escapes only, and at pairs", () => {
+test("hasLoneSurrogate() detects only unpaired surrogate escapes", () => {
   const cases: readonly (readonly [string, boolean])[] = [
     ["\\ud83d\\ude00", false],
     ["\\uD83D\\uDE00\\ud83d\\ude00", false],

@@ -17,9 +17,9 @@ function golden(change: (view: DataView, bytes: Uint8Array) => void = () => {}):
 }
 
 function mustRead(batch: RecordBatch, options: ReadRecordsOptions = {}): StoredRecord[] {
-  const answer = readRecords(batch, options);
-  if (isRecordsDecodeError(answer)) throw new Error(answer.error);
-  return answer;
+  const result = readRecords(batch, options);
+  if (isRecordsDecodeError(result)) throw new Error(result.error);
+  return result;
 }
 
 test("readRecords() reads the golden bytes, as views, with offsets from the base offset", () => {
@@ -29,7 +29,7 @@ test("readRecords() reads the golden bytes, as views, with offsets from the base
   assert.equal(records[0]!.value!.buffer, batch.bytes.buffer);
 });
 
-test("readRecords() skips what is before `from` and stops at `recordsMax`", () => {
+test("readRecords() skips records before `from` and stops at `recordsMax`", () => {
   const batch = golden((view) => view.setBigInt64(0, 10n));
   const offsets = (options: ReadRecordsOptions) => mustRead(batch, options).map((record) => record.offset);
   assert.deepEqual(offsets({ from: 0 }), [10, 11, 12]);
@@ -45,11 +45,11 @@ test("readRecords() gives every record the batch's timestamp under LogAppendTime
   assert.deepEqual(mustRead(batch).map((record) => record.timestamp), Array(3).fill(1_800_000_000_000));
 });
 
-test("readRecords() shows nothing of a control batch", () => {
+test("readRecords() returns no records for a control batch", () => {
   assert.deepEqual(mustRead(golden((view) => view.setInt16(21, 1 << 5))), []);
 });
 
-test("readRecords() reads the opened records of a compressed batch", () => {
+test("readRecords() reads the decompressed records of a compressed batch", () => {
   const compressed = golden((view, bytes) => {
     view.setInt16(21, 4);
     bytes.fill(0xff, 61);
@@ -58,7 +58,7 @@ test("readRecords() reads the opened records of a compressed batch", () => {
   assert.throws(() => readRecords(compressed), { name: "AssertionError" });
 });
 
-test("readRecords() takes offsets with gaps, as compaction leaves them, and refuses others", () => {
+test("readRecords() accepts offset gaps left by compaction and rejects out-of-order offsets", () => {
   const gaps = golden((view, bytes) => {
     view.setInt32(23, 9);
     bytes[82] = 0x04;
@@ -71,18 +71,18 @@ test("readRecords() takes offsets with gaps, as compaction leaves them, and refu
   assert.ok(isRecordsDecodeError(beyond));
 });
 
-test("readRecords() answers a count that the bytes do not bear out with a fault", () => {
-  const answer = readRecords(golden((view) => view.setInt32(57, 2 ** 31 - 1)));
-  assert.ok(isRecordsDecodeError(answer));
-  assert.match(answer.error, /Record 3/);
+test("readRecords() returns an error for a record count that exceeds the data", () => {
+  const result = readRecords(golden((view) => view.setInt32(57, 2 ** 31 - 1)));
+  assert.ok(isRecordsDecodeError(result));
+  assert.match(result.error, /Record 3/);
 });
 
-test("readRecords() puts U+FFFD into a header name that is not UTF-8", () => {
+test("readRecords() replaces invalid UTF-8 in a header name with U+FFFD", () => {
   const records = mustRead(golden((_, bytes) => bytes[76] = 0xff));
   assert.equal(records[0]!.headers[1]!.key, "\ufffd\ufffd");
 });
 
-test(`readRecords() answers for ${ROUNDS} damaged batches`, () => {
+test(`readRecords() handles ${ROUNDS} mutated batches without throwing`, () => {
   const random = new SeededRandom(24);
   const large = buildRecordBatch(
     Array.from(
@@ -95,8 +95,8 @@ test(`readRecords() answers for ${ROUNDS} damaged batches`, () => {
   for (let round = 0; round < ROUNDS; round++) {
     const bytes = random.mutate(random.pick([goldenBatchBytes(), large]));
     if (bytes.length < 61) continue;
-    const answer = readRecords(new RecordBatch(bytes), { plain: bytes.subarray(61), from: random.below(4) });
-    if (!isRecordsDecodeError(answer)) read++;
+    const result = readRecords(new RecordBatch(bytes), { plain: bytes.subarray(61), from: random.below(4) });
+    if (!isRecordsDecodeError(result)) read++;
   }
   assert.ok(read > ROUNDS / 50, `only ${read} batches were read`);
 });

@@ -46,7 +46,7 @@ test("parseRecordBatch() reads every field of the golden bytes", () => {
   assert.equal(batch.payload.length, bytes.length - 61);
 });
 
-test("parseRecordBatch() takes a batch in the middle of other bytes as a view", () => {
+test("parseRecordBatch() returns a view of a batch in the middle of a buffer", () => {
   const golden = goldenBatchBytes();
   const bytes = new Uint8Array(golden.length + 20).fill(0xee);
   bytes.set(golden, 7);
@@ -56,14 +56,14 @@ test("parseRecordBatch() takes a batch in the middle of other bytes as a view", 
   assert.deepEqual(batch.bytes, golden);
 });
 
-test("parseRecordBatch() calls every proper prefix short", () => {
+test("parseRecordBatch() reports every proper prefix as short", () => {
   const golden = goldenBatchBytes();
   for (let length = 0; length < golden.length; length++) {
     assert.equal(errorOf(golden.subarray(0, length)), "short");
   }
 });
 
-test("parseRecordBatch() has a limit for the size: at it, above it and below the header's size", () => {
+test("parseRecordBatch() enforces the minimum and maximum batch size", () => {
   const golden = goldenBatchBytes();
   assert.equal(errorOf(golden, { batchBytesMax: golden.length }), "none");
   assert.equal(errorOf(golden, { batchBytesMax: golden.length - 1 }), "length");
@@ -72,7 +72,7 @@ test("parseRecordBatch() has a limit for the size: at it, above it and below the
   assert.equal(errorOf(changed((view) => view.setInt32(8, 0x7fffffff))), "length");
 });
 
-test("parseRecordBatch() refuses another magic, a changed byte and offsets out of range", () => {
+test("parseRecordBatch() rejects a wrong magic, a corrupt byte and out-of-range offsets", () => {
   assert.equal(errorOf(changed((view) => view.setInt8(16, 1))), "magic");
   for (let at = 17; at < goldenBatchBytes().length; at++) {
     const bytes = changed((_, all) => all[at]! ^= 0x10);
@@ -85,7 +85,7 @@ test("parseRecordBatch() refuses another magic, a changed byte and offsets out o
   assert.equal(errorOf(changed((view) => view.setBigInt64(0, largest + 1n))), "offset");
 });
 
-test("stamp() writes offset and epoch outside the checksum, of both signs and up to 2^53", () => {
+test("stamp() sets any offset and epoch without invalidating the checksum", () => {
   const batch = new RecordBatch(goldenBatchBytes());
   for (const [offset, epoch] of [[0, 0], [5, -1], [2 ** 32, 1], [2 ** 52 + 12_345, 2 ** 31 - 1], [-1, 3]] as const) {
     batch.stamp(offset, epoch);
@@ -95,7 +95,7 @@ test("stamp() writes offset and epoch outside the checksum, of both signs and up
   }
 });
 
-test("stampMaxTimestamp() sets the timestamp type and keeps the checksum right", () => {
+test("stampMaxTimestamp() sets the timestamp type and updates the checksum", () => {
   const batch = new RecordBatch(goldenBatchBytes());
   batch.stampMaxTimestamp(1_800_000_000_000, true);
   assert.equal(batch.hasLogAppendTime, true);
@@ -107,7 +107,7 @@ test("stampMaxTimestamp() sets the timestamp type and keeps the checksum right",
   assert.equal(batch.hasValidCrc(), true);
 });
 
-test(`parseRecordBatch() gives a batch or a fault for ${ROUNDS} damaged inputs`, () => {
+test(`parseRecordBatch() handles ${ROUNDS} mutated inputs without throwing`, () => {
   const random = new SeededRandom(22);
   const seeds = [
     goldenBatchBytes(),
@@ -115,8 +115,8 @@ test(`parseRecordBatch() gives a batch or a fault for ${ROUNDS} damaged inputs`,
   ];
   let parsed = 0;
   for (let round = 0; round < ROUNDS; round++) {
-    const answer = parseRecordBatch(random.mutate(random.pick(seeds)), 0, { ...OPTIONS, verifyCrc: round % 2 === 0 });
-    if (!isBatchParseError(answer)) parsed++;
+    const result = parseRecordBatch(random.mutate(random.pick(seeds)), 0, { ...OPTIONS, verifyCrc: round % 2 === 0 });
+    if (!isBatchParseError(result)) parsed++;
   }
   assert.ok(parsed > ROUNDS / 50, `only ${parsed} inputs were batches`);
 });

@@ -26,20 +26,20 @@ function fromJson(json: string): DecodedRecord {
   return read;
 }
 
-/** The fault's pointer below the record, or null. */
-function jsonFault(json: string): string | null {
+/** Returns the error's pointer relative to the record, or null. */
+function jsonError(json: string): string | null {
   const read = recordFromJson(JSON.parse(json), "/records/3", () => findRawValue(bytesOf(json)));
   return isFieldError(read) ? read.pointer.slice("/records/3".length) : null;
 }
 
-function cborFault(value: unknown): string | null {
+function cborError(value: unknown): string | null {
   const read = recordFromCbor(value, "/records/3");
   return isFieldError(read) ? read.pointer.slice("/records/3".length) : null;
 }
 
 const valueOf = (json: string) => new TextDecoder().decode(fromJson(json).record.value!);
 
-test("recordFromJson() reads every member", () => {
+test("recordFromJson() reads every field", () => {
   assert.deepEqual(
     fromJson(
       '{"key":"u1","value":"é","headers":[["t","abc"],["t",{"b64":"/w"}],["n",null]],"timestamp":5,"partition":7,"offset":9,"other":[]}',
@@ -67,7 +67,7 @@ test("recordFromJson() reads every member", () => {
   });
 });
 
-test("recordFromJson() keeps the JSON text of what is no text, without the white space between tokens", () => {
+test("recordFromJson() preserves the raw JSON of a non-string value, without whitespace between tokens", () => {
   assert.equal(
     valueOf('{"value": {"b": [1, 2.50, -0.1E-7],\n\t"a b" : "é \\" } "} }'),
     '{"b":[1,2.50,-0.1E-7],"a b":"é \\" } "}',
@@ -79,59 +79,59 @@ test("recordFromJson() keeps the JSON text of what is no text, without the white
   assert.equal(valueOf('{"value":[1],"v\\u0061lue":[2]}'), "[2]");
 });
 
-test("recordFromJson() refuses lone surrogates in every text", () => {
-  assert.equal(jsonFault('{"value":"\\ud800"}'), "/value");
-  assert.equal(jsonFault('{"value":{"a":"\\udc00"}}'), "/value/a");
-  assert.equal(jsonFault('{"value":{"\\ud800":1}}'), "/value");
-  assert.equal(jsonFault('{"value":{"a":"\\ud800","a":[]}}'), "/value");
-  assert.equal(jsonFault('{"value":["\\ud83d\\ude00","\\\\ud800","\\u00e9","\\n"]}'), null);
-  assert.equal(jsonFault('{"value":["\\ud83d\\ud83d\\ude00"]}'), "/value/0");
-  assert.equal(jsonFault('{"key":"\\ud800","value":""}'), "/key");
-  assert.equal(jsonFault('{"value":"","headers":[["\\ud800",""]]}'), "/headers/0/0");
-  assert.equal(jsonFault('{"value":"","headers":[["a","\\ud800"]]}'), "/headers/0/1");
-  assert.equal(jsonFault('{"value":"\\ud83d\\ude00"}'), null);
+test("recordFromJson() rejects lone surrogates in every string", () => {
+  assert.equal(jsonError('{"value":"\\ud800"}'), "/value");
+  assert.equal(jsonError('{"value":{"a":"\\udc00"}}'), "/value/a");
+  assert.equal(jsonError('{"value":{"\\ud800":1}}'), "/value");
+  assert.equal(jsonError('{"value":{"a":"\\ud800","a":[]}}'), "/value");
+  assert.equal(jsonError('{"value":["\\ud83d\\ude00","\\\\ud800","\\u00e9","\\n"]}'), null);
+  assert.equal(jsonError('{"value":["\\ud83d\\ud83d\\ude00"]}'), "/value/0");
+  assert.equal(jsonError('{"key":"\\ud800","value":""}'), "/key");
+  assert.equal(jsonError('{"value":"","headers":[["\\ud800",""]]}'), "/headers/0/0");
+  assert.equal(jsonError('{"value":"","headers":[["a","\\ud800"]]}'), "/headers/0/1");
+  assert.equal(jsonError('{"value":"\\ud83d\\ude00"}'), null);
 });
 
-test("recordFromJson() wants one of value and valueB64, and at most one of key and keyB64", () => {
-  assert.equal(jsonFault("{}"), "");
-  assert.equal(jsonFault('{"value":"a","valueB64":"YQ"}'), "");
-  assert.equal(jsonFault('{"value":null,"valueB64":"YQ"}'), "");
-  assert.equal(jsonFault('{"key":"a","keyB64":"YQ","value":""}'), "");
-  assert.equal(jsonFault('{"valueB64":null}'), "/valueB64");
-  assert.equal(jsonFault('{"valueB64":"Y Q"}'), "/valueB64");
-  assert.equal(jsonFault('{"keyB64":7,"value":""}'), "/keyB64");
+test("recordFromJson() requires one of value and valueB64, and at most one of key and keyB64", () => {
+  assert.equal(jsonError("{}"), "");
+  assert.equal(jsonError('{"value":"a","valueB64":"YQ"}'), "");
+  assert.equal(jsonError('{"value":null,"valueB64":"YQ"}'), "");
+  assert.equal(jsonError('{"key":"a","keyB64":"YQ","value":""}'), "");
+  assert.equal(jsonError('{"valueB64":null}'), "/valueB64");
+  assert.equal(jsonError('{"valueB64":"Y Q"}'), "/valueB64");
+  assert.equal(jsonError('{"keyB64":7,"value":""}'), "/keyB64");
 });
 
-test("recordFromJson() names the place of every other fault", () => {
-  for (const json of ["null", "[]", '"a"', "7"]) assert.equal(jsonFault(json), "", json);
-  assert.equal(jsonFault('{"key":7,"value":""}'), "/key");
-  assert.equal(jsonFault('{"value":"","headers":{}}'), "/headers");
-  assert.equal(jsonFault('{"value":"","headers":[["a"]]}'), "/headers/0");
-  assert.equal(jsonFault('{"value":"","headers":[["a","b","c"]]}'), "/headers/0");
-  assert.equal(jsonFault('{"value":"","headers":[["a","b"],[7,"b"]]}'), "/headers/1/0");
-  assert.equal(jsonFault('{"value":"","headers":[["a",7]]}'), "/headers/0/1");
-  assert.equal(jsonFault('{"value":"","headers":[["a",{"b64":"*"}]]}'), "/headers/0/1/b64");
+test("recordFromJson() reports the pointer of each invalid field", () => {
+  for (const json of ["null", "[]", '"a"', "7"]) assert.equal(jsonError(json), "", json);
+  assert.equal(jsonError('{"key":7,"value":""}'), "/key");
+  assert.equal(jsonError('{"value":"","headers":{}}'), "/headers");
+  assert.equal(jsonError('{"value":"","headers":[["a"]]}'), "/headers/0");
+  assert.equal(jsonError('{"value":"","headers":[["a","b","c"]]}'), "/headers/0");
+  assert.equal(jsonError('{"value":"","headers":[["a","b"],[7,"b"]]}'), "/headers/1/0");
+  assert.equal(jsonError('{"value":"","headers":[["a",7]]}'), "/headers/0/1");
+  assert.equal(jsonError('{"value":"","headers":[["a",{"b64":"*"}]]}'), "/headers/0/1/b64");
 });
 
-test("timestamps and partitions are integers in their range: at the edges and beyond", () => {
+test("recordFromJson() requires integer timestamps and partitions within range", () => {
   for (const bad of ["-1", "1.5", "9007199254740992", '"5"', "null"]) {
-    assert.equal(jsonFault(`{"value":"","timestamp":${bad}}`), "/timestamp", bad);
-    assert.equal(jsonFault(`{"value":"","partition":${bad}}`), "/partition", bad);
+    assert.equal(jsonError(`{"value":"","timestamp":${bad}}`), "/timestamp", bad);
+    assert.equal(jsonError(`{"value":"","partition":${bad}}`), "/partition", bad);
   }
-  assert.equal(jsonFault('{"value":"","partition":2147483648}'), "/partition");
+  assert.equal(jsonError('{"value":"","partition":2147483648}'), "/partition");
   assert.equal(fromJson('{"value":"","partition":2147483647}').partition, 2147483647);
   assert.equal(fromJson('{"value":"","timestamp":9007199254740991}').record.timestamp, Number.MAX_SAFE_INTEGER);
   assert.equal(fromJson('{"value":"","timestamp":0}').record.timestamp, 0);
 });
 
-test("recordFromJson() has a limit for headers: below, at and above", () => {
+test("recordFromJson() enforces the header count limit exactly", () => {
   const withHeaders = (count: number) => JSON.stringify({ value: "", headers: Array(count).fill(["a", "b"]) });
-  assert.equal(jsonFault(withHeaders(LIMITS.recordHeadersMax - 1)), null);
-  assert.equal(jsonFault(withHeaders(LIMITS.recordHeadersMax)), null);
-  assert.equal(jsonFault(withHeaders(LIMITS.recordHeadersMax + 1)), "/headers");
+  assert.equal(jsonError(withHeaders(LIMITS.recordHeadersMax - 1)), null);
+  assert.equal(jsonError(withHeaders(LIMITS.recordHeadersMax)), null);
+  assert.equal(jsonError(withHeaders(LIMITS.recordHeadersMax + 1)), "/headers");
 });
 
-test("recordFromCbor() takes bytes and texts, null and nothing, and ignores other members", () => {
+test("recordFromCbor() accepts bytes, strings, null and omitted fields, and ignores unknown fields", () => {
   const value = Uint8Array.of(0xff);
   const read = recordFromCbor({
     key: "é",
@@ -155,20 +155,20 @@ test("recordFromCbor() takes bytes and texts, null and nothing, and ignores othe
   assert.deepEqual(recordFromCbor({ value: null }, ""), { record: { key: null, value: null, headers: [] } });
 });
 
-test("recordFromCbor() names the place of every fault", () => {
-  for (const bad of [null, 7, "a", [], new Uint8Array(1)]) assert.equal(cborFault(bad), "");
-  assert.equal(cborFault({}), "");
-  assert.equal(cborFault({ value: 7 }), "/value");
-  assert.equal(cborFault({ value: {} }), "/value");
-  assert.equal(cborFault({ value: "\ud800" }), "/value");
-  assert.equal(cborFault({ value: null, key: true }), "/key");
-  assert.equal(cborFault({ value: null, headers: [["a", 7]] }), "/headers/0/1");
-  assert.equal(cborFault({ value: null, headers: [[new Uint8Array(1), "b"]] }), "/headers/0/0");
-  assert.equal(cborFault({ value: null, timestamp: 1.5 }), "/timestamp");
-  assert.equal(cborFault({ value: null, partition: -1 }), "/partition");
+test("recordFromCbor() reports the pointer of each invalid field", () => {
+  for (const bad of [null, 7, "a", [], new Uint8Array(1)]) assert.equal(cborError(bad), "");
+  assert.equal(cborError({}), "");
+  assert.equal(cborError({ value: 7 }), "/value");
+  assert.equal(cborError({ value: {} }), "/value");
+  assert.equal(cborError({ value: "\ud800" }), "/value");
+  assert.equal(cborError({ value: null, key: true }), "/key");
+  assert.equal(cborError({ value: null, headers: [["a", 7]] }), "/headers/0/1");
+  assert.equal(cborError({ value: null, headers: [[new Uint8Array(1), "b"]] }), "/headers/0/0");
+  assert.equal(cborError({ value: null, timestamp: 1.5 }), "/timestamp");
+  assert.equal(cborError({ value: null, partition: -1 }), "/partition");
 });
 
-test("recordToJson() writes texts where the bytes are UTF-8, and base64 where they are not", () => {
+test("recordToJson() writes valid UTF-8 as strings and other bytes as base64", () => {
   const stored: StoredRecord = {
     offset: 7,
     timestamp: 8,
@@ -189,7 +189,7 @@ test("recordToJson() writes texts where the bytes are UTF-8, and base64 where th
   assert.equal(recordToJson({ ...stored, value: Uint8Array.of(0xfe) }).valueB64, "/g==");
 });
 
-test("a fetched record can be produced again, in JSON and in CBOR", () => {
+test("record encodings round-trip a fetched record in JSON and in CBOR", () => {
   const random = new SeededRandom(40);
   const bytesOrNull = () => random.pick([null, random.bytes(random.below(40)), bytesOf("text é"), new Uint8Array(0)]);
   for (let round = 0; round < 2_000; round++) {
@@ -211,11 +211,17 @@ test("a fetched record can be produced again, in JSON and in CBOR", () => {
   }
 });
 
-test(`the record forms answer for ${ROUNDS} damaged bodies`, () => {
+test(`record decoders handle ${ROUNDS} mutated bodies without throwing`, () => {
   const random = new SeededRandom(41);
-  const form = { key: "k", valueB64: "AAE=", headers: [["a", "b"], ["c", { b64: "AA" }]], timestamp: 9, partition: 1 };
-  const json = bytesOf(JSON.stringify(form));
-  const cbor = encodeCbor({ ...form, value: Uint8Array.of(1, 2) });
+  const fields = {
+    key: "k",
+    valueB64: "AAE=",
+    headers: [["a", "b"], ["c", { b64: "AA" }]],
+    timestamp: 9,
+    partition: 1,
+  };
+  const json = bytesOf(JSON.stringify(fields));
+  const cbor = encodeCbor({ ...fields, value: Uint8Array.of(1, 2) });
   let records = 0;
   for (let round = 0; round < ROUNDS; round++) {
     const bytes = random.mutate(round % 2 === 0 ? json : cbor);

@@ -28,19 +28,19 @@ const OPTIONS: ValidateBatchOptions = {
   requireKeys: false,
 };
 
-/** The largest timestamp of a batch that may be appended, or the code of its refusal with the records at fault. */
+/** Returns the largest timestamp of a valid batch, or the error code followed by the indexes of the invalid records. */
 function responseOf(
   bytes: Uint8Array | RecordBatch,
   options: Partial<ValidateBatchOptions> = {},
   plain?: Uint8Array,
 ): string | number {
   const batch = bytes instanceof RecordBatch ? bytes : new RecordBatch(bytes);
-  const answer = validateProduced(batch, { ...OPTIONS, ...options }, plain);
-  if (!isBatchValidationError(answer)) return answer.maxTimestamp;
-  return [answer.code, ...answer.records.map(({ index }) => index)].join(" ");
+  const result = validateProduced(batch, { ...OPTIONS, ...options }, plain);
+  if (!isBatchValidationError(result)) return result.maxTimestamp;
+  return [result.code, ...result.records.map(({ index }) => index)].join(" ");
 }
 
-/** The golden batch after a change of one field; the records start at 61, 79 and 86. */
+/** Returns a modified golden batch. Its records start at bytes 61, 79 and 86. */
 function changed(change: (view: DataView, bytes: Uint8Array) => void): Uint8Array {
   const bytes = goldenBatchBytes();
   change(new DataView(bytes.buffer), bytes);
@@ -49,12 +49,12 @@ function changed(change: (view: DataView, bytes: Uint8Array) => void): Uint8Arra
 
 const at = (timestamp: number): RecordInput => ({ key: null, value: null, headers: [], timestamp });
 
-test("a produced batch's check finds the largest timestamp whatever the header says (kafkajs writes another)", () => {
+test("batch validation computes the largest timestamp from the records, not the header (kafkajs)", () => {
   assert.equal(responseOf(goldenBatchBytes()), NOW + 100);
   assert.equal(responseOf(changed((view) => view.setBigInt64(35, 5n))), NOW + 100);
 });
 
-test("a produced batch's check refuses header fields that no producer may send", () => {
+test("batch validation rejects invalid header fields", () => {
   assert.equal(responseOf(changed((view) => view.setBigInt64(0, 1n))), "invalid_record");
   assert.equal(responseOf(changed((view) => view.setInt32(57, 0))), "invalid_record");
   assert.equal(responseOf(changed((view) => view.setInt32(57, -3))), "invalid_record");
@@ -68,7 +68,7 @@ test("a produced batch's check refuses header fields that no producer may send",
   }
 });
 
-test("a produced batch's check wants an epoch and a sequence from an idempotent producer", () => {
+test("batch validation requires an epoch and a sequence from an idempotent producer", () => {
   const withProducer = (epoch: number, sequence: number) =>
     responseOf(changed((view) => {
       view.setBigInt64(43, 0n);
@@ -81,37 +81,37 @@ test("a produced batch's check wants an epoch and a sequence from an idempotent 
   assert.equal(withProducer(0, 0), NOW + 100);
 });
 
-test("a produced batch's check has max.message.bytes as its limit: below, at and above", () => {
+test("batch validation enforces max.message.bytes exactly", () => {
   const sizeBytes = goldenBatchBytes().length;
   assert.equal(responseOf(goldenBatchBytes(), { batchBytesMax: sizeBytes + 1 }), NOW + 100);
   assert.equal(responseOf(goldenBatchBytes(), { batchBytesMax: sizeBytes }), NOW + 100);
   assert.equal(responseOf(goldenBatchBytes(), { batchBytesMax: sizeBytes - 1 }), "too_large");
 });
 
-test("a produced batch's check refuses a record whose bytes are wrong", () => {
+test("batch validation rejects malformed records", () => {
   assert.equal(responseOf(changed((_, bytes) => bytes[61] = 0x20)), "invalid_record"); // its length
   assert.equal(responseOf(changed((_, bytes) => bytes[64] = 0x02)), "invalid_record"); // its offset delta
   assert.equal(responseOf(changed((_, bytes) => bytes[82] = 0x06)), "invalid_record"); // its offset delta
   assert.equal(responseOf(changed((_, bytes) => bytes[83] = 0x7e)), "invalid_record"); // its key's length
-  assert.equal(responseOf(changed((_, bytes) => bytes[85] = 0x02)), "invalid_record"); // a header that is not there
+  assert.equal(responseOf(changed((_, bytes) => bytes[85] = 0x02)), "invalid_record"); // a header that is missing
   assert.equal(responseOf(changed((_, bytes) => bytes[85] = 0x01)), "invalid_record"); // −1 headers
   assert.equal(responseOf(changed((_, bytes) => bytes[83] = 0x03)), "invalid_record"); // a key of −2 bytes
 });
 
-test("a produced batch's check refuses bytes behind the last record", () => {
+test("batch validation rejects bytes after the last record", () => {
   const bytes = new Uint8Array(goldenBatchBytes().length + 1);
   bytes.set(goldenBatchBytes());
   new DataView(bytes.buffer).setInt32(8, bytes.length - 12);
   assert.equal(responseOf(bytes), "invalid_record");
 });
 
-test("a produced batch's check wants keys where the topic is compacted; an empty key is one", () => {
+test("batch validation requires keys for a compacted topic and accepts an empty key", () => {
   assert.equal(responseOf(goldenBatchBytes(), { requireKeys: true }), "invalid_record 1");
   const keyed = buildRecordBatch([GOLDEN_RECORDS[0]!, GOLDEN_RECORDS[2]!], { nowMs: NOW });
   assert.equal(responseOf(keyed, { requireKeys: true }), NOW + 100);
 });
 
-test("a produced batch's check limits timestamps on both sides, at the millisecond", () => {
+test("batch validation enforces both timestamp limits to the millisecond", () => {
   const build = (timestamp: number) => buildRecordBatch([at(NOW), at(timestamp)], { nowMs: NOW });
   assert.equal(responseOf(build(NOW + HOUR)), NOW + HOUR);
   assert.equal(responseOf(build(NOW + HOUR + 1)), "invalid_timestamp 1");
@@ -139,7 +139,7 @@ test("RecordValidator rejects timestamps that cannot be read back, whatever the 
   assert.equal(responseOf(changed((view) => view.setBigInt64(35, 2n ** 63n - 1n)), unlimited), NOW + 100);
 });
 
-test("a produced batch's check does not look at timestamps where the log sets them", () => {
+test("batch validation ignores timestamps with LogAppendTime", () => {
   const batch = buildRecordBatch([at(NOW + 2 * HOUR)], { nowMs: NOW });
   assert.equal(responseOf(batch, { timestampType: "LogAppendTime" }), NOW + 2 * HOUR);
   const marked = changed((view) => view.setInt16(21, 1 << 3));
@@ -147,7 +147,7 @@ test("a produced batch's check does not look at timestamps where the log sets th
   assert.equal(responseOf(marked, { timestampType: "LogAppendTime" }), NOW + 100);
 });
 
-test("a produced batch's check goes by a compressed batch's records, not by what its header says of them", () => {
+test("batch validation checks the records of a compressed batch, not only its header", () => {
   const plain = goldenBatchBytes().subarray(61);
   const compressed = (maxTimestamp: number) =>
     changed((view, bytes) => {
@@ -155,8 +155,8 @@ test("a produced batch's check goes by a compressed batch's records, not by what
       view.setBigInt64(35, BigInt(maxTimestamp));
       bytes.fill(0xff, 61);
     });
-  for (const said of [NOW + 100, 5, -1, NOW + 2 * HOUR]) {
-    assert.equal(responseOf(compressed(said), { timestampBeforeMsMax: HOUR }, plain), NOW + 100, `${said}`);
+  for (const declared of [NOW + 100, 5, -1, NOW + 2 * HOUR]) {
+    assert.equal(responseOf(compressed(declared), { timestampBeforeMsMax: HOUR }, plain), NOW + 100, `${declared}`);
   }
   assert.equal(responseOf(compressed(5), { requireKeys: true }, plain), "invalid_record 1");
   assert.equal(responseOf(compressed(5), {}, plain.subarray(1)), "invalid_record");
@@ -164,7 +164,7 @@ test("a produced batch's check goes by a compressed batch's records, not by what
   assert.equal(responseOf(compressed(5), {}, Uint8Array.of(...plain, 0)), "invalid_record");
 });
 
-test("a produced batch's check names every record at fault, each with its reason", () => {
+test("batch validation reports every invalid record with its reason", () => {
   const records: RecordInput[] = [
     { ...at(NOW), key: Uint8Array.of(1) },
     at(NOW),
@@ -173,45 +173,45 @@ test("a produced batch's check names every record at fault, each with its reason
   ];
   const batch = buildRecordBatch(records, { nowMs: NOW });
   const options = { ...OPTIONS, timestampBeforeMsMax: 10, partitionName: "orders-3" };
-  const answer = validateProduced(batch, { ...options, requireKeys: true });
-  assert.ok(isBatchValidationError(answer));
+  const result = validateProduced(batch, { ...options, requireKeys: true });
+  assert.ok(isBatchValidationError(result));
   const noKey = "Compacted topic cannot accept message without key in topic partition orders-3";
-  const late = `Timestamp ${NOW - 11} of message with offset 2 is out of range. ` +
+  const fired = `Timestamp ${NOW - 11} of message with offset 2 is out of range. ` +
     `The timestamp should be within [${NOW - 10}, ${NOW + HOUR}]`;
-  assert.deepEqual(answer, {
-    // As Kafka: one record with a bad time makes it the batch's error.
+  assert.deepEqual(result, {
+    // As in Kafka, one invalid timestamp determines the error code of the batch.
     code: "invalid_timestamp",
     detail: noKey,
-    records: [{ index: 1, detail: noKey }, { index: 2, detail: late }, { index: 3, detail: noKey }],
+    records: [{ index: 1, detail: noKey }, { index: 2, detail: fired }, { index: 3, detail: noKey }],
   });
   assert.equal(responseOf(batch, { timestampBeforeMsMax: 10 }), "invalid_timestamp 2 3");
   assert.equal(responseOf(batch, { requireKeys: true, timestampAfterMsMax: 2 * HOUR }), "invalid_record 1 3");
 });
 
-test("a produced batch's check names no more records than its limit", () => {
-  const refused = (count: number) => {
+test("batch validation reports at most recordErrorsMax records", () => {
+  const reportedCount = (count: number) => {
     const batch = buildRecordBatch(Array.from({ length: count }, () => at(NOW)), { nowMs: NOW });
-    const answer = validateProduced(batch, { ...OPTIONS, requireKeys: true });
-    assert.ok(isBatchValidationError(answer));
-    return answer.records.length;
+    const result = validateProduced(batch, { ...OPTIONS, requireKeys: true });
+    assert.ok(isBatchValidationError(result));
+    return result.records.length;
   };
   const max = LIMITS.recordErrorsMax;
-  assert.deepEqual([refused(max - 1), refused(max), refused(max + 1)], [max - 1, max, max]);
+  assert.deepEqual([reportedCount(max - 1), reportedCount(max), reportedCount(max + 1)], [max - 1, max, max]);
 });
 
-test("a produced batch's check gives the same answer in steps", () => {
+test("RecordValidator returns the same result for any step size", () => {
   const records = Array.from({ length: 10 }, (_, index) => at(NOW + (index * 7) % 10));
   const batch = buildRecordBatch(records, { nowMs: NOW });
   for (const step of [1, 3, 9, 10, 11]) {
     const check = new RecordValidator(batch, batch.payload, OPTIONS);
-    let answer = check.next(step);
+    let result = check.next(step);
     let steps = 1;
-    for (; answer === null; steps += 1) answer = check.next(step);
-    assert.deepEqual([steps, answer], [Math.ceil(10 / step), { batch, maxTimestamp: NOW + 9 }]);
+    for (; result === null; steps += 1) result = check.next(step);
+    assert.deepEqual([steps, result], [Math.ceil(10 / step), { batch, maxTimestamp: NOW + 9 }]);
   }
 });
 
-test(`a produced batch's check answers for ${ROUNDS} damaged batches whose checksum agrees`, () => {
+test(`batch validation handles ${ROUNDS} mutated batches with a valid checksum`, () => {
   const random = new SeededRandom(23);
   let accepted = 0;
   for (let round = 0; round < ROUNDS; round++) {
@@ -223,8 +223,8 @@ test(`a produced batch's check answers for ${ROUNDS} damaged batches whose check
     view.setUint32(17, crc32c(bytes, 21));
     const batch = parseRecordBatch(bytes, 0, { verifyCrc: true, batchBytesMax: 1e6 });
     if (isBatchParseError(batch)) continue;
-    const answer = validateProduced(batch, OPTIONS);
-    if (!isBatchValidationError(answer)) accepted++;
+    const result = validateProduced(batch, OPTIONS);
+    if (!isBatchValidationError(result)) accepted++;
   }
   assert.ok(accepted > ROUNDS / 100, `only ${accepted} batches were accepted`);
 });

@@ -7,7 +7,7 @@ import {
   type ValidateBatchOptions,
 } from "../../src/records/validate_batch.ts";
 
-/** What a broker answers for a batch that a producer sent. `plain`: the opened records of a compressed one. */
+/** Validates a produced batch as the broker does. `plain` is the decompressed records of a compressed batch. */
 export function validateProduced(
   batch: RecordBatch,
   options: ValidateBatchOptions,

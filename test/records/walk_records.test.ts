@@ -15,16 +15,16 @@ import { SeededRandom } from "../seeded_random.ts";
 
 const SIZES = [0, 1, 63, 64, 8_191, 8_192];
 
-/** What the reader makes of the record at `start`, or null for a fault. */
+/** Parses the record at `start` with the slow path. Returns null on error. */
 function byReader(bytes: Uint8Array, start: number): RecordPrefix | null {
   const reader = new ByteReader(bytes, start);
-  const front = createRecordPrefix();
-  readRecordPrefix(reader, front);
-  skipRecordBody(reader, front);
-  return reader.error === null ? front : null;
+  const prefix = createRecordPrefix();
+  readRecordPrefix(reader, prefix);
+  skipRecordBody(reader, prefix);
+  return reader.error === null ? prefix : null;
 }
 
-/** The bytes of records of all sizes, and where each starts. */
+/** Returns encoded records of many sizes and their start positions. */
 function manyRecords(random: SeededRandom): { readonly bytes: Uint8Array; readonly starts: readonly number[] } {
   const records: RecordInput[] = [];
   for (let count = 0; count < 200; count++) {
@@ -40,47 +40,47 @@ function manyRecords(random: SeededRandom): { readonly bytes: Uint8Array; readon
   return { bytes: batch.bytes, starts };
 }
 
-test("walkPlainRecord() takes records without headers and says of them what the reader says", () => {
+test("walkPlainRecord() accepts records without headers and agrees with the slow path", () => {
   const { bytes, starts } = manyRecords(new SeededRandom(1));
-  let taken = 0;
+  let accepted = 0;
   for (const start of starts) {
-    const front = createRecordPrefix();
+    const prefix = createRecordPrefix();
     const expected = byReader(bytes, start)!;
-    if (!walkPlainRecord(bytes, start, bytes.length, front)) continue;
-    taken++;
-    assert.deepEqual(front, expected);
+    if (!walkPlainRecord(bytes, start, bytes.length, prefix)) continue;
+    accepted++;
+    assert.deepEqual(prefix, expected);
   }
-  assert.ok(taken > starts.length / 3 && taken < starts.length, `${taken}`);
+  assert.ok(accepted > starts.length / 3 && accepted < starts.length, `${accepted}`);
 });
 
-test("walkPlainRecord() takes nothing that the reader refuses, and changes nothing that it leaves to it", () => {
+test("walkPlainRecord() accepts nothing that the slow path rejects, and has no effect when it declines", () => {
   const random = new SeededRandom(2);
   const { bytes, starts } = manyRecords(random);
-  let taken = 0;
+  let accepted = 0;
   for (let count = 0; count < 40_000; count++) {
     const start = random.pick(starts);
     const end = Math.min(bytes.length, start + random.below(count % 2 === 0 ? 40 : 20_000));
     const record = bytes.slice(start, end);
-    // The varints lie at the front; a flip behind them is in a value.
+    // Mutate only the leading varints. Later bytes belong to a value.
     for (let flips = random.below(3); flips > 0 && record.length > 0; flips--) {
       record[random.below(Math.min(record.length, 14))] = random.below(256);
     }
-    const front = createRecordPrefix();
-    if (walkPlainRecord(record, 0, record.length, front)) {
-      taken++;
-      assert.deepEqual(front, byReader(record, 0));
+    const prefix = createRecordPrefix();
+    if (walkPlainRecord(record, 0, record.length, prefix)) {
+      accepted++;
+      assert.deepEqual(prefix, byReader(record, 0));
     } else {
-      assert.deepEqual(front, createRecordPrefix());
+      assert.deepEqual(prefix, createRecordPrefix());
     }
   }
-  assert.ok(taken > 1_000, `${taken}`);
+  assert.ok(accepted > 1_000, `${accepted}`);
 });
 
-test("walkPlainRecord() does not pass its end", () => {
+test("walkPlainRecord() rejects a record that extends past the end", () => {
   const bytes = buildRecordBatch([{ key: null, value: new Uint8Array(100), headers: [] }], { nowMs: 0 }).bytes;
-  const front = createRecordPrefix();
+  const prefix = createRecordPrefix();
   for (let end = BATCH_HEADER_BYTES; end < bytes.length; end++) {
-    assert.equal(walkPlainRecord(bytes, BATCH_HEADER_BYTES, end, front), false);
+    assert.equal(walkPlainRecord(bytes, BATCH_HEADER_BYTES, end, prefix), false);
   }
-  assert.equal(walkPlainRecord(bytes, BATCH_HEADER_BYTES, bytes.length, front), true);
+  assert.equal(walkPlainRecord(bytes, BATCH_HEADER_BYTES, bytes.length, prefix), true);
 });

@@ -24,7 +24,7 @@ async function credential(mechanism: ScramMechanism, ...passwords: readonly stri
   return { salt: SALT, iterations: 4_096, keys };
 }
 
-test("the exchange of RFC 7677 §3, byte for byte, on both sides", async () => {
+test("SCRAM client and server reproduce the exchange in RFC 7677 §3 byte for byte", async () => {
   const salt = Uint8Array.from(atob("W22ZaJ0SNY7soEsUEjb6gQ=="), (char) => char.charCodeAt(0));
   const keys = [scramKeys("SCRAM-SHA-256", await saltPassword(pbkdf2, "SCRAM-SHA-256", "pencil", salt, 4_096))];
   const server = new ScramServer("SCRAM-SHA-256", "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0", (user) => {
@@ -51,29 +51,29 @@ test("the exchange of RFC 7677 §3, byte for byte, on both sides", async () => {
   ok(!client.verifyServerFinal(utf8("v=AAAA")));
 });
 
-test("each of several passwords is taken, another one is not, and names may hold anything", async () => {
+test("ScramServer accepts each configured password, rejects others, and allows any user name", async () => {
   for (const mechanism of SCRAM_MECHANISMS) {
     const known = await credential(mechanism, "old", "new");
-    const openSaslSession = async (user: string, password: string): Promise<string | null> => {
+    const authenticate = async (user: string, password: string): Promise<string | null> => {
       const server = new ScramServer(mechanism, "server", () => known);
       const client = new ScramClient(pbkdf2, mechanism, { user, password }, "client");
       const last = server.evaluate((await client.final(server.evaluate(client.first())!.reply))!);
       ok(last === null || client.verifyServerFinal(last.reply));
       return last?.user ?? null;
     };
-    equal(await openSaslSession("a=b,c", "old"), "a=b,c");
-    equal(await openSaslSession("grün", "new"), "grün");
-    equal(await openSaslSession("a", "older"), null);
+    equal(await authenticate("a=b,c", "old"), "a=b,c");
+    equal(await authenticate("grün", "new"), "grün");
+    equal(await authenticate("a", "older"), null);
   }
 });
 
-test("a proof for other nonces, another header or another user is refused", async () => {
+test("ScramServer rejects a proof with a different nonce or header, or a malformed proof", async () => {
   const known = await credential("SCRAM-SHA-256", "password");
-  const begin = (nonce: string): ScramServer => new ScramServer("SCRAM-SHA-256", nonce, () => known);
+  const newServer = (nonce: string): ScramServer => new ScramServer("SCRAM-SHA-256", nonce, () => known);
   const client = new ScramClient(pbkdf2, "SCRAM-SHA-256", { user: "a", password: "password" }, "client");
-  const server = begin("one");
+  const server = newServer("one");
   const proof = textOf((await client.final(server.evaluate(client.first())!.reply))!);
-  const other = begin("two");
+  const other = newServer("two");
   other.evaluate(client.first());
   equal(other.evaluate(utf8(proof)), null);
   for (
@@ -85,18 +85,18 @@ test("a proof for other nonces, another header or another user is refused", asyn
     ]
   ) {
     notEqual(changed, proof);
-    const again = begin("one");
+    const again = newServer("one");
     again.evaluate(client.first());
     equal(again.evaluate(utf8(changed)), null);
   }
   equal(server.evaluate(utf8(proof))?.user, "a");
 });
 
-test("a client may repeat its own nonce before the whole one, as older librdkafka does, and put nothing else there", async () => {
+test("ScramServer accepts a repeated client nonce (older librdkafka) but no other nonce prefix", async () => {
   const known = await credential("SCRAM-SHA-256", "password");
   const salted = await saltPassword(pbkdf2, "SCRAM-SHA-256", "password", SALT, 4_096);
   const clientKey = createHmac("sha256", salted).update("Client Key").digest();
-  const openSaslSession = (nonce: string): string | null => {
+  const authenticate = (nonce: string): string | null => {
     const server = new ScramServer("SCRAM-SHA-256", "server", () => known);
     const reply = textOf(server.evaluate(utf8("n,,n=a,r=client"))!.reply);
     const signed = `n=a,r=client,${reply},c=biws,r=${nonce}`;
@@ -104,14 +104,14 @@ test("a client may repeat its own nonce before the whole one, as older librdkafk
     const proof = btoa(String.fromCharCode(...signature.map((byte, at) => byte ^ clientKey[at]!)));
     return server.evaluate(utf8(`c=biws,r=${nonce},p=${proof}`))?.user ?? null;
   };
-  for (const nonce of ["clientserver", "clientclientserver"]) equal(openSaslSession(nonce), "a");
+  for (const nonce of ["clientserver", "clientclientserver"]) equal(authenticate(nonce), "a");
   for (const nonce of ["xclientserver", "clientclientother", "clientclient", "server"]) {
-    equal(openSaslSession(nonce), null);
+    equal(authenticate(nonce), null);
   }
 });
 
-test("first messages that are none of SCRAM's are refused", async () => {
-  const nobody = await credential("SCRAM-SHA-256");
+test("ScramServer rejects malformed client-first messages", async () => {
+  const noKeys = await credential("SCRAM-SHA-256");
   const wrong = [
     "",
     "n=a,r=b",
@@ -124,19 +124,19 @@ test("first messages that are none of SCRAM's are refused", async () => {
     `n,,n=a,r=${"b".repeat(257)}`,
   ];
   for (const message of wrong) {
-    const server = new ScramServer("SCRAM-SHA-256", "n", () => nobody);
+    const server = new ScramServer("SCRAM-SHA-256", "n", () => noKeys);
     equal(server.evaluate(utf8(message)), null, message);
   }
-  const server = (): ScramServer => new ScramServer("SCRAM-SHA-256", "n", () => nobody);
+  const server = (): ScramServer => new ScramServer("SCRAM-SHA-256", "n", () => noKeys);
   equal(server().evaluate(new Uint8Array([0xff])), null);
   ok(server().evaluate(utf8("n,a=a,n=a,r=b,ext=1")) !== null);
 });
 
-test("a client refuses a broker that repeats its nonce, or asks for too few or too many rounds", async () => {
-  const answer = (text: string): Promise<Uint8Array | null> =>
+test("ScramClient rejects an invalid server nonce or an iteration count out of range", async () => {
+  const respondTo = (text: string): Promise<Uint8Array | null> =>
     new ScramClient(pbkdf2, "SCRAM-SHA-256", { user: "a", password: "b" }, "mine").final(utf8(text));
-  ok(await answer("r=mine+theirs,s=AAAA,i=4096") !== null);
-  ok(await answer("r=mine+theirs,s=AAAA,i=16384") !== null);
+  ok(await respondTo("r=mine+theirs,s=AAAA,i=4096") !== null);
+  ok(await respondTo("r=mine+theirs,s=AAAA,i=16384") !== null);
   for (
     const text of [
       "r=mine,s=AAAA,i=4096",
@@ -146,6 +146,6 @@ test("a client refuses a broker that repeats its nonce, or asks for too few or t
       "",
     ]
   ) {
-    equal(await answer(text), null, text);
+    equal(await respondTo(text), null, text);
   }
 });

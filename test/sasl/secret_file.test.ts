@@ -11,12 +11,12 @@ function passwords(text: string): readonly string[] {
   return read;
 }
 
-function fault(text: string): string {
+function errorOf(text: string): string {
   const read = adminPasswords(text);
   return "error" in read ? read.error : "none";
 }
 
-test("a secret that was made is read, alone or with the one before it, and gives the same password each time", () => {
+test("adminPasswords() derives a stable password from each of one or two generated secrets", () => {
   const [one, two] = [generateSecret(random), generateSecret(random)];
   match(one, /^sentinel_secret_[A-Za-z0-9_-]{48}$/);
   notEqual(one, two);
@@ -25,16 +25,16 @@ test("a secret that was made is read, alone or with the one before it, and gives
   deepEqual(passwords(`${two}\r\n${one}\n`), [...passwords(two), password]);
 });
 
-test("a made-up secret, or one with a wrong character, is refused and not shown", () => {
+test("adminPasswords() rejects a hand-written or altered secret without quoting it", () => {
   const secret = generateSecret(random);
   const last = secret.endsWith("A") ? "B" : "A";
   for (
     const text of ["hunter2", secret.slice(1), secret.slice(0, -1), `${secret.slice(0, -1)}${last}`, `${secret}AAAA`]
   ) {
-    match(fault(text), /^has no secret in line 1; /);
-    ok(!fault(text).includes(text));
+    match(errorOf(text), /^has no valid secret on line 1; /);
+    ok(!errorOf(text).includes(text));
   }
-  match(fault(`${secret}\nhunter2`), /line 2/);
-  equal(fault(""), "is empty");
-  equal(fault([secret, secret, secret].join("\n")), "has 3 lines, and 2 are the most");
+  match(errorOf(`${secret}\nhunter2`), /line 2/);
+  equal(errorOf(""), "is empty");
+  equal(errorOf([secret, secret, secret].join("\n")), "has 3 lines, but at most 2 are allowed");
 });

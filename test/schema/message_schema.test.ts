@@ -18,7 +18,7 @@ const sample = new MessageSchema("Sample", { versions: "0-3", flexible: "2+" }, 
 
 const hex = (text: string): Uint8Array => decodeHex(text.replaceAll(" ", ""))!;
 
-test("golden bytes: plain, with a null, compact, and with tagged fields", () => {
+test("MessageSchema encodes golden bytes: plain, null, compact and tagged fields", () => {
   const items = [{ key: -2, data: Uint8Array.of(1, 2) }];
   deepEqual(
     sample.encode({ code: 3, name: "ab", items }, 0),
@@ -35,7 +35,7 @@ test("golden bytes: plain, with a null, compact, and with tagged fields", () => 
   );
 });
 
-test("a version without a field gives its default", () => {
+test("MessageSchema decodes the default for a field that the version lacks", () => {
   const value = sample.decode(hex("0003 0002 6162 00000000"), 0);
   deepEqual(value, {
     code: 3,
@@ -48,7 +48,7 @@ test("a version without a field gives its default", () => {
   });
 });
 
-test("a field that the version lacks is refused, unless it may be dropped", () => {
+test("MessageSchema throws on a non-default field that the version lacks, unless it is ignorable", () => {
   sample.encode({ code: 1, name: "", items: [], id: "AAAAAAAAAAAAAAAAAAAAAQ" }, 0);
   throws(() => sample.encode({ code: 1, name: "", items: [], strict: 8 }, 0), /strict/);
   throws(() => sample.encode({ code: 1, name: "", items: [], extra: { epoch: 0 } }, 1), /extra/);
@@ -56,45 +56,45 @@ test("a field that the version lacks is refused, unless it may be dropped", () =
   throws(() => sample.encode({ code: 1, name: "", items: [] }, 4), /no version 4/);
 });
 
-test("faults: null, lengths and counts that cannot be, tags out of order or of the wrong size", () => {
+test("MessageSchema rejects invalid nulls, lengths, counts, tag order and tag sizes", () => {
   const errorOf = (text: string, version: number): string => {
     const read = sample.decode(hex(text), version);
-    ok(isSchemaError(read), `${text} is read`);
+    ok(isSchemaError(read), `${text} was accepted`);
     return read.error;
   };
-  match(errorOf("0003 ffff 00000000", 0), /length of -1/);
-  match(errorOf("0003 fffe 00000007 00000000", 1), /length of -2/);
-  match(errorOf("0003 0000 ffffffff", 0), /count of -1/);
-  match(errorOf("0003 0000 00000002 000000000000000000000000", 0), /count of 2 does not fit/);
-  match(errorOf("0003 01 00000007 00 00", 2), /count of -1/);
-  match(errorOf("0003 01 00000007 01 02 05 00 05 00", 2), /tag 5 follows 5/);
-  match(errorOf("0003 01 00000007 01 01 01 06 00000005 00", 2), /does not fit|tagged field ends/);
-  match(errorOf("0003 01 00000007 01 01 01 06 00000005 00 00", 2), /tagged field ends/);
+  match(errorOf("0003 ffff 00000000", 0), /Invalid length -1/);
+  match(errorOf("0003 fffe 00000007 00000000", 1), /Invalid length -2/);
+  match(errorOf("0003 0000 ffffffff", 0), /Count -1/);
+  match(errorOf("0003 0000 00000002 000000000000000000000000", 0), /Count 2 does not fit/);
+  match(errorOf("0003 01 00000007 00 00", 2), /Count -1/);
+  match(errorOf("0003 01 00000007 01 02 05 00 05 00", 2), /Tag 5 is out of order after tag 5/);
+  match(errorOf("0003 01 00000007 01 01 01 06 00000005 00", 2), /does not fit|Tagged field ends/);
+  match(errorOf("0003 01 00000007 01 01 01 06 00000005 00 00", 2), /Tagged field ends/);
   match(errorOf("0003 01 00000007 01 ffffffff0f", 2), /does not fit/);
 });
 
-test("text that is not UTF-8 is read as Kafka reads it", () => {
+test("MessageSchema replaces invalid UTF-8 as Kafka does", () => {
   const value = sample.decode(hex("0003 0003 61ff62 00000000"), 0);
   ok(!isSchemaError(value));
   equal(value.name, "a\ufffdb");
 });
 
-test("unknown tagged fields are jumped over; bytes behind the value are left alone", () => {
+test("MessageSchema skips unknown tagged fields and ignores trailing bytes", () => {
   const value = sample.decode(hex("0003 01 00000007 01 02 01 05 00000009 00 63 02 ffff 77"), 2);
   ok(!isSchemaError(value));
   equal(value.extra.epoch, 9);
 });
 
-test("a count that the bytes allow is still bounded: an item is an object", () => {
+test("MessageSchema limits array items even if the input is large enough", () => {
   const list = new MessageSchema("List", { versions: "0", flexible: "none" }, { items: array("0", "int8") });
   const bytes = new Uint8Array(4 + 1_000_001);
   new DataView(bytes.buffer).setInt32(0, 1_000_001);
   const read = list.decode(bytes, 0);
   ok(isSchemaError(read));
-  match(read.error, /1000001 items/);
+  match(read.error, /1000001 array items/);
 });
 
-test("long byte strings are views when they are read and slices when they are written", () => {
+test("MessageSchema reads and writes long byte strings without copying", () => {
   const batch = new MessageSchema("Batch", { versions: "0", flexible: "none" }, {
     sum: uint32("0"),
     records: records("0", { nullable: "0" }),
@@ -108,13 +108,13 @@ test("long byte strings are views when they are read and slices when they are wr
   deepEqual(slices.map(({ length }) => length), [8, 1_000, 3, 1_000, 2]);
   equal(slices[1], long);
   equal(writer.sizeBytes, 2_013);
-  const whole = batch.encode({ sum: 1, records: long, end: 9 }, 0);
-  const read = batch.decode(whole, 0);
+  const encoded = batch.encode({ sum: 1, records: long, end: 9 }, 0);
+  const read = batch.decode(encoded, 0);
   ok(!isSchemaError(read));
-  equal(read.records!.buffer, whole.buffer);
+  equal(read.records!.buffer, encoded.buffer);
 });
 
-test("internal records carry their version before them", () => {
+test("encodeVersioned() and decodeVersioned() use a version prefix", () => {
   const encoded = sample.encodeVersioned({ code: 3, name: "ab", items: [] }, 1);
   deepEqual(encoded.subarray(0, 2), hex("0001"));
   const value = sample.decodeVersioned(encoded);
@@ -124,7 +124,7 @@ test("internal records carry their version before them", () => {
   ok(isSchemaError(sample.decodeVersioned(hex("00"))));
 });
 
-test("a reader stops at the fault: the items after it are not made", () => {
+test("MessageSchema stops creating array items after an error", () => {
   const list = new MessageSchema("List", { versions: "0", flexible: "none" }, {
     items: array("0", { name: string("0") }),
   });

@@ -1,4 +1,4 @@
-/** Values for any schema, from a seed: what a version carries is random, what it lacks is the default. */
+/** Generates seeded random values for any schema. Fields that the version lacks get their defaults. */
 import { defaultOf, isDefault } from "../../src/schema/defaults.ts";
 import type { ElementType, Field, Fields, ScalarType } from "../../src/schema/field.ts";
 import { hasVersion } from "../../src/schema/versions.ts";
@@ -9,7 +9,7 @@ const STRINGS = ["", "a", "orders", "grün", "\u{1f600}", "x".repeat(130), "__pr
 
 export interface RandomValueOptions {
   readonly version: number;
-  /** Values that mean something to the reader, by the field's type and name; undefined: any. */
+  /** Supplies a meaningful value for a field's type and name. Returning undefined selects a random one. */
   readonly suggest?: (type: ScalarType, name: string) => unknown;
 }
 
@@ -23,7 +23,7 @@ export function randomStruct(
     Object.entries(fields).map(([name, field]) => {
       if (!hasVersion(field.versions, options.version)) return [name, defaultOf(field)];
       const value = randomField(random, name, field, options, depth);
-      // A tagged field that says no more than the default is not written.
+      // A tagged field that equals its default is not written.
       return [name, field.options.tag !== undefined && isDefault(field, value) ? defaultOf(field) : value];
     }),
   );

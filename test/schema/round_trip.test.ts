@@ -8,13 +8,13 @@ import { SeededRandom } from "../seeded_random.ts";
 import { bySize } from "../test_size.ts";
 import { randomStruct } from "./random_value.ts";
 
-const VALUES_A_VERSION = bySize(2, 12, 240);
+const VALUES_PER_VERSION = bySize(2, 12, 240);
 
-test("every message in every version reads what it wrote", () => {
+test("every schema round-trips in every version", () => {
   const random = new SeededRandom(18);
   for (const schema of DECLARED_SCHEMAS) {
     for (let version = schema.versions.min; version <= schema.versions.max; version += 1) {
-      for (let round = 0; round < VALUES_A_VERSION; round += 1) {
+      for (let round = 0; round < VALUES_PER_VERSION; round += 1) {
         const value = randomStruct(random, schema.fields, { version });
         const writer = new SchemaWriter();
         schema.write(writer, value as never, version);
@@ -30,7 +30,7 @@ test("every message in every version reads what it wrote", () => {
   }
 });
 
-test("every message that is cut off is a fault, at every byte", () => {
+test("every schema rejects a message truncated at any byte", () => {
   const random = new SeededRandom(19);
   for (const schema of DECLARED_SCHEMAS) {
     const version = schema.versions.max;
@@ -41,16 +41,16 @@ test("every message that is cut off is a fault, at every byte", () => {
     for (let length = 0; length < bytes.length; length += 1) {
       const reader = new SchemaReader(bytes, 0, length);
       schema.read(reader, version);
-      ok(reader.error !== null, `${schema.name} v${version} cut to ${length} of ${bytes.length} bytes`);
+      ok(reader.error !== null, `${schema.name} v${version} truncated to ${length} of ${bytes.length} bytes`);
     }
   }
 });
 
-test("changed bytes give a value or a fault, and each value can be written again", () => {
+test("every schema decodes mutated bytes to an error or to a value that can be encoded again", () => {
   const random = new SeededRandom(20);
   for (const schema of DECLARED_SCHEMAS) {
     for (let version = schema.versions.min; version <= schema.versions.max; version += 1) {
-      for (let round = 0; round < VALUES_A_VERSION; round += 1) {
+      for (let round = 0; round < VALUES_PER_VERSION; round += 1) {
         const writer = new SchemaWriter();
         schema.write(writer, randomStruct(random, schema.fields, { version }) as never, version);
         const reader = new SchemaReader(random.mutate(concatBytes(writer.finish())));

@@ -5,7 +5,7 @@ import {
   formatAssignment,
   formatRecord,
   GROUP_SETTINGS,
-  RaftDriver,
+  GroupHarness,
 } from "../coordinator/group/group_harness.ts";
 import { runScripts } from "./run_scripts.ts";
 
@@ -23,7 +23,7 @@ interface Named {
  * `state` · `restart` · `retention MS` (begins anew with it). A name stands for the id and the generation that it was told last.
  */
 class GroupInterpreter {
-  #driver = new RaftDriver();
+  #driver = new GroupHarness();
   readonly #named = new Map<string, Named>();
   readonly #asked = new Map<number, string>();
   #lines: string[] = [];
@@ -96,7 +96,7 @@ class GroupInterpreter {
         );
       }
       case "retention":
-        this.#driver = new RaftDriver({ ...GROUP_SETTINGS, offsetsRetentionMinutes: Number(word) / 60_000 });
+        this.#driver = new GroupHarness({ ...GROUP_SETTINGS, offsetsRetentionMinutes: Number(word) / 60_000 });
         this.#driver.onAnswer = (ticket, answer) => this.#onAnswer(ticket, answer);
         return "";
       case "restart":

@@ -10,7 +10,7 @@ import { describeLogDirsApi } from "../../src/protocols/kafka/wire/messages/desc
 import { electLeadersApi } from "../../src/protocols/kafka/wire/messages/elect_leaders.ts";
 import { incrementalAlterConfigsApi } from "../../src/protocols/kafka/wire/messages/incremental_alter_configs.ts";
 import { produce } from "../broker/broker_fixture.ts";
-import { type Ask, openAdminSession, sessionOf } from "../protocols/kafka/handlers/admin_session.ts";
+import { type KafkaCall, openAdminSession, sessionOf } from "../protocols/kafka/handlers/admin_session.ts";
 
 function allow(operation: AclRule["operation"], resource: "topic" | "cluster"): AclRule {
   const name = resource === "topic" ? "orders" : "kafka-cluster";
@@ -21,7 +21,7 @@ function allow(operation: AclRule["operation"], resource: "topic" | "cluster"): 
  * Sends the request as four users: with all ACLs (the control), with only `rule`, with `rule` while every other operation
  * is denied (so that implied ACLs do not help), and with everything except `rule`.
  */
-function check(api: string, rule: AclRule, send: (call: Ask) => Promise<number>): void {
+function check(api: string, rule: AclRule, send: (call: KafkaCall) => Promise<number>): void {
   test(`${api} requires exactly ${rule.operation} on the ${rule.resource}`, async () => {
     const all = [allow("all", "topic"), allow("all", "cluster")];
     const deny = (denied: AclRule): AclRule => ({ ...denied, permission: "deny" });

@@ -153,21 +153,21 @@ test("a client with a certificate may still sign in as another user, once", asyn
   await using opened = await openBroker(ASKING);
   const { clock } = opened;
   const services = { authenticator: await gateOf(opened), clock, random: platform.random };
-  const openSaslSession = new SaslSession(services, {
+  const session = new SaslSession(services, {
     peer: "127.0.0.1:5",
     isPrivate: true,
     certificateName: "CN=app",
   });
-  deepEqual([openSaslSession.isDone, openSaslSession.canStart], [true, true]);
-  deepEqual(openSaslSession.broker.authorizer.principal, { kind: "user", name: "CN=app" });
-  await rejects(openSaslSession.broker.security.setPasswords("a", []), { code: "forbidden_cluster" });
-  ok(openSaslSession.begin("PLAIN"));
-  await openSaslSession.evaluate(new TextEncoder().encode("\0admin\0of the administrator"));
-  deepEqual(openSaslSession.broker.authorizer.principal, { kind: "user", name: "admin" });
-  equal(openSaslSession.canStart, false);
+  deepEqual([session.isAuthenticated, session.canStart], [true, true]);
+  deepEqual(session.broker.authorizer.principal, { kind: "user", name: "CN=app" });
+  await rejects(session.broker.security.setPasswords("a", []), { code: "forbidden_cluster" });
+  ok(session.begin("PLAIN"));
+  await session.evaluate(new TextEncoder().encode("\0admin\0of the administrator"));
+  deepEqual(session.broker.authorizer.principal, { kind: "user", name: "admin" });
+  equal(session.canStart, false);
 
   const open = new SaslSession(services, { peer: "127.0.0.1:5", isPrivate: false, certificateName: null });
-  deepEqual([open.isDone, open.begin("PLAIN"), open.begin("SCRAM-SHA-512")], [false, false, true]);
+  deepEqual([open.isAuthenticated, open.begin("PLAIN"), open.begin("SCRAM-SHA-512")], [false, false, true]);
 });
 
 test("a refusal comes late, and does not say whether there is such a user", async () => {
@@ -177,10 +177,10 @@ test("a refusal comes late, and does not say whether there is such a user", asyn
   const services = { authenticator: await gateOf(opened), clock, random: platform.random };
   const answers: unknown[] = [];
   for (const user of ["app", "nobody"]) {
-    const openSaslSession = new SaslSession(services, { peer: "127.0.0.1:5", isPrivate: true, certificateName: null });
-    ok(openSaslSession.begin("PLAIN"));
+    const session = new SaslSession(services, { peer: "127.0.0.1:5", isPrivate: true, certificateName: null });
+    ok(session.begin("PLAIN"));
     const pending = clock.pending;
-    const refused = openSaslSession.evaluate(new TextEncoder().encode(`\0${user}\0wrong`)).catch((thrown: Error) =>
+    const refused = session.evaluate(new TextEncoder().encode(`\0${user}\0wrong`)).catch((thrown: Error) =>
       thrown.message
     );
     while (clock.pending === pending) await new Promise((resolve) => setTimeout(resolve, 1));

@@ -101,10 +101,10 @@ test("server authenticates Kafka clients with SCRAM and PLAIN, and serves nothin
   match(server.lines.join("\n"), /Metadata request rejected: .*credentials/);
   for (const sign of ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"] as const) {
     const client = await server.kafka();
-    const openSaslSession = (password: string) =>
+    const authenticate = (password: string) =>
       sign === "PLAIN" ? client.plain("app", password) : client.scram(platform, sign, "app", password);
-    equal(await openSaslSession("wrong"), 58, sign);
-    equal(await openSaslSession("right"), 0, sign);
+    equal(await authenticate("wrong"), 58, sign);
+    equal(await authenticate("right"), 0, sign);
     equal((await client.ask(metadataApi, 12, topics))!.brokers.length, 1);
     client.close();
   }

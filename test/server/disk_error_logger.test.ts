@@ -30,7 +30,7 @@ test("DiskErrorLogger logs a full disk once, and again after a recovery", () => 
   assert.deepEqual(lines, [expected, "info Disk writes recovered; accepting produce requests", expected]);
 });
 
-async function parseNdjson(code: PlatformErrorCode, operation: "write" | "sync"): Promise<string[]> {
+async function linesOf(code: PlatformErrorCode, operation: "write" | "sync"): Promise<string[]> {
   const disk = new FaultyDisk();
   const lines: string[] = [];
   const settings = settingsWith({ data: "/data", port: 0, httpPort: 0 });
@@ -49,8 +49,8 @@ async function parseNdjson(code: PlatformErrorCode, operation: "write" | "sync")
 }
 
 test("server logs why records could not be stored", async () => {
-  const [full] = await parseNdjson("no_space", "write");
+  const [full] = await linesOf("no_space", "write");
   assert.match(full!, /^Rejecting produce requests .*: Cannot write \/data\/orders-0\/.*: no space$/);
-  const [failed] = await parseNdjson("io", "sync");
+  const [failed] = await linesOf("io", "sync");
   assert.match(failed!, /^Disk error; .* may reject writes .*: Cannot sync \/data\/orders-0\/.*: io$/);
 });

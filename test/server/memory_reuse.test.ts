@@ -4,7 +4,7 @@
  */
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
-import { FrameDecoder, isFrameFault } from "../../src/protocols/native/wire/frame_decoder.ts";
+import { FrameDecoder, isFrameError } from "../../src/protocols/native/wire/frame_decoder.ts";
 import { fetchApi } from "../../src/protocols/kafka/wire/messages/fetch.ts";
 import { produceApi } from "../../src/protocols/kafka/wire/messages/produce.ts";
 import type { Connection } from "../../src/platform/network.ts";
@@ -40,7 +40,7 @@ class Client {
   /** Returns the next response, including its length prefix. */
   async receive(): Promise<Uint8Array> {
     for (let body = this.#decoder.next(); true; body = this.#decoder.next()) {
-      if (body !== null && !isFrameFault(body)) {
+      if (body !== null && !isFrameError(body)) {
         const frame = new Uint8Array(body.length + 4);
         frame.set(body, 4);
         new DataView(frame.buffer).setInt32(0, body.length);

@@ -70,15 +70,15 @@ export class BrokerNode {
       networks: world.networks,
       hostName: BROKER_ADDRESS.host,
       volume: world.volume,
-      pace: this.pace,
+      latency: this.pace,
       random: world.random.stream(`broker ${this.life}`),
       pieceBytesMax: world.configuration.pieceBytesMax,
       onEffect: ({ number, operation }) =>
-        world.scheduler.trace.note(world.scheduler.nowUs, `effect ${operation}`, number),
+        world.scheduler.trace.record(world.scheduler.nowUs, `effect ${operation}`, number),
     });
     this.process = process;
-    process.disk.faults.onMet = (fault) => this.#noteFault(fault.operation);
-    process.disk.faults.onTold = ({ operation }, path) => {
+    process.disk.faults.onTriggered = (fault) => this.#noteFault(fault.operation);
+    process.disk.faults.onReported = ({ operation }, path) => {
       if (operation === "sync" && path.endsWith(".log")) this.failedSyncs.add(path.split("/").at(-2)!);
     };
     void world.guard(() => this.#boot(process));

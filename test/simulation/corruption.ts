@@ -1,11 +1,11 @@
 /** Bits that change on the device while no broker runs. */
 import {
-  cutShort,
   flipBit,
   misdirectSector,
   overwrite,
   SECTOR_BYTES,
   sectorOf,
+  truncateOnVolume,
 } from "../../adapters/simulation/disk_corruption.ts";
 import type { SimulatedRandom } from "../../adapters/simulation/random.ts";
 import type { FileNode } from "../../adapters/simulation/volume.ts";
@@ -51,7 +51,7 @@ export function damageLog(world: World, random: SimulatedRandom): void {
       return;
     }
     case 1:
-      cutShort(world.volume, path, random.below(sizeBytes));
+      truncateOnVolume(world.volume, path, random.below(sizeBytes));
       return;
     default:
       flipBit(world.volume, path, random.below(sizeBytes), random.below(8));
@@ -103,6 +103,6 @@ export function damageIndex(world: World, random: SimulatedRandom): void {
   const { path, sizeBytes } = random.pick(files);
   world.probes.sometimes("a damaged index was mended");
   world.model.damagedIndexes.add(path);
-  if (random.chance(1, 4)) cutShort(world.volume, path, random.below(sizeBytes));
+  if (random.chance(1, 4)) truncateOnVolume(world.volume, path, random.below(sizeBytes));
   else flipBit(world.volume, path, random.below(sizeBytes), random.below(8));
 }

@@ -1,7 +1,7 @@
 /** Whether what a real file system kept after a power loss is something that the simulated disk could have kept, too. */
 import { FileContent } from "../../adapters/simulation/file_content.ts";
 import { applyEntry, applyFileChange } from "../../adapters/simulation/volume.ts";
-import type { DirectoryNode, FileNode, TreeNode, Volume } from "../../adapters/simulation/volume.ts";
+import type { DirectoryNode, FileNode, MemoryNode, Volume } from "../../adapters/simulation/volume.ts";
 
 /** What was found: a file's bytes, or a directory's names. */
 export type FoundTree = Uint8Array | Map<string, FoundTree>;
@@ -33,14 +33,14 @@ function explainDirectory(volume: Volume, directory: DirectoryNode, found: Found
   return lines;
 }
 
-function explainNode(volume: Volume, node: TreeNode, found: FoundTree, path: string): string[] {
+function explainNode(volume: Volume, node: MemoryNode, found: FoundTree, path: string): string[] {
   if (node.kind === "directory") return explainDirectory(volume, node, found, path);
   if (!(found instanceof Uint8Array)) return [`${path} is a directory`];
   return explainFile(node, found, path);
 }
 
 /** The names after each prefix of the pending changes: a journal keeps their order. */
-function possibleEntries(volume: Volume, directory: DirectoryNode): Map<string, TreeNode>[] {
+function possibleEntries(volume: Volume, directory: DirectoryNode): Map<string, MemoryNode>[] {
   const state = new Map(directory.durableEntries);
   const states = [new Map(state)];
   for (const change of volume.pendingEntries) {

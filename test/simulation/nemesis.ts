@@ -31,7 +31,7 @@ export class Nemesis {
   async #do(fault: FaultName, random: SimulatedRandom): Promise<void> {
     const world = this.#world;
     const { node } = world;
-    world.scheduler.trace.note(world.scheduler.nowUs, `fault ${fault}`, 0);
+    world.scheduler.trace.record(world.scheduler.nowUs, `fault ${fault}`, 0);
     switch (fault) {
       case "kill":
         return await this.#restartAfter(random, () => node.kill());

@@ -19,7 +19,7 @@ import { LSM_DIRECTORY } from "./lsm_fixture.ts";
 async function diskWithShortTail(engine: LogEngine, directory: string, idleMs: number): Promise<FaultyDisk> {
   const [scheduler, disk] = [new Scheduler(), new FaultyDisk()];
   const clock = new SimulatedClock(scheduler);
-  const { log } = await engine.open(disk, {}, { clock, isNonceValid: true, commits: false });
+  const { log } = await engine.open(disk, {}, { clock, isNew: true, commits: false });
   const settings = { durability: "fsync", log: SETTINGS } as const;
   const replica = new LocalReplica(log, {
     node: 1,

@@ -238,7 +238,7 @@ test("openDataDirectory(): reads its identity back, and fails only with storage_
   }
   disk.put("/data/meta.properties", bytes);
   const again = await openDataDirectory(disk, random, "/data", 1);
-  assert.deepEqual([again.isNonceValid, again.clusterId, again.directoryId], [
+  assert.deepEqual([again.isNew, again.clusterId, again.directoryId], [
     false,
     created.clusterId,
     created.directoryId,
@@ -264,17 +264,17 @@ test("openNodeDirectory(): keeps the directory id before the node joins a cluste
   const identity = { clusterId: randomUuid(random.fill), nodeId: 2, directoryId, founders, hasJoined: true as const };
   await storeMembership(disk, "/data", identity);
   const member = await reopen();
-  assert.deepEqual([member.identity, member.isNonceValid], [identity, true]);
+  assert.deepEqual([member.identity, member.isNew], [identity, true]);
   await storeIdentity(disk, "/data", identity);
   const used = await reopen();
-  assert.deepEqual([used.identity, used.isNonceValid], [identity, false]);
+  assert.deepEqual([used.identity, used.isNew], [identity, false]);
   await assert.rejects(openDataDirectory(disk, random, "/data", 2), /belongs to node 2 of cluster .* --cluster/);
   const bytes = disk.bytesOf("/data/meta.properties").slice();
   for (let count = 0; count < MUTATIONS / 10; count++) {
     disk.put("/data/meta.properties", rng.mutate(bytes));
     try {
       // Corruption must never mark the directory as empty, because its contents would then be deleted.
-      assert.equal((await reopen()).isNonceValid, false);
+      assert.equal((await reopen()).isNew, false);
     } catch (thrown) {
       assert.ok(thrown instanceof SentinelError && thrown.code === "storage_error", String(thrown));
     }
@@ -288,11 +288,11 @@ test("data directory: an unused node directory can become standalone, and a node
   const unused = await openNodeDirectory(disk, random, "/data");
   await unused.lock.release();
   const standalone = await openDataDirectory(disk, random, "/data", 1);
-  assert.deepEqual([standalone.isNonceValid, standalone.directoryId], [true, unused.directoryId]);
+  assert.deepEqual([standalone.isNew, standalone.directoryId], [true, unused.directoryId]);
   await storeIdentity(disk, "/data", standalone);
   await standalone.lock.release();
   const node = await openNodeDirectory(disk, random, "/data");
-  assert.deepEqual([node.isNonceValid, node.identity, node.standalone?.clusterId], [false, null, standalone.clusterId]);
+  assert.deepEqual([node.isNew, node.identity, node.standalone?.clusterId], [false, null, standalone.clusterId]);
 });
 
 test("openDataDirectory(): rejects a non-empty directory without meta.properties", async () => {

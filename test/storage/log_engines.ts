@@ -16,13 +16,13 @@ export interface OpenEngine {
 
 export interface LogEngine {
   readonly name: string;
-  /** Creates a log if `isNonceValid` is set, and otherwise recovers the one on the disk. */
+  /** Creates a log if `isNew` is set, and otherwise recovers the one on the disk. */
   open(disk: Disk, settings: Partial<LogSettings>, options: EngineOptions): Promise<OpenEngine>;
 }
 
 export interface EngineOptions {
   readonly clock: Clock;
-  readonly isNonceValid?: boolean;
+  readonly isNew?: boolean;
   readonly cacheBytes?: number;
   /** See `own`. */
   readonly commits?: boolean;
@@ -31,8 +31,8 @@ export interface EngineOptions {
 
 export const SEGMENTS: LogEngine = {
   name: "segments",
-  open: async (disk, settings, { clock, isNonceValid = false, cacheBytes = 0, commits = true, guard }) => {
-    const log = isNonceValid
+  open: async (disk, settings, { clock, isNew = false, cacheBytes = 0, commits = true, guard }) => {
+    const log = isNew
       ? await newLog(disk, settings, clock, commits)
       : (await openLog(disk, settings, clock, cacheBytes, commits, guard)).log;
     return { log, close: () => log.close() };

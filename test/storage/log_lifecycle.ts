@@ -35,13 +35,13 @@ export class LogLifecycle {
     engine: LogEngine,
     settings: Partial<LogSettings>,
     disk: FaultyDisk,
-    isNonceValid: boolean,
+    isNew: boolean,
   ): Promise<LogLifecycle> {
     return new LogLifecycle(
       engine,
       settings,
       disk,
-      await engine.open(disk, settings, { clock: new ManualClock(), isNonceValid, commits: false }),
+      await engine.open(disk, settings, { clock: new ManualClock(), isNew, commits: false }),
     );
   }
 

@@ -13,8 +13,8 @@ import { FaultyDisk } from "./faulty_disk.ts";
 const PATH = "/node-state";
 const { random: rng } = currentPlatform({ memory: true });
 
-const open = (disk: FaultyDisk, isNonceValid = false, directoryId = "one"): Promise<NodeState> =>
-  NodeState.open(disk, rng, { path: "", directoryId, isNonceValid });
+const open = (disk: FaultyDisk, isNew = false, directoryId = "one"): Promise<NodeState> =>
+  NodeState.open(disk, rng, { path: "", directoryId, isNew });
 
 /** Builds a row of maximum size: one voter more than the limit, as during a replica replacement. */
 function row(partition: number, epoch = 0): ReplicaRow {

@@ -34,7 +34,7 @@ const visibleEnds = (
 for (const engine of ENGINES) {
   test(`PartitionLog (${engine.name}): the visible end follows commits and truncations, and is recovered`, async () => {
     const disk = new FaultyDisk();
-    const { log } = await engine.open(disk, {}, { clock, isNonceValid: true, commits: false });
+    const { log } = await engine.open(disk, {}, { clock, isNew: true, commits: false });
     await append(log, batchOf(0, { records: 3 }));
     await elect(log);
     await append(log, votersBatch());
@@ -59,7 +59,7 @@ for (const engine of ENGINES) {
 
   test(`PartitionLog (${engine.name}): recovers a run of control batches that spans segments and reads`, async () => {
     const [disk, settings] = [new FaultyDisk(), { segmentBytes: 1_000 }];
-    const { log, close } = await engine.open(disk, settings, { clock, isNonceValid: true });
+    const { log, close } = await engine.open(disk, settings, { clock, isNew: true });
     await append(log, batchOf(0));
     for (let count = 0; count < 30; count += 1) await elect(log);
     await close();
@@ -67,7 +67,7 @@ for (const engine of ENGINES) {
   });
 
   test(`PartitionLog (${engine.name}): a transaction marker is visible`, async () => {
-    const { log } = await engine.open(new FaultyDisk(), {}, { clock, isNonceValid: true });
+    const { log } = await engine.open(new FaultyDisk(), {}, { clock, isNew: true });
     const record = { key: Uint8Array.of(0, 0, 0, 1), value: new Uint8Array(6), headers: [] };
     await append(log, buildRecordBatch([record], { nowMs: NOW_MS, isControl: true, isTransactional: true }));
     await elect(log);
@@ -75,7 +75,7 @@ for (const engine of ENGINES) {
   });
 
   test(`PartitionLog (${engine.name}): a lookup by timestamp skips control batches`, async () => {
-    const { log } = await engine.open(new FaultyDisk(), {}, { clock, isNonceValid: true });
+    const { log } = await engine.open(new FaultyDisk(), {}, { clock, isNew: true });
     await append(log, batchOf(0));
     await elect(log);
     assert.equal(await log.batchForTimestamp(NOW_MS + 1, log.endOffset), null);
@@ -85,7 +85,7 @@ for (const engine of ENGINES) {
 
   test(`PartitionLog (${engine.name}): retention ignores elections, and frees records up to the visible end`, async () => {
     const disk = new FaultyDisk();
-    const { log, close } = await engine.open(disk, RETENTION, { clock, isNonceValid: true });
+    const { log, close } = await engine.open(disk, RETENTION, { clock, isNew: true });
     await append(log, batchOf(0, { records: 3, valueBytes: 1_000 }));
     await elect(log);
     await append(log, votersBatch());
@@ -104,7 +104,7 @@ for (const engine of ENGINES) {
   test(`PartitionLog (${engine.name}): retention keeps the offset after the last deleted record in range`, async () => {
     const { log } = await engine.open(new FaultyDisk(), { ...RETENTION, segmentBytes: 1_500 }, {
       clock,
-      isNonceValid: true,
+      isNew: true,
     });
     await append(log, batchOf(0, { valueBytes: 1_000 }));
     await elect(log);
@@ -116,7 +116,7 @@ for (const engine of ENGINES) {
   });
 
   test(`PartitionLog (${engine.name}): an election does not expire or keep records without a timestamp`, async () => {
-    const { log } = await engine.open(new FaultyDisk(), RETENTION, { clock, isNonceValid: true });
+    const { log } = await engine.open(new FaultyDisk(), RETENTION, { clock, isNew: true });
     await append(log, batchOf(0, { timestamp: -1 }));
     await elect(log);
     await log.applyRetention(NOW_MS);
@@ -127,7 +127,7 @@ for (const engine of ENGINES) {
 
   test(`PartitionLog (${engine.name}): a segment that compaction reduced to control batches does not block retention`, async () => {
     const settings = { ...RETENTION, segmentBytes: 1_000, compaction: COMPACTION };
-    const { log } = await engine.open(new FaultyDisk(), settings, { clock: new YieldingClock(), isNonceValid: true });
+    const { log } = await engine.open(new FaultyDisk(), settings, { clock: new YieldingClock(), isNew: true });
     const record = (key: string) => keyedBatch([{ key, value: "x".repeat(700) }]);
     await append(log, await record("a"));
     await elect(log);

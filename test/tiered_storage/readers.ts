@@ -17,10 +17,10 @@ import { callGrpc, METHODS } from "../protocols/grpc/grpc_client.ts";
 
 type Reader = (broker: BrokerProcess, count: number) => Promise<string[]>;
 
-const parseNdjson = (text: string): string[] => text.trimEnd().split("\n");
+const linesOf = (text: string): string[] => text.trimEnd().split("\n");
 
 async function run(command: string, args: string[], env = process.env): Promise<string[]> {
-  return parseNdjson((await promisify(execFile)(command, args, { env })).stdout);
+  return linesOf((await promisify(execFile)(command, args, { env })).stdout);
 }
 
 export const kafkaOf = ({ binary }: BrokerProcess): Kafka =>
@@ -65,7 +65,7 @@ export const READERS: Readonly<Record<string, Reader>> = {
   kcat: readByKcat,
   async "native frames"({ binary }, count) {
     const args = `consume -broker ${binary} -topic orders -partition 0 -max-messages ${count} --raw`;
-    return parseNdjson((await sentinel(args.split(" "))).out);
+    return linesOf((await sentinel(args.split(" "))).out);
   },
   async grpc({ binary }) {
     const records = await Array.fromAsync(callGrpc(binary, METHODS.Consume, { topic: "orders" }));

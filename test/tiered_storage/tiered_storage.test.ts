@@ -1,7 +1,7 @@
 /** Fear: a record is on no disk and not in the bucket, or a reader passes over it without a word. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { REFUSED, SERVED, SimulatedObjectStore } from "../../adapters/simulation/object_store.ts";
+import { NOT_SERVED, SERVED, SimulatedObjectStore } from "../../adapters/simulation/object_store.ts";
 import { SimulatedClock } from "../../adapters/simulation/clock.ts";
 import { BUCKET_LIMITS } from "../../src/base/tiered_storage_limits.ts";
 import {
@@ -69,7 +69,7 @@ test("reads, lookups by time and DeleteRecords see one log", async () => {
 
 test("without the store records are taken and kept, and the past is an error that is tried again", async () => {
   const world = await LoneWorld.with("a");
-  world.store.fateOf = () => REFUSED;
+  world.store.outcomeOf = () => NOT_SERVED;
   await world.write("b");
   for (let minute = 0; minute < bySize(1, 60, 60); minute += 1) await world.pass(bySize(5_000, 60_000, 60_000));
   await world.restart();
@@ -77,7 +77,7 @@ test("without the store records are taken and kept, and the past is an error tha
   assert.equal(await world.values(1), "bc");
   await assert.rejects(world.values(0), STORAGE_ERROR);
   await assert.rejects(world.offset("earliest"), STORAGE_ERROR);
-  world.store.fateOf = () => SERVED;
+  world.store.outcomeOf = () => SERVED;
   await world.upload("d");
   assert.deepEqual([await world.values(), await world.offset("earliest-local")], ["abcd", 4]);
 });
@@ -85,7 +85,7 @@ test("without the store records are taken and kept, and the past is an error tha
 test("a restore has settings, records and offsets; a group that was further goes on at the new end", async () => {
   const world = await LoneWorld.with("a", "b");
   const old = world.broker;
-  world.store.fateOf = (operation) => operation === "put" ? REFUSED : SERVED;
+  world.store.outcomeOf = (operation) => operation === "put" ? NOT_SERVED : SERVED;
   await world.write("lost");
   const place = { topic: "orders", partition: 0, leaderEpoch: -1, metadata: "" };
   for (const offset of [1, 3]) {
@@ -194,7 +194,7 @@ deepTest("the cache is bounded, reads ahead, and serves what it has", async () =
   await world.restart();
   await world.done(fetchOne(world.broker, "orders", 0, 1));
   await world.pass(100);
-  world.store.fateOf = (operation) => operation === "getRange" ? REFUSED : SERVED;
+  world.store.outcomeOf = (operation) => operation === "getRange" ? NOT_SERVED : SERVED;
   assert.equal(await world.values(1), "ab");
   await assert.rejects(world.values(0), STORAGE_ERROR);
 });
@@ -263,7 +263,7 @@ deepTest("an old copy of the disk never drops its records for others at the same
 
 deepTest("metrics know how far a group is behind without asking the store", async () => {
   const world = await LoneWorld.with("a");
-  world.store.fateOf = () => ({ doneMs: null, answerMs: 60_000 });
+  world.store.outcomeOf = () => ({ doneMs: null, responseMs: 60_000 });
   await world.pass(A_WHILE_MS);
   const lag = { groupId: "g", topic: "orders", partition: 0, offset: 0, end: 1, lag: 1, advancedMs: 0 };
   const [lagMs] = await world.done(world.broker.groups.lagsMs([lag]));
@@ -286,7 +286,7 @@ deepTest("at the limit of segments uploads stop, and the disk keeps the rest", a
 deepTest("a first start outlasts a few errors of the store, and no more", async () => {
   const start = (errors: number): Promise<void> => {
     const world = new LoneWorld();
-    world.store.fateOf = (operation) => operation === "remove" && errors-- > 0 ? REFUSED : SERVED;
+    world.store.outcomeOf = (operation) => operation === "remove" && errors-- > 0 ? NOT_SERVED : SERVED;
     return world.restart();
   };
   await start(BUCKET_LIMITS.startupAttemptsMax - 1);

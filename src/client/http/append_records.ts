@@ -1,31 +1,31 @@
-/** Appending records: one request that is sent until it is answered, and stored once however often it is sent. */
+/** Sends a produce request and retries it. An idempotency key ensures that retries do not duplicate records. */
 import { ClientError, errorOfProblem } from "./client_error.ts";
 import type { RecordMetadata } from "./client_interface.ts";
 import { type HttpTransport, parseJson, pathWith, topicPath } from "./transport.ts";
 
 export interface AppendOptions {
   readonly partition?: number | undefined;
-  /** A key that the caller knows the request by. Default: one of its own. */
+  /** The caller's idempotency key. Defaults to a random one. */
   readonly idempotencyKey?: string | undefined;
-  /** false: no key at all. A lost answer may then store the records twice. */
+  /** If false, no idempotency key is generated, so a retry after a lost response may duplicate the records. */
   readonly idempotent?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What became of one record. */
+/** The result for one record. */
 export type AppendOutcome = RecordMetadata | ClientError;
 
 /**
- * Stores the encoded records; an outcome for each, in order. Fails when the request as a whole was refused (nothing is
- * stored then), or was not answered until the end.
+ * Appends the encoded records and returns one result per record, in order. Throws if the broker rejected the entire
+ * request, or if no attempt got a response before the retry timeout.
  */
 export async function appendRecords(
-  requests: HttpTransport,
+  transport: HttpTransport,
   topic: string,
   encoded: readonly Uint8Array[],
   { partition, idempotencyKey, idempotent = true, signal }: AppendOptions,
 ): Promise<AppendOutcome[]> {
-  const { codec, keys } = requests;
+  const { codec, keys } = transport;
   const key = idempotencyKey ?? (idempotent ? keys.next() : null);
   const done = key === null ? [] : keys.takeDone(topic);
   const request = {
@@ -41,14 +41,14 @@ export async function appendRecords(
   };
   let partial: AppendOutcome[] | null = null;
   try {
-    return await requests.retry(signal, async (attempt) => {
-      const outcomes = outcomesOf(parseJson(await requests.once(request)), encoded.length);
-      const failure = outcomes.find((outcome) => outcome instanceof ClientError && outcome.isPassing);
+    return await transport.retry(signal, async (attempt) => {
+      const outcomes = outcomesOf(parseJson(await transport.once(request)), encoded.length);
+      const failure = outcomes.find((outcome) => outcome instanceof ClientError && outcome.isTransient);
       if (failure === undefined && key !== null && idempotencyKey === undefined && attempt === 0) {
         keys.finish(topic, key);
       }
       if (failure === undefined || key === null) return outcomes;
-      // Sent again with its key, the request stores what is missing, and nothing else.
+      // A retry with the same idempotency key appends only the records that are still missing.
       partial = outcomes;
       throw failure;
     });
@@ -58,23 +58,23 @@ export async function appendRecords(
   }
 }
 
-/** A string of structured fields (RFC 9651 §3.3.3). */
+/** Formats a structured field string (RFC 9651 §3.3.3). */
 function quoted(key: string): string {
   return `"${key}"`;
 }
 
-interface ProduceAnswer {
+interface ProduceResponse {
   readonly offsets?: readonly (readonly [partition: number, offset: number])[];
   readonly results?: readonly (RecordMetadata | { readonly problem: Readonly<Record<string, unknown>> })[];
 }
 
-function outcomesOf(answer: unknown, count: number): AppendOutcome[] {
-  const { offsets, results } = (answer ?? {}) as ProduceAnswer;
+function outcomesOf(response: unknown, count: number): AppendOutcome[] {
+  const { offsets, results } = (response ?? {}) as ProduceResponse;
   const outcomes = offsets?.map(([partition, offset]) => ({ partition, offset })) ??
     results?.map((result) => "problem" in result ? errorOfProblem(result.problem) : result);
   if (outcomes?.length === count) return outcomes;
   throw new ClientError(
     "unexpected_answer",
-    `The answer tells of ${outcomes?.length ?? 0} records in place of ${count}`,
+    `The response has results for ${outcomes?.length ?? 0} records, expected ${count}`,
   );
 }

@@ -1,33 +1,33 @@
 /**
- * Gathers records into requests. One request is under way at a time: records keep their order, and a fast source fills
- * the next request meanwhile, without a timer.
+ * Batches records into produce requests. Only one request is in flight at a time, which preserves record order and lets
+ * the next batch fill up without a timer.
  */
 import { type AppendOutcome, appendRecords } from "./append_records.ts";
 import { ClientError } from "./client_error.ts";
 import type { Producer, ProducerOptions, RecordInput, RecordMetadata } from "./client_interface.ts";
 import { type HttpTransport, pause } from "./transport.ts";
 
-/** Far below the broker's limits (`GET /v1/limits`), and large enough that one sync serves many records. */
+/** Well below the broker's limits (`GET /v1/limits`), but large enough to amortize one fsync over many records. */
 export const BATCH_RECORDS_MAX = 5_000;
 export const BATCH_BYTES_MAX = 1024 * 1024;
 const BUFFER_BYTES = 8 * 1024 * 1024;
-/** What a record costs besides its bytes. */
+/** The estimated memory overhead of a buffered record. */
 const RECORD_BYTES = 100;
 
-interface Waiting {
+interface PendingRecord {
   readonly encoded: Uint8Array;
   readonly settle: (outcome: AppendOutcome | { readonly reason: unknown }) => void;
 }
 
 export class BatchingProducer implements Producer {
-  readonly #requests: HttpTransport;
+  readonly #transport: HttpTransport;
   readonly #topic: string;
   readonly #options: ProducerOptions;
   readonly #bufferBytes: number;
-  #waiting: Waiting[] = [];
+  #waiting: PendingRecord[] = [];
   #heldBytes = 0;
   #sending: Promise<void> | null = null;
-  #room = Promise.withResolvers<void>();
+  #capacity = Promise.withResolvers<void>();
   /**
    * Resolved `ready` promises that no `send` has used yet. Concurrent senders resume together and the first may fill the
    * buffer, so each permit admits one record even then.
@@ -37,16 +37,16 @@ export class BatchingProducer implements Producer {
   #activeFlushes = 0;
   #isClosed = false;
 
-  constructor(requests: HttpTransport, topic: string, options: ProducerOptions) {
-    this.#requests = requests;
+  constructor(transport: HttpTransport, topic: string, options: ProducerOptions) {
+    this.#transport = transport;
     this.#topic = topic;
     this.#options = options;
     this.#bufferBytes = options.bufferBytes ?? BUFFER_BYTES;
-    this.#room.resolve();
+    this.#capacity.resolve();
   }
 
   get ready(): Promise<void> {
-    return this.#room.promise.then(() => void (this.#permits += 1));
+    return this.#capacity.promise.then(() => void (this.#permits += 1));
   }
 
   send(record: RecordInput): Promise<RecordMetadata> {
@@ -92,7 +92,7 @@ export class BatchingProducer implements Producer {
         `${this.#bufferBytes}. Await producer.ready before each send`;
       throw new ClientError("buffer_full", message);
     }
-    const encoded = this.#requests.codec.encodeRecord(record);
+    const encoded = this.#transport.codec.encodeRecord(record);
     return new Promise((resolve, reject) => {
       this.#hold(encoded.length + RECORD_BYTES);
       this.#waiting.push({
@@ -113,27 +113,27 @@ export class BatchingProducer implements Producer {
     const wasFull = this.#heldBytes >= this.#bufferBytes;
     this.#heldBytes += bytes;
     const isFull = this.#heldBytes >= this.#bufferBytes;
-    if (isFull && !wasFull) this.#room = Promise.withResolvers();
-    if (wasFull && !isFull) this.#room.resolve();
+    if (isFull && !wasFull) this.#capacity = Promise.withResolvers();
+    if (wasFull && !isFull) this.#capacity.resolve();
   }
 
   async #sendAll(): Promise<void> {
     const { lingerMs = 0, signal } = this.#options;
-    // What is sent in the same turn travels together.
+    // Yield once, so that records sent synchronously one after another share a request.
     await null;
     while (this.#waiting.length > 0) {
       try {
-        if (lingerMs > 0) await pause(this.#requests.world.clock, lingerMs, signal);
+        if (lingerMs > 0) await pause(this.#transport.platform.clock, lingerMs, signal);
         await this.#sendBatch(this.#takeBatch());
       } catch (reason) {
-        // The caller has given up.
+        // The caller aborted the signal.
         for (const { settle } of this.#waiting.splice(0)) settle({ reason });
       }
     }
     this.#sending = null;
   }
 
-  #takeBatch(): Waiting[] {
+  #takeBatch(): PendingRecord[] {
     let bytes = 0;
     let count = 0;
     while (count < Math.min(this.#waiting.length, BATCH_RECORDS_MAX)) {
@@ -144,28 +144,28 @@ export class BatchingProducer implements Producer {
     return this.#waiting.splice(0, count);
   }
 
-  /** Never fails: each record is told what became of it. */
-  async #sendBatch(batch: readonly Waiting[]): Promise<void> {
+  /** Sends a batch and settles each record's promise. Never rejects. */
+  async #sendBatch(batch: readonly PendingRecord[]): Promise<void> {
     try {
       const encoded = batch.map((waiting) => waiting.encoded);
-      const outcomes = await appendRecords(this.#requests, this.#topic, encoded, this.#options);
+      const outcomes = await appendRecords(this.#transport, this.#topic, encoded, this.#options);
       batch.forEach(({ settle }, at) => settle(outcomes[at]!));
     } catch (reason) {
-      const refused = refusedRecords(reason, batch.length);
-      const good = batch.filter((_, at) => !refused.has(at));
-      batch.forEach(({ settle }, at) => refused.has(at) && settle({ reason }));
-      // One bad record means that nothing was stored: the others are sent without it.
-      if (good.length > 0) await this.#sendBatch(good);
+      const rejected = rejectedRecords(reason, batch.length);
+      const valid = batch.filter((_, at) => !rejected.has(at));
+      batch.forEach(({ settle }, at) => rejected.has(at) && settle({ reason }));
+      // The broker stores nothing if any record is invalid, so resend the valid ones.
+      if (valid.length > 0) await this.#sendBatch(valid);
     }
   }
 }
 
-/** The records that the answer points at (`/3/value`); without a pointer, all. */
-function refusedRecords(reason: unknown, count: number): ReadonlySet<number> {
+/** Returns the indexes that the error's JSON pointers (`/3/value`) refer to, or all indexes if there are none. */
+function rejectedRecords(reason: unknown, count: number): ReadonlySet<number> {
   const errors = reason instanceof ClientError ? reason.problem["errors"] : undefined;
-  const places = Array.isArray(errors)
+  const indexes = Array.isArray(errors)
     ? errors.map((error) => Number(/^\/(\d+)(?:\/|$)/.exec(String(error?.pointer))?.[1] ?? NaN))
     : [];
-  const isReported = places.length > 0 && places.every((place) => place < count);
-  return new Set(isReported ? places : Array.from({ length: count }, (_, at) => at));
+  const isReported = indexes.length > 0 && indexes.every((index) => index < count);
+  return new Set(isReported ? indexes : Array.from({ length: count }, (_, at) => at));
 }

@@ -1,12 +1,12 @@
 import type { ClientError as ClientErrorMembers, ClientErrorCode } from "./client_interface.ts";
 
-/** Statuses with which a gateway or a broker says: not now. 520 to 530 are Cloudflare's. */
-const PASSING_STATUS = /^(?:408|425|429|50[234]|52\d|530)$/;
+/** HTTP statuses that indicate a transient failure of a gateway or broker. 520 to 530 are specific to Cloudflare. */
+const TRANSIENT_STATUS = /^(?:408|425|429|50[234]|52\d|530)$/;
 
 export interface ClientErrorExtras {
   readonly status?: number;
   readonly problem?: Readonly<Record<string, unknown>>;
-  /** How long the answer asks to wait. */
+  /** The delay requested by the `Retry-After` header. */
   readonly retryAfterMs?: number;
   readonly cause?: unknown;
 }
@@ -17,8 +17,8 @@ export class ClientError extends Error implements ClientErrorMembers {
   readonly status: number;
   readonly retryable: boolean;
   readonly problem: Readonly<Record<string, unknown>>;
-  /** The same request may be sent again at once: it was not refused. */
-  readonly isPassing: boolean;
+  /** Whether the failure is transient, in which case the client retries the request automatically. */
+  readonly isTransient: boolean;
   readonly retryAfterMs: number;
 
   constructor(code: ClientErrorCode, message: string, extras: ClientErrorExtras = {}) {
@@ -27,13 +27,13 @@ export class ClientError extends Error implements ClientErrorMembers {
     this.status = extras.status ?? 0;
     this.problem = extras.problem ?? {};
     this.retryAfterMs = extras.retryAfterMs ?? 0;
-    this.isPassing = code === "unreachable" || code === "timed_out" || code === "unexpected_answer" ||
-      code === "request_in_flight" || PASSING_STATUS.test(String(this.status));
-    this.retryable = typeof this.problem["retryable"] === "boolean" ? this.problem["retryable"] : this.isPassing;
+    this.isTransient = code === "unreachable" || code === "timed_out" || code === "unexpected_answer" ||
+      code === "request_in_flight" || TRANSIENT_STATUS.test(String(this.status));
+    this.retryable = typeof this.problem["retryable"] === "boolean" ? this.problem["retryable"] : this.isTransient;
   }
 }
 
-/** The error that a problem (RFC 9457) tells, whether it is an answer of its own or a part of one. */
+/** Converts an RFC 9457 problem document, which may be an entire response or part of one, to an error. */
 export function errorOfProblem(
   problem: Readonly<Record<string, unknown>>,
   status = Number(problem["status"] ?? 0),

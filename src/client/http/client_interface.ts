@@ -1,64 +1,167 @@
-/** What the package's main entry takes and gives. The package's type declarations are this file, so it imports nothing. */
+// The public types of the client. The package publishes this file as its declarations, so it must not import anything.
 
+/**
+ * Options for `createClient`.
+ *
+ * @example
+ * ```ts
+ * const client = createClient("https://log.example.com", {
+ *   token: "my-token",
+ *   retryForMs: 10_000,
+ *   onRetry: (error, delayMs) => console.warn(`Retrying in ${delayMs} ms: ${error.code}`),
+ * });
+ * ```
+ */
 export interface ClientOptions {
-  /** Sent as `Authorization: Bearer …`. */
+  /** A bearer token, sent in the `Authorization` header. */
   readonly token?: string | undefined;
-  /** Further headers of each request, for a gateway in front of the broker. */
+  /** Additional headers for every request, for example for a gateway in front of the broker. */
   readonly headers?: Readonly<Record<string, string>> | undefined;
-  /** In place of the global `fetch`: a Worker's service binding, or a test. */
+  /** Replaces the global `fetch`, for example with a Cloudflare service binding or a test double. */
   readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
-  /** An attempt without an answer ends after it. Default 30,000. */
+  /** The timeout of one attempt in milliseconds, not counting long-poll time. Defaults to 30,000. */
   readonly requestTimeoutMs?: number | undefined;
-  /** A call is tried again for so long when the broker is busy or away. Default 60,000; 0: each call is one attempt. */
+  /** How long a call is retried after transient errors, in milliseconds. Defaults to 60,000. 0 disables retries. */
   readonly retryForMs?: number | undefined;
-  /** Told before each further attempt: why, and after which pause. */
+  /** Called before each retry with the error and the backoff delay in milliseconds. */
   readonly onRetry?: ((error: ClientError, delayMs: number) => void) | undefined;
 }
 
+/**
+ * A client for the HTTP API, created by `createClient`.
+ *
+ * Calls retry transient errors (network failures, timeouts, overload, leader changes) for `retryForMs`, and then reject
+ * with a {@link ClientError}. An aborted call rejects with the reason of its signal.
+ */
 export interface Client {
   /**
-   * Stores one record or a list of up to 10,000, in one request, and resolves when they are safe: for each record, in
-   * order, where it is. A lost answer does not store them twice.
+   * Appends one record, or up to 10,000, in a single request of at most 4 MiB. Resolves when the broker has
+   * acknowledged them. Retries never create duplicates.
+   *
+   * @returns The partition and offset of each record, in input order.
+   * @throws {ClientError} `invalid_record` or `too_large` if a record or the request is rejected, or
+   * `idempotency_mismatch` if `idempotencyKey` was used for a different request. If only some partitions fail, the
+   * records of the others may be stored.
+   *
+   * @example
+   * ```ts
+   * const results = await client.produce("orders", [
+   *   { key: "u1", value: { total: 9 } },
+   *   { key: "u2", value: "plain text", headers: { source: "web" } },
+   * ]);
+   * console.log(results); // [{ partition: 0, offset: 0 }, { partition: 0, offset: 1 }]
+   * ```
    */
   produce(
     topic: string,
     records: RecordInput | readonly RecordInput[],
     options?: ProduceOptions,
   ): Promise<RecordMetadata[]>;
-  /** Gathers many records into few requests. */
+  /**
+   * Creates a producer that batches records into few requests. Use it instead of `produce` for high throughput.
+   *
+   * @example
+   * ```ts
+   * await using producer = client.producer("clicks");
+   * for (let id = 0; id < 100_000; id++) {
+   *   await producer.ready;
+   *   producer.send({ value: { id } });
+   * }
+   * ```
+   */
   producer(topic: string, options?: ProducerOptions): Producer;
-  /** One page of records, and the cursor that the next one begins with. Without records: there is nothing more yet. */
+  /**
+   * Reads one page of records. An empty page means that there are no more records yet.
+   *
+   * @returns The records, and the cursor for the next page.
+   * @throws {ClientError} `unknown_topic`, `unknown_partition`, `offset_out_of_range`, or `topic_id_mismatch` if the
+   * cursor belongs to a topic that was deleted and recreated.
+   *
+   * @example
+   * ```ts
+   * const first = await client.read("orders", { limit: 10 });
+   * const second = await client.read("orders", { cursor: first.cursor, waitSeconds: 20 });
+   * ```
+   */
   read(topic: string, options?: ReadOptions): Promise<Page>;
-  /** Records one by one, as they come. Goes on by itself where it was when the connection or the broker went away. */
+  /**
+   * Iterates over the records of a topic, in order within each partition. By default it waits for new records. After
+   * its first successful request, it then retries transient errors indefinitely and resumes where it left off. It
+   * commits no offsets.
+   *
+   * @throws {ClientError} The same errors as `read`.
+   *
+   * @example
+   * ```ts
+   * for await (const record of client.consume("orders", { from: "latest" })) {
+   *   console.log(record.offset, record.json());
+   * }
+   * ```
+   */
   consume(topic: string, options?: ConsumeOptions): AsyncIterableIterator<StoredRecord>;
-  /** The same, page by page: store a page's cursor after its records, and give it to the next `consumePages`. */
+  /**
+   * Like `consume`, but yields non-empty pages. To resume after a restart, save the cursor of each page after
+   * processing its records.
+   *
+   * @example
+   * ```ts
+   * const cursor = localStorage.getItem("cursor") ?? undefined;
+   * for await (const page of client.consumePages("orders", { cursor })) {
+   *   for (const record of page.records) console.log(record.text());
+   *   localStorage.setItem("cursor", page.cursor);
+   * }
+   * ```
+   */
   consumePages(topic: string, options?: ConsumeOptions): AsyncIterableIterator<Page>;
   /**
-   * Work that the workers of a group share: records come as leases, each of one partition. A record that is not
-   * acknowledged in time is delivered again. An acknowledged record never comes again. The broker keeps the place.
+   * Consumes topics as a work queue shared by the workers of `group`. Each lease holds records of one partition.
+   * Delivery is at least once: the broker redelivers a record unless it is acknowledged before the lease expires, and
+   * never redelivers an acknowledged record.
+   *
+   * @throws {ClientError} `inconsistent_group_protocol` if the group is in use by Kafka consumers or in another mode.
+   *
+   * @example
+   * ```ts
+   * for await (const lease of client.consumeLeases("mailer", "orders")) {
+   *   for (const record of lease.records) console.log(record.json());
+   *   await lease.ack();
+   * }
+   * ```
    */
   consumeLeases(
     group: string,
     topics: string | readonly string[],
     options?: LeaseOptions,
   ): AsyncIterableIterator<Lease>;
-  /** A compacted topic as a table: the newest record of each key. */
+  /**
+   * Returns a key-value view of a compacted topic. Sends no request. Reuse the result, because it caches records.
+   *
+   * @example
+   * ```ts
+   * await client.topics.create("users", { config: { "cleanup.policy": "compact" } });
+   * const users = client.table("users");
+   * await users.set("u1", { name: "Ada" });
+   * ```
+   */
   table(topic: string): Table;
+  /** Topic administration. */
   readonly topics: Topics;
 }
 
+/** Options that every call accepts. */
 export interface CallOptions {
-  /** Ends the call, which then fails with the signal's reason. */
+  /** Aborts the call, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A record to be stored. */
+/** A record to append. */
 export interface RecordInput {
-  /** Records with equal keys go to one partition and stay in order. */
+  /** Records with the same key go to the same partition, which preserves their order. */
   readonly key?: string | Bytes | null | undefined;
   /**
-   * Strings and bytes are stored as they are, anything else as JSON. null deletes the key from a compacted topic. A value
-   * that JSON would lose (a Blob, Promise, Map, NaN and so on, at any depth) is rejected with `invalid_record`.
+   * Strings and bytes are stored unchanged, and anything else as JSON. `null` is a tombstone, which deletes the key
+   * from a compacted topic. A value that JSON cannot represent (a Blob, Promise, Map, NaN and so on, at any depth) is
+   * rejected with `invalid_record`.
    */
   readonly value: unknown;
   /** An object, or `[name, value]` pairs such as an array, a `Map` or a `Headers` object. */
@@ -66,204 +169,375 @@ export interface RecordInput {
     | Iterable<readonly [name: string, value: string | Bytes | null]>
     | Readonly<Record<string, string | Bytes | null>>
     | undefined;
-  /** Milliseconds since 1970. Default: the broker's clock. */
+  /** Unix time in milliseconds. Defaults to the broker's current time. */
   readonly timestamp?: number | undefined;
+  /** The target partition. By default the broker chooses one, based on the key if there is one. */
   readonly partition?: number | undefined;
 }
 
 /** Binary input. A typed array or `DataView` is stored as the bytes that it covers. */
 export type Bytes = ArrayBufferLike | ArrayBufferView;
 
+/** The value of a header that was read: a string if it is valid UTF-8, and otherwise bytes or null. */
 export type HeaderValue = string | Uint8Array | null;
+/** Record headers as ordered `[name, value]` pairs. Names may repeat. */
 export type RecordHeaders = readonly (readonly [name: string, value: HeaderValue])[];
 
-/** Where a record is. */
+/** The position of a record in its topic. */
 export interface RecordMetadata {
   readonly partition: number;
   readonly offset: number;
 }
 
-/** A record as it was read. */
+/**
+ * A record read from a topic.
+ *
+ * @example
+ * ```ts
+ * const { records } = await client.read("orders");
+ * for (const record of records) console.log(record.key, record.json<{ total: number }>().total);
+ * ```
+ */
 export interface StoredRecord extends RecordMetadata {
-  /** Milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly timestamp: number;
-  /** Text, or bytes that are no UTF-8; null without a key. */
+  /** A string if the key is valid UTF-8, and otherwise bytes. Null if the record has no key. */
   readonly key: string | Uint8Array | null;
-  /** Text, or bytes that are no UTF-8; null in a record that deletes its key. By `…/cbor` always bytes. */
+  /**
+   * A string if the value is valid UTF-8, and otherwise bytes. Null for a tombstone. The `/cbor` client never returns a
+   * string.
+   */
   readonly value: string | Uint8Array | null;
   readonly headers: RecordHeaders;
-  /** The value as text. Bytes that are no UTF-8 become U+FFFD; null becomes the empty text. */
+  /** Decodes the value as UTF-8. Invalid bytes become U+FFFD, and a tombstone becomes the empty string. */
   text(): string;
-  /** The value parsed as JSON. Fails with a SyntaxError when it is none. */
+  /** Parses the value as JSON, without validating it against `Value`. Throws a SyntaxError if it is not valid JSON. */
   json<Value = unknown>(): Value;
-  /** The value's bytes; none for null. */
+  /** Returns the value as bytes, which are empty for a tombstone. */
   bytes(): Uint8Array;
 }
 
+/** Options for {@link Client.produce}. */
 export interface ProduceOptions extends CallOptions {
   /**
-   * Names the request: however often it is sent within 24 hours, its records are stored once. Give a webhook's id, say.
-   * Default: a key of its own for each call, so that only this call's attempts count as one.
+   * Deduplicates the request for 24 hours: calls with the same key store their records only once. Use a stable id such
+   * as a webhook's delivery id, of 1 to 255 visible ASCII characters. Defaults to a random key, which deduplicates only
+   * the retries of this call.
    */
   readonly idempotencyKey?: string | undefined;
-  /** For records that name none. */
+  /** The partition for records that do not specify one. */
   readonly partition?: number | undefined;
 }
 
+/** Options for {@link Client.producer}. */
 export interface ProducerOptions extends CallOptions {
-  /** For records that name none. */
+  /** The partition for records that do not specify one. */
   readonly partition?: number | undefined;
   /**
-   * false: a request whose answer was lost may be stored twice, and each costs the broker one sync in place of three.
-   * Default true.
+   * Whether to deduplicate retries. Defaults to true. If false, each request costs the broker one fsync instead of
+   * three, but a lost response can cause duplicates.
    */
   readonly idempotent?: boolean | undefined;
-  /** How long a first record waits for others. Default 0: what is sent in one go travels together. */
+  /**
+   * How long to wait for more records before each request, in milliseconds. Defaults to 0, which still batches records
+   * that are sent synchronously.
+   */
   readonly lingerMs?: number | undefined;
-  /** Bytes of records without an answer; beyond it `ready` waits. Default 8 MiB. */
+  /** The buffer size for unacknowledged records. `ready` is pending while it is full. Defaults to 8 MiB. */
   readonly bufferBytes?: number | undefined;
 }
 
 /**
- * One request is under way at a time, so that records keep their order; what is sent meanwhile makes the next one.
- * `await using producer = …` closes it.
+ * A batching producer for one topic. It keeps one request in flight, which preserves record order, and batches the
+ * records sent in the meantime. `await using` closes it automatically.
  */
 export interface Producer extends AsyncDisposable {
   /**
-   * Resolves when the buffer has capacity: await it before each `send`. That `send` does not fail with `buffer_full`, so the
-   * buffer may exceed `bufferBytes` by one record per concurrent sender.
+   * Resolves when the buffer has capacity. Await it before each `send`. That `send` does not fail with `buffer_full`,
+   * so the buffer may exceed `bufferBytes` by one record per concurrent sender.
    */
   readonly ready: Promise<void>;
   /**
-   * Resolves when the record is stored. It need not be awaited: `flush` and `close` also report the first failure,
-   * including `buffer_full` and `invalid_record`. After `close`, only the returned promise reports the error `closed`.
+   * Queues a record, and resolves with its position once it is acknowledged. Awaiting it is optional: `flush` and
+   * `close` also report the first failure, including `buffer_full` and `invalid_record`. After `close`, only the
+   * returned promise reports the error `closed`.
+   *
+   * @example
+   * ```ts
+   * await using producer = client.producer("clicks");
+   * const { partition, offset } = await producer.send({ key: "u1", value: "/home" });
+   * ```
    */
   send(record: RecordInput): Promise<RecordMetadata>;
-  /** Resolves when every record so far has its answer. Fails with the first failure since the last `flush`. */
+  /**
+   * Waits until all queued records have been acknowledged or have failed. Rejects with the first failure since the
+   * previous `flush`.
+   *
+   * @example
+   * ```ts
+   * const producer = client.producer("clicks");
+   * producer.send({ value: "/home" });
+   * await producer.flush();
+   * ```
+   */
   flush(): Promise<void>;
-  /** Flushes, and takes no more. */
+  /**
+   * Stops accepting records and flushes. Rejects like `flush`.
+   *
+   * @example
+   * ```ts
+   * const producer = client.producer("clicks");
+   * producer.send({ value: "/home" });
+   * await producer.close();
+   * ```
+   */
   close(): Promise<void>;
 }
 
+/** Options for {@link Client.read}. */
 export interface ReadOptions extends CallOptions {
-  /** Where to begin: the first record (default), behind the last one, an offset, or a moment. */
+  /** Where to start: the first record (the default), the end of the log, an offset, or a point in time. */
   readonly from?: "earliest" | "latest" | number | Date | undefined;
-  /** Where an earlier page ended; wins over `from`. */
+  /** The cursor of a previous page. Takes precedence over `from`. */
   readonly cursor?: string | undefined;
-  /** Default: all. */
+  /** Read only this partition. Defaults to all partitions. */
   readonly partition?: number | undefined;
-  /** Records of a page, up to 1,000, which is the default. */
+  /** The maximum number of records per page. The default and the maximum are both 1,000. */
   readonly limit?: number | undefined;
-  /** Seconds, up to 25, that `read` waits for a first record. Default 0. */
+  /** How long to wait if no record is available, in seconds, up to 25. Defaults to 0. */
   readonly waitSeconds?: number | undefined;
 }
 
+/** Options for {@link Client.consume} and {@link Client.consumePages}. */
 export interface ConsumeOptions extends Omit<ReadOptions, "waitSeconds"> {
-  /** false: ends where the topic ends now. Default true: waits for more. */
+  /** Whether to wait for new records. Defaults to true. If false, iteration stops at the end of the topic. */
   readonly follow?: boolean | undefined;
-  /** One request that stays open, in place of one for each page. Not through proxies that collect answers. */
+  /**
+   * Whether to follow the topic with one streaming request instead of a long poll per page. Defaults to false. Does not
+   * work through proxies that buffer responses.
+   */
   readonly stream?: boolean | undefined;
 }
 
+/** Options for {@link Client.consumeLeases}. */
 export interface LeaseOptions extends CallOptions {
-  /** ordered (default): one worker at a time has a partition. share: many do, and order is not kept. */
+  /**
+   * `ordered` (the default) leases a partition to one worker at a time. `share` leases it to many workers and does not
+   * preserve order.
+   */
   readonly mode?: "ordered" | "share" | undefined;
-  /** Records that are taken at once. Default 100. */
+  /** The maximum number of records to acquire per request, up to 1,000. Defaults to 100. */
   readonly limit?: number | undefined;
-  /** How long they are this worker's. Default 30,000. */
+  /** The lease duration in milliseconds, up to 12 hours. Defaults to 30,000. */
   readonly leaseMs?: number | undefined;
   /**
-   * So often is a record given out before it goes to the dead-letter topic; null: for ever. Default: 5 in mode share, for
-   * ever in mode ordered.
+   * The number of deliveries before a record is sent to the dead-letter topic, or null for unlimited. Defaults to 5 in
+   * `share` mode and to unlimited in `ordered` mode.
    */
   readonly attempts?: number | null | undefined;
-  /** false: ends when there is no more work now. Default true: waits for more. */
+  /** Whether to wait for new records. Defaults to true. If false, iteration stops when no records are available. */
   readonly follow?: boolean | undefined;
 }
 
 /**
- * Records that are this worker's until `expiresAt`. The calls resolve to false when they were no longer: then somebody else
- * has them. An acknowledgement may be repeated.
+ * Records of one partition that belong to this worker until `expiresAt`. The methods resolve to false if the worker has
+ * lost the lease, in which case another worker may receive the records.
  */
 export interface Lease {
   readonly topic: string;
   readonly partition: number;
-  /** Above 1: an earlier worker has not acknowledged them. */
+  /** The delivery attempt, starting at 1. */
   readonly attempt: number;
-  /** By the broker's clock, in milliseconds since 1970. */
+  /** When the lease expires, as Unix time in milliseconds on the broker's clock. Updated by `extend`. */
   readonly expiresAt: number;
   readonly records: readonly StoredRecord[];
-  /** The work is done, for all records or for some. */
+  /**
+   * Acknowledges `records`, or all records of the lease by default. Repeating an acknowledgment is safe.
+   *
+   * @example
+   * ```ts
+   * if (!await lease.ack()) console.warn("Lease lost: the records may be processed again");
+   * ```
+   */
   ack(records?: readonly StoredRecord[], options?: CallOptions): Promise<boolean>;
-  /** The work has failed: give the records out again. */
+  /**
+   * Releases records for redelivery, or sends them to the dead-letter topic.
+   *
+   * @example
+   * ```ts
+   * await lease.nack({ delayMs: 5_000 });
+   * ```
+   */
   nack(options?: NackOptions): Promise<boolean>;
-  /** Keeps the lease for so many milliseconds from now. */
+  /**
+   * Sets the lease to expire `ms` milliseconds from now.
+   *
+   * @example
+   * ```ts
+   * await lease.extend(60_000);
+   * ```
+   */
   extend(ms: number, options?: CallOptions): Promise<boolean>;
 }
 
+/** Options for {@link Lease.nack}. */
 export interface NackOptions extends CallOptions {
-  /** Default: all. */
+  /** The records to release. Defaults to all records of the lease. */
   readonly records?: readonly StoredRecord[] | undefined;
-  /** Not before so many milliseconds. Default 0. */
+  /** The delay before redelivery, in milliseconds. Defaults to 0. */
   readonly delayMs?: number | undefined;
-  /** To the dead-letter topic, in place of another attempt. */
+  /** Whether to send the records to the dead-letter topic instead of redelivering them. Defaults to false. */
   readonly deadLetter?: boolean | undefined;
 }
 
+/** One page of records. */
 export interface Page {
   readonly records: readonly StoredRecord[];
-  /** Behind these records. It is the whole position: keep it anywhere, use it on any node. */
+  /**
+   * The opaque position after these records. It is self-contained, so you can store it anywhere and use it with any
+   * node.
+   */
   readonly cursor: string;
 }
 
+/** A key-value view of a compacted topic, returned by {@link Client.table}. */
 export interface Table {
-  /** The newest record of the key, as of now, or null. An unchanged one is not sent again. */
+  /**
+   * Returns the latest record for `key`, or null if the key does not exist or was deleted. Every call contacts the
+   * broker, which resends the record only if it has changed.
+   *
+   * @throws {ClientError} `unknown_topic`, `topic_not_compacted`, or `key_index_behind` if the key index has not caught
+   * up with the log.
+   *
+   * @example
+   * ```ts
+   * const record = await client.table("users").get("u1");
+   * console.log(record?.json());
+   * ```
+   */
   get(key: string | Bytes, options?: CallOptions): Promise<StoredRecord | null>;
+  /**
+   * Appends a record for `key` and returns its position. `value` is encoded like {@link RecordInput.value}.
+   *
+   * @example
+   * ```ts
+   * await client.table("users").set("u1", { name: "Ada" });
+   * ```
+   */
   set(key: string | Bytes, value: unknown, options?: CallOptions): Promise<RecordMetadata>;
+  /**
+   * Appends a tombstone for `key` and returns its position.
+   *
+   * @example
+   * ```ts
+   * await client.table("users").delete("u1");
+   * ```
+   */
   delete(key: string | Bytes, options?: CallOptions): Promise<RecordMetadata>;
 }
 
+/** Topic administration, available as {@link Client.topics}. */
 export interface Topics {
+  /**
+   * Lists all topics, sorted by name.
+   *
+   * @example
+   * ```ts
+   * for (const { name, partitions } of await client.topics.list()) console.log(name, partitions);
+   * ```
+   */
   list(options?: CallOptions): Promise<TopicSummary[]>;
-  /** null when there is none. */
+  /**
+   * Describes a topic, or returns null if it does not exist.
+   *
+   * @example
+   * ```ts
+   * const topic = await client.topics.get("orders");
+   * console.log(topic?.partitions.map(({ highWatermark }) => highWatermark));
+   * ```
+   */
   get(name: string, options?: CallOptions): Promise<Topic | null>;
-  /** Makes the topic; an equal one is left as it is, a different one is a `topic_exists`. */
+  /**
+   * Creates a topic. Also succeeds if the topic already exists with the given settings.
+   *
+   * @throws {ClientError} `topic_exists` if it exists with different settings, or `invalid_topic`, `invalid_partitions`
+   * or `invalid_config`.
+   *
+   * @example
+   * ```ts
+   * await client.topics.create("orders", { partitions: 3, config: { "retention.ms": "86400000" } });
+   * ```
+   */
   create(name: string, settings?: TopicSettings, options?: CallOptions): Promise<Topic>;
-  /** Adds partitions, changes settings. null takes a setting back to its default. */
+  /**
+   * Adds partitions or changes the configuration, and returns the updated topic.
+   *
+   * @throws {ClientError} `unknown_topic`, `invalid_partitions` or `invalid_config`.
+   *
+   * @example
+   * ```ts
+   * await client.topics.alter("orders", { partitions: 6, config: { "retention.ms": null } });
+   * ```
+   */
   alter(name: string, settings: TopicChange, options?: CallOptions): Promise<Topic>;
-  /** Removes the topic and its records. */
+  /**
+   * Deletes a topic and all of its records.
+   *
+   * @throws {ClientError} `unknown_topic` if it does not exist.
+   *
+   * @example
+   * ```ts
+   * await client.topics.delete("orders");
+   * ```
+   */
   delete(name: string, options?: CallOptions): Promise<void>;
 }
 
+/** An entry of {@link Topics.list}. */
 export interface TopicSummary {
   readonly name: string;
+  /** A unique id, which changes if the topic is deleted and recreated. */
   readonly topicId: string;
+  /** The number of partitions. */
   readonly partitions: number;
 }
 
+/** The settings of a new topic. Omitted fields use the broker's defaults. */
 export interface TopicSettings {
+  /** The number of partitions. */
   readonly partitions?: number;
+  /** The replication factor. */
   readonly replicas?: number;
-  /** Kafka's topic settings: `{ "cleanup.policy": "compact" }`. */
+  /** Kafka topic configs, such as `{ "cleanup.policy": "compact" }`. */
   readonly config?: Readonly<Record<string, string>>;
 }
 
+/** Changes for {@link Topics.alter}. Omitted fields are unchanged. */
 export interface TopicChange {
+  /** The new total number of partitions. It cannot decrease. */
   readonly partitions?: number;
+  /** The configs to change. `null` resets a config to its default. */
   readonly config?: Readonly<Record<string, string | null>>;
 }
 
+/** A topic and the state of its partitions. */
 export interface Topic {
   readonly name: string;
+  /** A unique id, which changes if the topic is deleted and recreated. */
   readonly topicId: string;
+  /** The configs that are set on the topic. */
   readonly config: Readonly<Record<string, string>>;
   readonly partitions: readonly {
     readonly partition: number;
-    /** The node that leads it. */
+    /** The id of the leader node, or -1 if there is none. */
     readonly leader: number;
+    /** The log start offset. */
     readonly start: number;
+    /** The log end offset, which includes records that are not committed yet. */
     readonly end: number;
+    /** The offset after the last committed record. Consumers can read up to here. */
     readonly highWatermark: number;
+    /** The size of the log in bytes. */
     readonly bytes: number;
     /**
      * Why the partition's state is unavailable: its log has failed, or no leader responded, which can happen briefly
@@ -273,18 +547,18 @@ export interface Topic {
   }[];
 }
 
-/** Any code may come from a newer broker. */
+/** An error code. A newer broker may return codes that are not in {@link KnownErrorCode}. */
 export type ClientErrorCode = KnownErrorCode | (string & Record<never, never>);
 
-/** The client's own codes, and the broker's that its calls meet. */
+/** The error codes of the client itself, and the broker's codes that its calls commonly return. */
 export type KnownErrorCode =
-  /** No answer came, or only a part of one. */
+  /** The connection failed before a complete response arrived. */
   | "unreachable"
-  /** The answer is from something that is no broker: a proxy's page, say. */
+  /** The response did not come from a broker or cannot be decoded, for example a proxy's error page. */
   | "unexpected_answer"
-  /** More was sent than a producer's buffer holds: await `ready`. */
+  /** The producer's buffer is full. Await `ready` before each `send`. */
   | "buffer_full"
-  /** The producer was closed. */
+  /** The producer is closed. */
   | "closed"
   | "timed_out"
   | "forbidden_origin"
@@ -314,13 +588,27 @@ export type KnownErrorCode =
   | "unknown_partition"
   | "unknown_topic";
 
-/** Why a call failed. Switch on `code`: texts may change. */
+/**
+ * The error of a failed call. Check `code` instead of `message`, which may change between versions.
+ *
+ * @example
+ * ```ts
+ * try {
+ *   await client.read("missing");
+ * } catch (error) {
+ *   if (!(error instanceof ClientError) || error.code !== "unknown_topic") throw error;
+ * }
+ * ```
+ */
 export interface ClientError extends Error {
   readonly code: ClientErrorCode;
-  /** The answer's status; 0 without an answer. */
+  /** The HTTP status, or 0 if there was no usable response. */
   readonly status: number;
   /** Whether the same call may succeed later. */
   readonly retryable: boolean;
-  /** The answer's problem (RFC 9457) with members such as `tail`, `earliest`, `limit` and `errors`. */
+  /**
+   * The broker's RFC 9457 problem document, with details such as `tail`, `earliest`, `limit` and `errors`. Empty if the
+   * error did not come from the broker.
+   */
   readonly problem: Readonly<Record<string, unknown>>;
 }

@@ -1,6 +1,6 @@
 /**
- * The client of the HTTP API, for programs that have `fetch` and nothing else. `adapters/web/` gives it the global `fetch`
- * and timers, and is the package's entry.
+ * The client for the HTTP API. It needs only `fetch` and timers, which the package's entry points in `adapters/web/`
+ * provide.
  */
 import { appendRecords } from "./append_records.ts";
 import { BatchingProducer } from "./batching_producer.ts";
@@ -30,11 +30,11 @@ import { TopicAdmin } from "./topic_admin.ts";
 
 export class HttpClient implements Client {
   readonly topics: TopicAdmin;
-  readonly #requests: HttpTransport;
+  readonly #transport: HttpTransport;
 
-  constructor(url: string, options: ClientOptions, codec: RecordCodec, world: ClientPlatform) {
-    this.#requests = new HttpTransport(url, options, codec, world);
-    this.topics = new TopicAdmin(this.#requests);
+  constructor(url: string, options: ClientOptions, codec: RecordCodec, platform: ClientPlatform) {
+    this.#transport = new HttpTransport(url, options, codec, platform);
+    this.topics = new TopicAdmin(this.#transport);
   }
 
   async produce(
@@ -43,8 +43,8 @@ export class HttpClient implements Client {
     options: ProduceOptions = {},
   ): Promise<RecordMetadata[]> {
     const list = Array.isArray(records) ? records as readonly RecordInput[] : [records as RecordInput];
-    const encoded = list.map((record) => this.#requests.codec.encodeRecord(record));
-    const outcomes = await appendRecords(this.#requests, topic, encoded, options);
+    const encoded = list.map((record) => this.#transport.codec.encodeRecord(record));
+    const outcomes = await appendRecords(this.#transport, topic, encoded, options);
     return outcomes.map((outcome) => {
       if (outcome instanceof ClientError) throw outcome;
       return outcome;
@@ -52,11 +52,11 @@ export class HttpClient implements Client {
   }
 
   producer(topic: string, options: ProducerOptions = {}): Producer {
-    return new BatchingProducer(this.#requests, topic, options);
+    return new BatchingProducer(this.#transport, topic, options);
   }
 
   read(topic: string, options: ReadOptions = {}): Promise<Page> {
-    return this.#requests.retry(options.signal, () => readPage(this.#requests, topic, options));
+    return this.#transport.retry(options.signal, () => readPage(this.#transport, topic, options));
   }
 
   async *consume(topic: string, options: ConsumeOptions = {}): AsyncGenerator<StoredRecord, undefined, undefined> {
@@ -69,7 +69,7 @@ export class HttpClient implements Client {
   }
 
   consumePages(topic: string, options: ConsumeOptions = {}): AsyncGenerator<Page, undefined, undefined> {
-    return consumePages(this.#requests, topic, options);
+    return consumePages(this.#transport, topic, options);
   }
 
   consumeLeases(
@@ -77,10 +77,10 @@ export class HttpClient implements Client {
     topics: string | readonly string[],
     options: LeaseOptions = {},
   ): AsyncGenerator<Lease, undefined, undefined> {
-    return consumeLeases(this.#requests, group, topics, options);
+    return consumeLeases(this.#transport, group, topics, options);
   }
 
   table(topic: string): Table {
-    return new KeyTable(this.#requests, topic);
+    return new KeyTable(this.#transport, topic);
   }
 }

@@ -1,4 +1,4 @@
-/** Records in JSON: text as text, other bytes in base64 (docs/http-api.md). */
+/** Encodes records as JSON: strings as strings, and binary data as base64. See docs/http-api.md. */
 import { decodeBase64, encodeBase64 } from "../../bytes/base64.ts";
 import { concatBytes } from "../../bytes/concat.ts";
 import type { HeaderValue, RecordInput } from "./client_interface.ts";
@@ -30,19 +30,19 @@ export const jsonCodec: RecordCodec = {
 
   encodeRecord(record: RecordInput): Uint8Array {
     const { key, value, headers, timestamp, partition } = normalizeRecord(record);
-    const form = {
+    const fields = {
       ...(key instanceof Uint8Array ? { keyB64: encodeBase64(key) } : { key: key ?? undefined }),
       ...(value instanceof Uint8Array ? { valueB64: encodeBase64(value) } : { value }),
       headers: headers.map(([name, content]) => [name, headerToJson(content)]),
       timestamp,
       partition,
     };
-    return new TextEncoder().encode(JSON.stringify(form));
+    return new TextEncoder().encode(JSON.stringify(fields));
   },
 
   joinRecords(encoded) {
-    const pieces = encoded.flatMap((record, at) => [at === 0 ? OPEN : COMMA, record]);
-    return concatBytes([...pieces, CLOSE]) as Uint8Array<ArrayBuffer>;
+    const parts = encoded.flatMap((record, at) => [at === 0 ? OPEN : COMMA, record]);
+    return concatBytes([...parts, CLOSE]) as Uint8Array<ArrayBuffer>;
   },
 
   decode: parse,
@@ -53,8 +53,8 @@ export const jsonCodec: RecordCodec = {
     return { items: lines.filter((line) => line !== "").map((line) => JSON.parse(line)), rest: bytes.subarray(end) };
   },
 
-  storedRecord(form) {
-    const { partition, offset, timestamp, key, keyB64, value, valueB64, headers } = form as JsonStored;
+  storedRecord(item) {
+    const { partition, offset, timestamp, key, keyB64, value, valueB64, headers } = item as JsonStored;
     return new ReadRecord({
       partition,
       offset,

@@ -1,9 +1,9 @@
-/** Records by lease (docs/leases.md): a group's workers share a topic, and the broker keeps what each of them has. */
+/** Consumes records through leases, which let the workers of a group share topics. See docs/leases.md. */
 import { type ClientError, errorOfProblem } from "./client_error.ts";
 import type { CallOptions, Lease, LeaseOptions, NackOptions, StoredRecord } from "./client_interface.ts";
 import { decoded, type HttpTransport, parseJson, WAIT_SECONDS } from "./transport.ts";
 
-interface LeaseForm {
+interface LeaseDocument {
   readonly lease: string;
   readonly topic: string;
   readonly partition: number;
@@ -18,30 +18,30 @@ interface Result {
   readonly problem?: Readonly<Record<string, unknown>>;
 }
 
-/** Leases one by one, for as long as the caller wants them. */
+/** Yields leases until the caller stops iterating or, without `follow`, until no records are available. */
 export async function* consumeLeases(
-  requests: HttpTransport,
+  transport: HttpTransport,
   group: string,
   topics: string | readonly string[],
   options: LeaseOptions,
 ): AsyncGenerator<Lease, undefined, undefined> {
   const { follow = true, limit, mode, leaseMs, attempts, signal } = options;
-  const { codec } = requests;
+  const { codec } = transport;
   for (let isFirst = true;; isFirst = false) {
-    // As for pages: a broker that has answered once will come back.
+    // Long-poll and retry indefinitely only after a first success, which proves that the address is correct.
     const wait = follow && !isFirst ? WAIT_SECONDS : 0;
     const request = { topics: [topics].flat(), max: limit, mode, leaseMs, attempts, wait };
-    const take = async (): Promise<Lease[]> => {
-      const { bytes } = await requests.once({
+    const acquire = async (): Promise<Lease[]> => {
+      const { bytes } = await transport.once({
         ...post(group, "leases", request),
         headers: { "content-type": "application/json", accept: codec.pageType },
         waitMs: wait * 1_000,
         signal,
       });
-      const { leases } = decoded(() => codec.decode(bytes)) as { leases: LeaseForm[] };
-      return decoded(() => leases.map((form) => new HeldLease(requests, group, form)));
+      const { leases } = decoded(() => codec.decode(bytes)) as { leases: LeaseDocument[] };
+      return decoded(() => leases.map((lease) => new HeldLease(transport, group, lease)));
     };
-    const leases = await requests.retry(signal, take, follow && !isFirst ? Infinity : requests.retryForMs);
+    const leases = await transport.retry(signal, acquire, follow && !isFirst ? Infinity : transport.retryForMs);
     if (leases.length === 0 && !follow) return;
     yield* leases;
   }
@@ -53,23 +53,23 @@ class HeldLease implements Lease {
   readonly attempt: number;
   readonly records: readonly StoredRecord[];
   #expiresAt: number;
-  readonly #requests: HttpTransport;
+  readonly #transport: HttpTransport;
   readonly #group: string;
   readonly #lease: string;
 
   constructor(
-    requests: HttpTransport,
+    transport: HttpTransport,
     group: string,
-    { lease, topic, partition, attempt, expiresAt, records }: LeaseForm,
+    { lease, topic, partition, attempt, expiresAt, records }: LeaseDocument,
   ) {
-    this.#requests = requests;
+    this.#transport = transport;
     this.#group = group;
     this.#lease = lease;
     this.topic = topic;
     this.partition = partition;
     this.attempt = attempt;
     this.#expiresAt = expiresAt;
-    this.records = records.map((form) => requests.codec.storedRecord(form));
+    this.records = records.map((item) => transport.codec.storedRecord(item));
   }
 
   get expiresAt(): number {
@@ -90,8 +90,8 @@ class HeldLease implements Lease {
 
   async #change(kind: string, change: object, { signal }: CallOptions = {}): Promise<boolean> {
     const request = post(this.#group, "ack", { [kind]: [{ lease: this.#lease, ...change }] });
-    return await this.#requests.retry(signal, async () => {
-      const { results } = parseJson(await this.#requests.once({ ...request, signal })) as { results: Result[] };
+    return await this.#transport.retry(signal, async () => {
+      const { results } = parseJson(await this.#transport.once({ ...request, signal })) as { results: Result[] };
       const [result] = results;
       if (result?.problem === undefined) {
         this.#expiresAt = result?.expiresAt ?? this.#expiresAt;
@@ -108,10 +108,10 @@ function offsetsOf(records: readonly StoredRecord[] | undefined): number[] | und
   return records?.map(({ offset }) => offset);
 }
 
-function post(group: string, what: "leases" | "ack", body: object) {
+function post(group: string, action: "leases" | "ack", body: object) {
   return {
     method: "POST",
-    path: `/v1/groups/${encodeURIComponent(group)}/${what}`,
+    path: `/v1/groups/${encodeURIComponent(group)}/${action}`,
     headers: { "content-type": "application/json" },
     body: new TextEncoder().encode(JSON.stringify(body)),
   };

@@ -1,53 +1,53 @@
-/** Reading a topic by position: one page, or page after page, over long polls or over a stream. */
+/** Reads a topic by cursor: a single page, or successive pages over long polls or a stream. */
 import { ClientError, errorOfProblem } from "./client_error.ts";
 import type { ConsumeOptions, Page, ReadOptions, StoredRecord } from "./client_interface.ts";
 import { type ChunkReader, decoded, type HttpTransport, pathWith, topicPath, WAIT_SECONDS } from "./transport.ts";
 
 const PAGE_RECORDS = 1_000;
-/** A stream says every 15 s that it lives. */
-const SILENT_MS_MAX = 40_000;
+/** The idle timeout of a stream. The broker sends a ping every 15 seconds. */
+const IDLE_MS_MAX = 40_000;
 
-/** What a page and the items of a stream between its records have in common. */
-interface Place {
+/** The fields shared by a page and by the cursor items of a stream. */
+interface PageDocument {
   readonly cursor?: string;
   readonly records?: readonly unknown[];
-  /** Partitions that could not be read this time; the cursor keeps their place. */
+  /** Errors of partitions that could not be read. The cursor keeps their positions. */
   readonly problems?: readonly Readonly<Record<string, unknown>>[];
   readonly problem?: Readonly<Record<string, unknown>>;
 }
 
-/** One attempt at one page. */
-export async function readPage(requests: HttpTransport, topic: string, options: ReadOptions): Promise<Page> {
+/** Reads one page, without retries. */
+export async function readPage(transport: HttpTransport, topic: string, options: ReadOptions): Promise<Page> {
   const { waitSeconds = 0, limit = PAGE_RECORDS, signal } = options;
-  const { codec } = requests;
-  const { bytes } = await requests.once({
+  const { codec } = transport;
+  const { bytes } = await transport.once({
     path: readPath(topic, options, { limit, wait: waitSeconds }),
     headers: { accept: codec.pageType },
     waitMs: waitSeconds * 1_000,
     signal,
   });
-  const { records, ...place } = decoded(() => codec.decode(bytes)) as Place;
-  return pageOf(place, decoded(() => records!.map((form) => codec.storedRecord(form))));
+  const { records, ...page } = decoded(() => codec.decode(bytes)) as PageDocument;
+  return pageOf(page, decoded(() => records!.map((item) => codec.storedRecord(item))));
 }
 
-/** Pages with records, for as long as the caller wants them. */
+/** Yields non-empty pages until the caller stops iterating or, without `follow`, until the end of the topic. */
 export async function* consumePages(
-  requests: HttpTransport,
+  transport: HttpTransport,
   topic: string,
   options: ConsumeOptions,
 ): AsyncGenerator<Page, undefined, undefined> {
   const { follow = true, stream = false, signal } = options;
-  const pages = new PageStream(requests, topic);
+  const pages = new PageStream(transport, topic);
   let cursor = options.cursor;
   try {
     for (let isFirst = true;; isFirst = false) {
       const next = cursor === undefined ? options : { ...options, cursor };
-      // The first page is not waited for: it says where `latest` is, and from then on nothing is missed.
+      // The first read does not wait. It resolves `latest` to a cursor, after which no record can be missed.
       const read = follow && stream
         ? () => pages.next(next)
-        : () => readPage(requests, topic, { ...next, waitSeconds: follow && !isFirst ? WAIT_SECONDS : 0 });
-      // A broker that has answered once will come back; one that never did may be a wrong address.
-      const page = await requests.retry(signal, read, follow && !isFirst ? Infinity : requests.retryForMs);
+        : () => readPage(transport, topic, { ...next, waitSeconds: follow && !isFirst ? WAIT_SECONDS : 0 });
+      // Retry indefinitely only after a first success, which proves that the address is correct.
+      const page = await transport.retry(signal, read, follow && !isFirst ? Infinity : transport.retryForMs);
       cursor = page.cursor;
       if (page.records.length > 0) yield page;
       else if (!follow) return;
@@ -57,25 +57,28 @@ export async function* consumePages(
   }
 }
 
-/** A stream's records, up to each cursor that follows them. Records behind the last cursor are read again after a cut. */
+/**
+ * Groups a stream's records into pages, each ending at a cursor. After a disconnect, records after the last cursor are
+ * read again.
+ */
 class PageStream {
-  readonly #requests: HttpTransport;
+  readonly #transport: HttpTransport;
   readonly #topic: string;
-  #pieces: ChunkReader | null = null;
+  #parts: ChunkReader | null = null;
   #rest = new Uint8Array();
   #items: unknown[] = [];
 
-  constructor(requests: HttpTransport, topic: string) {
-    this.#requests = requests;
+  constructor(transport: HttpTransport, topic: string) {
+    this.#transport = transport;
     this.#topic = topic;
   }
 
   async next(options: ReadOptions): Promise<Page> {
-    const { codec } = this.#requests;
+    const { codec } = this.#transport;
     const records: StoredRecord[] = [];
     try {
       while (true) {
-        const item = await this.#item(options) as Place | null;
+        const item = await this.#item(options) as PageDocument | null;
         if (item === null) continue;
         if (item.problem !== undefined) throw errorOfProblem(item.problem);
         if (item.cursor !== undefined) return pageOf(item, records);
@@ -88,27 +91,27 @@ class PageStream {
   }
 
   close(): void {
-    this.#pieces?.close();
-    this.#pieces = null;
+    this.#parts?.close();
+    this.#parts = null;
     this.#rest = new Uint8Array();
     this.#items = [];
   }
 
   async #item(options: ReadOptions): Promise<unknown> {
-    const { codec } = this.#requests;
+    const { codec } = this.#transport;
     while (this.#items.length === 0) {
-      this.#pieces ??= await this.#requests.open({
+      this.#parts ??= await this.#transport.open({
         path: readPath(this.#topic, options, { cursors: "true" }),
         headers: { accept: codec.streamType },
         signal: options.signal,
-      }, SILENT_MS_MAX);
-      const piece = await this.#pieces.next();
-      if (piece === null) throw new ClientError("unreachable", "The stream has ended");
-      const bytes = new Uint8Array(this.#rest.length + piece.length);
+      }, IDLE_MS_MAX);
+      const chunk = await this.#parts.next();
+      if (chunk === null) throw new ClientError("unreachable", "The broker closed the stream");
+      const bytes = new Uint8Array(this.#rest.length + chunk.length);
       bytes.set(this.#rest);
-      bytes.set(piece, this.#rest.length);
+      bytes.set(chunk, this.#rest.length);
       const { items, rest } = decoded(() => codec.decodeItems(bytes));
-      // Taken from the end: a list is long, and its beginning expensive to remove.
+      // Reversed so that items can be popped, because `shift` is slow on long arrays.
       this.#items = items.toReversed();
       this.#rest = new Uint8Array(rest);
     }
@@ -126,9 +129,9 @@ function readPath(
   return pathWith(`${path}/records`, { ...(cursor === undefined ? { from: start } : { cursor }), ...more });
 }
 
-function pageOf({ cursor, problems = [] }: Place, records: readonly StoredRecord[]): Page {
-  if (cursor === undefined) throw new ClientError("unexpected_answer", "The page has no cursor");
-  // Without a record it would look like the topic's end.
+function pageOf({ cursor, problems = [] }: PageDocument, records: readonly StoredRecord[]): Page {
+  if (cursor === undefined) throw new ClientError("unexpected_answer", "The response has no cursor");
+  // Report the error, because an empty page would look like the end of the topic.
   if (records.length === 0 && problems.length > 0) throw errorOfProblem(problems[0]!);
   return { records, cursor };
 }

@@ -1,26 +1,28 @@
-/** How records travel: JSON in the main entry, CBOR in the second one. Everything else is JSON in both. */
+/** The wire format of records: JSON in the main entry point, CBOR in `/cbor`. Admin requests use JSON in both. */
 import type { RecordHeaders, RecordInput, StoredRecord } from "./client_interface.ts";
 
 export interface RecordCodec {
-  /** Media types of a produce request's body, of a page, and of a stream. */
+  /** The media types of a produce request, a page and a stream. */
   readonly bodyType: string;
   readonly pageType: string;
   readonly streamType: string;
-  /** One record of a body. Throws `invalid_record` if it cannot be stored faithfully. */
+  /** Encodes one record. Throws `invalid_record` if it cannot be stored without loss. */
   encodeRecord(record: RecordInput): Uint8Array;
-  /** The body of a request with these records. */
+  /** Combines encoded records into a request body. */
   joinRecords(encoded: readonly Uint8Array[]): Uint8Array<ArrayBuffer>;
-  /** A whole document. Throws when it is none. */
+  /** Decodes one complete document. Throws if it is malformed. */
   decode(bytes: Uint8Array): unknown;
-  /** The whole items at the beginning of a piece of a stream, and the bytes behind them. Throws when they are none. */
+  /**
+   * Decodes the complete items at the start of a stream chunk, and returns the remaining bytes. Throws if malformed.
+   */
   decodeItems(bytes: Uint8Array): { readonly items: readonly unknown[]; readonly rest: Uint8Array };
-  /** A record out of a page, a stream or a lookup. */
-  storedRecord(form: unknown): StoredRecord;
+  /** Converts a decoded record of a page, stream or key lookup. */
+  storedRecord(item: unknown): StoredRecord;
 }
 
 export type StoredParts = Omit<StoredRecord, "text" | "json" | "bytes">;
 
-/** A class, so that `console.log` shows a record's data and not its methods. */
+/** A class instead of an object literal, so that `console.log` shows a record's data without its methods. */
 export class ReadRecord implements StoredRecord {
   readonly partition: number;
   readonly offset: number;

@@ -6,10 +6,10 @@ import { stringifyStrictly } from "./strict_json.ts";
 const JSON_BODY = { "content-type": "application/json" };
 
 export class TopicAdmin implements Topics {
-  readonly #requests: HttpTransport;
+  readonly #transport: HttpTransport;
 
-  constructor(requests: HttpTransport) {
-    this.#requests = requests;
+  constructor(transport: HttpTransport) {
+    this.#transport = transport;
   }
 
   async list({ signal }: CallOptions = {}): Promise<TopicSummary[]> {
@@ -17,7 +17,7 @@ export class TopicAdmin implements Topics {
     let pageToken: string | undefined;
     do {
       const path = pathWith("/v1/topics", { pageToken });
-      const page = await this.#requests.json<{ topics: TopicSummary[]; nextPageToken?: string }>({ path, signal });
+      const page = await this.#transport.json<{ topics: TopicSummary[]; nextPageToken?: string }>({ path, signal });
       all.push(...page.topics);
       pageToken = page.nextPageToken;
     } while (pageToken !== undefined);
@@ -26,7 +26,7 @@ export class TopicAdmin implements Topics {
 
   async get(name: string, { signal }: CallOptions = {}): Promise<Topic | null> {
     try {
-      return await this.#requests.json<Topic>({ path: topicPath(name), signal });
+      return await this.#transport.json<Topic>({ path: topicPath(name), signal });
     } catch (thrown) {
       if (thrown instanceof ClientError && thrown.code === "unknown_topic") return null;
       throw thrown;
@@ -42,12 +42,12 @@ export class TopicAdmin implements Topics {
   }
 
   async delete(name: string, { signal }: CallOptions = {}): Promise<void> {
-    await this.#requests.retry(signal, async (number) => {
+    await this.#transport.retry(signal, async (attempt) => {
       try {
-        await this.#requests.once({ method: "DELETE", path: topicPath(name), signal });
+        await this.#transport.once({ method: "DELETE", path: topicPath(name), signal });
       } catch (thrown) {
-        // An earlier attempt, whose answer was lost, has removed it.
-        if (number > 0 && thrown instanceof ClientError && thrown.code === "unknown_topic") return;
+        // An earlier attempt deleted the topic, but its response was lost.
+        if (attempt > 0 && thrown instanceof ClientError && thrown.code === "unknown_topic") return;
         throw thrown;
       }
     });
@@ -55,7 +55,7 @@ export class TopicAdmin implements Topics {
 
   #send(method: string, name: string, settings: object, { signal }: CallOptions = {}): Promise<Topic> {
     const body = new TextEncoder().encode(settingsJson(settings));
-    return this.#requests.json({ method, path: topicPath(name), headers: JSON_BODY, body, signal });
+    return this.#transport.json({ method, path: topicPath(name), headers: JSON_BODY, body, signal });
   }
 }
 

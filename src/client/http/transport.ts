@@ -1,4 +1,4 @@
-/** One request and its answer; the same again while the broker is busy or away; a long answer piece by piece. */
+/** The HTTP client's transport: single requests, retries with backoff and failover, and streaming responses. */
 import { encodeBase64Url } from "../../bytes/base64.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
@@ -7,8 +7,8 @@ import type { ClientOptions } from "./client_interface.ts";
 import type { RecordCodec } from "./record_codec.ts";
 
 /**
- * The functions that the client needs from its runtime. A timer here belongs to a call that somebody waits for: it may
- * keep a process alive.
+ * The functions that the client needs from its runtime. Its timers may keep the process alive, because each one belongs
+ * to a call that the application is awaiting.
  */
 export interface ClientPlatform {
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
@@ -22,7 +22,7 @@ export interface HttpRequest {
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array<ArrayBuffer>;
   readonly signal?: AbortSignal | undefined;
-  /** How long the broker may wait before it answers, on top of the usual time. */
+  /** The long-poll time, which is added to the request timeout. */
   readonly waitMs?: number;
 }
 
@@ -32,31 +32,34 @@ export interface HttpResponse {
   readonly bytes: Uint8Array;
 }
 
-/** The broker's longest long poll, below the 30 s at which most gateways cut. */
+/** The broker's maximum long-poll time. It is below the 30-second timeout of most gateways. */
 export const WAIT_SECONDS = 25;
 const REQUEST_TIMEOUT_MS = 30_000;
 const RETRY_FOR_MS = 60_000;
-/** The first pause is up to so long, each next one up to twice the last one, as in Kafka's clients. */
-const PAUSE_MS_MIN = 100;
-const PAUSE_MS_MAX = 2_000;
-/** A longer `Retry-After` is a mistake, or meant for people. */
+/** Exponential backoff as in Kafka's clients: the delay doubles with each retry, from the minimum to the maximum. */
+const BACKOFF_MS_MIN = 100;
+const BACKOFF_MS_MAX = 2_000;
+/** Caps `Retry-After`. A longer value is probably a mistake or not intended for automatic retries. */
 const RETRY_AFTER_MS_MAX = 30_000;
 
 export class HttpTransport {
   readonly codec: RecordCodec;
-  readonly world: ClientPlatform;
+  readonly platform: ClientPlatform;
   readonly keys: IdempotencyKeys;
-  /** How long a call is tried again. */
+  /** How long a call is retried. */
   readonly retryForMs: number;
-  /** One for each node. Requests go to the same one until it fails. */
+  /** The base URL of each node. Requests go to the same node until it fails. */
   readonly #bases: readonly string[];
   #baseIndex = 0;
   readonly #headers: Readonly<Record<string, string>>;
   readonly #timeoutMs: number;
   readonly #onRetry: ClientOptions["onRetry"];
 
-  /** Does no I/O and draws no chance: Workers allow neither outside of a request. Throws a TypeError for a bad URL or header. */
-  constructor(url: string, options: ClientOptions, codec: RecordCodec, world: ClientPlatform) {
+  /**
+   * Throws a TypeError for an invalid URL or header. Uses no I/O or randomness, because Cloudflare Workers allow
+   * neither outside a request.
+   */
+  constructor(url: string, options: ClientOptions, codec: RecordCodec, platform: ClientPlatform) {
     this.#bases = url.split(/,\s*(?=https?:)/).map((each) => {
       const { href, search, hash } = new URL(each);
       return href.slice(0, href.length - search.length - hash.length).replace(/\/+$/, "");
@@ -68,24 +71,27 @@ export class HttpTransport {
     this.retryForMs = retryForMs ?? RETRY_FOR_MS;
     this.#onRetry = onRetry;
     this.codec = codec;
-    this.keys = new IdempotencyKeys(world.random);
-    this.world = options.fetch === undefined ? world : { ...world, fetch: options.fetch };
+    this.keys = new IdempotencyKeys(platform.random);
+    this.platform = options.fetch === undefined ? platform : { ...platform, fetch: options.fetch };
   }
 
-  /** The answer of a request that may be sent again, decoded from JSON. */
-  async json<Answer>(request: HttpRequest): Promise<Answer> {
-    return await this.retry(request.signal, async () => parseJson(await this.once(request)) as Answer);
+  /** Sends an idempotent request with retries, and parses the response as JSON. */
+  async json<Result>(request: HttpRequest): Promise<Result> {
+    return await this.retry(request.signal, async () => parseJson(await this.once(request)) as Result);
   }
 
-  /** One attempt. Fails with a `ClientError` for a status of 400 and up, and with the signal's reason. */
+  /**
+   * Makes one attempt. Rejects with a `ClientError` for a network error or a status of 400 or above, or with the
+   * signal's reason.
+   */
   async once(request: HttpRequest): Promise<HttpResponse> {
-    const watch = new Watch(this.world.clock, request.signal);
+    const watch = new AbortWatcher(this.platform.clock, request.signal);
     try {
       const response = await this.#fetch(request, watch);
       const bytes = new Uint8Array(await response.arrayBuffer());
-      const answer = { status: response.status, headers: response.headers, bytes };
-      if (answer.status >= 400) throw this.#refusal(answer);
-      return answer;
+      const result = { status: response.status, headers: response.headers, bytes };
+      if (result.status >= 400) throw this.#errorOf(result);
+      return result;
     } catch (thrown) {
       throw watch.reasonOf(thrown);
     } finally {
@@ -93,30 +99,30 @@ export class HttpTransport {
     }
   }
 
-  /** Opens a long answer. Each piece must come within `silentMsMax`; `close` must be called. */
-  async open(request: HttpRequest, silentMsMax: number): Promise<ChunkReader> {
-    const watch = new Watch(this.world.clock, request.signal);
+  /** Opens a streaming response. Each chunk must arrive within `idleMsMax`. The caller must close the reader. */
+  async open(request: HttpRequest, idleMsMax: number): Promise<ChunkReader> {
+    const watch = new AbortWatcher(this.platform.clock, request.signal);
     try {
       const response = await this.#fetch(request, watch);
       if (response.status >= 400) {
         const bytes = new Uint8Array(await response.arrayBuffer());
-        throw this.#refusal({ status: response.status, headers: response.headers, bytes });
+        throw this.#errorOf({ status: response.status, headers: response.headers, bytes });
       }
       if (response.body === null) throw new ClientError("unexpected_answer", `The stream ${request.path} has no body`);
-      return new ChunkReader(response.body.getReader(), watch, silentMsMax);
+      return new ChunkReader(response.body.getReader(), watch, idleMsMax);
     } catch (thrown) {
       watch.end();
       throw watch.reasonOf(thrown);
     }
   }
 
-  /** Runs `attempt` until it succeeds, is refused, or `forMs` are over. */
+  /** Runs `attempt` until it succeeds, fails with a non-transient error, or `forMs` has elapsed. */
   async retry<Result>(
     signal: AbortSignal | undefined,
     attempt: (number: number) => Promise<Result>,
     forMs = this.retryForMs,
   ): Promise<Result> {
-    const { clock, random } = this.world;
+    const { clock, random } = this.platform;
     const startMs = clock.monotonicMs();
     for (let number = 0;; number++) {
       signal?.throwIfAborted();
@@ -124,14 +130,15 @@ export class HttpTransport {
       try {
         return await attempt(number);
       } catch (thrown) {
-        if (!(thrown instanceof ClientError) || !thrown.isPassing) throw thrown;
-        // Calls that fail together move on by one node. A quota is not to be had anew elsewhere.
+        if (!(thrown instanceof ClientError) || !thrown.isTransient) throw thrown;
+        // Fail over to the next node, but only once for concurrent calls, and not after a 429, to avoid bypassing a
+        // quota.
         if (baseIndex === this.#baseIndex && thrown.status !== 429) {
           this.#baseIndex = (baseIndex + 1) % this.#bases.length;
         }
-        // Clients that were refused together must not come back together.
-        const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** number) * (0.5 + random.uint32() / 2 ** 33);
-        const delayMs = Math.max(thrown.retryAfterMs, pauseMs);
+        // Add jitter so that clients that failed together do not retry together.
+        const backoffMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** number) * (0.5 + random.uint32() / 2 ** 33);
+        const delayMs = Math.max(thrown.retryAfterMs, backoffMs);
         if (clock.monotonicMs() + delayMs - startMs > forMs) throw thrown;
         this.#onRetry?.(thrown, delayMs);
         await pause(clock, delayMs, signal);
@@ -139,11 +146,11 @@ export class HttpTransport {
     }
   }
 
-  async #fetch(request: HttpRequest, watch: Watch): Promise<Response> {
+  async #fetch(request: HttpRequest, watch: AbortWatcher): Promise<Response> {
     request.signal?.throwIfAborted();
     watch.restart(this.#timeoutMs + (request.waitMs ?? 0));
     const { method = "GET", path, headers, body } = request;
-    return await this.world.fetch(this.#bases[this.#baseIndex] + path, {
+    return await this.platform.fetch(this.#bases[this.#baseIndex] + path, {
       method,
       headers: { ...this.#headers, ...headers },
       signal: watch.signal,
@@ -151,43 +158,46 @@ export class HttpTransport {
     });
   }
 
-  /** The problem in an answer; a gateway's page is none. */
-  #refusal({ status, headers, bytes }: HttpResponse): ClientError {
+  /** Converts an error response. The body may be a gateway's error page instead of a problem document. */
+  #errorOf({ status, headers, bytes }: HttpResponse): ClientError {
     const retryAfterMs = this.#retryAfterMs(headers.get("retry-after"));
     try {
       const isCbor = headers.get("content-type")?.includes("cbor") === true;
       const problem = (isCbor ? this.codec.decode(bytes) : parse(bytes)) as Record<string, unknown>;
       if (typeof problem?.["code"] === "string") return errorOfProblem(problem, status, retryAfterMs);
     } catch {
-      // Told below.
+      // Not a problem document: fall through to the generic error.
     }
     const code = status >= 500 || status === 429 || status === 408 ? "unexpected_answer" : "invalid_request";
-    return new ClientError(code, `The answer is ${status}, without a problem of the broker`, { status, retryAfterMs });
+    return new ClientError(code, `HTTP ${status} response is not a broker error. Check the URL and any proxy`, {
+      status,
+      retryAfterMs,
+    });
   }
 
-  /** Seconds, or a date (RFC 9110 §10.2.3). */
+  /** Parses `Retry-After`, which is a number of seconds or a date (RFC 9110 §10.2.3). */
   #retryAfterMs(text: string | null): number {
     if (text === null) return 0;
-    const ms = /^\d+$/.test(text) ? Number(text) * 1_000 : Date.parse(text) - this.world.clock.nowMs();
+    const ms = /^\d+$/.test(text) ? Number(text) * 1_000 : Date.parse(text) - this.platform.clock.nowMs();
     return ms > 0 ? Math.min(ms, RETRY_AFTER_MS_MAX) : 0;
   }
 }
 
-/** The pieces of a long answer. */
+/** Reads a streaming response chunk by chunk. */
 export class ChunkReader {
   readonly #reader: ReadableStreamDefaultReader<Uint8Array>;
-  readonly #watch: Watch;
-  readonly #silentMsMax: number;
+  readonly #watch: AbortWatcher;
+  readonly #idleMsMax: number;
 
-  constructor(reader: ReadableStreamDefaultReader<Uint8Array>, watch: Watch, silentMsMax: number) {
+  constructor(reader: ReadableStreamDefaultReader<Uint8Array>, watch: AbortWatcher, idleMsMax: number) {
     this.#reader = reader;
     this.#watch = watch;
-    this.#silentMsMax = silentMsMax;
+    this.#idleMsMax = idleMsMax;
   }
 
-  /** The next piece; null when the answer is over. */
+  /** Returns the next chunk, or null at the end of the response. */
   async next(): Promise<Uint8Array | null> {
-    this.#watch.restart(this.#silentMsMax);
+    this.#watch.restart(this.#idleMsMax);
     try {
       const { value } = await this.#reader.read();
       this.#watch.pause();
@@ -203,14 +213,17 @@ export class ChunkReader {
   }
 }
 
-/** Ends a fetch when its caller gives up or its time is over, and tells which it was. Leaves no timer and no listener. */
-class Watch {
+/**
+ * Aborts a fetch on timeout or when the caller's signal aborts, and remembers which. `end` removes its timer and
+ * listener.
+ */
+class AbortWatcher {
   readonly #clock: Clock;
   readonly #caller: AbortSignal | undefined;
   readonly #stop = new AbortController();
   readonly #onAbort = (): void => this.#stop.abort(this.#caller!.reason);
   #cancelTimer: Cancel = () => {};
-  #timeOut: ClientError | null = null;
+  #timeoutError: ClientError | null = null;
 
   constructor(clock: Clock, caller: AbortSignal | undefined) {
     this.#clock = clock;
@@ -225,8 +238,8 @@ class Watch {
   restart(ms: number): void {
     this.#cancelTimer();
     this.#cancelTimer = this.#clock.after(ms, () => {
-      this.#timeOut = new ClientError("timed_out", `There was no answer within ${ms} ms`);
-      this.#stop.abort(this.#timeOut);
+      this.#timeoutError = new ClientError("timed_out", `Request timed out after ${ms} ms`);
+      this.#stop.abort(this.#timeoutError);
     });
   }
 
@@ -234,7 +247,7 @@ class Watch {
     this.#cancelTimer();
   }
 
-  /** Ends the fetch and the watch. */
+  /** Aborts the fetch and cleans up. */
   abort(): void {
     this.end();
     this.#stop.abort();
@@ -245,17 +258,17 @@ class Watch {
     this.#caller?.removeEventListener("abort", this.#onAbort);
   }
 
-  /** What a failure of the fetch means. */
+  /** Maps a failure of the fetch to the error that the caller should see. */
   reasonOf(thrown: unknown): unknown {
     if (this.#caller?.aborted === true) return this.#caller.reason;
-    if (this.#timeOut !== null) return this.#timeOut;
+    if (this.#timeoutError !== null) return this.#timeoutError;
     if (thrown instanceof ClientError) return thrown;
     const detail = thrown instanceof Error ? thrown.message : String(thrown);
-    return new ClientError("unreachable", `The broker cannot be reached: ${detail}`, { cause: thrown });
+    return new ClientError("unreachable", `Cannot reach the broker: ${detail}`, { cause: thrown });
   }
 }
 
-/** Fails with the signal's reason when that comes first. */
+/** Waits for `ms`. Rejects with the signal's reason if it aborts first. */
 export function pause(clock: Clock, ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve, reject) => {
     const onAbort = (): void => {
@@ -271,23 +284,23 @@ export function pause(clock: Clock, ms: number, signal: AbortSignal | undefined)
   });
 }
 
-/** An answer that was cut off may still look like one. */
+/** Parses a JSON response. Failure is transient, because a truncated response can still have a success status. */
 export function parseJson({ status, bytes }: HttpResponse): unknown {
   try {
     return parse(bytes);
   } catch (cause) {
-    throw new ClientError("unexpected_answer", `The answer ${status} has ${bytes.length} bytes that are no JSON`, {
+    throw new ClientError("unexpected_answer", `HTTP ${status} response is not valid JSON (${bytes.length} bytes)`, {
       cause,
     });
   }
 }
 
-/** The same for records in any form. */
+/** Runs a record decoder, and reports its failure as a transient error like `parseJson`. */
 export function decoded<Value>(decode: () => Value): Value {
   try {
     return decode();
   } catch (cause) {
-    throw new ClientError("unexpected_answer", "The answer has no records that can be read", { cause });
+    throw new ClientError("unexpected_answer", "Cannot decode the records in the response", { cause });
   }
 }
 
@@ -295,14 +308,14 @@ function parse(bytes: Uint8Array): unknown {
   return JSON.parse(new TextDecoder().decode(bytes));
 }
 
-/** A path with the parameters that have a value. */
+/** Appends the defined query parameters to `path`. */
 export function pathWith(path: string, query: Readonly<Record<string, string | number | undefined>>): string {
   const pairs = Object.entries(query).filter(([, value]) => value !== undefined);
   if (pairs.length === 0) return path;
   return `${path}?${pairs.map(([name, value]) => `${name}=${encodeURIComponent(value!)}`).join("&")}`;
 }
 
-/** The topic's resource. A name that URLs would swallow is sent to nowhere else. */
+/** The URL path of a topic. Validates the name, so that a name such as `..` cannot address another resource. */
 export function topicPath(topic: string): string {
   if (!/^(?!\.{1,2}$)[a-zA-Z0-9._-]{1,249}$/.test(topic)) {
     throw new ClientError("invalid_topic", `Topic name ${JSON.stringify(topic)} does not match [a-zA-Z0-9._-]{1,249}`);
@@ -310,15 +323,15 @@ export function topicPath(topic: string): string {
   return `/v1/topics/${topic}`;
 }
 
-/** So many random bytes name a request. */
+/** The number of random bytes in a generated idempotency key. */
 const KEY_BYTES = 16;
-/** Keys that one topic's next request tells to be done, in a header. */
+/** The maximum number of keys in one `Idempotency-Done` header. */
 const DONE_KEYS_MAX = 50;
 
 /**
- * The keys of one client. The broker keeps each for a day, and a bounded number of them: the next request names the
- * keys that are no longer needed. That is a request whose first attempt was answered: no other one can still be on its
- * way.
+ * Generates idempotency keys and tracks which ones the broker can forget. The broker keeps a limited number of keys,
+ * each for a day, so the next request for a topic lists the keys that are no longer needed. A key is released only if
+ * its first attempt got a response, because otherwise another attempt may still be in flight.
  */
 class IdempotencyKeys {
   readonly #random: Random;
@@ -328,7 +341,7 @@ class IdempotencyKeys {
     this.#random = random;
   }
 
-  /** A unique key. */
+  /** Returns a new random key. */
   next(): string {
     const bytes = new Uint8Array(KEY_BYTES);
     this.#random.fill(bytes);

@@ -1,4 +1,4 @@
-/** Groups over native frames, for applications and the command line. */
+/** Consumer group and cluster administration requests of the native protocol. */
 import type { z } from "zod";
 import type { NodeId, Offset, PartitionId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -25,9 +25,11 @@ import {
 import type { MessageName } from "../../protocols/native/wire/message_types.ts";
 import type { Payload } from "../../protocols/native/wire/payload.ts";
 import { emptyReply } from "../../protocols/native/wire/replies.ts";
+/** How long a rebalance may wait for the slowest member: the default of Kafka's `max.poll.interval.ms`. */
+const JOIN_WAIT_MS_MAX = 300_000;
 
-/** Sends one request; `waitMs`: how long the broker may hold the answer back, on top of the usual time. */
-export type Ask = <Schema extends z.ZodType>(
+/** Sends one request. `waitMs` is how long the broker may delay its reply, and is added to the request timeout. */
+export type SendRequest = <Schema extends z.ZodType>(
   name: MessageName,
   request: Payload,
   schema: Schema,
@@ -41,7 +43,7 @@ export interface PartitionName {
 
 export interface JoinParameters {
   readonly group: string;
-  /** The id of an earlier join; none for a newcomer. */
+  /** The member id from a previous join. Omit it for a new member. */
   readonly memberId?: string;
   readonly topics: readonly string[];
   readonly sessionTimeoutMs: number;
@@ -62,19 +64,19 @@ export interface OffsetAndMetadata extends PartitionName {
 }
 
 export class GroupClient {
-  readonly #ask: Ask;
+  readonly #request: SendRequest;
 
-  constructor(ask: Ask) {
-    this.#ask = ask;
+  constructor(request: SendRequest) {
+    this.#request = request;
   }
 
-  /** Answered when the rebalance has ended, which may take as long as its slowest member was promised. */
+  /** Joins the group. Resolves when all members have joined, which can take up to the longest rebalance timeout. */
   join(parameters: JoinParameters): Promise<JoinGroupReply> {
     const { topics, ...rest } = parameters;
-    return this.#ask("joinGroup", { ...rest, topics: [...topics] }, joinGroupReply, JOIN_WAIT_MS_MAX);
+    return this.#request("joinGroup", { ...rest, topics: [...topics] }, joinGroupReply, JOIN_WAIT_MS_MAX);
   }
 
-  /** The partitions of this member; the leader says who gets which. */
+  /** Returns this member's assignment. The group leader passes the assignments of all members. */
   async sync(
     { group, memberId, generation }: Membership,
     assignments: ReadonlyMap<string, readonly PartitionName[]> = new Map(),
@@ -84,19 +86,22 @@ export class GroupClient {
       partitions: partitions.map(({ topic, partition }) => ({ topic, partition })),
     }));
     const request = { group, memberId, generation, assignments: list };
-    return (await this.#ask("syncGroup", request, syncGroupReply, JOIN_WAIT_MS_MAX)).partitions;
+    return (await this.#request("syncGroup", request, syncGroupReply, JOIN_WAIT_MS_MAX)).partitions;
   }
 
-  /** Fails with `rebalance_in_progress` when the member is to join again. */
+  /** Rejects with `rebalance_in_progress` if the member must rejoin. */
   async heartbeat({ group, memberId, generation }: Membership): Promise<void> {
-    await this.#ask("groupHeartbeat", { group, memberId, generation }, emptyReply);
+    await this.#request("groupHeartbeat", { group, memberId, generation }, emptyReply);
   }
 
   async leave(group: string, memberId: string): Promise<void> {
-    await this.#ask("leaveGroup", { group, memberId }, emptyReply);
+    await this.#request("leaveGroup", { group, memberId }, emptyReply);
   }
 
-  /** As a member, or with none as an administrator. Durable when it resolves; each partition has its own outcome. */
+  /**
+   * Commits offsets as `member`, or as an administrator without it. Each partition has its own result, and successful
+   * commits are durable.
+   */
   commit(
     group: string,
     offsets: readonly OffsetAndMetadata[],
@@ -108,56 +113,55 @@ export class GroupClient {
       offset,
       ...(metadata === undefined ? {} : { metadata }),
     }));
-    const claim = member === undefined ? {} : { memberId: member.memberId, generation: member.generation };
-    return this.#ask("commitOffsets", { group, ...claim, offsets: list }, commitOffsetsReply);
+    const identity = member === undefined ? {} : { memberId: member.memberId, generation: member.generation };
+    return this.#request("commitOffsets", { group, ...identity, offsets: list }, commitOffsetsReply);
   }
 
-  /** Positions that there are. */
+  /** Returns the group's committed offsets. */
   async committed(group: string): Promise<CommittedOffsetsReply["offsets"]> {
-    return (await this.#ask("committedOffsets", { group }, committedOffsetsReply)).offsets;
+    return (await this.#request("committedOffsets", { group }, committedOffsetsReply)).offsets;
   }
 
   async list(): Promise<ListGroupsReply["groups"]> {
-    return (await this.#ask("listGroups", {}, listGroupsReply)).groups;
+    return (await this.#request("listGroups", {}, listGroupsReply)).groups;
   }
 
   describe(group: string): Promise<DescribeGroupReply> {
-    return this.#ask("describeGroup", { group }, describeGroupReply);
+    return this.#request("describeGroup", { group }, describeGroupReply);
   }
 
-  /** Appends the group's dead letters to their topic again. How many there were. */
+  /** Appends the group's dead-lettered records to their original topic, and returns their count. */
   async retryDeadLetters(group: string, topic: string): Promise<number> {
-    return (await this.#ask("retryDeadLetters", { group, topic }, retryDeadLettersReply)).records;
+    return (await this.#request("retryDeadLetters", { group, topic }, retryDeadLettersReply)).records;
   }
 
   async delete(group: string): Promise<void> {
-    await this.#ask("deleteGroup", { group }, emptyReply);
+    await this.#request("deleteGroup", { group }, emptyReply);
   }
 }
 
-/** A rebalance may wait for the slowest member that there is: Kafka's default of max.poll.interval.ms. */
-const JOIN_WAIT_MS_MAX = 300_000;
-
-/** A cluster's nodes and where its replicas are, over native frames. */
-
+/** Inspects the cluster and changes its membership and replica placement. */
 export class ClusterAdmin {
-  readonly #ask: Ask;
+  readonly #request: SendRequest;
 
-  constructor(ask: Ask) {
-    this.#ask = ask;
+  constructor(request: SendRequest) {
+    this.#request = request;
   }
 
   status(): Promise<ClusterStatusReply> {
-    return this.#ask("clusterStatus", {}, clusterStatusReply);
+    return this.#request("clusterStatus", {}, clusterStatusReply);
   }
 
-  /** The node leaves when this resolves, and is gone when the status names it no more. `invalid_parameter` if it cannot. */
+  /**
+   * Starts removing a node. The removal is complete when `status` no longer lists it. Rejects with `invalid_parameter`
+   * if the node cannot be removed.
+   */
   async removeNode(node: NodeId): Promise<void> {
-    await this.#ask("removeNode", { node }, emptyReply, LIMITS.forwardTimeoutMs);
+    await this.#request("removeNode", { node }, emptyReply, LIMITS.forwardTimeoutMs);
   }
 
-  /** The moves that spread the partitions evenly. They have begun, unless it is a dry run. */
+  /** Returns the reassignments that balance the partitions, and starts them unless `dryRun` is true. */
   async balance(dryRun: boolean): Promise<BalanceReply["moves"]> {
-    return (await this.#ask("balance", { dryRun }, balanceReply, LIMITS.forwardTimeoutMs)).moves;
+    return (await this.#request("balance", { dryRun }, balanceReply, LIMITS.forwardTimeoutMs)).moves;
   }
 }

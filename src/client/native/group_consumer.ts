@@ -6,43 +6,45 @@ import type { NativeClient } from "./native_client.ts";
 import { PartitionReader } from "./partition_reader.ts";
 import { resolveStart, type Start } from "./start_offset.ts";
 
-/** A rebalance must not wait long for a member that waits for records. */
+/** Kept short, because a rebalance has to wait for a member's pending fetch. */
 const FETCH_WAIT_MS = 500;
-/** Between two commits while records come; Kafka's consumers take 5 s. */
+/** The commit interval while records are arriving. Kafka's consumer defaults to 5 seconds. */
 const COMMIT_MS = 1_000;
 
 export interface GroupConsumerOptions {
   readonly group: string;
   readonly topic: string;
-  /** Where a partition begins that the group has committed nothing for. */
+  /** Where to start in a partition that has no committed offset. */
   readonly start: Start;
-  /** Wait for new records, until `stop`. Without it reading ends where the partitions end now. */
+  /** Whether to wait for new records until `stop`. If false, the consumer stops at the current end offsets. */
   readonly follow: boolean;
-  /** Reading ends after so many records; default: no bound. */
+  /** Stop after this many records. Unlimited by default. */
   readonly recordsMax?: number;
 }
 
-/** What an application does with the records. Partitions are handled side by side, each in its order. */
+/** The application's callbacks. Partitions may be processed concurrently, but each one is processed in order. */
 export interface GroupConsumerHandler {
-  /** The group has given this member these partitions of the topic. */
+  /** Called with the partitions assigned to this member after each rebalance. */
   readonly onAssigned?: (partitions: readonly PartitionId[]) => Promise<void>;
   /**
-   * Returns how many of the records are done, counted from the first; only these are committed. Less than all of them
-   * ends the reading.
+   * Returns how many of the records were processed, counted from the first. Only those are committed. Returning fewer
+   * than all of them stops the consumer.
    */
   readonly onRecords: (records: readonly StoredRecord[], partition: PartitionId) => Promise<number>;
 }
 
-/** How far this member has come in one partition. */
+/** This member's progress in one partition. */
 interface Progress {
-  /** What the group has committed, as far as this member knows; null: nothing. */
+  /** The last committed offset known to this member, or null if there is none. */
   readonly committed: Offset | null;
-  /** The offset behind the last record that the handler has done. */
+  /** The offset after the last record that the handler processed. */
   readonly next: Offset;
   readonly isCommitted: boolean;
 }
 
-/** One member of a group that reads one topic: it is given partitions, reads them, and commits what the handler has done. */
+/**
+ * A consumer group member for one topic. It reads its assigned partitions and commits what the handler has processed.
+ */
 export class GroupConsumer {
   readonly #client: NativeClient;
   readonly #clock: Clock;
@@ -51,9 +53,9 @@ export class GroupConsumer {
   readonly #session: GroupSession;
   readonly #progress = new Map<PartitionId, Progress>();
   #assigned: readonly PartitionId[] = [];
-  /** Partitions that the topic had at first. */
+  /** The topic's partition count when the consumer started. */
   #partitionCount = 0;
-  #wanted: number;
+  #recordsLeft: number;
   #committedMs = 0;
   #isJoining = false;
   #isStopped = false;
@@ -63,13 +65,13 @@ export class GroupConsumer {
     this.#clock = clock;
     this.#options = options;
     this.#handler = handler;
-    this.#wanted = options.recordsMax ?? Infinity;
+    this.#recordsLeft = options.recordsMax ?? Infinity;
     this.#session = new GroupSession(client, clock, { group: options.group, topics: [options.topic] });
   }
 
   /**
-   * Reads until the end, `stop` or `recordsMax`, or until something fails; then commits what the handler has done, leaves
-   * the group, and fails with the first failure.
+   * Consumes until the end of the topic, `stop`, `recordsMax` or an error. Then commits the processed offsets and
+   * leaves the group. Rejects with the first error, unless `stop` was called.
    */
   async run(): Promise<void> {
     const failures: unknown[] = [];
@@ -88,17 +90,19 @@ export class GroupConsumer {
     if (failures.length > 0 && !this.#isStopped) throw failures[0];
   }
 
-  /** Ends `run` after the records that the handler has now. Closes the connection where that could take minutes. */
+  /**
+   * Makes `run` return after the current records are processed. Closes the connection if waiting could take minutes.
+   */
   stop(): void {
     this.#isStopped = true;
-    // Before a join has ended there is nothing to commit; without a broker no commit is possible.
+    // There is nothing to commit during a join, and no way to commit while disconnected.
     if (this.#isJoining || !this.#client.isConnected) this.#client.close();
   }
 
   async #consume(): Promise<void> {
-    // A topic that is not there is an error, not a group that reads nothing.
+    // Fail if the topic does not exist, instead of joining a group that receives nothing.
     this.#partitionCount = (await this.#client.describeTopic(this.#options.topic)).partitions.length;
-    while (!this.#isEnough()) {
+    while (!this.#isDone()) {
       this.#assigned = await this.#join();
       const readers = await Promise.all(this.#assigned.map((partition) => this.#open(partition)));
       await this.#handler.onAssigned?.(this.#assigned);
@@ -123,25 +127,25 @@ export class GroupConsumer {
     );
     const committed = found?.offset ?? null;
     const known = this.#progress.get(partition);
-    // When no other member has committed since this member had the partition, it goes on behind the last record that it
-    // has done.
+    // If no other member has committed since this member last owned the partition, resume after the last record that it
+    // processed.
     const isOwn = known !== undefined && known.committed === committed;
     const next = await this.#startOf(partition, isOwn ? known.next : committed);
     this.#progress.set(partition, { committed, next, isCommitted: !isOwn || known.isCommitted });
     return new PartitionReader(this.#client, { topic, partition, next, end, waitMs: FETCH_WAIT_MS });
   }
 
-  /** The records at the group's offset may have been deleted since: then it goes on where the log begins. */
+  /** Returns the offset to start at. Skips ahead to the log start offset if the records at `next` have been deleted. */
   async #startOf(partition: PartitionId, next: Offset | null): Promise<Offset> {
     const { topic, start } = this.#options;
-    // Of a partition that was added meanwhile no record may be left out.
+    // A partition added after startup is read from the earliest offset, so that none of its records are skipped.
     if (next === null && partition < this.#partitionCount) {
       return await resolveStart(this.#client, topic, partition, start);
     }
     return Math.max(next ?? 0, (await this.#client.offsets(topic, partition, "earliest")).offset);
   }
 
-  /** With an end, one partition after another; without one all at once, since each may wait for ever. */
+  /** Reads partitions sequentially, or concurrently in follow mode, where each read can wait indefinitely. */
   async #readAll(readers: readonly PartitionReader[]): Promise<void> {
     if (!this.#options.follow) {
       for (const reader of readers) await this.#read(reader);
@@ -151,47 +155,47 @@ export class GroupConsumer {
     else await Promise.all(readers.map((reader) => this.#read(reader)));
   }
 
-  /** More members than partitions: it waits until a member leaves. */
+  /** With more members than partitions, an idle member waits for the next rebalance. */
   async #waitForPartitions(): Promise<void> {
-    while (!this.#isEnough() && !this.#session.mustJoin) {
+    while (!this.#isDone() && !this.#session.mustJoin) {
       await new Promise<void>((resolve) => this.#clock.after(FETCH_WAIT_MS, resolve));
     }
   }
 
   async #read(reader: PartitionReader): Promise<void> {
     const { partition } = reader;
-    while (!this.#isEnough() && !this.#session.mustJoin) {
-      const read = await reader.read(this.#wanted);
+    while (!this.#isDone() && !this.#session.mustJoin) {
+      const read = await reader.read(this.#recordsLeft);
       if (read === null) return;
-      // Another partition may have taken what was wanted while this one waited.
-      const records = read.slice(0, this.#wanted);
-      this.#wanted -= records.length;
+      // Another partition may have used up the record limit while this read was waiting.
+      const records = read.slice(0, this.#recordsLeft);
+      this.#recordsLeft -= records.length;
       const done = records.length === 0 ? 0 : await this.#handler.onRecords(records, partition);
-      if (done < records.length) this.#wanted = 0;
-      if (done > 0) this.#note(partition, done === read.length ? reader.next : records[done - 1]!.offset + 1);
+      if (done < records.length) this.#recordsLeft = 0;
+      if (done > 0) this.#advance(partition, done === read.length ? reader.next : records[done - 1]!.offset + 1);
       if (this.#clock.monotonicMs() - this.#committedMs >= COMMIT_MS) await this.#commit();
     }
   }
 
-  #note(partition: PartitionId, next: Offset): void {
+  #advance(partition: PartitionId, next: Offset): void {
     const { committed } = this.#progress.get(partition)!;
     this.#progress.set(partition, { committed, next, isCommitted: false });
   }
 
   async #commit(): Promise<void> {
     const { topic } = this.#options;
-    const positions = this.#assigned.map((partition) => ({ partition, ...this.#progress.get(partition)! }))
+    const offsetsToCommit = this.#assigned.map((partition) => ({ partition, ...this.#progress.get(partition)! }))
       .filter(({ isCommitted }) => !isCommitted)
       .map(({ partition, next }) => ({ topic, partition, offset: next }));
     this.#committedMs = this.#clock.monotonicMs();
-    if (!await this.#session.commit(positions)) return;
-    for (const { partition, offset } of positions) {
+    if (!await this.#session.commit(offsetsToCommit)) return;
+    for (const { partition, offset } of offsetsToCommit) {
       const { next } = this.#progress.get(partition)!;
       this.#progress.set(partition, { committed: offset, next, isCommitted: next === offset });
     }
   }
 
-  #isEnough(): boolean {
-    return this.#isStopped || this.#wanted <= 0;
+  #isDone(): boolean {
+    return this.#isStopped || this.#recordsLeft <= 0;
   }
 }

@@ -1,4 +1,6 @@
-/** One member of a group over native frames: joins, assigns when it leads, says that it lives, commits, leaves. */
+/**
+ * The membership of one consumer in a group: joins, assigns partitions as the leader, heartbeats, commits and leaves.
+ */
 import { type ErrorCode, PlatformError, SentinelError } from "../../base/errors.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { NativeClient } from "./native_client.ts";
@@ -14,14 +16,14 @@ export interface GroupSessionOptions {
 
 const SESSION_MS = 10_000;
 const REBALANCE_MS = 30_000;
-/** Kafka's rule: a third of the session, so that two may be lost. */
-const HEARTBEATS_A_SESSION = 3;
-/** Before a join is tried again that a coordinator could not take. */
+/** Kafka's recommendation: heartbeat three times per session timeout, so that two heartbeats can be lost. */
+const HEARTBEATS_PER_SESSION = 3;
+/** The delay before retrying a failed join. */
 const RETRY_MS = 200;
 
-/** The group knows this member no longer, or not in this generation: it begins anew. */
+/** Errors that mean this member id or generation is no longer valid, so the consumer must join as a new member. */
 const FENCED: ReadonlySet<ErrorCode> = new Set<ErrorCode>(["unknown_member", "member_fenced", "illegal_generation"]);
-const AGAIN: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const RETRIABLE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   "rebalance_in_progress",
   "coordinator_loading",
   "coordinator_unavailable",
@@ -38,7 +40,7 @@ export class GroupSession {
   #isOwner = false;
   #cancelHeartbeat: Cancel | null = null;
   #failure: unknown = null;
-  /** Partitions of each topic when this member, as the leader, gave them out; null for the others. */
+  /** The partition counts that this member used for the assignment as group leader. Null if it is not the leader. */
   #partitionCounts: ReadonlyMap<string, number> | null = null;
 
   constructor(client: NativeClient, clock: Clock, options: GroupSessionOptions) {
@@ -47,18 +49,20 @@ export class GroupSession {
     this.#options = { sessionTimeoutMs: SESSION_MS, rebalanceTimeoutMs: REBALANCE_MS, ...options };
   }
 
-  /** In which generation it was given its partitions; −1 before. */
+  /** The generation of the last join, or -1 before the first. */
   get generation(): number {
     return this.#generation;
   }
 
-  /** Its partitions are about to be another's, or were already: commit and join again. Throws what ended the session. */
+  /**
+   * Whether the member must commit and rejoin because of a rebalance. Throws the error that ended the session, if any.
+   */
   get mustJoin(): boolean {
     if (this.#failure !== null) throw this.#failure;
     return this.#mustJoin;
   }
 
-  /** Joins, as often as it takes to be given partitions; none is an answer too. */
+  /** Joins the group, retrying until it receives an assignment, which may be empty. */
   async join(): Promise<readonly PartitionName[]> {
     this.#stopHeartbeats();
     this.#isOwner = false;
@@ -70,26 +74,26 @@ export class GroupSession {
         this.#scheduleHeartbeat();
         return partitions;
       } catch (thrown) {
-        if (!this.#mayGoOn(thrown)) throw thrown;
+        if (!this.#canRejoin(thrown)) throw thrown;
         await new Promise<void>((resolve) => this.#clock.after(RETRY_MS, resolve));
       }
     }
   }
 
-  /** True when the positions are kept; false when another owns these partitions by now. */
-  async commit(positions: readonly OffsetAndMetadata[]): Promise<boolean> {
-    if (positions.length === 0) return true;
+  /** Returns true if the offsets were committed, or false if the member must rejoin first. */
+  async commit(offsetsToCommit: readonly OffsetAndMetadata[]): Promise<boolean> {
+    if (offsetsToCommit.length === 0) return true;
     const { group } = this.#options;
     const member = { memberId: this.#memberId, generation: this.#generation };
-    const { offsets } = await this.#client.groups.commit(group, positions, member);
+    const { offsets } = await this.#client.groups.commit(group, offsetsToCommit, member);
     const error = offsets.find((each) => each.error !== undefined)?.error as ErrorCode | undefined;
     if (error === undefined) return true;
-    const refusal = new SentinelError(error, `Group ${group} did not take the offsets`);
-    if (!this.#mayGoOn(refusal)) throw refusal;
+    const rejection = new SentinelError(error, `Group ${group} rejected the offset commit`);
+    if (!this.#canRejoin(rejection)) throw rejection;
     return false;
   }
 
-  /** Gives its partitions back; the others need not wait for its session to end. */
+  /** Leaves the group, so that the other members need not wait for the session timeout. */
   async leave(): Promise<void> {
     this.#stopHeartbeats();
     if (!this.#isOwner) return;
@@ -97,18 +101,16 @@ export class GroupSession {
     try {
       await this.#client.groups.leave(this.#options.group, this.#memberId);
     } catch (thrown) {
-      // It is no member any more, which is what was asked for.
+      // Leaving is best effort: the member is already gone, or its session will time out.
       if (!(thrown instanceof SentinelError || thrown instanceof PlatformError)) throw thrown;
     }
   }
 
-  /** Forgets the group without a word: its session will end there. */
+  /** Stops heartbeating without notifying the coordinator, which removes the member after the session timeout. */
   abandon(): void {
     this.#stopHeartbeats();
     this.#isOwner = false;
   }
-
-  // -- Inside -------------------------------------------------------------------------------------------------------
 
   async #joinOnce(): Promise<readonly PartitionName[]> {
     const { groups } = this.#client;
@@ -120,8 +122,8 @@ export class GroupSession {
     this.#partitionCounts = null;
     let assignments: Map<string, PartitionName[]> | undefined;
     if (joined.leader === joined.memberId) {
-      const wanted = [...new Set(joined.members.flatMap((member) => member.topics))];
-      const metadata = await this.#client.metadata(wanted);
+      const subscribed = [...new Set(joined.members.flatMap((member) => member.topics))];
+      const metadata = await this.#client.metadata(subscribed);
       const counts = new Map(metadata.topics.map(({ name, partitions }) => [name, partitions.length]));
       assignments = assignRange(joined.members, counts);
       this.#partitionCounts = counts;
@@ -129,17 +131,17 @@ export class GroupSession {
     return await groups.sync({ group, memberId: this.#memberId, generation: this.#generation }, assignments);
   }
 
-  /** Whether a failure only means that the member must join (again). */
-  #mayGoOn(thrown: unknown): boolean {
+  /** Returns whether rejoining recovers from the error, and if so prepares for it. */
+  #canRejoin(thrown: unknown): boolean {
     if (!(thrown instanceof SentinelError)) return false;
     if (FENCED.has(thrown.code)) this.#memberId = "";
-    else if (!AGAIN.has(thrown.code)) return false;
+    else if (!RETRIABLE.has(thrown.code)) return false;
     this.#mustJoin = true;
     return true;
   }
 
   #scheduleHeartbeat(): void {
-    const everyMs = this.#options.sessionTimeoutMs / HEARTBEATS_A_SESSION;
+    const everyMs = this.#options.sessionTimeoutMs / HEARTBEATS_PER_SESSION;
     this.#cancelHeartbeat = this.#clock.after(everyMs, () => void this.#heartbeat());
   }
 
@@ -147,14 +149,15 @@ export class GroupSession {
     const { group } = this.#options;
     try {
       await this.#client.groups.heartbeat({ group, memberId: this.#memberId, generation: this.#generation });
-      // Partitions that were added are given out when the leader joins again.
+      // The leader must rejoin to assign newly added partitions.
       if (await this.#hasMorePartitions()) this.#mustJoin = true;
     } catch (thrown) {
-      // Fenced, it commits once more and hears it then: the id is needed until the next join.
-      if (thrown instanceof SentinelError && (FENCED.has(thrown.code) || AGAIN.has(thrown.code))) this.#mustJoin = true;
-      else this.#failure = thrown;
+      // Keep the member id even if fenced: the final commit before the next join needs it.
+      if (thrown instanceof SentinelError && (FENCED.has(thrown.code) || RETRIABLE.has(thrown.code))) {
+        this.#mustJoin = true;
+      } else this.#failure = thrown;
     }
-    // A rebalance waits for this member: it goes on saying that it lives until it has joined.
+    // Keep heartbeating during a rebalance, until this member has rejoined.
     if (this.#isOwner && this.#failure === null) this.#scheduleHeartbeat();
   }
 

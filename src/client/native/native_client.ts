@@ -1,4 +1,4 @@
-/** What applications and the CLI use to speak native frames with a broker. */
+/** The client for the native protocol, used by the CLI. */
 import type { z } from "zod";
 import { SentinelError } from "../../base/errors.ts";
 import type { Offset, PartitionId, ProducerId, TimestampMs } from "../../base/ids.ts";
@@ -29,42 +29,42 @@ import {
 import { buildRecordBatch } from "../../records/build_batch.ts";
 import type { RecordHeader, RecordInput, StoredRecord } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
-import { type Ask, ClusterAdmin, GroupClient } from "./group_client.ts";
-import { type ConnectionHooks, type OpenedPipe, ReconnectingTransport } from "./reconnecting_transport.ts";
+import { ClusterAdmin, GroupClient, type SendRequest } from "./group_client.ts";
+import { type ConnectionHooks, type OpenedTransport, ReconnectingTransport } from "./reconnecting_transport.ts";
 import { type Credentials, SecurityAdmin } from "./security_admin.ts";
 import { SocketTransport, type Transport } from "./transport.ts";
 
 export interface NativeClientOptions {
-  /** Encrypts the connection. The broker must prove that it is the host of its address. */
+  /** Enables TLS. The broker's certificate must match the host of its address. */
   readonly tls?: ClientTls;
-  /** Name and version of the program, for the broker's log. */
+  /** The program's name and version, for the broker's log. */
   readonly clientName?: string;
-  /** How long a request may take; a fetch has its own wait on top. Default 10 s. */
+  /** The request timeout. A fetch adds its wait time to it. Defaults to 10 seconds. */
   readonly requestTimeoutMs?: number;
-  /** With it a connection that is lost is made again, for ever; see `ReconnectingTransport`. */
-  readonly lasting?: ConnectionHooks;
-  /** The client's credentials. They are not sent to a broker that needs none. */
+  /** If set, the client reconnects indefinitely after a lost connection. See `ReconnectingTransport`. */
+  readonly reconnect?: ConnectionHooks;
+  /** Sent only if the broker requires authentication. */
   readonly credentials?: Credentials;
 }
 
 export interface ProduceParameters {
   readonly topic: string;
-  /** None: the broker picks one, for the whole call. */
+  /** If omitted, the broker chooses the partition. */
   readonly partition?: PartitionId;
-  /** Default "all". */
+  /** Defaults to "all". */
   readonly acks?: "all" | "leader" | "none";
 }
 
-/** Lets the broker recognise the records of a repeated request. */
+/** The state of an idempotent producer, which lets the broker deduplicate retried requests. */
 export interface RecordsProducer {
   readonly id: ProducerId;
-  /** The sequence of the next record in each partition that the producer has written to; 0 in the others. */
+  /** The next sequence number for each partition written to so far. Other partitions start at 0. */
   readonly sequences: ReadonlyMap<PartitionId, number>;
 }
 
 export interface FetchParameters {
   readonly topic: string;
-  /** Fails with `topic_id_mismatch` when the topic has another id: it was deleted and made again. */
+  /** If set, the fetch fails with `topic_id_mismatch` if the topic was deleted and recreated. */
   readonly topicId?: string;
   readonly partition: PartitionId;
   readonly offset: Offset | "earliest" | "latest";
@@ -76,9 +76,9 @@ export interface FetchParameters {
 
 export interface FetchedRecords {
   readonly records: readonly StoredRecord[];
-  /** To name in the next fetch, which then reads nothing of another topic with the same name. */
+  /** Pass this to the next fetch, so that it cannot read from a recreated topic with the same name. */
   readonly topicId?: string | undefined;
-  /** The offset to ask for next. */
+  /** The next offset to fetch. */
   readonly next: Offset;
   readonly highWatermark: Offset;
   readonly logStart: Offset;
@@ -87,24 +87,24 @@ export interface FetchedRecords {
 export interface GetByKeyParameters {
   readonly topic: string;
   readonly key: Uint8Array;
-  /** None: the one that the broker's partitioner gives to the key. */
+  /** Defaults to the partition that the broker's partitioner assigns to the key. */
   readonly partition?: PartitionId;
   readonly waitMs?: number;
 }
 
 export interface FoundRecord {
   readonly partition: PartitionId;
-  /** The result is true as of it. */
+  /** The result reflects all records below this offset. */
   readonly highWatermark: Offset;
-  /** Null: no record below `highWatermark` has the key, or the newest one deletes it. */
+  /** Null if no record below `highWatermark` has the key, or if the latest one is a tombstone. */
   readonly record: StoredRecord | null;
 }
 
 const REQUEST_TIMEOUT_MS = 10_000;
 
 /**
- * Connects and says hello. Fails with the network's `PlatformError`, or with the broker's own error when the two have
- * no version in common.
+ * Connects, negotiates the protocol version and authenticates. Rejects with a `PlatformError` for a network failure, or
+ * with the broker's error, for example if there is no common version.
  */
 export async function connectNative(
   network: Network,
@@ -112,85 +112,90 @@ export async function connectNative(
   address: Address,
   options: NativeClientOptions = {},
 ): Promise<NativeClient> {
-  const open = async (): Promise<OpenedPipe> => {
-    const pipe = new SocketTransport(await network.connect(address, options.tls), clock);
+  const open = async (): Promise<OpenedTransport> => {
+    const transport = new SocketTransport(await network.connect(address, options.tls), clock);
     try {
-      const { clusterId } = await introduce(new NativeClient(pipe, clock, options), options);
-      return { pipe, clusterId };
+      const { clusterId } = await handshake(new NativeClient(transport, clock, options), options);
+      return { transport, clusterId };
     } catch (thrown) {
-      pipe.close();
+      transport.close();
       throw thrown;
     }
   };
   const opened = await open();
-  const { lasting } = options;
-  const pipe = lasting === undefined ? opened.pipe : new ReconnectingTransport(opened, open, clock, lasting);
-  return new NativeClient(pipe, clock, options);
+  const { reconnect } = options;
+  const transport = reconnect === undefined
+    ? opened.transport
+    : new ReconnectingTransport(opened, open, clock, reconnect);
+  return new NativeClient(transport, clock, options);
 }
 
-/** Says hello, and signs in where the broker asks for it. */
-async function introduce(client: NativeClient, options: NativeClientOptions): Promise<HelloReply> {
+/** Sends `hello`, and authenticates if the broker requires it. */
+async function handshake(client: NativeClient, options: NativeClientOptions): Promise<HelloReply> {
   const { clientName = "sentinel-client", credentials } = options;
   const hello = await client.hello(clientName);
   if (!hello.authRequired || credentials === undefined) return hello;
   if ("token" in credentials) return await client.hello(clientName, credentials.token);
-  await client.access.openSaslSession(credentials);
+  await client.access.authenticate(credentials);
   return await client.hello(clientName);
 }
 
 /**
- * One connection to one broker. Calls may overlap; those that produce reach the broker in the order of the calls. Every
- * method fails with the broker's `SentinelError`, with `timed_out`, or with a `PlatformError` when the connection is
- * gone. It then stays gone, unless the client is a lasting one.
+ * One connection to one broker. Calls may be concurrent, and produce requests reach the broker in call order.
+ *
+ * Every method rejects with the broker's `SentinelError`, with `timed_out`, or with a `PlatformError` if the connection
+ * is lost. A lost connection is permanent unless the `reconnect` option is set.
  */
 export class NativeClient {
-  readonly #pipe: Transport;
+  readonly #transport: Transport;
   readonly #clock: Clock;
   readonly #requestTimeoutMs: number;
   readonly groups: GroupClient;
   readonly access: SecurityAdmin;
   readonly placement: ClusterAdmin;
-  #hasImmutableRecords: boolean;
+  #reconnects: boolean;
 
-  constructor(pipe: Transport, clock: Clock, options: NativeClientOptions) {
-    this.#pipe = pipe;
+  constructor(transport: Transport, clock: Clock, options: NativeClientOptions) {
+    this.#transport = transport;
     this.#clock = clock;
-    this.#hasImmutableRecords = options.lasting !== undefined;
+    this.#reconnects = options.reconnect !== undefined;
     this.#requestTimeoutMs = options.requestTimeoutMs ?? REQUEST_TIMEOUT_MS;
-    const ask: Ask = (name, request, schema, waitMs = 0) =>
-      this.#ask(name, request, schema, this.#requestTimeoutMs + waitMs);
-    this.groups = new GroupClient(ask);
-    this.access = new SecurityAdmin(ask);
-    this.placement = new ClusterAdmin(ask);
+    const request: SendRequest = (name, request, schema, waitMs = 0) =>
+      this.#request(name, request, schema, this.#requestTimeoutMs + waitMs);
+    this.groups = new GroupClient(request);
+    this.access = new SecurityAdmin(request);
+    this.placement = new ClusterAdmin(request);
   }
 
-  /** A lost connection will be made again: it makes sense to send once more what failed with it. */
-  get hasImmutableRecords(): boolean {
-    return this.#hasImmutableRecords;
+  /** Whether the client reconnects, in which case requests that failed with the connection can be retried. */
+  get reconnects(): boolean {
+    return this.#reconnects;
   }
 
-  /** False while a lasting client waits for its broker. */
+  /** False while the client is reconnecting. */
   get isConnected(): boolean {
-    return this.#pipe.isConnected;
+    return this.#transport.isConnected;
   }
 
   hello(clientName: string, token?: string): Promise<HelloReply> {
-    return this.#ask("hello", { versions: PROTOCOL_VERSIONS, client: clientName, token }, helloReply);
+    return this.#request("hello", { versions: PROTOCOL_VERSIONS, client: clientName, token }, helloReply);
   }
 
-  /** Records as one Kafka batch, built here: at least one, and together at most the topic's `max.message.bytes`. */
+  /** Sends the records as one Kafka batch. It must not be empty or exceed the topic's `max.message.bytes`. */
   produce(parameters: ProduceParameters, records: readonly RecordInput[]): Promise<ProduceReply> {
-    if (records.length === 0) return Promise.reject(new SentinelError("invalid_request", "There is no record to send"));
+    if (records.length === 0) {
+      return Promise.reject(new SentinelError("invalid_request", "There are no records to send"));
+    }
     return this.produceBatch(parameters, buildRecordBatch(records, { nowMs: this.#clock.nowMs() }));
   }
 
   produceBatch(parameters: ProduceParameters, batch: RecordBatch): Promise<ProduceReply> {
-    return this.#ask("produce", { ...parameters, batch: batch.bytes }, produceReply);
+    return this.#request("produce", { ...parameters, batch: batch.bytes }, produceReply);
   }
 
   /**
-   * Records as maps, each with a partition of its own if it has one: the broker's partitioner sees the keys. With a
-   * producer a request that is sent again is stored once, if those of one partition fit into one batch.
+   * Sends individual records, so that the broker can partition them by key. A record may also specify its partition.
+   * With `producer`, a retry is deduplicated, provided that each partition's records fit into one batch.
    */
   produceRecords(
     { producer, ...parameters }: ProduceParameters & { readonly producer?: RecordsProducer },
@@ -203,24 +208,27 @@ export class NativeClient {
       ...(timestamp === undefined ? {} : { timestamp }),
       ...(partition === undefined ? {} : { partition }),
     }));
-    const claim = producer === undefined
+    const identity = producer === undefined
       ? {}
       : { producer: { id: Number(producer.id), sequences: [...producer.sequences].map((pair) => [...pair]) } };
-    return this.#ask("produce", { ...parameters, ...claim, records: list }, produceReply);
+    return this.#request("produce", { ...parameters, ...identity, records: list }, produceReply);
   }
 
-  /** An id for batches that are to be stored once, also when they are sent again. Its first epoch and sequences are 0. */
+  /** Allocates an id for an idempotent producer. Its epoch and sequence numbers start at 0. */
   async allocateProducerId(): Promise<ProducerId> {
-    return BigInt((await this.#ask("allocateProducerId", {}, allocateProducerIdReply)).producerId);
+    return BigInt((await this.#request("allocateProducerId", {}, allocateProducerIdReply)).producerId);
   }
 
   async fetch(parameters: FetchParameters): Promise<FetchedRecords> {
     const timeoutMs = this.#requestTimeoutMs + (parameters.waitMs ?? 0);
-    const reply = await this.#ask("fetch", { ...parameters }, fetchReply, timeoutMs);
+    const reply = await this.#request("fetch", { ...parameters }, fetchReply, timeoutMs);
     return { ...reply, records: reply.records.map(storedRecordFromCbor) };
   }
 
-  /** The newest committed record of a key in a compacted topic. Waits up to `waitMs` (10 s) for an index that is behind. */
+  /**
+   * Returns the latest committed record for a key in a compacted topic. Waits up to `waitMs` (10 seconds by default)
+   * for the key index to catch up.
+   */
   async getByKey({ topic, key, partition, waitMs }: GetByKeyParameters): Promise<FoundRecord> {
     const request = {
       topic,
@@ -229,66 +237,67 @@ export class NativeClient {
       ...(waitMs === undefined ? {} : { waitMs }),
     };
     const timeoutMs = this.#requestTimeoutMs + (waitMs ?? LIMITS.keyLookupWaitMsDefault);
-    const { record, ...found } = await this.#ask("getByKey", request, getByKeyReply, timeoutMs);
+    const { record, ...found } = await this.#request("getByKey", request, getByKeyReply, timeoutMs);
     return { ...found, record: record === null ? null : storedRecordFromCbor(record) };
   }
 
-  /** All topics when none is named. A topic that does not exist comes with its error's code. */
+  /** Returns metadata for `topics`, or for all topics if omitted. An unknown topic is returned with an error code. */
   metadata(topics?: readonly string[]): Promise<MetadataReply> {
-    return this.#ask("metadata", topics === undefined ? {} : { topics }, metadataReply);
+    return this.#request("metadata", topics === undefined ? {} : { topics }, metadataReply);
   }
 
   offsets(topic: string, partition: PartitionId, at: "earliest" | "latest" | TimestampMs): Promise<OffsetsReply> {
-    return this.#ask("offsets", { topic, partition, at }, offsetsReply);
+    return this.#request("offsets", { topic, partition, at }, offsetsReply);
   }
 
   createTopic(
     topic: string,
     options: { partitions?: number; replicas?: number; config?: Readonly<Record<string, string>> } = {},
   ): Promise<CreateTopicReply> {
-    return this.#ask("createTopic", { topic, ...options }, createTopicReply);
+    return this.#request("createTopic", { topic, ...options }, createTopicReply);
   }
 
   async deleteTopic(topic: string): Promise<void> {
-    await this.#ask("deleteTopic", { topic }, emptyReply);
+    await this.#request("deleteTopic", { topic }, emptyReply);
   }
 
   async alterTopic(
     topic: string,
     change: { partitions?: number; config?: Readonly<Record<string, string | null>> },
   ): Promise<void> {
-    await this.#ask("alterTopic", { topic, ...change }, emptyReply);
+    await this.#request("alterTopic", { topic, ...change }, emptyReply);
   }
 
   describeTopic(topic: string): Promise<DescribeTopicReply> {
-    return this.#ask("describeTopic", { topic }, describeTopicReply);
+    return this.#request("describeTopic", { topic }, describeTopicReply);
   }
 
   async ping(): Promise<void> {
-    await this.#ask("ping", {}, emptyReply);
+    await this.#request("ping", {}, emptyReply);
   }
 
-  /** Requests under way fail with `closed`. Idempotent. */
+  /** Closes the connection. In-flight requests fail with `closed`. Idempotent. */
   close(): void {
-    this.#hasImmutableRecords = false;
-    this.#pipe.close();
+    this.#reconnects = false;
+    this.#transport.close();
   }
 
-  async #ask<Schema extends z.ZodType>(
+  async #request<Schema extends z.ZodType>(
     name: MessageName,
     request: Payload,
     schema: Schema,
     timeoutMs: number = this.#requestTimeoutMs,
   ): Promise<z.output<Schema>> {
-    const payload = await this.#pipe.request(MESSAGE_TYPES[name], writePayload(request), timeoutMs);
-    // A full fetch has more items than a request may; an item takes a byte at least, so the frame bounds them.
+    const payload = await this.#transport.request(MESSAGE_TYPES[name], writePayload(request), timeoutMs);
+    // A fetch reply can exceed the item limit of requests. Each item takes at least one byte, so the length is a safe
+    // limit.
     return readPayload(payload, schema, payload.length);
   }
 }
 
 /**
- * A record of a fetch reply. The broker is not trusted blindly: a map of another form fails with `invalid_request`
- * instead of reaching the application.
+ * Validates and converts a record of a fetch reply. Throws `invalid_request` if it is malformed, so that bad data from
+ * the broker never reaches the application.
  */
 export function storedRecordFromCbor(value: unknown): StoredRecord {
   const { offset, timestamp, key, value: content, headers } = Object(value) as Record<string, unknown>;
@@ -304,7 +313,7 @@ export function storedRecordFromCbor(value: unknown): StoredRecord {
       headers: headers.length === 0 ? NO_HEADERS : headers.map(headerFromCbor),
     };
   }
-  throw new SentinelError("invalid_request", "The broker sent a record that is not one");
+  throw new SentinelError("invalid_request", "The broker sent a malformed record");
 }
 
 const NO_HEADERS: readonly RecordHeader[] = [];
@@ -313,7 +322,7 @@ function headerFromCbor(pair: unknown): RecordHeader {
   if (Array.isArray(pair) && pair.length === 2 && typeof pair[0] === "string" && isBytesOrNothing(pair[1])) {
     return { key: pair[0], value: pair[1] ?? null };
   }
-  throw new SentinelError("invalid_request", "The broker sent a record header that is not one");
+  throw new SentinelError("invalid_request", "The broker sent a malformed record header");
 }
 
 function isInteger(value: unknown): value is number {

@@ -3,29 +3,29 @@ import { LIMITS } from "../../base/limits.ts";
 import type { FetchedRecords, NativeClient } from "./native_client.ts";
 import type { StoredRecord } from "../../records/record.ts";
 
-/** Large enough that the request itself costs little, small enough that two are held without thought. */
+/** Large enough to amortize the request overhead, and small enough to hold two replies in memory. */
 const FETCH_BYTES = 4 * 1024 * 1024;
 const FETCH_WAIT_MS = 25_000;
 
 export interface PartitionReaderOptions {
   readonly topic: string;
   readonly partition: PartitionId;
-  /** Where to begin. */
+  /** The first offset to read. */
   readonly next: Offset;
-  /** Reading stops before it; Infinity: waits for more, for ever. */
+  /** The end offset, exclusive. Infinity follows the partition indefinitely. */
   readonly end: Offset;
-  /** Without an end: how long one fetch waits for records; default 25 s. */
+  /** How long one fetch waits for records if `end` is Infinity. Defaults to 25 seconds. */
   readonly waitMs?: number;
 }
 
-/** Reads one partition from an offset to an end. The next fetch is under way while the caller works on the last one. */
+/** Reads a range of one partition. Prefetches the next records while the caller processes the current ones. */
 export class PartitionReader {
   readonly #client: NativeClient;
   readonly #options: PartitionReaderOptions;
   #next: Offset;
-  /** Offsets belong to one incarnation of the topic: one that is made again is not read on. */
+  /** Pins the reader to one incarnation of the topic, because offsets are meaningless in a recreated topic. */
   #topicId: string | undefined = undefined;
-  #ahead: Promise<FetchedRecords> | null = null;
+  #prefetch: Promise<FetchedRecords> | null = null;
 
   constructor(client: NativeClient, options: PartitionReaderOptions) {
     this.#client = client;
@@ -37,26 +37,26 @@ export class PartitionReader {
     return this.#options.partition;
   }
 
-  /** The offset of the next record that `read` gives. */
+  /** The offset of the next record that `read` returns. */
   get next(): Offset {
     return this.#next;
   }
 
-  /** Some records, none when a wait was in vain; null at the end. `recordsMax`: what the caller still wants. */
+  /** Returns up to `recordsMax` records, an empty array if the wait timed out, or null at the end offset. */
   async read(recordsMax: number): Promise<readonly StoredRecord[] | null> {
     const { end } = this.#options;
-    // An offset beyond the end is asked for once, so that the broker says what is wrong with it.
+    // If the start offset is beyond the end, fetch it once so that the broker reports the error.
     if (this.#next >= end && !(this.#next > end && this.#next === this.#options.next)) return null;
-    const { records, next, topicId } = await (this.#ahead ?? this.#fetch(recordsMax));
+    const { records, next, topicId } = await (this.#prefetch ?? this.#fetch(recordsMax));
     this.#topicId = topicId;
-    this.#ahead = null;
-    // A broker that gives nothing and does not go on would be asked for ever.
+    this.#prefetch = null;
+    // Stop if the broker returns no records and does not advance, because the read would otherwise loop forever.
     const isStuck = records.length === 0 && next <= this.#next && end !== Infinity;
     this.#next = isStuck ? end : next;
     if (this.#next < end && recordsMax > records.length) {
-      this.#ahead = this.#fetch(recordsMax - records.length);
-      // Its failure is seen when it is awaited, which may be after the command has ended.
-      this.#ahead.catch(() => {});
+      this.#prefetch = this.#fetch(recordsMax - records.length);
+      // Avoid an unhandled rejection. The next `read`, if there is one, reports the failure.
+      this.#prefetch.catch(() => {});
     }
     return end === Infinity ? records : records.filter((record) => record.offset < end);
   }

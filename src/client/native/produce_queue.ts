@@ -7,7 +7,7 @@ import type { RecordInput } from "../../records/record.ts";
 import { isConnectionLost, isDataLost, retryAfterMs } from "./reconnecting_transport.ts";
 import type { NativeClient } from "./native_client.ts";
 
-/** A record with the partition that it names itself, if it does, and the line that it comes from, for error texts. */
+/** A record, with its explicit partition if it has one and its input line number for error messages. */
 export interface SentRecord {
   readonly record: RecordInput;
   readonly partition?: PartitionId;
@@ -16,52 +16,55 @@ export interface SentRecord {
 
 export interface QueuedRequest {
   readonly records: readonly SentRecord[];
-  /** The partition of them all; null: each record's own, or the one that the broker's partitioner gives to its key. */
+  /**
+   * The partition of all records. If null, each record uses its own partition or is partitioned by key by the broker.
+   */
   readonly partition: PartitionId | null;
 }
 
-/** Why the queue has ended, and what is stored: everything before `next`, and nothing from there on unless it is `isDoubtful`. */
+/** Why the queue failed. All records before `next` are stored. No later ones are, unless `isIndeterminate` is true. */
 export interface ProduceFailure {
   readonly reason: unknown;
-  /** The record that was refused; null when the reason is not one record's. */
-  readonly refused: SentRecord | null;
+  /** The record that the broker rejected, or null if the failure is not specific to one record. */
+  readonly rejected: SentRecord | null;
   /** The first record that was not acknowledged. */
   readonly next: SentRecord;
-  /** The broker may have stored the request that `next` begins: it did not say. */
-  readonly isDoubtful: boolean;
+  /** Whether the outcome of the request that starts with `next` is unknown, so that it may have been stored. */
+  readonly isAmbiguous: boolean;
 }
 
 export interface ProduceQueueOptions {
   readonly topic: string;
   readonly acks: "all" | "leader" | "none";
-  /** With one, requests are stored once and in order; null: as they come. */
+  /** If set, requests are idempotent and ordered. Null disables both guarantees. */
   readonly producerId: ProducerId | null;
-  /** Every request is answered. */
+  /** Called when no requests are queued or in flight. */
   readonly onEmpty: () => void;
 }
 
 interface SentRequest {
   readonly request: QueuedRequest;
-  /** The sequence of the first record, of a request to one partition. */
+  /** The sequence number of the first record. Only used for single-partition requests. */
   readonly firstSequence: number;
   outcome: "waiting" | "done" | { readonly reason: unknown };
 }
 
-/** Requests under way: of so many the broker knows each when it comes again. */
+/** The broker deduplicates only this many recent batches per producer, so no more may be in flight. */
 const IN_FLIGHT_MAX = LIMITS.producerBatchesMax;
-/** After 2^31 − 1 comes sequence 0. */
+/** Sequence numbers wrap to 0 after 2^31 - 1. */
 const SEQUENCES = 2 ** 31;
-/** Before a request is sent again that the broker had no room for. */
+/** The minimum delay before retrying a request that failed with `overloaded`. */
 const OVERLOADED_MS = 200;
 
-/** The broker checks all records of a request before it stores one: with such an answer nothing of it is stored. */
-const RECORD_FAULTS: ReadonlySet<ErrorCode> = new Set<ErrorCode>(["too_large", "invalid_record", "invalid_timestamp"]);
+/** Errors caused by one record. The broker validates a request before storing it, so none of its records are stored. */
+const RECORD_ERRORS: ReadonlySet<ErrorCode> = new Set<ErrorCode>(["too_large", "invalid_record", "invalid_timestamp"]);
 
 /**
- * Sends requests in order, some of them at the same time, so that what is stored is always the beginning of what was
- * queued. Records carry their producer's sequence: behind a request that was refused or lost the broker takes no other of
- * the same partition, and a request that is sent again is stored once. Requests to other partitions wait until all before
- * them are acknowledged.
+ * Pipelines produce requests so that the stored records are always a prefix of the queued ones.
+ *
+ * Records carry producer sequence numbers. After a rejected or lost request, the broker therefore rejects later
+ * requests for the same partition, and it deduplicates retries. Sequence numbers are per partition, so a request for
+ * another partition waits until all earlier requests are acknowledged.
  */
 export class ProduceQueue {
   readonly #client: NativeClient;
@@ -69,10 +72,10 @@ export class ProduceQueue {
   readonly #options: ProduceQueueOptions;
   #queue: QueuedRequest[] = [];
   #inFlight: SentRequest[] = [];
-  /** The next one of each partition that was written to. */
+  /** The next sequence number of each partition written to so far. */
   readonly #sequences = new Map<PartitionId, number>();
-  /** Partitions that know the producer: of one that they do not know they would take any sequence. */
-  readonly #introduced = new Set<PartitionId>();
+  /** Partitions that have state for this producer. Others accept any sequence number, so pipelining is unsafe there. */
+  readonly #knownPartitions = new Set<PartitionId>();
   #isPaused = false;
   #change = Promise.withResolvers<void>();
   #failure: ProduceFailure | null = null;
@@ -85,12 +88,12 @@ export class ProduceQueue {
     this.#options = options;
   }
 
-  /** Records that the broker has acknowledged (with acks none: that were sent), counted from the first on. */
+  /** The number of leading records that were acknowledged, or with acks "none", sent. */
   get acknowledged(): number {
     return this.#acknowledged;
   }
 
-  /** The lowest offset that a record has got; null with acks none. */
+  /** The lowest offset assigned to any record. Null with acks "none". */
   get lowestOffset(): Offset | null {
     return this.#lowestOffset;
   }
@@ -99,12 +102,12 @@ export class ProduceQueue {
     return this.#failure;
   }
 
-  /** Requests that have no answer yet. */
+  /** The number of queued and in-flight requests. */
   get size(): number {
     return this.#queue.length + this.#inFlight.length;
   }
 
-  /** Resolves when a request is answered. */
+  /** Resolves when the next request completes. */
   changed(): Promise<void> {
     return this.#change.promise;
   }
@@ -114,8 +117,6 @@ export class ProduceQueue {
     this.#queue.push(request);
     this.#sendAll();
   }
-
-  // -- Inside -------------------------------------------------------------------------------------------------------
 
   #sendAll(): void {
     while (!this.#isPaused && this.#queue.length > 0 && this.#maySend(this.#queue[0]!)) {
@@ -128,7 +129,7 @@ export class ProduceQueue {
     if (this.#inFlight.length >= IN_FLIGHT_MAX) return false;
     if (this.#inFlight.some(({ outcome }) => typeof outcome === "object")) return false;
     if (this.#options.producerId === null) return true;
-    return partition !== null && this.#introduced.has(partition) &&
+    return partition !== null && this.#knownPartitions.has(partition) &&
       this.#inFlight.every(({ request }) => request.partition === partition);
   }
 
@@ -138,16 +139,16 @@ export class ProduceQueue {
     if (partition !== null) this.#sequences.set(partition, (firstSequence + records.length) % SEQUENCES);
     const sent: SentRequest = { request, firstSequence, outcome: "waiting" };
     this.#inFlight.push(sent);
-    this.#ask(sent).then(() => sent.outcome = "done", (reason: unknown) => sent.outcome = { reason })
+    this.#produce(sent).then(() => sent.outcome = "done", (reason: unknown) => sent.outcome = { reason })
       .then(() => this.#settle());
   }
 
-  async #ask({ request: { partition, records }, firstSequence }: SentRequest): Promise<void> {
+  async #produce({ request: { partition, records }, firstSequence }: SentRequest): Promise<void> {
     const { topic, acks, producerId } = this.#options;
     if (partition !== null) {
       const sequenced = producerId === null ? {} : { producerId, producerEpoch: 0, baseSequence: firstSequence };
       const batch = buildRecordBatch(records.map(({ record }) => record), { nowMs: this.#clock.nowMs(), ...sequenced });
-      this.#note((await this.#client.produceBatch({ topic, partition, acks }, batch)).acks);
+      this.#onAcks((await this.#client.produceBatch({ topic, partition, acks }, batch)).acks);
       return;
     }
     const list = records.map(({ record, partition: own }) =>
@@ -158,20 +159,20 @@ export class ProduceQueue {
       { topic, acks, ...(producer === undefined ? {} : { producer }) },
       list,
     );
-    this.#note(reply.acks);
+    this.#onAcks(reply.acks);
     for (const { partition: written, count } of reply.acks) {
       this.#sequences.set(written, ((this.#sequences.get(written) ?? 0) + count) % SEQUENCES);
     }
   }
 
-  #note(acks: readonly { readonly partition: PartitionId; readonly first: Offset }[]): void {
+  #onAcks(acks: readonly { readonly partition: PartitionId; readonly first: Offset }[]): void {
     for (const { partition, first } of acks) {
-      this.#introduced.add(partition);
+      this.#knownPartitions.add(partition);
       this.#lowestOffset = Math.min(first, this.#lowestOffset ?? first);
     }
   }
 
-  /** The outcome of the requests behind a failed one is known when all are answered. */
+  /** Handles a completed request. Recovery from a failure waits until all in-flight requests have completed. */
   #settle(): void {
     while (this.#inFlight[0]?.outcome === "done") this.#acknowledged += this.#inFlight.shift()!.request.records.length;
     const [first] = this.#inFlight;
@@ -185,32 +186,32 @@ export class ProduceQueue {
     this.#change = Promise.withResolvers();
   }
 
-  /** Sends everything from the first failed request on again, cuts that one in two, or gives up. */
+  /** Retries from the first failed request, splits that request in two, or fails the queue. */
   #recover({ request, firstSequence }: SentRequest, reason: unknown): void {
     const rest = this.#inFlight.slice(1).map((sent) => sent.request);
     this.#inFlight = [];
     if (request.partition !== null) this.#sequences.set(request.partition, firstSequence);
     const { records, partition } = request;
-    if (this.#mayRepeat(reason)) {
+    if (this.#mayRetry(reason)) {
       this.#queue.unshift(request, ...rest);
-    } else if (isRecordFault(reason, request) && records.length > 1) {
-      // So the one bad record is found, and all before it are stored.
+    } else if (isRecordError(reason, request) && records.length > 1) {
+      // Bisect to isolate the invalid record and store all records before it.
       const middle = Math.ceil(records.length / 2);
       const halves = [records.slice(0, middle), records.slice(middle)].map((half) => ({ records: half, partition }));
       this.#queue.unshift(...halves, ...rest);
     } else {
       this.#queue = [];
-      const refused = isRecordFault(reason, request) ? records[0]! : null;
-      this.#failure = { reason, refused, next: records[0]!, isDoubtful: isDoubtful(reason) };
+      const rejected = isRecordError(reason, request) ? records[0]! : null;
+      this.#failure = { reason, rejected, next: records[0]!, isAmbiguous: isAmbiguous(reason) };
     }
   }
 
-  #mayRepeat(reason: unknown): boolean {
+  #mayRetry(reason: unknown): boolean {
     const { acks, producerId } = this.#options;
-    if (!this.#client.hasImmutableRecords || (producerId === null && acks !== "none")) return false;
+    if (!this.#client.reconnects || (producerId === null && acks !== "none")) return false;
     if (isConnectionLost(reason) || isDataLost(reason)) {
-      // A broker that has lost its data takes the rest of the stream, but does not know the producer.
-      this.#introduced.clear();
+      // A broker that lost its data accepts the remaining records, but has no state for this producer.
+      this.#knownPartitions.clear();
       return true;
     }
     if (!(reason instanceof SentinelError) || reason.code !== "overloaded") return false;
@@ -223,13 +224,13 @@ export class ProduceQueue {
   }
 }
 
-function isRecordFault(reason: unknown, { partition }: QueuedRequest): boolean {
+function isRecordError(reason: unknown, { partition }: QueuedRequest): boolean {
   if (!(reason instanceof SentinelError)) return false;
-  // Where records name their partitions themselves, one of them may name a wrong one.
-  return RECORD_FAULTS.has(reason.code) || (reason.code === "unknown_partition" && partition === null);
+  // If records specify their own partitions, `unknown_partition` is caused by one of them.
+  return RECORD_ERRORS.has(reason.code) || (reason.code === "unknown_partition" && partition === null);
 }
 
-/** The broker refuses before it stores; a failure of its own, or of the way to it, may come later. */
-function isDoubtful(reason: unknown): boolean {
+/** A 4xx error is raised before anything is stored. A server or network error can occur afterward. */
+function isAmbiguous(reason: unknown): boolean {
   return reason instanceof PlatformError || (reason instanceof SentinelError && reason.definition.httpStatus >= 500);
 }

@@ -7,8 +7,8 @@ export interface AssignedMember {
 }
 
 /**
- * Kafka's `range`: of each topic the members that read it, sorted by id, get neighbouring partitions, the first of them
- * one more where the number does not divide. Every member computes the same from the same.
+ * Kafka's `range` assignor. For each topic, the subscribed members, sorted by id, get contiguous partitions. If the
+ * partitions do not divide evenly, the first members get one more. The result is deterministic.
  */
 export function assignRange(
   members: readonly AssignedMember[],

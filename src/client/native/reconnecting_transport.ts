@@ -3,28 +3,28 @@ import type { Clock } from "../../platform/clock.ts";
 import { MESSAGE_TYPES } from "../../protocols/native/wire/message_types.ts";
 import type { Transport } from "./transport.ts";
 
-/** A connection, and the cluster whose data is behind it. */
-export interface OpenedPipe {
-  readonly pipe: Transport;
+/** An open connection and the id of the cluster that it leads to. */
+export interface OpenedTransport {
+  readonly transport: Transport;
   readonly clusterId: string;
 }
 
-/** What a program can tell its user while a connection is made again. */
+/** Callbacks that let a program report reconnection to its user. */
 export interface ConnectionHooks {
-  /** The broker is gone, and is not back at once; the client asks for it until it is there. */
+  /** Called when the connection is lost and the first attempt to reconnect has failed. `onBack` follows on success. */
   readonly onLost?: (reason: Error) => void;
   readonly onBack?: () => void;
 }
 
-/** Between two tries to connect: at first, and at most. */
+/** The minimum and maximum delay between connection attempts. */
 const RETRY_MS_MIN = 100;
 const RETRY_MS_MAX = 1_000;
 
 /**
- * Sending these twice could do a thing twice, so that whoever asked must decide: they fail when the connection does. All
- * others are sent again by themselves.
+ * Requests that are not idempotent. They fail when the connection is lost, and the caller decides whether to retry. All
+ * other requests are retried automatically.
  */
-const SENT_ONCE: ReadonlySet<number> = new Set([
+const NON_IDEMPOTENT: ReadonlySet<number> = new Set([
   MESSAGE_TYPES.produce,
   MESSAGE_TYPES.createTopic,
   MESSAGE_TYPES.deleteTopic,
@@ -34,26 +34,26 @@ const SENT_ONCE: ReadonlySet<number> = new Set([
   MESSAGE_TYPES.revokeToken,
 ]);
 
-/** A broker that has just started answers so for a moment. */
-const NOT_YET: ReadonlySet<ErrorCode> = new Set<ErrorCode>(["coordinator_loading", "coordinator_unavailable"]);
+/** Errors that a broker returns briefly after startup. */
+const STARTUP_ERRORS: ReadonlySet<ErrorCode> = new Set<ErrorCode>(["coordinator_loading", "coordinator_unavailable"]);
 
 /**
- * Requests over a connection that is made again when it is lost. A request that is made meanwhile waits until the broker
- * is back; several go out in the order in which they were made. When it comes back without its data, as one in memory
- * does, those that waited fail with `topic_id_mismatch`: their offsets mean nothing there.
+ * A transport that reconnects when its connection is lost. Requests made in the meantime wait, and are then sent in
+ * order. If the broker comes back with a different cluster id, as an in-memory broker does, the waiting requests fail
+ * with `topic_id_mismatch` because their offsets are no longer valid.
  */
 export class ReconnectingTransport implements Transport {
-  readonly #connect: () => Promise<OpenedPipe>;
+  readonly #connect: () => Promise<OpenedTransport>;
   readonly #clock: Clock;
   readonly #hooks: ConnectionHooks;
-  #pipe: Transport | null;
+  #transport: Transport | null;
   #clusterId: string;
-  /** Settled when there is a connection again, or never will be. */
+  /** Resolves when the transport has reconnected, and rejects if it never will. */
   #next = Promise.withResolvers<Transport>();
   #isClosed = false;
 
-  constructor(first: OpenedPipe, connect: () => Promise<OpenedPipe>, clock: Clock, hooks: ConnectionHooks) {
-    this.#pipe = first.pipe;
+  constructor(first: OpenedTransport, connect: () => Promise<OpenedTransport>, clock: Clock, hooks: ConnectionHooks) {
+    this.#transport = first.transport;
     this.#clusterId = first.clusterId;
     this.#connect = connect;
     this.#clock = clock;
@@ -61,27 +61,27 @@ export class ReconnectingTransport implements Transport {
     this.#next.promise.catch(() => {});
   }
 
-  /** Whether there is a connection now, or a close has ended them all. */
+  /** False while reconnecting. */
   get isConnected(): boolean {
-    return this.#pipe !== null;
+    return this.#transport !== null;
   }
 
   async request(type: number, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
-    const mayRepeat = !SENT_ONCE.has(type);
+    const mayRetry = !NON_IDEMPOTENT.has(type);
     const clusterId = this.#clusterId;
     while (true) {
-      const pipe = this.#pipe ?? await this.#next.promise;
+      const transport = this.#transport ?? await this.#next.promise;
       if (clusterId !== this.#clusterId) {
-        throw new SentinelError("topic_id_mismatch", "The broker has come back without the data that it had");
+        throw new SentinelError("topic_id_mismatch", "The broker restarted without its data (the cluster id changed)");
       }
       try {
-        return await pipe.request(type, payload, timeoutMs);
+        return await transport.request(type, payload, timeoutMs);
       } catch (thrown) {
         if (this.#isClosed) throw thrown;
-        if (isConnectionLost(thrown)) this.#lose(pipe, thrown);
+        if (isConnectionLost(thrown)) this.#onConnectionLost(transport, thrown);
         else if (!isNotReady(thrown)) throw thrown;
-        else if (mayRepeat) await this.#pause(Math.max(RETRY_MS_MIN, retryAfterMs(thrown)));
-        if (!mayRepeat) throw thrown;
+        else if (mayRetry) await this.#pause(Math.max(RETRY_MS_MIN, retryAfterMs(thrown)));
+        if (!mayRetry) throw thrown;
       }
     }
   }
@@ -89,36 +89,37 @@ export class ReconnectingTransport implements Transport {
   close(): void {
     this.#isClosed = true;
     this.#next.reject(new PlatformError("closed", "use the connection to", "the broker"));
-    this.#pipe?.close();
+    this.#transport?.close();
   }
 
-  /** All requests under way fail with the connection; the first of them begins the search for a new one. */
-  #lose(pipe: Transport, reason: Error): void {
-    if (this.#pipe !== pipe) return;
-    this.#pipe = null;
+  /** Called by every in-flight request when the connection fails. The first call starts reconnecting. */
+  #onConnectionLost(transport: Transport, reason: Error): void {
+    if (this.#transport !== transport) return;
+    this.#transport = null;
     this.#next = Promise.withResolvers();
-    // The next call sees its failure, if there is a next call.
+    // Avoid an unhandled rejection. The next request, if there is one, reports the failure.
     this.#next.promise.catch(() => {});
-    pipe.close();
+    transport.close();
     void this.#reconnect(reason);
   }
 
-  /** Says nothing when the first try succeeds: a broker also ends connections that were silent for long. */
+  /** Calls no hooks if the first attempt succeeds, because brokers routinely close idle connections. */
   async #reconnect(reason: Error): Promise<void> {
     let isReported = false;
     for (let waitMs = RETRY_MS_MIN; !this.#isClosed; waitMs = Math.min(waitMs * 2, RETRY_MS_MAX)) {
       await this.#pause(waitMs);
       try {
-        const { pipe, clusterId } = await this.#connect();
-        if (this.#isClosed) return pipe.close();
-        this.#pipe = pipe;
+        const { transport, clusterId } = await this.#connect();
+        if (this.#isClosed) return transport.close();
+        this.#transport = transport;
         this.#clusterId = clusterId;
         if (isReported) this.#hooks.onBack?.();
-        return this.#next.resolve(pipe);
+        return this.#next.resolve(transport);
       } catch (thrown) {
-        // A node that has just started may not know its users yet.
-        const isPassing = isConnectionLost(thrown) || (thrown instanceof SentinelError && thrown.definition.retryable);
-        if (!isPassing) return this.#next.reject(thrown);
+        // Retry on retryable errors too: a node that has just started may not have loaded its users yet.
+        const isTransient = isConnectionLost(thrown) ||
+          (thrown instanceof SentinelError && thrown.definition.retryable);
+        if (!isTransient) return this.#next.reject(thrown);
         if (!isReported) this.#hooks.onLost?.(reason);
         isReported = true;
       }
@@ -131,20 +132,20 @@ export class ReconnectingTransport implements Transport {
 }
 
 function isNotReady(thrown: unknown): boolean {
-  return thrown instanceof SentinelError && (NOT_YET.has(thrown.code) || retryAfterMs(thrown) > 0);
+  return thrown instanceof SentinelError && (STARTUP_ERRORS.has(thrown.code) || retryAfterMs(thrown) > 0);
 }
 
-/** How long the broker lets a client wait that has used up a quota; 0: it does not say. */
+/** The throttle time after a quota violation, or 0 if the error specifies none. */
 export function retryAfterMs(thrown: unknown): number {
   return thrown instanceof SentinelError ? Number(thrown.facts["retryAfterMs"] ?? 0) : 0;
 }
 
-/** The broker is back without its data: the old offsets, groups and sequences mean nothing there. */
+/** Whether the broker restarted without its data, which invalidates offsets, groups and sequence numbers. */
 export function isDataLost(thrown: unknown): boolean {
   return thrown instanceof SentinelError && thrown.code === "topic_id_mismatch";
 }
 
-/** The broker has gone, is going, or does not answer: another connection may find it, or its successor. */
+/** Whether the broker is unreachable, shutting down or unresponsive, so that a new connection may succeed. */
 export function isConnectionLost(thrown: unknown): thrown is Error {
   if (thrown instanceof PlatformError) return true;
   return thrown instanceof SentinelError && (thrown.code === "shutting_down" || thrown.code === "timed_out");

@@ -7,93 +7,98 @@ import { BATCH_HEADER_BYTES } from "../../records/record_batch.ts";
 import type { NativeClient, ProduceParameters } from "./native_client.ts";
 import { type ProduceFailure, ProduceQueue, type SentRecord } from "./produce_queue.ts";
 
-/** What one request carries at most: large enough for speed, small enough that the broker's queue stays fair. */
+/** The maximum request size: large enough for throughput, and small enough not to starve other clients. */
 const REQUEST_BYTES = 512 * 1024;
-/** Requests that have no answer yet; a source that is faster waits. Each holds `REQUEST_BYTES`. */
+/** The maximum number of pending requests, each of up to `REQUEST_BYTES`. Beyond it, the source must wait. */
 const REQUESTS_MAX = 8;
-/** So many requests without keys go to one partition before the next one has its turn: a change waits for all answers. */
+/** Keyless records switch partitions only after this many requests, because a switch drains the pipeline. */
 const REQUESTS_IN_A_ROW = 16;
 
 export interface RecordSenderOptions extends ProduceParameters {
   /**
-   * The records are one stream: stored in order, each once, and nothing behind one that is refused. Without it each
-   * request stands for itself. Acks none have neither.
+   * Whether to store the records in order, exactly once, and to stop at the first rejected one. If false, requests are
+   * independent. Has no effect with acks "none".
    */
   readonly isStream: boolean;
 }
 
-/** What the sender must know of the topic. */
-interface TopicBounds {
-  /** So that no batch is refused for what its records together make. */
+/** The topic metadata that the sender needs. */
+interface TopicLimits {
+  /** The topic's batch size limit, so that batching never causes a rejection. */
   readonly batchBytesMax: number;
-  /** Null: the topic is not there yet. */
+  /** Null if the topic does not exist yet. */
   readonly partitionCount: number | null;
-  /** The partition with the fewest bytes has the first turn. */
+  /** The partition with the fewest bytes, where the round-robin starts. */
   readonly emptiest: PartitionId;
 }
 
 /**
- * Cuts a stream of records into requests. While nothing is under way, `idle` sends at once what is there; else records
- * gather until the request is full. So a slow source sees no delay and a fast one full requests, without a timer.
+ * Splits a stream of records into requests. If no request is pending, `idle` sends the buffered records immediately.
+ * Otherwise they accumulate until a request is full. A slow source therefore gets low latency and a fast one gets full
+ * requests, without a timer.
  */
 export class RecordSender {
   readonly #client: NativeClient;
   readonly #options: RecordSenderOptions;
   readonly #queue: ProduceQueue;
-  #bounds: TopicBounds;
+  #limits: TopicLimits;
   #pending: SentRecord[] = [];
   #pendingBytes = BATCH_HEADER_BYTES;
   #hasOnePartition = true;
-  /** The partition of records that have neither key nor partition. */
-  #turn: PartitionId;
-  #requestsInTurn = 0;
+  /** The current partition for records that have neither a key nor a partition. */
+  #stickyPartition: PartitionId;
+  #stickyRequests = 0;
 
   private constructor(
     client: NativeClient,
     clock: Clock,
     options: RecordSenderOptions,
-    { bounds, producerId }: { readonly bounds: TopicBounds; readonly producerId: ProducerId | null },
+    { limits, producerId }: { readonly limits: TopicLimits; readonly producerId: ProducerId | null },
   ) {
     const { topic, acks = "all" } = options;
     this.#client = client;
     this.#options = options;
     this.#queue = new ProduceQueue(client, clock, { topic, acks, producerId, onEmpty: () => this.idle() });
-    this.#bounds = bounds;
-    this.#turn = bounds.emptiest;
+    this.#limits = limits;
+    this.#stickyPartition = limits.emptiest;
   }
 
-  /** Fails when the broker does not answer; a topic's error is reported when a record is sent. */
+  /** Rejects if the broker does not respond. Topic errors are reported when the first record is sent. */
   static async open(client: NativeClient, clock: Clock, options: RecordSenderOptions): Promise<RecordSender> {
     const { topic, acks = "all", isStream } = options;
-    const bounds = await boundsOf(client, topic);
+    const limits = await topicLimitsOf(client, topic);
     const producerId = isStream && acks !== "none" ? await client.allocateProducerId() : null;
-    return new RecordSender(client, clock, options, { bounds, producerId });
+    return new RecordSender(client, clock, options, { limits, producerId });
   }
 
-  /** Records that the broker has acknowledged (with acks none: that were sent), counted from the first on. */
+  /** The number of leading records that were acknowledged, or with acks "none", sent. */
   get acknowledged(): number {
     return this.#queue.acknowledged;
   }
 
-  /** The lowest offset that a record has got; null with acks none. */
+  /** The lowest offset assigned to any record. Null with acks "none". */
   get lowestOffset(): Offset | null {
     return this.#queue.lowestOffset;
   }
 
-  /** Why nothing more is sent, or null. */
+  /** The failure that stopped the sender, or null. */
   get failure(): ProduceFailure | null {
     return this.#queue.failure;
   }
 
-  /** Adds a record. A promise: too much is under way, wait for it before the next one. Fails as an earlier request did. */
+  /**
+   * Adds a record. If it returns a promise, await it before adding another. The promise rejects if an earlier request
+   * failed.
+   */
   add(sent: SentRecord): Promise<void> | null {
-    // Timestamps are stored as differences from the batch's first, at worst as large as they are themselves.
+    // Timestamps are stored as deltas from the batch's first one. Assume the worst case: a delta as large as the
+    // timestamp.
     const bytes = recordBytes(sent.record, this.#pending.length, sent.record.timestamp ?? 0);
-    // The partitioner that looks at keys is the broker's, and it takes records, not batches.
+    // Keyed records are partitioned by the broker, which needs individual records instead of a batch.
     const hasOnePartition = sent.partition === undefined &&
       (sent.record.key === null || this.#options.partition !== undefined);
     const isFull = this.#pending.length > 0 &&
-      (this.#pendingBytes + bytes > Math.min(REQUEST_BYTES, this.#bounds.batchBytesMax) ||
+      (this.#pendingBytes + bytes > Math.min(REQUEST_BYTES, this.#limits.batchBytesMax) ||
         hasOnePartition !== this.#hasOnePartition ||
         (!hasOnePartition && this.#pending.length === LIMITS.produceRecordsMax));
     if (isFull) this.#send();
@@ -101,25 +106,25 @@ export class RecordSender {
     this.#pending.push(sent);
     this.#pendingBytes += bytes;
     if (this.failure !== null) return Promise.reject(this.failure.reason);
-    return this.#queue.size >= REQUESTS_MAX ? this.#untilRoom() : null;
+    return this.#queue.size >= REQUESTS_MAX ? this.#waitForCapacity() : null;
   }
 
-  /** The source has nothing more just now. */
+  /** Call when the source has no more records for the moment. */
   idle(): void {
     if (this.#queue.size > 0 || this.#pending.length === 0) return;
     this.#send();
-    // A slow source's requests are small: each goes to another partition.
-    this.#nextTurn();
+    // A slow source sends small requests, so switch partitions after each one.
+    this.#nextPartition();
   }
 
-  /** Sends what is left and waits for every answer. Fails with the first failure. */
+  /** Sends the remaining records and waits for all replies. Rejects with the first failure. */
   async finish(): Promise<void> {
     this.#send();
     while (this.#queue.size > 0) await this.#queue.changed();
     if (this.failure !== null) throw this.failure.reason;
   }
 
-  async #untilRoom(): Promise<void> {
+  async #waitForCapacity(): Promise<void> {
     while (this.#queue.size >= REQUESTS_MAX) await this.#queue.changed();
     if (this.failure !== null) throw this.failure.reason;
   }
@@ -127,38 +132,38 @@ export class RecordSender {
   #send(): void {
     if (this.#pending.length === 0) return;
     const records = this.#pending;
-    const { partition = this.#turn } = this.#options;
+    const { partition = this.#stickyPartition } = this.#options;
     this.#pending = [];
     this.#pendingBytes = BATCH_HEADER_BYTES;
     if (this.#hasOnePartition) this.#queue.push({ records, partition });
-    else this.#queue.push({ records: records.map((sent) => placed(sent, partition)), partition: null });
-    this.#requestsInTurn += 1;
-    if (this.#requestsInTurn === REQUESTS_IN_A_ROW) this.#nextTurn();
+    else this.#queue.push({ records: records.map((sent) => withPartition(sent, partition)), partition: null });
+    this.#stickyRequests += 1;
+    if (this.#stickyRequests === REQUESTS_IN_A_ROW) this.#nextPartition();
   }
 
-  #nextTurn(): void {
-    this.#requestsInTurn = 0;
-    const { partitionCount } = this.#bounds;
-    if (partitionCount !== null) this.#turn = (this.#turn + 1) % partitionCount;
-    // The first request has made the topic.
-    else if (this.acknowledged > 0) void this.#learnBounds();
+  #nextPartition(): void {
+    this.#stickyRequests = 0;
+    const { partitionCount } = this.#limits;
+    if (partitionCount !== null) this.#stickyPartition = (this.#stickyPartition + 1) % partitionCount;
+    // The first request has auto-created the topic.
+    else if (this.acknowledged > 0) void this.#refreshLimits();
   }
 
-  async #learnBounds(): Promise<void> {
+  async #refreshLimits(): Promise<void> {
     try {
-      this.#bounds = await boundsOf(this.#client, this.#options.topic);
+      this.#limits = await topicLimitsOf(this.#client, this.#options.topic);
     } catch {
-      // The next request meets the same fault, and tells it.
+      // The next request hits the same error and reports it.
     }
   }
 }
 
-/** Sent again, a record without a key must go to the same partition: it cannot be the broker's choice. */
-function placed(sent: SentRecord, partition: PartitionId): SentRecord {
+/** Assigns a partition to a keyless record, because a retry must go to the same partition. */
+function withPartition(sent: SentRecord, partition: PartitionId): SentRecord {
   return sent.partition !== undefined || sent.record.key !== null ? sent : { ...sent, partition };
 }
 
-async function boundsOf(client: NativeClient, topic: string): Promise<TopicBounds> {
+async function topicLimitsOf(client: NativeClient, topic: string): Promise<TopicLimits> {
   try {
     const { config, partitions } = await client.describeTopic(topic);
     const byBytes = partitions.toSorted((left, right) => left.bytes - right.bytes || left.partition - right.partition);
@@ -171,7 +176,7 @@ async function boundsOf(client: NativeClient, topic: string): Promise<TopicBound
       emptiest: byBytes[0]?.partition ?? 0,
     };
   } catch (thrown) {
-    // Whatever is wrong besides, such as the topic's name, produce itself says it best.
+    // Leave other errors, such as an invalid topic name, for the produce request to report.
     if (!(thrown instanceof SentinelError) || thrown.code === "timed_out") throw thrown;
     return { batchBytesMax: LIMITS.batchBytesDefaultMax, partitionCount: null, emptiest: 0 };
   }

@@ -1,4 +1,4 @@
-/** Signing in, users, ACLs, quotas and tokens over native frames. */
+/** Authentication, and administration of users, ACLs, quotas and tokens, over the native protocol. */
 import type { Acl, AclFilter, AclRule } from "../../base/acl_rule.ts";
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -20,12 +20,12 @@ import {
 } from "../../protocols/native/wire/security_messages.ts";
 import { emptyReply } from "../../protocols/native/wire/replies.ts";
 import { saltPassword, SCRAM_MECHANISMS, ScramClient } from "../../sasl/scram.ts";
-import type { Ask } from "./group_client.ts";
+import type { SendRequest } from "./group_client.ts";
 
-/** What hashing a password takes. */
+/** The platform functions needed to hash a password. */
 export type Hashing = Pick<Platform, "random" | "pbkdf2">;
 
-/** How a client says who it is, where the broker asks. */
+/** The credentials for a broker that requires authentication. */
 export type Credentials =
   | { readonly user: string; readonly password: string; readonly platform: Hashing }
   | { readonly token: string };
@@ -34,45 +34,55 @@ const MECHANISM = "SCRAM-SHA-256";
 const RANDOM_BYTES = 18;
 
 export class SecurityAdmin {
-  readonly #ask: Ask;
+  readonly #request: SendRequest;
 
-  constructor(ask: Ask) {
-    this.#ask = ask;
+  constructor(request: SendRequest) {
+    this.#request = request;
   }
 
-  /** Fails with `unauthenticated`, also when the broker does not prove that it knows the user. */
-  async openSaslSession({ user, password, platform }: Extract<Credentials, { user: string }>): Promise<void> {
+  /**
+   * Authenticates with SCRAM-SHA-256. Rejects with `unauthenticated`, including when the server signature is invalid.
+   */
+  async authenticate({ user, password, platform }: Extract<Credentials, { user: string }>): Promise<void> {
     const scram = new ScramClient(
       platform.pbkdf2,
       MECHANISM,
       { user, password },
       encodeBase64Url(randomBytes(platform)),
     );
-    const first = await this.#ask("authenticate", { mechanism: MECHANISM, message: scram.first() }, authenticateReply);
+    const first = await this.#request(
+      "authenticate",
+      { mechanism: MECHANISM, message: scram.first() },
+      authenticateReply,
+    );
     const proof = await scram.final(first.message);
-    if (proof === null) throw new SentinelError("unauthenticated", "The broker's answer is none of SCRAM's");
-    const last = await this.#ask("authenticate", { message: proof }, authenticateReply);
+    if (proof === null) throw new SentinelError("unauthenticated", "The broker sent an invalid SCRAM message");
+    const last = await this.#request("authenticate", { message: proof }, authenticateReply);
     if (!scram.verifyServerFinal(last.message)) {
-      throw new SentinelError("unauthenticated", "The broker does not know this user, and only says that it does");
+      throw new SentinelError("unauthenticated", "SCRAM authentication failed: the broker's signature is invalid");
     }
   }
 
-  /** `expiresMs` null: it has no end. The token is told this once. */
+  /** Creates a token, which never expires if `expiresMs` is null. Its secret is returned only once. */
   createToken(
-    asked: { readonly name: string; readonly rules: readonly AclRule[]; readonly expiresMs: number | null },
+    request: { readonly name: string; readonly rules: readonly AclRule[]; readonly expiresMs: number | null },
   ): Promise<CreateTokenReply> {
-    return this.#ask("createToken", { ...asked, rules: asked.rules.map((rule) => ({ ...rule })) }, createTokenReply);
+    return this.#request(
+      "createToken",
+      { ...request, rules: request.rules.map((rule) => ({ ...rule })) },
+      createTokenReply,
+    );
   }
 
   async tokens(): Promise<ListTokensReply["tokens"]> {
-    return (await this.#ask("listTokens", {}, listTokensReply)).tokens;
+    return (await this.#request("listTokens", {}, listTokensReply)).tokens;
   }
 
   async revokeToken(id: string): Promise<void> {
-    await this.#ask("revokeToken", { id }, emptyReply);
+    await this.#request("revokeToken", { id }, emptyReply);
   }
 
-  /** Makes a user or changes its password, which is hashed here: the broker never sees it. */
+  /** Creates a user or changes its password. The password is hashed locally and never sent to the broker. */
   async setPassword(user: string, password: string, platform: Hashing): Promise<void> {
     const iterations = LIMITS.scramIterationsMin;
     const passwords = await Promise.all(SCRAM_MECHANISMS.map(async (mechanism) => {
@@ -80,38 +90,39 @@ export class SecurityAdmin {
       const saltedPassword = await saltPassword(platform.pbkdf2, mechanism, password, salt, iterations);
       return { mechanism, iterations, salt, saltedPassword };
     }));
-    await this.#ask("setPasswords", { user, passwords }, emptyReply);
+    await this.#request("setPasswords", { user, passwords }, emptyReply);
   }
 
   async users(): Promise<ListUsersReply["users"]> {
-    return (await this.#ask("listUsers", {}, listUsersReply)).users;
+    return (await this.#request("listUsers", {}, listUsersReply)).users;
   }
 
   async removeUser(user: string): Promise<void> {
-    await this.#ask("removeUser", { user }, emptyReply);
+    await this.#request("removeUser", { user }, emptyReply);
   }
 
-  /** Makes all of them, or none. */
+  /** Creates the ACLs atomically. */
   async createAcls(acls: readonly Acl[]): Promise<void> {
-    await this.#ask("createAcls", { acls: acls.map((acl) => ({ ...acl })) }, emptyReply);
+    await this.#request("createAcls", { acls: acls.map((acl) => ({ ...acl })) }, emptyReply);
   }
 
   acls(filter: AclFilter = {}): Promise<ListAclsReply> {
-    return this.#ask("listAcls", { filter: { ...filter } }, listAclsReply);
+    return this.#request("listAcls", { filter: { ...filter } }, listAclsReply);
   }
 
-  /** Removes what any of the filters finds, and says what that was. */
+  /** Deletes the ACLs that match any of the filters, and returns them. */
   async deleteAcls(filters: readonly AclFilter[]): Promise<readonly Acl[]> {
-    return (await this.#ask("deleteAcls", { filters: filters.map((filter) => ({ ...filter })) }, deleteAclsReply)).acls;
+    return (await this.#request("deleteAcls", { filters: filters.map((filter) => ({ ...filter })) }, deleteAclsReply))
+      .acls;
   }
 
-  /** Makes all of these changes, or none. */
+  /** Applies the changes atomically. */
   async alterQuotas(changes: readonly QuotaChange[]): Promise<void> {
-    await this.#ask("alterQuotas", { changes: changes.map((change) => ({ ...change })) }, emptyReply);
+    await this.#request("alterQuotas", { changes: changes.map((change) => ({ ...change })) }, emptyReply);
   }
 
   async quotas(): Promise<readonly Quota[]> {
-    return (await this.#ask("listQuotas", {}, listQuotasReply)).quotas;
+    return (await this.#request("listQuotas", {}, listQuotasReply)).quotas;
   }
 }
 

@@ -1,20 +1,20 @@
 import type { Offset, PartitionId } from "../../base/ids.ts";
 import type { NativeClient } from "./native_client.ts";
 
-/** Where reading begins: an offset, an end of the log, or the first record at or after a time. */
+/** Where to start reading: an offset, either end of the log, or the first record at or after a timestamp. */
 export type Start = Offset | "earliest" | "latest" | { readonly atMs: number };
 
-/** `earliest`, `latest`, a number or `@MS`; null when it is none of them. */
-export function parseStart(where: string): Start | null {
-  if (where === "earliest" || where === "latest") return where;
-  const match = /^(@?)(\d{1,16})$/.exec(where);
+/** Parses `earliest`, `latest`, an offset or `@MS`. Returns null for anything else. */
+export function parseStart(text: string): Start | null {
+  if (text === "earliest" || text === "latest") return text;
+  const match = /^(@?)(\d{1,16})$/.exec(text);
   if (match === null) return null;
   const number = Number(match[2]);
   if (!Number.isSafeInteger(number)) return null;
   return match[1] === "@" ? { atMs: number } : number;
 }
 
-/** The offset that is meant in one partition. */
+/** Resolves `start` to an offset in one partition. */
 export async function resolveStart(
   client: NativeClient,
   topic: string,

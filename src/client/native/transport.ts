@@ -3,7 +3,7 @@ import { LIMITS } from "../../base/limits.ts";
 import type { Cancel, Clock } from "../../platform/clock.ts";
 import type { Connection } from "../../platform/network.ts";
 import { BODY_HEADER_BYTES, encodeFrame, type Frame, readFrame } from "../../protocols/native/wire/frame.ts";
-import { FrameDecoder, isFrameFault } from "../../protocols/native/wire/frame_decoder.ts";
+import { FrameDecoder, isFrameError } from "../../protocols/native/wire/frame_decoder.ts";
 import { ERROR_REPLY, formatMessageType, REPLY_STEP } from "../../protocols/native/wire/message_types.ts";
 import { readPayload } from "../../protocols/native/wire/payload.ts";
 import { errorReply } from "../../protocols/native/wire/replies.ts";
@@ -15,22 +15,22 @@ interface PendingRequest {
   readonly cancelTimeout: Cancel;
 }
 
-/** What carries requests to a broker. */
+/** Sends requests to a broker. */
 export interface Transport {
-  /** False while a connection that was lost is made again. */
+  /** False while reconnecting. */
   readonly isConnected: boolean;
   /**
-   * Sends a request; the reply's payload. Fails with the error that the broker answered, with `timed_out` after
+   * Sends a request and returns the payload of its reply. Rejects with the broker's error, with `timed_out` after
    * `timeoutMs`, or with the connection's `PlatformError`.
    */
   request(type: number, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
-  /** Requests under way fail with `closed`. Idempotent. */
+  /** Closes the connection. In-flight requests fail with `closed`. Idempotent. */
   close(): void;
 }
 
 /**
- * Requests and replies over one connection: many may be under way, each reply finds its request by the correlation id
- * . When the connection fails, every request under way fails with it, and so does every later one.
+ * Multiplexes requests over one connection, matching replies by correlation id. When the connection fails, all
+ * in-flight and later requests fail with it.
  */
 export class SocketTransport implements Transport {
   readonly #connection: Connection;
@@ -48,19 +48,19 @@ export class SocketTransport implements Transport {
     void this.#readReplies();
   }
 
-  /** Requests that have no reply yet. */
+  /** The number of in-flight requests. */
   get pendingCount(): number {
     return this.#pending.size;
   }
 
-  /** Once lost, the connection stays lost. */
+  /** Always true, because this transport never reconnects. */
   readonly isConnected = true;
 
   request(type: number, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     const payloadBytesMax = LIMITS.frameBytesMax - BODY_HEADER_BYTES;
     if (payload.length > payloadBytesMax) {
-      const detail = `a request of ${payload.length} bytes is above the limit of ${payloadBytesMax}`;
+      const detail = `request of ${payload.length} bytes exceeds the limit of ${payloadBytesMax}`;
       return Promise.reject(new SentinelError("too_large", detail));
     }
     const correlationId = this.#nextCorrelationId;
@@ -68,7 +68,7 @@ export class SocketTransport implements Transport {
     return new Promise((resolve, reject) => {
       const cancelTimeout = this.#clock.after(timeoutMs, () => {
         this.#pending.delete(correlationId);
-        reject(new SentinelError("timed_out", `${this.#connection.peer} did not answer within ${timeoutMs} ms`));
+        reject(new SentinelError("timed_out", `${this.#connection.peer} did not respond within ${timeoutMs} ms`));
       });
       this.#pending.set(correlationId, { type, resolve, reject, cancelTimeout });
       this.#unsent.push(...encodeFrame(type, correlationId, payload));
@@ -82,7 +82,7 @@ export class SocketTransport implements Transport {
 
   async #write(): Promise<void> {
     this.#isWriting = true;
-    // Requests that are made in the same turn of the event loop go out together.
+    // Yield once, so that requests made synchronously one after another share a write.
     await undefined;
     try {
       while (this.#unsent.length > 0) {
@@ -109,19 +109,19 @@ export class SocketTransport implements Transport {
           return;
         }
         this.#decoder.push(chunk);
-        this.#takeFrames();
+        this.#processFrames();
       }
     } catch (thrown) {
       this.#fail(thrown);
     }
   }
 
-  #takeFrames(): void {
+  #processFrames(): void {
     while (true) {
       const body = this.#decoder.next();
       if (body === null) return;
-      if (isFrameFault(body)) {
-        throw new PlatformError("connection_reset", "read from", this.#connection.peer, { detail: body.fault });
+      if (isFrameError(body)) {
+        throw new PlatformError("connection_reset", "read from", this.#connection.peer, { detail: body.error });
       }
       this.#settle(readFrame(body));
     }
@@ -129,7 +129,7 @@ export class SocketTransport implements Transport {
 
   #settle({ type, correlationId, payload }: Frame): void {
     const request = this.#pending.get(correlationId);
-    // A reply that comes after its time-out.
+    // The request has already timed out.
     if (request === undefined) return;
     this.#pending.delete(correlationId);
     request.cancelTimeout();
@@ -138,7 +138,7 @@ export class SocketTransport implements Transport {
     } else if (type === ERROR_REPLY) {
       request.reject(readErrorReply(payload));
     } else {
-      request.reject(new SentinelError("unsupported_version", `reply of type ${formatMessageType(type)} is not known`));
+      request.reject(new SentinelError("unsupported_version", `unknown reply type ${formatMessageType(type)}`));
     }
   }
 
@@ -155,7 +155,7 @@ export class SocketTransport implements Transport {
   }
 }
 
-/** The broker's error as ours. A code that this version does not know keeps its name in the text. */
+/** Decodes an error reply. An unknown code becomes `internal`, with the original code in the message. */
 function readErrorReply(payload: Uint8Array): SentinelError {
   try {
     const { code, message, errors, details } = readPayload(payload, errorReply);
@@ -165,7 +165,7 @@ function readErrorReply(payload: Uint8Array): SentinelError {
       ...(details === undefined ? {} : { facts: details }),
     });
   } catch (thrown) {
-    return new SentinelError("internal", "The broker's error cannot be read", { cause: thrown });
+    return new SentinelError("internal", "Cannot decode the broker's error reply", { cause: thrown });
   }
 }
 

@@ -25,7 +25,7 @@ export interface GroupMember {
   /** When it is taken for gone, by the monotonic clock, unless it says something before. */
   sessionDeadlineMs: number;
   /** It joined since the last generation: its parked join does not keep it alive for ever. */
-  isNonceValid: boolean;
+  isNew: boolean;
   /** Its join that waits for the rebalance to end. */
   parkedJoin: PendingJoin | null;
   /** Its sync that waits for the leader's. */
@@ -80,7 +80,7 @@ export function restoredMember(stored: StoredMember, protocol: string | null, no
     protocols: [{ name: protocol ?? "", metadata: stored.subscription }],
     assignment,
     sessionDeadlineMs: nowMs + sessionTimeoutMs,
-    isNonceValid: false,
+    isNew: false,
     parkedJoin: null,
     parkedSync: null,
   };

@@ -61,18 +61,18 @@ export function decodeGroupRecord(key: Uint8Array, value: Uint8Array | null): Gr
   const body = key.subarray(KEY_TYPE_BYTES);
   if (type === GROUP_KEY) {
     const read = groupMetadataKey.decode(body, KEY_VERSION);
-    if (isSchemaError(read)) return read;
+    if (isSchemaError(read)) return { fault: read.error };
     const stored = value === null ? null : decodeGroup(value);
-    return stored !== null && isSchemaError(stored) ? stored : { type: "group", group: read.group, value: stored };
+    return stored !== null && "fault" in stored ? stored : { type: "group", group: read.group, value: stored };
   }
   if (type === LEASE_KEY) return decodeLeaseRecord(body, value);
   if (!OFFSET_KEYS.includes(type)) return null;
   const read = offsetCommitKey.decode(body, KEY_VERSION);
-  if (isSchemaError(read)) return read;
+  if (isSchemaError(read)) return { fault: read.error };
   const { group, topic, partition } = read;
   if (partition < 0) return { fault: `An offset of partition ${partition}` };
   const stored = value === null ? null : decodeOffset(value);
-  if (stored !== null && isSchemaError(stored)) return stored;
+  if (stored !== null && "fault" in stored) return stored;
   return { type: "offset", group, topic, partition, value: stored };
 }
 
@@ -91,7 +91,7 @@ function encodeOffset({ topicId, commitTimestampMs, expireTimestampMs, ...rest }
 
 function decodeOffset(value: Uint8Array): CommittedOffset | GroupRecordFault {
   const read = offsetCommitValue.decodeVersioned(value);
-  if (isSchemaError(read)) return read;
+  if (isSchemaError(read)) return { fault: read.error };
   const { offset, leaderEpoch, metadata, commitTimestamp, expireTimestamp, topicId } = read;
   if (!Number.isSafeInteger(offset)) return { fault: `A committed offset ${offset}` };
   const isNegative = topicId === NEGATIVE_OFFSET_TOPIC_ID;
@@ -120,7 +120,7 @@ function encodeGroup({ stateTimestampMs, members, ...rest }: StoredGroup): Uint8
 
 function decodeGroup(value: Uint8Array): StoredGroup | GroupRecordFault {
   const read = groupMetadataValue.decodeVersioned(value);
-  if (isSchemaError(read)) return read;
+  if (isSchemaError(read)) return { fault: read.error };
   const { protocolType, generation, protocol, leader, currentStateTimestamp } = read;
   const members = read.members.map((member) => ({
     memberId: member.memberId,

@@ -147,8 +147,8 @@ export class GroupService implements GroupsApi {
     const valid: OffsetToCommit[] = [];
     for (const wanted of partitions) {
       const { topic, partition, offset, leaderEpoch, metadata } = wanted;
-      const isNonceValid = isFull && group?.offsets.get(topic, partition) == null;
-      const error = typeof machine === "string" ? machine : this.#commitFault(wanted, isNonceValid);
+      const isNew = isFull && group?.offsets.get(topic, partition) == null;
+      const error = typeof machine === "string" ? machine : this.#commitFault(wanted, isNew);
       outcomes.push({ topic, partition, error });
       if (error !== null) continue;
       valid.push({

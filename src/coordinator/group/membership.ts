@@ -137,7 +137,7 @@ export class GroupMembership {
       protocols,
       assignment: NO_BYTES,
       sessionDeadlineMs: Infinity,
-      isNonceValid: true,
+      isNew: true,
       parkedJoin,
       parkedSync: null,
     }, now);

@@ -311,7 +311,7 @@ export class GroupRebalance {
     this.enter("CompletingRebalance", now);
     for (const member of this.roster.members.values()) {
       this.#unsynced.add(member.memberId);
-      member.isNonceValid = false;
+      member.isNew = false;
       const parked = this.roster.unpark(member);
       if (parked === null) continue;
       this.#outbox.reply(parked.ticket, this.joinAnswer(member));
@@ -327,7 +327,7 @@ export class GroupRebalance {
       // An earlier one's end may have begun a rebalance that dropped or answered this one.
       if (this.roster.members.get(member.memberId) !== member) continue;
       const waits = member.parkedJoin !== null || member.parkedSync !== null;
-      if (waits && !member.isNonceValid) {
+      if (waits && !member.isNew) {
         this.touch(member, now);
         continue;
       }

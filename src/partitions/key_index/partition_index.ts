@@ -344,7 +344,7 @@ export class PartitionIndex {
   /** Nothing mends itself at once, but a disk may have room again later, and a topic's damage be repaired. */
   #fail(error: SentinelError): void {
     if (this.#closed !== null) return;
-    const isNonceValid = this.#failure === null;
+    const isNew = this.#failure === null;
     this.#failure = new SentinelError(error.code, `The index of keys of ${this.#name} cannot go on: ${error.message}`, {
       cause: error,
     });
@@ -354,7 +354,7 @@ export class PartitionIndex {
       this.#cancelRetry = null;
       this.#begin();
     });
-    if (isNonceValid) this.#options.onFailure(this.#failure);
+    if (isNew) this.#options.onFailure(this.#failure);
   }
 
   #unreadable(batch: RecordBatch, fault: string): SentinelError {

@@ -128,11 +128,11 @@ export class Compactor implements MaintenanceTask {
 
   #noteFailure(replica: Replica, thrown: unknown): void {
     if (!(thrown instanceof SentinelError)) throw thrown;
-    const isNonceValid = !this.#failed.has(replica);
+    const isNew = !this.#failed.has(replica);
     this.#failed.set(replica, this.#clock.monotonicMs() + LIMITS.compactionRetryMs);
     this.#options.counters.compactionFailures += 1;
     // Once for a partition: the next try will mostly find the same.
-    if (isNonceValid) {
+    if (isNew) {
       const name = partitionName(replica.topic, replica.partition);
       this.#options.onFailure(
         new SentinelError(thrown.code, `${name} cannot be compacted: ${thrown.message}`, { cause: thrown }),

@@ -2,7 +2,7 @@
 import { type FieldError, SentinelError } from "../../base/errors.ts";
 import { type PartitionId, partitionName, type ProducerId, type TimestampMs } from "../../base/ids.ts";
 import { RefCount } from "../../bytes/ref_count.ts";
-import { type BuildBatchOptions, buildRecordBatch, cutIntoBatches } from "../../records/build_batch.ts";
+import { type BuildBatchOptions, buildRecordBatch, splitRecords } from "../../records/build_batch.ts";
 import type { RecordInput } from "../../records/record.ts";
 import type { RecordBatch } from "../../records/record_batch.ts";
 import { TIMESTAMP_MAX } from "../../records/validate_batch.ts";
@@ -31,7 +31,7 @@ export function splitIntoBatches(
   if (settings.timestampType !== "LogAppendTime") assertTimestamps(run, settings, nowMs);
   if (settings.isCompacted) assertKeys(run);
   const batchBytesMax = Math.min(settings.batchBytesMax, settings.replica.log.segmentBytes);
-  const cut = cutIntoBatches(run.records, { batchBytesMax, nowMs });
+  const cut = splitRecords(run.records, { batchBytesMax, nowMs });
   if ("tooLargeRecordIndex" in cut) {
     const pointer = `/records/${run.indexes[cut.tooLargeRecordIndex]}`;
     const detail =

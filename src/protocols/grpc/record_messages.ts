@@ -116,7 +116,7 @@ export class RecordMessages {
 
   #dropPage(): void {
     // Do not release the buffers after the call has ended, because a batch may still be decompressing.
-    if (!this.#call.isOver) { for (const { refCount: lease } of this.#page) lease?.release(); }
+    if (!this.#call.isOver) { for (const { refCount } of this.#page) refCount?.release(); }
     this.#page = this.#batches = [];
     this.#cursor = null;
   }

@@ -194,14 +194,14 @@ export function updateSessionPartition(
   if (partition === undefined) return true;
   const { lastSent } = partition;
   const { highWatermark, lastStable, logStart, hasRecords, errorCode } = response;
-  const isNonceValid = hasRecords || errorCode !== KAFKA_ERRORS.NONE || lastSent.highWatermark !== highWatermark ||
+  const isNew = hasRecords || errorCode !== KAFKA_ERRORS.NONE || lastSent.highWatermark !== highWatermark ||
     lastSent.lastStable !== lastStable || lastSent.logStart !== logStart;
   Object.assign(lastSent, { highWatermark, lastStable, logStart });
   if (hasRecords) {
     session.partitions.delete(key);
     session.partitions.set(key, partition);
   }
-  return isNonceValid;
+  return isNew;
 }
 
 function targetsOf({ topics }: FetchRequest): FetchTarget[] {

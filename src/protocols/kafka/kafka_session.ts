@@ -81,7 +81,7 @@ export class KafkaSession {
   }
 
   get isSignedIn(): boolean {
-    return this.#services.saslSession?.isDone !== false;
+    return this.#services.saslSession?.isAuthenticated !== false;
   }
 
   /** The time (monotonic clock) until which the client is throttled for exceeding a quota. */

@@ -6,27 +6,29 @@ import { type Payload, readPayload } from "./wire/payload.ts";
 import { balanceRequest, clusterStatusRequest, removeNodeRequest } from "./wire/cluster_messages.ts";
 import {
   HELLO_LIMITS,
-  type HelloReplyForm,
+  type HelloReplyInput,
   type MetadataReply,
   type OffsetsReply,
   type TopicMetadata,
 } from "./wire/replies.ts";
 import { helloRequest, metadataRequest, offsetsRequest } from "./wire/requests.ts";
 
-/** Settles on a version and says who answers. */
+/** Negotiates the protocol version and identifies the broker. Also authenticates the client if it sends a token. */
 export async function handleHello(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
   const request = readPayload(payload, helloRequest);
-  const { openSaslSession } = context;
+  const { saslSession } = context;
   if (request.token !== undefined) {
-    // Taking a token without checking it would make its sender believe in a protection that is not there.
-    if (openSaslSession == null) throw new SentinelError("unauthenticated", "this broker asks nobody for credentials");
-    if (openSaslSession.canStart) await openSaslSession.authenticateWithToken(request.token);
+    // Reject a token that would not be checked, so that the client does not assume that the broker is protected.
+    if (saslSession == null) {
+      throw new SentinelError("unauthenticated", "authentication is not enabled on this broker");
+    }
+    if (saslSession.canStart) await saslSession.authenticateWithToken(request.token);
   }
   const common = request.versions.filter((version) => PROTOCOL_VERSIONS.includes(version));
   if (common.length === 0) {
     throw new SentinelError(
       "unsupported_version",
-      `none of versions [${request.versions.join(", ")}] is one of [${PROTOCOL_VERSIONS.join(", ")}]`,
+      `unsupported protocol versions [${request.versions.join(", ")}]; supported: [${PROTOCOL_VERSIONS.join(", ")}]`,
     );
   }
   context.connection.clientName = request.client;
@@ -34,13 +36,13 @@ export async function handleHello(context: HandlerContext, payload: Uint8Array):
     version: Math.max(...common),
     broker: context.brokerName,
     nodeId: context.nodeId,
-    clusterId: openSaslSession?.isDone === false ? "" : context.broker.describeCluster().clusterId,
-    ...(openSaslSession == null ? {} : { authRequired: true }),
+    clusterId: saslSession?.isAuthenticated === false ? "" : context.broker.describeCluster().clusterId,
+    ...(saslSession == null ? {} : { authRequired: true }),
     limits: HELLO_LIMITS,
-  } satisfies HelloReplyForm;
+  } satisfies HelloReplyInput;
 }
 
-/** Nodes, and the topics that were asked for or all; one that does not exist is named with its error. */
+/** Returns the brokers and the requested topics, or all topics. An unknown topic is listed with an error. */
 export async function handleMetadata(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
   const { broker } = context;
   const request = readPayload(payload, metadataRequest);
@@ -61,7 +63,7 @@ export async function handleMetadata(context: HandlerContext, payload: Uint8Arra
   } satisfies MetadataReply;
 }
 
-/** The part of a partition that clients need to find its leader. */
+/** Returns the partition fields that clients need to find the leader. */
 export function partitionMetadata(partition: PartitionDescription): TopicMetadata["partitions"][number] {
   return {
     partition: partition.partition,
@@ -72,7 +74,7 @@ export function partitionMetadata(partition: PartitionDescription): TopicMetadat
   };
 }
 
-/** The first offset at or after a time, or one of the log's ends. */
+/** Returns the first offset at or after a timestamp, or the earliest or latest offset. */
 export async function handleOffsets(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
   const request = readPayload(payload, offsetsRequest);
   const { offset, timestamp } = await context.broker.offsetFor(request.topic, request.partition, request.at);
@@ -81,8 +83,12 @@ export async function handleOffsets(context: HandlerContext, payload: Uint8Array
 
 export async function handleClusterStatus({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {
   readPayload(payload, clusterStatusRequest);
-  const { moves, troubles, ...seen } = await broker.placement.status();
-  return { ...seen, moves: moves.map((move) => ({ ...move })), problems: troubles.map((problem) => ({ ...problem })) };
+  const { moves, troubles, ...status } = await broker.placement.status();
+  return {
+    ...status,
+    moves: moves.map((move) => ({ ...move })),
+    problems: troubles.map((problem) => ({ ...problem })),
+  };
 }
 
 export async function handleRemoveNode({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {

@@ -15,12 +15,12 @@ import type { HandlerContext } from "./handler_context.ts";
 import { type Payload, readPayload } from "./wire/payload.ts";
 import { fetchRequest, type FetchRequestMessage, getByKeyRequest } from "./wire/requests.ts";
 
-/** What a record costs in a reply besides its own bytes: the keys of its map, the numbers, the lengths. */
+/** The estimated encoding overhead of a record in a reply: map keys, numbers and lengths. */
 const RECORD_OVERHEAD_BYTES = 64;
-/** The same for a header: its pair and the two lengths. */
+/** The estimated encoding overhead of a header: its pair and two lengths. */
 const HEADER_OVERHEAD_BYTES = 8;
 
-/** Reads records of one partition, waiting for them when the request says so. Answers with the encoded payload. */
+/** Reads records from one partition, long-polling if requested. Returns the encoded reply payload. */
 export async function handleFetch(context: HandlerContext, payload: Uint8Array): Promise<Uint8Array> {
   const request = readPayload(payload, fetchRequest);
   const maxBytes = context.replyBudget.take(request.maxBytes);
@@ -35,7 +35,7 @@ export async function handleFetch(context: HandlerContext, payload: Uint8Array):
       highWatermark: fetched.highWatermark,
       logStart: fetched.logStart,
     }, records.reduce((bytes, record) => bytes + recordBytes(record), 0));
-    for (const { refCount: lease } of fetched.batches) lease?.release();
+    for (const { refCount } of fetched.batches) refCount?.release();
     return reply;
   } finally {
     context.replyBudget.release(maxBytes);
@@ -50,7 +50,7 @@ async function fetchPartition(
   const { topic, topicId, partition, offset, waitMs } = request;
   const pending = context.broker.fetch({
     partitions: [{ topic, ...(topicId === undefined ? {} : { topicId }), partition, offset, maxBytes }],
-    // More than may come would be waited for in vain.
+    // Do not wait for more bytes than the reply can hold.
     minBytes: Math.min(request.minBytes, maxBytes),
     waitMs,
     maxBytes,
@@ -59,7 +59,7 @@ async function fetchPartition(
   context.track(pending);
   try {
     const [fetched] = await pending.result;
-    assert(fetched !== undefined, "A fetch of one partition answers with one");
+    assert(fetched !== undefined, "A single-partition fetch returned no partition");
     return fetched;
   } finally {
     context.untrack(pending);
@@ -68,11 +68,11 @@ async function fetchPartition(
 
 interface Collected {
   readonly records: StoredRecord[];
-  /** The offset to ask for next: behind control batches and gaps too, so that a reader never asks for them again. */
+  /** The next offset to fetch. It skips control batches and gaps, so that the client does not fetch them again. */
   readonly next: Offset;
 }
 
-/** The records of whole batches, from the offset that was asked for, cut at the request's bounds. The first always fits. */
+/** Decodes records from the requested offset up to the request's limits. The first record is always included. */
 async function collectRecords(
   fetched: FetchedPartition,
   compression: Compression,
@@ -84,7 +84,7 @@ async function collectRecords(
   for (const batch of fetched.batches) {
     const left = limits.maxRecords - records.length;
     if (left === 0) return { records, next };
-    // One more than fits says whether the batch was read to its end.
+    // Read one extra record to detect whether the limit was reached before the end of the batch.
     const found = await readBatch(batch, next, left + 1, compression);
     for (const record of found) {
       bytes += recordBytes(record);
@@ -126,7 +126,7 @@ function recordBytes(record: StoredRecord): number {
   return bytes;
 }
 
-/** The newest committed record of a key. No such record is an answer, not an error. */
+/** Returns the latest committed record for a key. A missing key yields a null record, not an error. */
 export async function handleGetByKey(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
   const { topic, key, partition, waitMs } = readPayload(payload, getByKeyRequest);
   let wait: Cancelable | null = null;

@@ -1,6 +1,6 @@
 /**
- * Groups over native frames. A native member is a member like Kafka's: protocol type `consumer`, protocol `range`, and
- * what it says to the leader is in Kafka's form, so that both kinds may share a group.
+ * Consumer group handlers. A native member uses Kafka's `consumer` protocol type, `range` assignor, and subscription
+ * and assignment encodings, so native and Kafka clients can share a group.
  */
 import { SentinelError } from "../../base/errors.ts";
 import {
@@ -50,14 +50,14 @@ export async function handleJoinGroup(context: HandlerContext, payload: Uint8Arr
     requiresKnownMemberId: false,
     supportsSkippingAssignment: false,
   });
-  const answer = await withCancel(joining, joinFailure("not_coordinator", memberId), context);
-  assertNoGroupError(answer.error, group);
+  const result = await withCancel(joining, joinFailure("not_coordinator", memberId), context);
+  assertNoGroupError(result.error, group);
   return {
-    memberId: answer.memberId,
-    generation: answer.generation,
-    leader: answer.leader,
-    protocol: answer.protocolName ?? "",
-    members: answer.members.map((member) => ({
+    memberId: result.memberId,
+    generation: result.generation,
+    leader: result.leader,
+    protocol: result.protocolName ?? "",
+    members: result.members.map((member) => ({
       memberId: member.memberId,
       topics: [...(readSubscription(member.metadata) ?? [])],
     })),
@@ -74,10 +74,10 @@ export async function handleSyncGroup(context: HandlerContext, payload: Uint8Arr
     protocolName: RANGE,
     assignments: new Map(assignments.map((each) => [each.memberId, writeAssignment(each.partitions)])),
   });
-  const answer = await withCancel(syncing, syncFailure("not_coordinator"), context);
-  assertNoGroupError(answer.error, group);
-  const partitions = readAssignment(answer.assignment);
-  if (partitions === null) throw new SentinelError("internal", "The leader's assignment cannot be read");
+  const result = await withCancel(syncing, syncFailure("not_coordinator"), context);
+  assertNoGroupError(result.error, group);
+  const partitions = readAssignment(result.assignment);
+  if (partitions === null) throw new SentinelError("internal", "Cannot decode the assignment from the group leader");
   return { partitions: partitions.map(({ topic, partition }) => ({ topic, partition })) } satisfies SyncGroupReply;
 }
 
@@ -97,8 +97,8 @@ export async function handleLeaveGroup(context: HandlerContext, payload: Uint8Ar
 export async function handleCommitOffsets(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
   const { group, memberId, generation, offsets } = readPayload(payload, commitOffsetsRequest);
   await context.broker.groups.whenLoaded(group);
-  const claim = { memberId, instanceId: null, generation };
-  const outcomes = await context.broker.groups.commitOffsets(group, claim, offsets);
+  const identity = { memberId, instanceId: null, generation };
+  const outcomes = await context.broker.groups.commitOffsets(group, identity, offsets);
   return {
     offsets: outcomes.map(({ topic, partition, error }) => ({
       topic,
@@ -128,7 +128,7 @@ export async function handleCommittedOffsets(context: HandlerContext, payload: U
 export async function handleListGroups(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
   readPayload(payload, listGroupsRequest);
   const { error, groups } = await context.broker.groups.list();
-  if (error !== null) throw new SentinelError(error, "The groups are still read");
+  if (error !== null) throw new SentinelError(error, "Cannot list groups: the group coordinator is not ready");
   return {
     groups: groups.map(({ groupId, state, protocolType }) => ({ group: groupId, state, protocolType })),
   } satisfies ListGroupsReply;
@@ -155,7 +155,7 @@ export async function handleDescribeGroup(context: HandlerContext, payload: Uint
       clientHost: member.clientHost,
       partitions: member.partitions.map(({ topic, partition }) => ({ topic, partition })),
     })),
-    leases: leases.map((lease) => ({ ...lease })),
+    leases: leases.map((refCount) => ({ ...refCount })),
   } satisfies DescribeGroupReply;
 }
 

@@ -1,4 +1,4 @@
-/** What the handlers of native frames work with. */
+/** The context passed to native protocol handlers, and the per-connection reply budget. */
 import type { WaitTracker } from "../../base/async.ts";
 import type { SentinelError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -9,44 +9,44 @@ import type { ReadMemory } from "../../partitions/types.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Compression } from "../../platform/compression.ts";
 
+/** The minimum grant even when the connection's budget is exhausted, so that a fetch still makes progress. */
+const SHARE_BYTES_MIN = 64 * 1024;
+
 export interface NativeSessionOptions {
-  /** As this connection may use it. */
+  /** The broker, restricted to this connection's permissions. */
   readonly broker: BrokerApi;
-  /** How this connection signs in; it then gets its broker from there. Absent when no credentials are needed. */
-  readonly openSaslSession?: SaslSession | null;
+  /** The connection's SASL state, which supplies the broker after authentication. Absent if none is required. */
+  readonly saslSession?: SaslSession | null;
   readonly clock: Clock;
   readonly compression: Compression;
-  /** Name and version of this program, as `hello` tells it. */
+  /** The program name and version that `hello` reports. */
   readonly brokerName: string;
-  /** `host:port` of the client, for people. */
+  /** The client's `host:port`, for logs and group descriptions. */
   readonly peer?: string;
   /** This node's id. */
   readonly nodeId: NodeId;
-  /** Told of every failure that is our bug, so that it reaches the log. */
+  /** Called for every internal error (a bug in the broker), so that it is logged. */
   readonly onInternalError?: (error: SentinelError) => void;
   readonly requestTimes?: RequestLatencies;
-  /** What the reads of all connections share; each connection has its `replyBudget` besides. */
+  /** The read memory budget shared by all connections. It applies in addition to the connection's `replyBudget`. */
   readonly readMemory?: ReadMemory;
-  /** Told which topic was deleted, and by whom, for the log. */
+  /** Called with the topic name and a description of the client after a topic is deleted, so that it is logged. */
   readonly onTopicDeleted?: (topic: string, by: string) => void;
-  /** Told of each request that failed before it reached the broker, which counts only those that did. */
+  /** Called for each request that failed before reaching the broker, whose own counters do not include it. */
   readonly onUnread?: () => void;
 }
 
-/** What a handler needs besides its request. */
+/** The context that a handler receives with each request. */
 export interface HandlerContext extends NativeSessionOptions, WaitTracker {
-  /** What is known of the connection besides its requests. */
+  /** Per-connection state that handlers keep between requests. */
   readonly connection: { clientName: string };
   readonly replyBudget: ReplyBudget;
 }
 
-/** Bytes that a fetch gets when its connection's budget is used up, so that it goes on in small steps. */
-const SHARE_BYTES_MIN = 64 * 1024;
-
 /**
- * The bytes that the fetches of one connection may bring into memory together. Without it, each of the requests that may
- * be in work at once could bring the largest answer there is. A fetch is never held up: it gets what is left, and an
- * answer shorter than `maxBytes` is an ordinary one.
+ * Limits the memory that one connection's concurrent fetches use together. Without it, every in-flight request could
+ * read a maximum-size reply. A fetch never waits for this budget. It is granted what remains, which is valid because a
+ * reply may always be shorter than `maxBytes`.
  */
 export class ReplyBudget {
   readonly #bytesMax: number;
@@ -56,7 +56,7 @@ export class ReplyBudget {
     this.#bytesMax = bytesMax;
   }
 
-  /** As much of `wantedBytes` as is left, but never less than a small share; to be given back with `release`. */
+  /** Reserves up to `wantedBytes`, and returns the bytes granted. The caller must pass them to `release`. */
   take(wantedBytes: number): number {
     const bytes = Math.min(wantedBytes, Math.max(this.#bytesMax - this.#taken, SHARE_BYTES_MIN));
     this.#taken += bytes;

@@ -55,7 +55,7 @@ import {
 import { type Payload, readPayload, writePayload } from "./wire/payload.ts";
 import { pingRequest } from "./wire/requests.ts";
 
-type AccessMessageName = Extract<
+type SecurityMessageName = Extract<
   MessageName,
   | "authenticate"
   | `${string}Token`
@@ -71,17 +71,20 @@ type GroupMessageName = Extract<
   `${string}Group` | `${string}Groups` | "groupHeartbeat" | "commitOffsets" | "committedOffsets" | "retryDeadLetters"
 >;
 
-/** What a client may send before it has signed in. */
+/** The messages that a client may send before it authenticates. */
 const PRE_AUTH_APIS: ReadonlySet<MessageName> = new Set<MessageName>(["hello", "authenticate", "ping"]);
 
-/** Faults of requests that cannot be read: the broker never hears of them. */
+/** Errors that reject a request before it reaches the broker. */
 const UNREAD_CODES: ReadonlySet<ErrorCode> = new Set(["invalid_request", "unsupported_version", "unauthenticated"]);
 
+/** Error messages may quote client input, so they are truncated to this length. */
+const MESSAGE_CHARS_MAX = 4_096;
+
 /**
- * Native frames over one connection: a request's body in, the reply's slices out (native frames, version 1).
+ * The native protocol (version 1) on one connection. Takes request bodies and returns reply frames as slices.
  *
- * Requests do not wait for each other, and replies come in any order. Up to the broker's own call a request is worked on
- * synchronously, so produces of one connection reach the broker in the order in which they were sent.
+ * Requests run concurrently and replies can be sent in any order. Each request is processed synchronously until it
+ * calls the broker, so a connection's produce requests reach the broker in the order in which they were sent.
  */
 export class NativeSession {
   readonly #context: HandlerContext;
@@ -94,13 +97,13 @@ export class NativeSession {
     this.#context = {
       ...options,
       get broker() {
-        return view.get(options.openSaslSession?.broker ?? options.broker, connection.clientName);
+        return view.get(options.saslSession?.broker ?? options.broker, connection.clientName);
       },
       connection,
       replyBudget: new ReplyBudget(LIMITS.connectionBytesMax),
       track: (wait) => {
         this.#waits.add(wait);
-        // A request that was read before the end came must not wait either.
+        // A request that starts waiting after the waits were canceled must not wait either.
         if (this.#isEnded) wait.cancel();
       },
       untrack: (wait) => void this.#waits.delete(wait),
@@ -108,23 +111,23 @@ export class NativeSession {
   }
 
   get isSignedIn(): boolean {
-    return this.#context.openSaslSession?.isDone !== false;
+    return this.#context.saslSession?.isAuthenticated !== false;
   }
 
-  /** The reply to one request. Never fails: a failure becomes an error reply, and the connection goes on. */
-  async handle(body: Uint8Array, lease: RefCount | null = null): Promise<readonly Uint8Array[]> {
+  /** Resolves to the reply frame. Never rejects: a failure becomes an error reply, and the connection stays open. */
+  async handle(body: Uint8Array, refCount: RefCount | null = null): Promise<readonly Uint8Array[]> {
     const { type, correlationId, payload } = readFrame(body);
     try {
       const name = messageName(type);
       if (name === null) {
-        throw new SentinelError("unsupported_version", `message type ${formatMessageType(type)} is not known`);
+        throw new SentinelError("unsupported_version", `unknown message type ${formatMessageType(type)}`);
       }
-      const stranger = this.#context.openSaslSession?.broker.authorizer.end() ?? null;
-      if (stranger !== null && !PRE_AUTH_APIS.has(name)) throw stranger;
+      const authError = this.#context.saslSession?.broker.authorizer.end() ?? null;
+      if (authError !== null && !PRE_AUTH_APIS.has(name)) throw authError;
       const { clock, requestTimes } = this.#context;
       const startedMs = clock.monotonicMs();
       const { allowance } = this.#context.broker.security;
-      const task = () => this.#dispatch(name, payload, lease);
+      const task = () => this.#dispatch(name, payload, refCount);
       const reply = await (PRE_AUTH_APIS.has(name) ? task() : workWithin(allowance, task));
       requestTimes?.record("native", name, clock.monotonicMs() - startedMs);
       return allowance.work(() => encodeFrame(MESSAGE_TYPES[name] + REPLY_STEP, correlationId, writePayload(reply)));
@@ -136,7 +139,7 @@ export class NativeSession {
     }
   }
 
-  /** A large payload has a buffer of its own, which goes back to the allocator at once. */
+  /** Frees a large payload's buffer immediately instead of leaving it to the garbage collector. */
   onSent(reply: readonly Uint8Array[]): void {
     const payload = reply[1];
     if (payload !== undefined && payload.length > LIMITS.smallRequestBytesMax) {
@@ -144,19 +147,23 @@ export class NativeSession {
     }
   }
 
-  /** Ends every wait: they answer with what is there, now and from now on. */
+  /** Cancels current and future waits, so that requests reply immediately with whatever is available. */
   endWaits(): void {
     this.#isEnded = true;
     for (const wait of this.#waits) wait.cancel();
   }
 
-  #dispatch(name: MessageName, payload: Uint8Array, lease: RefCount | null): Payload | Promise<Payload | Uint8Array> {
+  #dispatch(
+    name: MessageName,
+    payload: Uint8Array,
+    refCount: RefCount | null,
+  ): Payload | Promise<Payload | Uint8Array> {
     const context = this.#context;
     switch (name) {
       case "hello":
         return handleHello(context, payload);
       case "produce":
-        return handleProduce(context, payload, lease);
+        return handleProduce(context, payload, refCount);
       case "fetch":
         return handleFetch(context, payload);
       case "metadata":
@@ -196,13 +203,13 @@ export class NativeSession {
       case "deleteAcls":
       case "alterQuotas":
       case "listQuotas":
-        return this.#dispatchAccess(name, payload);
+        return this.#dispatchSecurity(name, payload);
       default:
         return this.#dispatchGroups(name, payload);
     }
   }
 
-  #dispatchAccess(name: AccessMessageName, payload: Uint8Array): Payload | Promise<Payload> {
+  #dispatchSecurity(name: SecurityMessageName, payload: Uint8Array): Payload | Promise<Payload> {
     const context = this.#context;
     switch (name) {
       case "authenticate":
@@ -263,13 +270,9 @@ export class NativeSession {
   }
 }
 
-/** Error texts may quote what a caller sent; this many characters of it are enough. */
-const MESSAGE_CHARS_MAX = 4_096;
-
-/** The frame that says why a request was not done. */
 function encodeErrorReply(correlationId: number, error: SentinelError): Uint8Array[] {
   const { kafkaError, retryable } = error.definition;
-  // A cut may fall inside a surrogate pair, and a half of one is no text in CBOR.
+  // Truncation can split a surrogate pair, and a lone surrogate is not valid CBOR text.
   const message = error.message.slice(0, MESSAGE_CHARS_MAX).toWellFormed();
   const payload = writePayload({
     code: error.code,

@@ -9,40 +9,49 @@ import { type Payload, readPayload } from "./wire/payload.ts";
 import type { AllocateProducerIdReply } from "./wire/replies.ts";
 import { allocateProducerIdRequest, type ProduceRequest, produceRequest } from "./wire/requests.ts";
 
-/** Bad records that one error names. */
-const FAULTS_MAX = 20;
+/** The maximum number of invalid records that one error lists. */
+const RECORD_ERRORS_MAX = 20;
 
 /**
- * Appends what the request brings, as records or as one of Kafka's batches. The hold of `lease`, of the payload's memory,
- * ends with the broker's work: records are copied into batches of our own, and a batch holds the memory that it lies in.
+ * Appends a list of records or one Kafka record batch. The reference to the payload buffer is released when the append
+ * settles. By then, records have been copied into new batches, and a batch has taken its own reference.
  */
-export function handleProduce(context: HandlerContext, payload: Uint8Array, lease: RefCount | null): Promise<Payload> {
+export function handleProduce(
+  context: HandlerContext,
+  payload: Uint8Array,
+  refCount: RefCount | null,
+): Promise<Payload> {
   const request = readPayload(payload, produceRequest);
   if (request.producer !== undefined && request.batch !== undefined) {
-    throw new SentinelError("invalid_request", "a batch names its producer itself");
+    throw new SentinelError(
+      "invalid_request",
+      "producer cannot be combined with batch, which carries its own producer id",
+    );
   }
   if ((request.records === undefined) === (request.batch === undefined)) {
     throw new SentinelError("invalid_request", "exactly one of records and batch is required");
   }
   return request.batch === undefined
-    ? produceRecords(context, request, request.records ?? [], lease)
-    : produceBatch(context, request, request.batch, lease);
+    ? produceRecords(context, request, request.records ?? [], refCount)
+    : produceBatch(context, request, request.batch, refCount);
 }
 
-/** Not `async`: the decoded list, with all members that are ignored, would stay until the records are stored. */
+/**
+ * Not `async`, because that would keep the decoded list (including ignored fields) alive until the append completes.
+ */
 function produceRecords(
   context: HandlerContext,
   request: ProduceRequest,
   list: readonly unknown[],
-  lease: RefCount | null,
+  refCount: RefCount | null,
 ): Promise<Payload> {
   if (list.length > LIMITS.produceRecordsMax) {
     throw new SentinelError(
       "invalid_request",
-      `${list.length} records are above the limit of ${LIMITS.produceRecordsMax}`,
+      `${list.length} records exceed the limit of ${LIMITS.produceRecordsMax}`,
     );
   }
-  const records = readRecordForms(list, request.partition);
+  const records = decodeRecordList(list, request.partition);
   const { acks, producer } = request;
   const outcomes = context.broker.produceRecords(request.topic, records, {
     acks,
@@ -50,7 +59,7 @@ function produceRecords(
       ? {}
       : { producer: { producerId: BigInt(producer.id), epoch: 0, sequences: new Map(producer.sequences) } }),
   });
-  releaseAfter(outcomes, lease);
+  releaseAfter(outcomes, refCount);
   if (request.acks === "none") return Promise.resolve(noResponse(outcomes));
   return outcomes.then((all) => acknowledge(all.map(ackOf)));
 }
@@ -59,14 +68,14 @@ async function produceBatch(
   context: HandlerContext,
   request: ProduceRequest,
   bytes: Uint8Array,
-  lease: RefCount | null,
+  refCount: RefCount | null,
 ): Promise<Payload> {
-  const batch = wholeBatch(bytes);
-  batch.setRefCount(lease);
+  const batch = parseSingleBatch(bytes);
+  batch.setRefCount(refCount);
   const ack = context.broker.produceBatch(request.topic, request.partition ?? null, batch, {
     acks: request.acks,
   });
-  releaseAfter(ack, lease);
+  releaseAfter(ack, refCount);
   if (request.acks === "none") return noResponse(ack);
   return acknowledge([await ack]);
 }
@@ -76,12 +85,12 @@ export async function handleAllocateProducerId(context: HandlerContext, payload:
   return { producerId: Number(await context.broker.allocateProducerId()) } satisfies AllocateProducerIdReply;
 }
 
-function releaseAfter(work: Promise<unknown>, lease: RefCount | null): void {
-  const release = (): void => lease?.release();
+function releaseAfter(work: Promise<unknown>, refCount: RefCount | null): void {
+  const release = (): void => refCount?.release();
   work.then(release, release);
 }
 
-/** Acks none: the client does not wait for the outcome, and the broker has counted a failure. */
+/** With acks "none" the reply does not wait for the result. A failure is ignored here because the broker counts it. */
 function noResponse(outcome: Promise<unknown>): Payload {
   outcome.then(undefined, () => {});
   return {};
@@ -95,43 +104,43 @@ function acknowledge(acks: readonly ProduceAck[]): Payload {
 }
 
 /**
- * Native frames have no word for "some partitions failed", so one failed partition fails the whole reply, as Kafka's
- * clients see it too: what was stored is stored, and sending again may store it twice.
+ * The native protocol cannot report partial success, so one failed partition fails the entire request. Records in other
+ * partitions remain stored, so a retry can duplicate them.
  */
 function ackOf(outcome: ProduceOutcome): ProduceAck {
   if (!outcome.ok) throw outcome.error;
   return outcome.ack;
 }
 
-/** `partition`: of the request; a record may name another one. */
-function readRecordForms(list: readonly unknown[], partition: number | undefined): ProducerRecord[] {
+/** Decodes and validates records. `partition` is the request's default, which each record can override. */
+function decodeRecordList(list: readonly unknown[], partition: number | undefined): ProducerRecord[] {
   const records: ProducerRecord[] = [];
-  const faults: FieldError[] = [];
-  for (let index = 0; index < list.length && faults.length < FAULTS_MAX; index++) {
-    const form = recordFromCbor(list[index], `/records/${index}`);
-    if ("pointer" in form) {
-      faults.push(form);
+  const errors: FieldError[] = [];
+  for (let index = 0; index < list.length && errors.length < RECORD_ERRORS_MAX; index++) {
+    const decoded = recordFromCbor(list[index], `/records/${index}`);
+    if ("pointer" in decoded) {
+      errors.push(decoded);
     } else {
-      const chosen = form.partition ?? partition;
-      records.push(chosen === undefined ? { record: form.record } : { record: form.record, partition: chosen });
+      const chosen = decoded.partition ?? partition;
+      records.push(chosen === undefined ? { record: decoded.record } : { record: decoded.record, partition: chosen });
     }
   }
-  if (faults.length > 0) {
-    const detail = faults.map((fault) => `${fault.pointer}: ${fault.detail}`).join("; ");
-    throw new SentinelError("invalid_record", detail, { errors: faults });
+  if (errors.length > 0) {
+    const detail = errors.map((error) => `${error.pointer}: ${error.detail}`).join("; ");
+    throw new SentinelError("invalid_record", detail, { errors });
   }
   return records;
 }
 
-/** Exactly one batch; its checksum and its records are the broker's to validate. */
-function wholeBatch(bytes: Uint8Array): RecordBatch {
+/** Requires exactly one batch. The broker validates its CRC and records. */
+function parseSingleBatch(bytes: Uint8Array): RecordBatch {
   const batch = parseRecordBatch(bytes, 0, { verifyCrc: false, batchBytesMax: LIMITS.batchBytesMax });
   if (isBatchParseError(batch)) {
     const isTooLarge = batch.reason === "length" && bytes.length > LIMITS.batchBytesMax;
     throw new SentinelError(isTooLarge ? "too_large" : "corrupt_batch", `batch: ${batch.detail}`);
   }
   if (batch.sizeBytes !== bytes.length) {
-    throw new SentinelError("corrupt_batch", `batch: ${bytes.length - batch.sizeBytes} bytes follow it`);
+    throw new SentinelError("corrupt_batch", `batch: ${bytes.length - batch.sizeBytes} trailing bytes`);
   }
   return batch;
 }

@@ -1,4 +1,4 @@
-/** Signing in over native frames, and what the administrator does with users, ACLs, quotas and tokens. */
+/** Handlers for authentication and for administering users, ACLs, quotas and tokens. */
 import { SentinelError } from "../../base/errors.ts";
 import type { TokenDescription } from "../../security/types.ts";
 import type { HandlerContext } from "./handler_context.ts";
@@ -25,17 +25,19 @@ import {
 } from "./wire/security_messages.ts";
 import { type Payload, readPayload } from "./wire/payload.ts";
 
-/** One message of a SASL exchange. */
+/** Handles one step of a SASL exchange. */
 export async function handleAuthenticate(context: HandlerContext, payload: Uint8Array): Promise<Payload> {
   const { mechanism, message } = readPayload(payload, authenticateRequest);
-  const { openSaslSession } = context;
-  if (openSaslSession == null) throw new SentinelError("security_disabled", "This broker asks nobody for credentials");
-  if (!openSaslSession.canStart) throw new SentinelError("invalid_request", "This connection has signed in already");
-  if (mechanism !== undefined && !openSaslSession.begin(mechanism)) {
-    const taken = openSaslSession.mechanisms.join(", ");
-    throw new SentinelError("invalid_request", `The mechanism is none of those that this connection takes: ${taken}`);
+  const { saslSession } = context;
+  if (saslSession == null) {
+    throw new SentinelError("security_disabled", "Authentication is not enabled on this broker");
   }
-  return { message: await openSaslSession.evaluate(message) } satisfies AuthenticateReply;
+  if (!saslSession.canStart) throw new SentinelError("invalid_request", "This connection is already authenticated");
+  if (mechanism !== undefined && !saslSession.begin(mechanism)) {
+    const supported = saslSession.mechanisms.join(", ");
+    throw new SentinelError("invalid_request", `Unsupported SASL mechanism. This connection supports: ${supported}`);
+  }
+  return { message: await saslSession.evaluate(message) } satisfies AuthenticateReply;
 }
 
 export async function handleCreateToken({ broker }: HandlerContext, payload: Uint8Array): Promise<Payload> {

@@ -126,7 +126,7 @@ class Bootstrap {
         this.#pool === null ? { reason: "the node is not in a cluster yet" } : this.#pool.accept(hello, stream),
     });
     try {
-      const { lock, path, isNonceValid, identity: known, standalone: alone } = this.#directory;
+      const { lock, path, isNew, identity: known, standalone: alone } = this.#directory;
       if (known !== null) await this.#verifyClusterId();
       const identity = known ?? await this.#discover();
       const { founders, clusterId, nodeId, directoryId } = identity;
@@ -143,7 +143,7 @@ class Bootstrap {
       this.#pool = pool;
       pool.setNodes(founders);
       return {
-        directory: { ...identity, lock, path, isNonceValid, ...(alone === undefined ? {} : { wasStandalone: true }) },
+        directory: { ...identity, lock, path, isNew, ...(alone === undefined ? {} : { wasStandalone: true }) },
         founders,
         peers: pool,
         peerPort: port.address,

@@ -3,7 +3,7 @@ import type { BufferPool } from "../../bytes/buffer_pool.ts";
 import { RefCount } from "../../bytes/ref_count.ts";
 import type { Connection } from "../../platform/network.ts";
 import { encodeFrameHead, type Frame, readFrame } from "../../protocols/native/wire/frame.ts";
-import { FrameDecoder, isFrameFault } from "../../protocols/native/wire/frame_decoder.ts";
+import { FrameDecoder, isFrameError } from "../../protocols/native/wire/frame_decoder.ts";
 import type { PauseAwareClock } from "./pause_aware_clock.ts";
 
 /**
@@ -55,7 +55,7 @@ export class FrameStream {
 
   /** One reference to the memory of the frame that `next` last returned. */
   get lease(): RefCount | null {
-    return this.#decoder.lease;
+    return this.#decoder.refCount;
   }
 
   /** Lifts the handshake size limit, once the peer has identified itself as a node. */
@@ -67,7 +67,7 @@ export class FrameStream {
   async next(): Promise<Frame | null> {
     while (this.#closeReason === null) {
       const body = this.#decoder.next();
-      if (isFrameFault(body)) this.close(body.fault);
+      if (isFrameError(body)) this.close(body.error);
       else if (body !== null) return readFrame(body);
       else await this.#readChunk();
     }

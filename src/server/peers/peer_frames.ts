@@ -9,7 +9,7 @@
 import { z } from "zod";
 import type { NodeId } from "../../base/ids.ts";
 import type { InitialVoter } from "../../storage/data_directory.ts";
-import { integer, text, wrong } from "../../protocols/native/wire/fields.ts";
+import { expected, integer, text } from "../../protocols/native/wire/fields.ts";
 import { type Payload, writePayload } from "../../protocols/native/wire/payload.ts";
 import { LIMITS } from "../../base/limits.ts";
 
@@ -65,7 +65,7 @@ const greeting = z.lazy(() =>
 export const helloMessage = z.lazy(() =>
   greeting.unwrap().extend({
     /** The purpose of the connection: Raft frames or RPCs. */
-    line: z.enum(["raft", "calls"], { error: wrong('"raft" or "calls"') }),
+    line: z.enum(["raft", "calls"], { error: expected('"raft" or "calls"') }),
   })
 );
 
@@ -95,7 +95,7 @@ export const identityMessage = z.lazy(() =>
     list: text,
     founding: z.object({
       clusterId: id,
-      founders: z.array(initialVoter, { error: wrong("a list of nodes") })
+      founders: z.array(initialVoter, { error: expected("a list of nodes") })
         .max(LIMITS.initialVotersMax, { error: `has more than ${LIMITS.initialVotersMax} entries` }),
     }).nullable(),
   })

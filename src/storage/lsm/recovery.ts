@@ -110,11 +110,11 @@ class LsmRecovery {
   ): Promise<{ readonly recovered: RecoveredTree; readonly report: TreeReport }> {
     const { disk, directory, identity } = this.#location;
     await this.#list();
-    const isNonceValid = !this.#names.includes(MANIFEST_FILE);
-    if (isNonceValid) mustBeUnused(directory, this.#names);
+    const isNew = !this.#names.includes(MANIFEST_FILE);
+    if (isNew) mustBeUnused(directory, this.#names);
     // A new tree's manifest comes first: with any other file a directory without it counts as damaged.
     else await this.#openPoint();
-    const loaded = await this.#load(isNonceValid);
+    const loaded = await this.#load(isNew);
     await this.#checkTables(loaded);
     const logs = await this.#openLogs(loaded);
     for (const [at, log] of logs.entries()) await this.#replay(log, at === logs.length - 1, logs[at - 1], loaded);
@@ -122,7 +122,7 @@ class LsmRecovery {
     const state = { ...loaded, lastSequence, nextFileNumber: this.#nextFileNumber(loaded) };
     const manifest = this.#manifest = new Manifest(this.#location, loaded.generation);
     await this.#storeManifest(manifest, loaded, state);
-    if (isNonceValid) await this.#openPoint();
+    if (isNew) await this.#openPoint();
     const cache = new BlockCache(this.#settings.blockCacheBytes);
     const files = new TableCache(disk);
     const versions = new VersionSet(
@@ -188,7 +188,7 @@ class LsmRecovery {
     }
   }
 
-  async #load(isNonceValid: boolean): Promise<LoadedManifest> {
+  async #load(isNew: boolean): Promise<LoadedManifest> {
     const empty = {
       flushedSequence: 0,
       lastSequence: 0,
@@ -199,7 +199,7 @@ class LsmRecovery {
       sizeBytes: 0,
       syncedBytes: 0,
     };
-    if (isNonceValid) return empty;
+    if (isNew) return empty;
     const point = this.#point;
     const trusted = point === null
       ? null

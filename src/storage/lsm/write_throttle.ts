@@ -85,7 +85,7 @@ export class WriteThrottle {
   }
 }
 
-function speed(roomBytes: number, leftMs: number | null): number {
+function speed(availableBytes: number, leftMs: number | null): number {
   if (leftMs === null || leftMs <= 0) return Infinity;
-  return Math.max(0, roomBytes) / leftMs;
+  return Math.max(0, availableBytes) / leftMs;
 }

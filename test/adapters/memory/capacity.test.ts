@@ -5,7 +5,7 @@ import { rejectsWith } from "../../conformance/disk.ts";
 
 const CHUNK_BYTES = 64 * 1024;
 
-test("memoryDisk() is full at its capacity, not below, and has room again after a removal", async () => {
+test("memoryDisk() fails writes exactly at its capacity and frees space after a removal", async () => {
   const disk = memoryDisk({ capacityBytes: 4 * CHUNK_BYTES });
   const first = await disk.open("/first", "create");
   await first.writeAt(0, [new Uint8Array(3 * CHUNK_BYTES)]);
@@ -22,7 +22,7 @@ test("memoryDisk() is full at its capacity, not below, and has room again after 
   assert.equal((await disk.space("/")).freeBytes, 2 * CHUNK_BYTES);
 });
 
-test("memoryDisk() appends without copying what is there", async () => {
+test("memoryDisk() appends without copying existing data", async () => {
   const disk = memoryDisk();
   const file = await disk.open("/log", "create");
   const slice = new Uint8Array(4096).fill(7);

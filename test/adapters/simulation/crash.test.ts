@@ -1,22 +1,22 @@
-/** What a simulated disk keeps and loses: the rules that every crash test stands on. */
+/** Verifies the durability model of the simulated disk, on which all crash tests depend. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SimulatedDisk } from "../../../adapters/simulation/disk.ts";
-import { cutShort, flipBit, misdirectSector, sectorOf } from "../../../adapters/simulation/disk_corruption.ts";
+import { flipBit, misdirectSector, sectorOf, truncateOnVolume } from "../../../adapters/simulation/disk_corruption.ts";
 import { afterPowerLoss, pendingSequences } from "../../../adapters/simulation/power_loss.ts";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import { Volume } from "../../../adapters/simulation/volume.ts";
 import type { DiskFile } from "../../../src/platform/disk.ts";
 import { pattern, rejectsWith } from "../../conformance/disk.ts";
 
-interface Scene {
+interface Fixture {
   readonly volume: Volume;
   readonly disk: SimulatedDisk;
   readonly file: DiskFile;
 }
 
 /** `/data/file` with 5,000 bytes, everything durable. */
-async function syncedFile(): Promise<Scene> {
+async function syncedFile(): Promise<Fixture> {
   const volume = new Volume();
   const disk = new SimulatedDisk(volume);
   await disk.makeDirectory("/data");
@@ -35,14 +35,14 @@ async function contentOf(volume: Volume, path: string): Promise<Uint8Array> {
   return bytes;
 }
 
-test("a power loss keeps what was synced and may lose what was not", async () => {
+test("afterPowerLoss() keeps synced data and may lose unsynced data", async () => {
   const { volume, file } = await syncedFile();
   await file.writeAt(5_000, [pattern(5_000, 5_000)]);
   assert.deepEqual(await contentOf(afterPowerLoss(volume, { kind: "all-lost" }), "/data/file"), pattern(0, 5_000));
   assert.deepEqual(await contentOf(afterPowerLoss(volume, { kind: "all-kept" }), "/data/file"), pattern(0, 10_000));
 });
 
-test("a kill keeps everything, and a power loss after it still takes what was never synced", async () => {
+test("SimulatedDisk keeps unsynced data after a kill, but a later power loss can still lose it", async () => {
   const { volume, disk, file } = await syncedFile();
   await file.writeAt(5_000, [pattern(5_000, 5_000)]);
   disk.halt();
@@ -51,7 +51,7 @@ test("a kill keeps everything, and a power loss after it still takes what was ne
   assert.equal((await contentOf(afterPowerLoss(volume.copy(), { kind: "all-lost" }), "/data/file")).length, 5_000);
 });
 
-test("a name is durable after its directory's sync, not after the file's", async () => {
+test("SimulatedDisk makes a directory entry durable only when the directory is synced", async () => {
   const { volume, disk, file } = await syncedFile();
   const second = await disk.open("/data/second", "create");
   await second.writeAt(0, [pattern(0, 10)]);
@@ -67,7 +67,7 @@ test("a name is durable after its directory's sync, not after the file's", async
   assert.deepEqual(await contentOf(afterPowerLoss(volume, { kind: "all-lost" }), "/data/second"), pattern(0, 10));
 });
 
-test("a rename is there as a whole or not at all, whatever is lost", async () => {
+test("afterPowerLoss() keeps a rename atomic", async () => {
   const { volume, disk } = await syncedFile();
   const temporary = await disk.open("/data/file.tmp", "create");
   await temporary.writeAt(0, [pattern(7, 20)]);
@@ -84,7 +84,7 @@ test("a rename is there as a whole or not at all, whatever is lost", async () =>
   assert.deepEqual([...sizes].sort((a, b) => a - b), [20, 5_000]);
 });
 
-test("one-lost takes each pending change in turn", async () => {
+test("afterPowerLoss() with one-lost drops exactly the selected change", async () => {
   const { volume, disk, file } = await syncedFile();
   for (let index = 0; index < 3; index++) await file.writeAt(5_000 + index, [pattern(5_000 + index, 1)]);
   await file.truncate(5_002);
@@ -103,7 +103,7 @@ test("one-lost takes each pending change in turn", async () => {
   assert.deepEqual(await outcome(4), [5_002, first, second, 1]);
 });
 
-test("a random loss tears writes by page and sector and never touches what was synced", async () => {
+test("afterPowerLoss() with random tears writes by page and sector and never changes synced data", async () => {
   const { volume, file } = await syncedFile();
   await file.writeAt(5_000, [pattern(5_000, 20_000)]);
   const random = new SimulatedRandom(3);
@@ -118,7 +118,7 @@ test("a random loss tears writes by page and sector and never touches what was s
   assert.ok(outcomes.size > 20, `${outcomes.size} outcomes`);
 });
 
-test("a failed sync that loses its pages lets the next one succeed and prove nothing", async () => {
+test("SimulatedDisk lets a sync succeed after a failed sync has lost the pages", async () => {
   const { volume, disk, file } = await syncedFile();
   await file.writeAt(5_000, [pattern(5_000, 100)]);
   disk.faults.add({ operation: "sync", pathPart: "file", code: "io", times: 1, effect: "lost" });
@@ -128,30 +128,30 @@ test("a failed sync that loses its pages lets the next one succeed and prove not
   assert.equal((await contentOf(afterPowerLoss(volume, { kind: "all-kept" }), "/data/file")).length, 5_000);
 });
 
-test("crashAfterEffect: the process dies right after the effect and never hears of it", async () => {
+test("crashAfterEffect kills the process after the effect and before the call returns", async () => {
   const volume = new Volume();
   const effects: string[] = [];
   const disk = new SimulatedDisk(volume, {
     crashAfterEffect: 3,
     onEffect: ({ number, operation, path }) => effects.push(`${number} ${operation} ${path}`),
   });
-  const heard: string[] = [];
+  const completed: string[] = [];
   const work = async (): Promise<void> => {
     await disk.makeDirectory("/data");
     const file = await disk.open("/data/file", "create");
-    heard.push("opened");
+    completed.push("opened");
     await file.writeAt(0, [pattern(0, 10)]);
-    heard.push("written");
+    completed.push("written");
   };
   void work();
   await disk.halted;
   await new Promise((resolve) => setTimeout(resolve, 0));
-  assert.deepEqual(heard, ["opened"]);
+  assert.deepEqual(completed, ["opened"]);
   assert.deepEqual(effects, ["1 make directory /data", "2 open /data/file", "3 write /data/file"]);
   assert.deepEqual(await contentOf(volume, "/data/file"), pattern(0, 10));
 });
 
-test("halt() frees the locks and the room of removed files that were open", async () => {
+test("halt() releases locks and the space of removed files that were still open", async () => {
   const { volume, disk, file } = await syncedFile();
   await disk.lock("/data/.lock");
   const { freeBytes } = volume;
@@ -164,7 +164,7 @@ test("halt() frees the locks and the room of removed files that were open", asyn
   await (await new SimulatedDisk(volume).lock("/data/.lock")).release();
 });
 
-test("a full disk writes what fits, and works again when there is room", async () => {
+test("SimulatedDisk writes what fits when full, and recovers once space is freed", async () => {
   const { volume, file } = await syncedFile();
   volume.capacityBytes = 3 * 4096;
   await file.writeAt(8_192, [pattern(0, 4_096)]);
@@ -177,7 +177,7 @@ test("a full disk writes what fits, and works again when there is room", async (
   await file.writeAt(4_096, [pattern(0, 8_192)]);
 });
 
-test("descriptors run out at the limit and come back with close()", async () => {
+test("SimulatedDisk enforces the open file limit, and close() frees a slot", async () => {
   const { disk, file } = await syncedFile();
   disk.faults.openFilesMax = 2;
   const second = await disk.open("/data/file", "read");
@@ -188,7 +188,7 @@ test("descriptors run out at the limit and come back with close()", async () => 
   await disk.open("/data/file", "read");
 });
 
-test("a fault fails as often as it says, and part of a failed write may be there", async () => {
+test("an injected fault fails the configured number of calls and may leave a partial write", async () => {
   const { disk, file } = await syncedFile();
   disk.faults.add({ operation: "write", pathPart: "", code: "io", times: 2, effect: "part" });
   await rejectsWith("io", file.writeAt(5_000, [pattern(0, 100)]));
@@ -199,10 +199,10 @@ test("a fault fails as often as it says, and part of a failed write may be there
   for (let round = 0; round < 3; round++) await rejectsWith("io", file.readAt(0, new Uint8Array(1)));
   disk.faults.clear();
   assert.equal(await file.readAt(0, new Uint8Array(1)), 1);
-  assert.equal(disk.faults.met.get("write io part"), 2);
+  assert.equal(disk.faults.triggered.get("write io part"), 2);
 });
 
-test("hash() tells volumes apart by content, names and what is durable, and copy() keeps it", async () => {
+test("hash() distinguishes volumes by visible and durable content, and copy() preserves it", async () => {
   const { volume, file } = await syncedFile();
   const before = volume.hash();
   assert.equal(volume.copy().hash(), before);
@@ -218,14 +218,14 @@ test("hash() tells volumes apart by content, names and what is durable, and copy
   assert.notEqual(volume.hash(), written);
 });
 
-test("damage stays inside the file and inside its volume", async () => {
+test("injected corruption does not extend the file or affect other copies of the volume", async () => {
   const { volume } = await syncedFile();
   const copy = volume.copy();
   misdirectSector(copy, { path: "/data/file", sector: 0 }, { path: "/data/file", sector: 9 });
   const bytes = await contentOf(copy, "/data/file");
   assert.equal(bytes.length, 5_000);
   assert.deepEqual(bytes.subarray(4_608), sectorOf(volume, "/data/file", 0).subarray(0, 392));
-  cutShort(copy, "/data/file", 10);
+  truncateOnVolume(copy, "/data/file", 10);
   assert.equal((await contentOf(copy, "/data/file")).length, 10);
   assert.deepEqual(await contentOf(volume, "/data/file"), pattern(0, 5_000));
 });

@@ -10,8 +10,8 @@ describeDisk("simulation in virtual time", async () => {
   const scheduler = new Scheduler();
   runLive(scheduler, immediateMacrotask);
   const timing = { cachedUs: 20, syncUs: 2_000, stallOneIn: 50, stallUs: 1_000_000 };
-  const pace = new ScheduledLatency(scheduler, new SimulatedRandom(1).stream("disk"), timing);
-  const disk = new SimulatedDisk(new Volume(), { pace, pieceBytesMax: 100_000 });
+  const latency = new ScheduledLatency(scheduler, new SimulatedRandom(1).stream("disk"), timing);
+  const disk = new SimulatedDisk(new Volume(), { latency, pieceBytesMax: 100_000 });
   await disk.makeDirectory("/data");
   return { disk, directory: "/data", [Symbol.asyncDispose]: () => Promise.resolve() };
 });

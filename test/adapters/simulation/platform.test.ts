@@ -1,4 +1,4 @@
-/** The simulated world keeps the contracts of the real ones: the same suites. */
+/** Runs the conformance suites of the real adapters against the simulated ones. */
 import { SimulatedClock } from "../../../adapters/simulation/clock.ts";
 import { immediateMacrotask } from "../../../adapters/simulation/macrotask.ts";
 import { SimulatedNetworks } from "../../../adapters/simulation/network.ts";

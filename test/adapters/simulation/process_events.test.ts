@@ -8,16 +8,16 @@ import { ScheduledLatency } from "../../../adapters/simulation/disk_latency.ts";
 import { Scheduler } from "../../../adapters/simulation/scheduler.ts";
 import { Volume } from "../../../adapters/simulation/volume.ts";
 
-/** A process, and all that it has heard. */
-function startListener(): { readonly heard: string[]; readonly parts: ReturnType<typeof startParts> } {
+/** Starts a process with pending timer, disk and network calls, and records which of them complete. */
+function startListener(): { readonly completed: string[]; readonly parts: ReturnType<typeof startParts> } {
   const parts = startParts();
-  const heard: string[] = [];
+  const completed: string[] = [];
   const { clock, disk } = parts.process;
-  clock.after(1, () => heard.push("timer"));
-  clock.after(2, () => heard.push("cancelled"))();
-  void disk.makeDirectory("/data").then(() => heard.push("disk"));
-  void parts.process.host.connect({ host: "nobody", port: 1 }).catch(() => heard.push("network"));
-  return { heard, parts };
+  clock.after(1, () => completed.push("timer"));
+  clock.after(2, () => completed.push("cancelled"))();
+  void disk.makeDirectory("/data").then(() => completed.push("disk"));
+  void parts.process.host.connect({ host: "nobody", port: 1 }).catch(() => completed.push("network"));
+  return { completed, parts };
 }
 
 function startParts() {
@@ -29,7 +29,7 @@ function startParts() {
     networks: new SimulatedNetworks(scheduler, random.stream("network")),
     hostName: "n1",
     volume: new Volume(),
-    pace: new ScheduledLatency(scheduler, random.stream("disk"), timing),
+    latency: new ScheduledLatency(scheduler, random.stream("disk"), timing),
     random,
     pieceBytesMax: Infinity,
     onEffect: () => {},
@@ -39,22 +39,22 @@ function startParts() {
 
 const runAll = (scheduler: Scheduler): Promise<boolean> => scheduler.run(immediateMacrotask, () => false);
 
-test("a stopped process hears nothing, and all of it when it goes on", async () => {
-  const { heard, parts: { scheduler, process } } = startListener();
-  process.gate.stop();
+test("ProcessEventQueue holds all events while the process is paused and delivers them on resume", async () => {
+  const { completed, parts: { scheduler, process } } = startListener();
+  process.events.stop();
   await runAll(scheduler);
-  assert.deepEqual(heard, []);
-  process.gate.goOn();
+  assert.deepEqual(completed, []);
+  process.events.resume();
   await runAll(scheduler);
-  assert.deepEqual(heard.toSorted(), ["disk", "network", "timer"]);
+  assert.deepEqual(completed.toSorted(), ["disk", "network", "timer"]);
 });
 
-test("a stopped process that is killed never hears anything", async () => {
-  const { heard, parts: { scheduler, process } } = startListener();
-  process.gate.stop();
+test("ProcessEventQueue delivers nothing if the process is killed while paused", async () => {
+  const { completed, parts: { scheduler, process } } = startListener();
+  process.events.stop();
   await runAll(scheduler);
   process.halt(0);
-  process.gate.goOn();
+  process.events.resume();
   await runAll(scheduler);
-  assert.deepEqual(heard, []);
+  assert.deepEqual(completed, []);
 });

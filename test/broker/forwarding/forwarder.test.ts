@@ -1,6 +1,6 @@
 /** What becomes of a call when nodes lose their part, stop, or do not answer. */
 import { deepEqual, equal, ok, rejects } from "node:assert/strict";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextPartition } from "node:timers/promises";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
@@ -47,7 +47,7 @@ function open(answers: (Error | { readonly value: unknown })[] = []) {
     const end = (): void => void (isOver = true);
     result.then(end, end);
     while (!isOver) {
-      await nextTurn();
+      await nextPartition();
       clock.advance(LIMITS.ownerRetryMs);
     }
     return await result;
@@ -112,8 +112,8 @@ test("a change is known here before its caller hears of it", async () => {
   const changed = calls.forward(ownedBy(2), "createTopic", ["orders", {}], ONCE).result.then(() =>
     void (isOver = true)
   );
-  while (metadata.waiting.length === 0) await nextTurn();
-  await nextTurn();
+  while (metadata.waiting.length === 0) await nextPartition();
+  await nextPartition();
   equal(isOver, false);
   metadata.waiting[0]!();
   await changed;

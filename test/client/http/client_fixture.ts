@@ -1,7 +1,7 @@
 /** A client over the real network whose timers are counted, and a broker in this process. */
 import assert from "node:assert/strict";
 import { cborCodec } from "../../../adapters/web/cbor_codec.ts";
-import { webWorld } from "../../../adapters/web/platform.ts";
+import { webPlatform } from "../../../adapters/web/platform.ts";
 import type { ClientOptions } from "../../../src/client/http/client_interface.ts";
 import { HttpClient } from "../../../src/client/http/http_client.ts";
 import { jsonCodec } from "../../../src/client/http/json_codec.ts";
@@ -28,13 +28,13 @@ export function testClient(url: string, options: ClientOptions = {}, codec = jso
   let timers = 0;
   const requests: string[] = [];
   const world: ClientPlatform = {
-    ...webWorld,
+    ...webPlatform,
     fetch(target, init) {
       requests.push(`${init.method} ${new URL(target).pathname}`);
-      return webWorld.fetch(target, init);
+      return webPlatform.fetch(target, init);
     },
     clock: {
-      ...webWorld.clock,
+      ...webPlatform.clock,
       after(delayMs, run) {
         let isPending = true;
         const end = (): void => {
@@ -42,7 +42,7 @@ export function testClient(url: string, options: ClientOptions = {}, codec = jso
           isPending = false;
         };
         timers += 1;
-        const cancel = webWorld.clock.after(delayMs, () => {
+        const cancel = webPlatform.clock.after(delayMs, () => {
           end();
           run();
         });

@@ -1,7 +1,7 @@
 /** Pauses, time-outs and signals, by a clock that a test moves. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { webWorld } from "../../../adapters/web/platform.ts";
+import { webPlatform } from "../../../adapters/web/platform.ts";
 import { ClientError } from "../../../src/client/http/client_error.ts";
 import type { ClientOptions } from "../../../src/client/http/client_interface.ts";
 import { HttpClient } from "../../../src/client/http/http_client.ts";
@@ -20,7 +20,7 @@ function scripted(answers: Answer[], options: ClientOptions = {}, nodes = "http:
     jsonCodec,
     {
       clock,
-      random: webWorld.random,
+      random: webPlatform.random,
       fetch: (url, init) => {
         urls.push(url);
         return (answers.shift() ?? silent)(init);

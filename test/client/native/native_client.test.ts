@@ -4,7 +4,7 @@ import { connectNative } from "../../../src/client/native/native_client.ts";
 import { NativeSession } from "../../../src/protocols/native/native_session.ts";
 import { encodeFrame, readFrame } from "../../../src/protocols/native/wire/frame.ts";
 import { encodeCbor } from "../../../src/cbor/encode_cbor.ts";
-import { FrameDecoder, isFrameFault } from "../../../src/protocols/native/wire/frame_decoder.ts";
+import { FrameDecoder, isFrameError } from "../../../src/protocols/native/wire/frame_decoder.ts";
 import type { Connection } from "../../../src/platform/network.ts";
 import { BinaryListener } from "../../../src/server/binary_listener.ts";
 import { currentPlatform } from "../../adapters/current.ts";
@@ -107,7 +107,7 @@ async function openStub(answer: (type: number, correlationId: number) => Uint8Ar
     const decoder = new FrameDecoder({ bodyBytesMax: 1_000_000 });
     for (let chunk = await connection.read(); chunk !== null; chunk = await connection.read()) {
       decoder.push(chunk);
-      for (let body = decoder.next(); body !== null && !isFrameFault(body); body = decoder.next()) {
+      for (let body = decoder.next(); body !== null && !isFrameError(body); body = decoder.next()) {
         const { type, correlationId } = readFrame(body);
         const slices = type === 0x5301
           ? encodeFrame(0x5381, correlationId, encodeCbor(hello))

@@ -64,7 +64,7 @@ for (
     }
     await sender.finish().catch(() => {});
     const { failure } = sender;
-    deepEqual([failure?.refused?.line, failure?.next.line, failure?.isDoubtful], [150, 150, false]);
+    deepEqual([failure?.rejected?.line, failure?.next.line, failure?.isAmbiguous], [150, 150, false]);
     equal(sender.acknowledged, 149);
     const values = (await stored(client, partitions)).flat().sort((left, right) => left - right);
     deepEqual(values, Array.from({ length: 149 }, (_, index) => index + 1));
@@ -75,7 +75,7 @@ for (
     const proxy = await openCuttingProxy(network, opened.address, { cutsMax: 8, answers: 5 });
     const said: string[] = [];
     const client = await connectNative(network, clock, proxy.address, {
-      lasting: { onLost: () => void said.push("lost"), onBack: () => void said.push("back") },
+      reconnect: { onLost: () => void said.push("lost"), onBack: () => void said.push("back") },
     });
     const sender = await RecordSender.open(client, clock, { topic: "t", isStream: true });
     for (let index = 1; index <= COUNT; index++) {

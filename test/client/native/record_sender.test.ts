@@ -7,8 +7,8 @@ import { currentPlatform } from "../../adapters/current.ts";
 
 test("RecordSender tells the lowest offset, also when a later request is answered first", async () => {
   const answers: (() => void)[] = [];
-  const client: Pick<NativeClient, "describeTopic" | "produceBatch" | "hasImmutableRecords"> = {
-    hasImmutableRecords: false,
+  const client: Pick<NativeClient, "describeTopic" | "produceBatch" | "reconnects"> = {
+    reconnects: false,
     describeTopic: () => Promise.reject(new SentinelError("unknown_topic", "there is no topic t")),
     produceBatch: (_, { recordCount: count }) =>
       new Promise((resolve) => {

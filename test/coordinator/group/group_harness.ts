@@ -41,7 +41,7 @@ export interface JoinOptions {
 
 const WALL_MS = 1_700_000_000_000;
 
-export class RaftDriver {
+export class GroupHarness {
   group: ClassicGroup;
   readonly settings: GroupSettings;
   readonly records: GroupRecord[] = [];

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readAssignment } from "../../../src/coordinator/group/consumer_protocol.ts";
 import type { GroupAnswer, JoinResult, SyncResult, TopicPartition } from "../../../src/coordinator/group/types.ts";
 import { SeededRandom } from "../../seeded_random.ts";
-import { GROUP_SETTINGS, RaftDriver } from "./group_harness.ts";
+import { GROUP_SETTINGS, GroupHarness } from "./group_harness.ts";
 
 const PARTITIONS: readonly TopicPartition[] = [0, 1, 2, 3, 4].map((partition) => ({ topic: "t", partition }));
 const SESSION_MS = 10_000;
@@ -29,7 +29,7 @@ interface Commit {
 }
 
 export class RandomMembers {
-  readonly #driver = new RaftDriver({ ...GROUP_SETTINGS, groupMaxSize: 8 });
+  readonly #driver = new GroupHarness({ ...GROUP_SETTINGS, groupMaxSize: 8 });
   readonly #random: SeededRandom;
   readonly #members: Member[];
   readonly #asked = new Map<number, (answer: GroupAnswer) => void>();

@@ -2,7 +2,7 @@
  * I36, I44: corrupts synced bytes of an LSM store by flipping bits, truncating files and swapping files. The corruption
  * must either be harmless or be reported with the file name. It must never be served or truncated.
  */
-import { cutShort, flipBit, overwrite } from "../../../adapters/simulation/disk_corruption.ts";
+import { flipBit, overwrite, truncateOnVolume } from "../../../adapters/simulation/disk_corruption.ts";
 import { afterPowerLoss } from "../../../adapters/simulation/power_loss.ts";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { Volume } from "../../../adapters/simulation/volume.ts";
@@ -89,7 +89,7 @@ function corruptFiles(
   // Do not truncate the recovery point, which could destroy both of its slots.
   if (kind === 1 && !path.endsWith("recovery-point")) {
     const keptBytes = random.below(sizeBytes);
-    cutShort(volume, path, keptBytes);
+    truncateOnVolume(volume, path, keptBytes);
     return { what: `${path} truncated to ${keptBytes} of ${sizeBytes} bytes`, names: [nameOf(path)] };
   }
   const position = path.endsWith("recovery-point")

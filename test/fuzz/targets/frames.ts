@@ -1,6 +1,6 @@
 /** The frame decoder: a stream cut anywhere gives the same frames or the same fault, and holds no more than came. */
 import assert from "node:assert/strict";
-import { FrameDecoder, isFrameFault } from "../../../src/protocols/native/wire/frame_decoder.ts";
+import { FrameDecoder, isFrameError } from "../../../src/protocols/native/wire/frame_decoder.ts";
 import { encodeFrame, readFrame } from "../../../src/protocols/native/wire/frame.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
 import { mutate, randomBytes } from "../mutation.ts";
@@ -21,7 +21,7 @@ function decodeInPieces(stream: Uint8Array, chunkBytes: number): Decoded {
   for (let at = 0; at < stream.length; at += chunkBytes) {
     decoder.push(stream.subarray(at, at + chunkBytes));
     for (let next = decoder.next(); next !== null; next = decoder.next()) {
-      if (isFrameFault(next)) return { bodies, fault: next.fault };
+      if (isFrameError(next)) return { bodies, fault: next.error };
       readFrame(next);
       bodies.push(next);
     }

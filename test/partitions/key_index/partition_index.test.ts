@@ -68,8 +68,8 @@ test("a lookup that waits too long fails with how far the index has come", async
   const clock = new ManualClock();
   const replica = new TableReplica();
   replica.put([record("a", "1")]);
-  let goOn = (): void => {};
-  replica.beforeRead = () => new Promise<void>((resolve) => goOn = resolve);
+  let resume = (): void => {};
+  replica.beforeRead = () => new Promise<void>((resolve) => resume = resolve);
   const { find, index } = indexOver(replica, memoryStore(), clock);
   index.start();
   const late = find("a", 50);
@@ -83,7 +83,7 @@ test("a lookup that waits too long fails with how far the index has come", async
   });
   await assert.rejects(find("a", 0), isCode("key_index_behind"));
   replica.beforeRead = null;
-  goOn();
+  resume();
   assert.equal((await patient).record!.offset, 0);
   assert.equal((await find("a", 0)).record!.offset, 0);
   assert.equal(clock.pending, 0);

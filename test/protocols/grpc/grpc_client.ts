@@ -1,4 +1,4 @@
-/** Calls of the service `sentinel.Sentinel` over a real socket, by the runtime's own HTTP/2. */
+/** A client for `sentinel.Sentinel` that uses a real socket and the runtime's HTTP/2 implementation. */
 import { connect } from "node:http2";
 import { concatBytes } from "../../../src/bytes/concat.ts";
 import { readUint32 } from "../../../src/protocols/grpc/http2/http2_frame.ts";
@@ -17,7 +17,9 @@ const PREFIX_BYTES = 5;
 
 export const METHODS = SENTINEL_FILE.service.methods;
 
-/** The replies of one call, on a connection of its own to `host:port`. Throws `status N: text` unless it ends with OK. */
+/**
+ * Makes one call on a new connection to `host:port` and yields its replies. Throws `status N: text` unless it is OK.
+ */
 export async function* callGrpc<Request extends FieldTable, Reply extends FieldTable>(
   address: string,
   method: { readonly request: MessageType<Request>; readonly reply: MessageType<Reply> },
@@ -25,7 +27,7 @@ export async function* callGrpc<Request extends FieldTable, Reply extends FieldT
   metadata: Readonly<Record<string, string>> = {},
 ): AsyncGenerator<Message<Reply>, undefined> {
   const [name] = Object.entries<unknown>(METHODS).find(([, each]) => each === method)!;
-  // The stream fails with it.
+  // A session error also fails the stream, where it is reported.
   const session = connect(`http://${address}`).on("error", () => {});
   try {
     const stream = session.request({
@@ -35,8 +37,8 @@ export async function* callGrpc<Request extends FieldTable, Reply extends FieldT
       te: "trailers",
       ...metadata,
     });
-    const told: Record<string, string> = {};
-    for (const event of ["response", "trailers"]) stream.on(event, (fields) => Object.assign(told, fields));
+    const received: Record<string, string> = {};
+    for (const event of ["response", "trailers"]) stream.on(event, (fields) => Object.assign(received, fields));
     const body = messageBytes(method.request, request);
     stream.end(concatBytes([Uint8Array.of(0, ...uint32(body.length)), body]));
     let left: Uint8Array = new Uint8Array(0);
@@ -50,7 +52,9 @@ export async function* callGrpc<Request extends FieldTable, Reply extends FieldT
         yield reply;
       }
     }
-    if (told["grpc-status"] !== "0") throw new Error(`status ${told["grpc-status"]}: ${told["grpc-message"]}`);
+    if (received["grpc-status"] !== "0") {
+      throw new Error(`status ${received["grpc-status"]}: ${received["grpc-message"]}`);
+    }
   } finally {
     session.destroy();
   }

@@ -1,4 +1,4 @@
-/** A gRPC session over a fake broker, and a client that speaks to it frame by frame. */
+/** A gRPC session over a fake broker, with a frame-level client. */
 import type { BrokerApi } from "../../../src/broker/broker_api.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { concatBytes } from "../../../src/bytes/concat.ts";
@@ -24,19 +24,19 @@ export const SENTINEL = "/sentinel.Sentinel/";
 
 export interface CallOptions {
   readonly metadata?: readonly HeaderField[];
-  /** The request as bytes behind its prefix, in place of a message. */
+  /** Raw length-prefixed bytes to send instead of a message. */
   readonly body?: Uint8Array;
-  /** The request's stream stays open. */
+  /** Leaves the request stream open. */
   readonly isOpen?: boolean;
 }
 
-/** Lets everything run that waits for nothing but its turn. */
+/** Yields to the event loop so that pending callbacks run. */
 export async function turns(count = 5): Promise<void> {
   for (let turn = 0; turn < count; turn++) await new Promise((resolve) => setTimeout(resolve, 0));
 }
 
 export interface GrpcOptions extends FakeBrokerOptions {
-  /** What the session uses in place of the fake broker. */
+  /** A broker for the session to use instead of the fake one. */
   readonly view?: BrokerApi;
 }
 
@@ -44,7 +44,7 @@ export function openGrpc(options: GrpcOptions = {}, settings: Iterable<number> =
   const clock = new ManualClock();
   const broker = new FakeBroker({ nowMs: () => clock.nowMs(), ...options });
   const frames = new ServerFrames();
-  const faults: string[] = [];
+  const protocolErrors: string[] = [];
   const bugs: unknown[] = [];
   const memory = { isFull: false, heldBytes: 0, wake: (): void => {} };
   const session = new GrpcSession({
@@ -62,10 +62,10 @@ export function openGrpc(options: GrpcOptions = {}, settings: Iterable<number> =
       untilRoom: () => new Promise((resolve) => memory.wake = resolve),
     },
     onOutput: () => {},
-    onProtocolError: (detail) => void faults.push(detail),
+    onProtocolError: (detail) => void protocolErrors.push(detail),
   });
-  /** What the server says next. */
-  const answers = async (): Promise<string[]> => {
+  /** Collects the server's pending frames. */
+  const drain = async (): Promise<string[]> => {
     const before = frames.lines.length;
     await turns();
     for (let slices = session.take(65_536); slices.length > 0; slices = session.take(65_536)) {
@@ -76,11 +76,11 @@ export function openGrpc(options: GrpcOptions = {}, settings: Iterable<number> =
   };
   const send = async (...parts: Uint8Array[]): Promise<string[]> => {
     session.receive(concatBytes(parts));
-    return await answers();
+    return await drain();
   };
   let streamId = -1;
-  /** Begins a call, and returns what the server says to it. */
-  const begin = async (path: string, request: Uint8Array, more: CallOptions = {}): Promise<string[]> => {
+  /** Starts a call and returns the frames that the server sends in response. */
+  const startCall = async (path: string, request: Uint8Array, more: CallOptions = {}): Promise<string[]> => {
     streamId += 2;
     const flags = more.isOpen === true ? 0 : FLAGS.endStream;
     return await send(
@@ -88,7 +88,7 @@ export function openGrpc(options: GrpcOptions = {}, settings: Iterable<number> =
       frame("data", flags, streamId, more.body ?? framed(request)),
     );
   };
-  /** The messages that came on a stream. */
+  /** Decodes the messages received on a stream. */
   const messages = <Fields extends FieldTable>(type: MessageType<Fields>, id = streamId): Message<Fields>[] => {
     const bytes = concatBytes([new Uint8Array(0), ...frames.data.get(id) ?? []]);
     const found: Message<Fields>[] = [];
@@ -101,14 +101,14 @@ export function openGrpc(options: GrpcOptions = {}, settings: Iterable<number> =
     }
     return found;
   };
-  /** A whole call: its messages, and its status as `CODE text`. */
+  /** Runs a call and returns its messages and its status as `CODE text`. */
   const call = async <Request extends FieldTable, Reply extends FieldTable>(
     path: string,
     types: { readonly request: MessageType<Request>; readonly reply: MessageType<Reply> },
     request: MessageInput<Request>,
     more: CallOptions = {},
   ): Promise<{ replies: Message<Reply>[]; status: string }> => {
-    await begin(path, messageBytes(types.request, request), more);
+    await startCall(path, messageBytes(types.request, request), more);
     return { replies: messages(types.reply), status: statusIn(frames.lines, streamId) };
   };
   session.receive(greeting(settings));
@@ -118,19 +118,19 @@ export function openGrpc(options: GrpcOptions = {}, settings: Iterable<number> =
     broker,
     clock,
     frames,
-    faults,
+    protocolErrors,
     bugs,
     memory,
-    answers,
+    drain,
     send,
-    begin,
+    startCall,
     call,
     messages,
     lastId: () => streamId,
   };
 }
 
-/** `grpc-status` and `grpc-message` of the stream's trailers. */
+/** Returns the `grpc-status` and `grpc-message` of the stream's trailers. */
 export function statusIn(lines: readonly string[], streamId: number): string {
   const trailers = lines.find((line) => line.startsWith(`headers ${streamId} END`)) ?? "";
   const status = / grpc-status=(\d+)/.exec(trailers)?.[1] ?? "no status";

@@ -30,7 +30,7 @@ function open(options = {}, settings: Iterable<number> = []) {
   };
 }
 
-test("Produce answers with the first offset and the time, and Consume gives every field back", async () => {
+test("Produce returns the base offset and timestamp, and Consume returns every record field", async () => {
   const { produce, consume, clock } = open();
   const nowNs = BigInt(clock.nowMs()) * MS;
   const first = await produce({
@@ -53,33 +53,33 @@ test("Produce answers with the first offset and the time, and Consume gives ever
   ]);
 });
 
-test("Produce passes the caller's acks on, and none by default", async () => {
+test("Produce passes acks to the broker and rejects an unknown value", async () => {
   const { produce, broker } = open();
   for (const acks of [0, 1, 2]) await produce({ topic: "t", records: [{}], acks });
   deepEqual(broker.produceCalls.map((call) => call.acks), ["none", "leader", "all"]);
-  equal((await produce({ topic: "t", records: [{}], acks: 3 })).status, "3 acks 3 is none of 0, 1 and 2");
+  equal((await produce({ topic: "t", records: [{}], acks: 3 })).status, "3 acks must be 0, 1 or 2, got 3");
 });
 
-test("Produce without records answers with the next offset", async () => {
+test("Produce without records returns the next offset", async () => {
   const { produce } = open();
   deepEqual((await produce({ topic: "t" })).replies[0]?.base_offset, 0n);
   await produce({ topic: "t", records: [{}, {}] });
   deepEqual((await produce({ topic: "t", partition: -1 })).replies[0]?.base_offset, 2n);
 });
 
-test("Produce refuses what is wrong with the seed's codes and texts, and leaves no topic behind", async () => {
+test("Produce rejects invalid requests with the expected status and does not create the topic", async () => {
   const { produce, broker } = open();
   equal((await produce({ records: [{}] })).status, "3 topic is required");
   equal((await produce({ topic: "t", partition: -2 })).status, "3 partition -2 does not exist");
   equal((await produce({ topic: "t", partition: 7 })).status, "3 partition 7 does not exist");
   deepEqual(broker.topicNames(), []);
-  broker.produceFault = new SentinelError("storage_error", "the disk is full");
+  broker.produceError = new SentinelError("storage_error", "the disk is full");
   equal((await produce({ topic: "t", records: [{}] })).status, "13 failed to write: the disk is full");
   const closed = open({ autoCreate: false });
   equal((await closed.produce({ topic: "grün", records: [{}] })).status, "5 topic grün not found");
 });
 
-test("Consume begins where it is asked to, and ends at the log's end", async () => {
+test("Consume starts at the requested offset and stops at the end of the log", async () => {
   const { produce, consume, broker } = open();
   await produce({ topic: "t", records: ["a", "b", "c", "d"].map((value) => ({ value: bytes(value) })) });
   const values = async (offset: bigint) =>
@@ -98,123 +98,127 @@ test("Consume begins where it is asked to, and ends at the log's end", async () 
   equal((await consume({ topic: "x" })).status, "5 topic x not found");
   equal((await consume({ topic: "t", partition: 1 })).status, "3 partition 1 does not exist");
   equal((await consume({ topic: "t", partition: -1 })).status, "3 partition -1 does not exist");
-  equal((await consume({ topic: "t", offset: -2n })).status, "3 offset -2 is below -1");
+  equal((await consume({ topic: "t", offset: -2n })).status, "3 offset must be -1 or greater, got -2");
 });
 
-test("Consume follows when the metadata asks for it, until its caller leaves", async () => {
-  const { produce, begin, broker, answers, messages, session, send, memory } = open();
+test("Consume with sentinel-follow streams new records until the client cancels", async () => {
+  const { produce, startCall, broker, drain, messages, session, send, memory } = open();
   await produce({ topic: "t", records: [{ value: bytes("old") }] });
-  const opened = await begin(`${SENTINEL}Consume`, messageBytes(CONSUME_REQUEST, { topic: "t", offset: -1n }), FOLLOW);
+  const opened = await startCall(
+    `${SENTINEL}Consume`,
+    messageBytes(CONSUME_REQUEST, { topic: "t", offset: -1n }),
+    FOLLOW,
+  );
   deepEqual(opened, ["headers 3 :status=200 content-type=application/grpc grpc-accept-encoding=identity,gzip"]);
   equal(broker.waits, 1);
   broker.append("t", 0, buildRecordBatch([{ key: null, value: bytes("new"), headers: [] }], { nowMs: 1 }));
-  await answers();
+  await drain();
   deepEqual(messages(RECORD).map((record) => text(record.value)), ["new"]);
   equal(broker.waits, 1);
   deepEqual(await send(frame("reset", 0, 3, uint32(8))), []);
   deepEqual([broker.waits, session.callCount, memory.heldBytes], [0, 0, 0]);
 });
 
-test("A call ends at its deadline, and the wait behind it, too", async () => {
-  const { begin, broker, clock, answers, frames, lastId } = open();
+test("GrpcSession ends a call at its deadline and cancels its fetch", async () => {
+  const { startCall, broker, clock, drain, frames, lastId } = open();
   await broker.createTopic("t");
   const metadata = [...FOLLOW.metadata, ["grpc-timeout", "500m"]] as const;
-  await begin(`${SENTINEL}Consume`, messageBytes(CONSUME_REQUEST, { topic: "t" }), { metadata });
+  await startCall(`${SENTINEL}Consume`, messageBytes(CONSUME_REQUEST, { topic: "t" }), { metadata });
   clock.advance(499);
-  deepEqual(await answers(), []);
+  deepEqual(await drain(), []);
   clock.advance(1);
-  await answers();
+  await drain();
   equal(statusIn(frames.lines, lastId()), "4 deadline exceeded");
   equal(broker.waits, 0);
 });
 
-test("A stop ends open streams with UNAVAILABLE, and lets requests in work finish", async () => {
-  const { begin, broker, session, answers, frames } = open();
+test("GrpcSession shutdown ends streams with UNAVAILABLE and lets in-flight calls finish", async () => {
+  const { startCall, broker, session, drain, frames } = open();
   await broker.createTopic("t");
   let release = (): void => {};
   broker.produceGate = new Promise((resolve) => release = resolve);
-  await begin(`${SENTINEL}Consume`, messageBytes(CONSUME_REQUEST, { topic: "t" }), FOLLOW);
-  await begin("/grpc.health.v1.Health/Watch", new Uint8Array(0));
-  await begin(`${SENTINEL}Produce`, messageBytes(PRODUCE_REQUEST, { topic: "t", records: [{}] }));
+  await startCall(`${SENTINEL}Consume`, messageBytes(CONSUME_REQUEST, { topic: "t" }), FOLLOW);
+  await startCall("/grpc.health.v1.Health/Watch", new Uint8Array(0));
+  await startCall(`${SENTINEL}Produce`, messageBytes(PRODUCE_REQUEST, { topic: "t", records: [{}] }));
   session.finish();
-  await answers();
+  await drain();
   deepEqual([1, 3, 5].map((id) => statusIn(frames.lines, id)), [
-    "14 the broker is stopping",
-    "14 the broker is stopping",
+    "14 the broker is shutting down",
+    "14 the broker is shutting down",
     "no status",
   ]);
   equal(session.isOver, false);
   release();
-  await answers();
+  await drain();
   equal(statusIn(frames.lines, 5), "0");
   equal(session.isOver, true);
 });
 
-test("A broker that ends all waits ends those who follow, before their connection is told", async () => {
+test("Consume ends a following stream when the broker cancels waits, before the session shuts down", async () => {
   await using opened = await openBroker();
   await opened.broker.createTopic("t");
-  const { begin, answers, frames } = open({ view: opened.broker });
-  await begin(`${SENTINEL}Consume`, messageBytes(CONSUME_REQUEST, { topic: "t" }), FOLLOW);
+  const { startCall, drain, frames } = open({ view: opened.broker });
+  await startCall(`${SENTINEL}Consume`, messageBytes(CONSUME_REQUEST, { topic: "t" }), FOLLOW);
   opened.broker.endWaits();
-  await answers();
-  equal(statusIn(frames.lines, 1), "14 the broker is stopping");
+  await drain();
+  equal(statusIn(frames.lines, 1), "14 the broker is shutting down");
 });
 
-test("FetchMetadata names nodes, topics in order, and those that do not exist", async () => {
+test("FetchMetadata returns brokers and sorted topics, with an error for unknown topics", async () => {
   const { call, broker } = open({ partitions: 2 });
   await broker.createTopic("b");
   await broker.createTopic("a");
-  const ask = (topics: string[]) => call(`${SENTINEL}FetchMetadata`, FetchMetadata, { topics });
-  const all = (await ask([])).replies[0]!;
+  const fetchMetadata = (topics: string[]) => call(`${SENTINEL}FetchMetadata`, FetchMetadata, { topics });
+  const all = (await fetchMetadata([])).replies[0]!;
   deepEqual([all.controller_id, all.brokers], [1, [{ id: 1, host: "127.0.0.1", port: 9092 }]]);
   deepEqual(all.topics.map(({ name, partitions }) => [name, partitions.length]), [["a", 2], ["b", 2]]);
   deepEqual(all.topics[0]!.partitions[1], { partition_id: 1, leader: 1, replicas: [1], isr: [1], error: undefined });
-  const some = (await ask(["x", "a", "x"])).replies[0]!;
+  const some = (await fetchMetadata(["x", "a", "x"])).replies[0]!;
   deepEqual(some.topics.map(({ name, error }) => [name, error]), [
     ["a", undefined],
     ["x", { code: 3, message: "topic x not found" }],
   ]);
 });
 
-test("Health and reflection answer", async () => {
-  const { call, begin, messages, broker } = open();
+test("Health reports the serving status, and reflection lists the services", async () => {
+  const { call, startCall, messages, broker } = open();
   const { Check } = HEALTH_FILE.service.methods;
   const check = (service: string) => call("/grpc.health.v1.Health/Check", Check, { service });
   deepEqual(await check("sentinel.Sentinel"), { replies: [{ status: 1 }], status: "0" });
   broker.isReady = false;
   deepEqual((await check("")).replies, [{ status: 2 }]);
-  equal((await check("x")).status, "5 service x is not known");
+  equal((await check("x")).status, "5 unknown service x");
   for (const version of ["v1", "v1alpha"]) {
     const path = `/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`;
-    await begin(path, messageBytes(REFLECTION_REQUEST, { list_services: "" }));
+    await startCall(path, messageBytes(REFLECTION_REQUEST, { list_services: "" }));
     deepEqual(messages(REFLECTION_RESPONSE)[0]?.list_services_response?.service.map(({ name }) => name), [
       "sentinel.Sentinel",
       "grpc.health.v1.Health",
       "grpc.reflection.v1.ServerReflection",
       "grpc.reflection.v1alpha.ServerReflection",
     ]);
-    await begin(path, messageBytes(REFLECTION_REQUEST, { file_containing_symbol: "x" }));
-    deepEqual(messages(REFLECTION_RESPONSE)[0]?.error_response, { error_code: 5, error_message: "x is not known" });
+    await startCall(path, messageBytes(REFLECTION_REQUEST, { file_containing_symbol: "x" }));
+    deepEqual(messages(REFLECTION_RESPONSE)[0]?.error_response, { error_code: 5, error_message: "x not found" });
   }
 });
 
-test("Health takes only small messages, compressed or not: anybody may call it", async () => {
-  const { begin, frames, lastId, answers } = open();
+test("Health, which is unauthenticated, accepts only small messages, compressed or not", async () => {
+  const { startCall, frames, lastId, drain } = open();
   for (const [more, status] of [[-1, /^5 /], [0, /^5 /], [1, /^8 /]] as const) {
     const service = "x".repeat(LIMITS.grpcOpenMessageBytesMax - 3 + more);
     const message = messageBytes(HEALTH_FILE.service.methods.Check.request, { service });
     const packed = gzipSync(message);
     for (const body of [framed(message), Uint8Array.of(1, ...uint32(packed.length), ...packed)]) {
-      await begin("/grpc.health.v1.Health/Check", message, { body, metadata: [["grpc-encoding", "gzip"]] });
-      while (statusIn(frames.lines, lastId()) === "no status") await answers();
+      await startCall("/grpc.health.v1.Health/Check", message, { body, metadata: [["grpc-encoding", "gzip"]] });
+      while (statusIn(frames.lines, lastId()) === "no status") await drain();
       match(statusIn(frames.lines, lastId()), status);
     }
   }
 });
 
-test("A compressed message counts with its opened size, and needs room", async () => {
+test("GrpcSession counts a compressed message at its decompressed size and rejects it if memory is full", async () => {
   for (const isFull of [false, true]) {
-    const { session, broker, memory, frames, answers, begin } = open();
+    const { session, broker, memory, frames, drain, startCall } = open();
     const produceRecords = broker.produceRecords.bind(broker);
     let heldBytes = 0;
     broker.produceRecords = (...args) => {
@@ -225,15 +229,15 @@ test("A compressed message counts with its opened size, and needs room", async (
     const packed = gzipSync(message);
     const body = Uint8Array.of(1, ...uint32(packed.length), ...packed);
     memory.isFull = isFull;
-    await begin(`${SENTINEL}Produce`, message, { body, metadata: [["grpc-encoding", "gzip"]] });
-    while (statusIn(frames.lines, 1) === "no status") await answers();
-    match(statusIn(frames.lines, 1), isFull ? /memory for requests is full/ : /^0$/);
+    await startCall(`${SENTINEL}Produce`, message, { body, metadata: [["grpc-encoding", "gzip"]] });
+    while (statusIn(frames.lines, 1) === "no status") await drain();
+    match(statusIn(frames.lines, 1), isFull ? /request memory limit reached/ : /^0$/);
     equal(heldBytes > message.length, !isFull);
     equal(session.heldBytes, 0);
   }
 });
 
-test("The headers of a request that is no gRPC count until it ends", async () => {
+test("GrpcSession counts the headers of a non-gRPC request until it ends", async () => {
   const { send, memory } = open();
   await send(
     headers(1, [[":method", "POST"], [":scheme", "http"], [":path", "/"], ...Array(50).fill(["x", "y".repeat(100)])]),
@@ -243,87 +247,87 @@ test("The headers of a request that is no gRPC count until it ends", async () =>
   equal(memory.heldBytes, 0);
 });
 
-test("Requests that wait in a stream are few, and count as held", async () => {
+test("GrpcSession limits a stream's queued messages and counts their memory", async () => {
   const message = messageBytes(REFLECTION_REQUEST, { host: "x".repeat(200) });
-  for (const [more, status] of [[-1, /^no status/], [0, /^no status/], [1, /wait for their answers/]] as const) {
-    // The client's window is zero: it takes no answer.
-    const { begin, frames, memory, session, answers } = open({}, [0, 4, ...uint32(0)]);
+  for (const [more, status] of [[-1, /^no status/], [0, /^no status/], [1, /waiting for a response/]] as const) {
+    // The client's window is zero, so no response can be sent.
+    const { startCall, frames, memory, session, drain } = open({}, [0, 4, ...uint32(0)]);
     const count = LIMITS.grpcWaitingMessagesMax + more;
     const body = concatBytes(Array(count).fill(framed(message)));
-    await begin("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", message, { body, isOpen: true });
+    await startCall("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", message, { body, isOpen: true });
     match(statusIn(frames.lines, 1), status);
     equal(memory.heldBytes > count * message.length, more <= 0);
     session.close();
-    await answers();
+    await drain();
     equal(session.heldBytes, 0);
   }
 });
 
-test("Messages may come compressed with gzip, and no other way", async () => {
-  const { begin, broker, frames, lastId, answers } = open();
-  /** It is opened in another thread. */
+test("GrpcSession accepts gzip and rejects other message encodings", async () => {
+  const { startCall, broker, frames, lastId, drain } = open();
+  /** Polls for the status, because decompression runs on another thread. */
   const status = async (): Promise<string> => {
-    while (statusIn(frames.lines, lastId()) === "no status") await answers();
+    while (statusIn(frames.lines, lastId()) === "no status") await drain();
     return statusIn(frames.lines, lastId());
   };
   const plain = messageBytes(PRODUCE_REQUEST, { topic: "t", records: [{ value: new Uint8Array(5_000) }] });
   const body = framed(gzipSync(plain), 1);
-  await begin(`${SENTINEL}Produce`, plain, { body, metadata: [["grpc-encoding", "gzip"]] });
+  await startCall(`${SENTINEL}Produce`, plain, { body, metadata: [["grpc-encoding", "gzip"]] });
   equal(await status(), "0");
   equal(broker.counters.recordsProduced, 1);
-  await begin(`${SENTINEL}Produce`, plain, { body, metadata: [["grpc-encoding", "snappy"]] });
+  await startCall(`${SENTINEL}Produce`, plain, { body, metadata: [["grpc-encoding", "snappy"]] });
   match(await status(), /^12 .*snappy/);
   const bomb = framed(gzipSync(new Uint8Array(LIMITS.grpcMessageBytesMax + 1)), 1);
-  await begin(`${SENTINEL}Produce`, plain, { body: bomb, metadata: [["grpc-encoding", "gzip"]] });
+  await startCall(`${SENTINEL}Produce`, plain, { body: bomb, metadata: [["grpc-encoding", "gzip"]] });
   match(await status(), /^8 /);
 });
 
-test("An unknown call is refused with a status that says why", async () => {
-  const { begin, send, frames, lastId, bugs } = open();
+test("GrpcSession rejects an invalid call with a descriptive status", async () => {
+  const { startCall, send, frames, lastId, bugs } = open();
   const status = async (path: string, body: Uint8Array): Promise<string> => {
-    await begin(path, new Uint8Array(0), { body });
+    await startCall(path, new Uint8Array(0), { body });
     return statusIn(frames.lines, lastId());
   };
   equal(await status(`${SENTINEL}Nope`, framed(new Uint8Array(0))), `12 unknown method ${SENTINEL}Nope`);
   match(await status(`${SENTINEL}Produce`, framed(Uint8Array.of(255, 255))), /^3 ProduceRequest: /);
-  equal(await status(`${SENTINEL}Produce`, new Uint8Array(0)), "3 there is no message");
-  equal(await status(`${SENTINEL}Produce`, framed(new Uint8Array(9)).subarray(0, 9)), "3 a message is cut off");
-  equal(await status(`${SENTINEL}Produce`, framed(new Uint8Array(0), 2)), "3 a message begins with the flag 2");
+  equal(await status(`${SENTINEL}Produce`, new Uint8Array(0)), "3 missing request message");
+  equal(await status(`${SENTINEL}Produce`, framed(new Uint8Array(9)).subarray(0, 9)), "3 truncated request message");
+  equal(await status(`${SENTINEL}Produce`, framed(new Uint8Array(0), 2)), "3 invalid compressed flag 2");
   const limit = LIMITS.grpcMessageBytesMax;
   const tooLarge = Uint8Array.from([0, ...uint32(limit + 1)]);
   equal(
     await status(`${SENTINEL}Produce`, tooLarge),
-    `8 a message of ${limit + 1} bytes is above the limit of ${limit}`,
+    `8 message of ${limit + 1} bytes exceeds the limit of ${limit}`,
   );
   const id = lastId() + 2;
   const long = headers(id, requestFields(`${SENTINEL}Produce`, [["x", "y".repeat(16_100)]]));
   await send(long, frame("data", 1, id, framed(new Uint8Array(0))));
-  match(statusIn(frames.lines, id), /^8 metadata of \d+ bytes is above the limit of 16384/);
+  match(statusIn(frames.lines, id), /^8 metadata of \d+ bytes exceeds the limit of 16384/);
   deepEqual(await send(headers(id + 2, [[":method", "GET"], [":scheme", "http"], [":path", "/"]], 5)), [
     `headers ${id + 2} :status=415 content-type=text/plain`,
-    `data ${id + 2} 95`,
+    `data ${id + 2} 89`,
     `data ${id + 2} END 0`,
   ]);
   deepEqual(bugs, []);
 });
 
-test("A large message is let in step by step, while there is room", async () => {
-  const { begin, send, memory, answers, broker, frames } = open();
+test("GrpcSession opens the window for a large message in steps while memory is available", async () => {
+  const { startCall, send, memory, drain, broker, frames } = open();
   const value = new Uint8Array(400_000);
   const body = framed(messageBytes(PRODUCE_REQUEST, { topic: "t", records: [{ value }] }));
   memory.isFull = true;
-  const headersOnly = await begin(`${SENTINEL}Produce`, value, { body: body.subarray(0, 16_384), isOpen: true });
+  const headersOnly = await startCall(`${SENTINEL}Produce`, value, { body: body.subarray(0, 16_384), isOpen: true });
   deepEqual(headersOnly, []);
   memory.isFull = false;
   memory.wake();
   let window = 65_535 - 16_384;
   let at = 16_384;
-  let lines = await answers();
+  let lines = await drain();
   while (at < body.length) {
     for (const line of lines) if (line.startsWith("windowUpdate 1")) window += Number(line.split(" ")[2]);
     const size = Math.min(window, 16_384, body.length - at);
-    ok(size > 0, `the window is used up at ${at}`);
-    ok(window <= LIMITS.http2WindowStepBytes, `${window} bytes are let in at once`);
+    ok(size > 0, `the window is exhausted at ${at}`);
+    ok(window <= LIMITS.http2WindowStepBytes, `a window of ${window} bytes exceeds one step`);
     window -= size;
     lines = await send(frame("data", at + size === body.length ? 1 : 0, 1, body.subarray(at, at += size)));
   }
@@ -332,25 +336,32 @@ test("A large message is let in step by step, while there is room", async () => 
   equal(memory.heldBytes, 0);
 });
 
-test("A message that does not arrive whole in its time ends the call", async () => {
-  const { begin, clock, session, answers, frames, memory } = open();
-  await begin(`${SENTINEL}Produce`, new Uint8Array(0), {
+test("GrpcSession ends a call whose message is not fully received in time", async () => {
+  const { startCall, clock, session, drain, frames, memory } = open();
+  await startCall(`${SENTINEL}Produce`, new Uint8Array(0), {
     body: framed(new Uint8Array(100)).subarray(0, 50),
     isOpen: true,
   });
   clock.advance(LIMITS.frameReadMsMax);
   session.checkTimeouts(clock.monotonicMs());
-  deepEqual(await answers(), []);
+  deepEqual(await drain(), []);
   clock.advance(1);
   session.checkTimeouts(clock.monotonicMs());
-  await answers();
-  match(statusIn(frames.lines, 1), /^4 a message did not arrive whole/);
+  await drain();
+  match(statusIn(frames.lines, 1), /^4 request message not fully received/);
   equal(memory.heldBytes, 0);
 });
 
-test("A reader that takes nothing costs some records, and gets all records when it goes on", async () => {
-  // Streams begin without a window.
-  const { broker, begin, send, memory, clock, session, messages, answers } = open({}, [0, 4, 0, 0, 0, 0]);
+test("Consume drops a stalled client's read-ahead and delivers all records when it resumes", async () => {
+  // The initial stream window is zero.
+  const { broker, startCall, send, memory, clock, session, messages, drain } = open({}, [
+    0,
+    4,
+    0,
+    0,
+    0,
+    0,
+  ]);
   const records = Array.from(
     { length: 100 },
     (_, at) => ({ key: null, value: new Uint8Array(10_000).fill(at), headers: [] }),
@@ -358,25 +369,25 @@ test("A reader that takes nothing costs some records, and gets all records when 
   for (let at = 0; at < 100; at += 50) {
     broker.append("t", 0, buildRecordBatch(records.slice(at, at + 50), { nowMs: 1 }));
   }
-  await begin(`${SENTINEL}Consume`, messageBytes(CONSUME_REQUEST, { topic: "t" }));
+  await startCall(`${SENTINEL}Consume`, messageBytes(CONSUME_REQUEST, { topic: "t" }));
   ok(memory.heldBytes > 900_000, `${memory.heldBytes} bytes are held`);
   clock.advance(1_001);
   session.checkTimeouts(clock.monotonicMs());
   ok(memory.heldBytes < 100_000, `${memory.heldBytes} bytes are held`);
   await send(frame("windowUpdate", 0, 1, uint32(2_000_000)), frame("windowUpdate", 0, 0, uint32(2_000_000)));
-  await answers();
+  await drain();
   deepEqual(messages(RECORD).map(({ offset, value }) => [offset, value[0]]), records.map((_, at) => [BigInt(at), at]));
   equal(memory.heldBytes, 0);
 });
 
-test("Calls of one connection wait with reading a log while others fill its memory", async () => {
-  const { broker, begin, memory, session, send } = open({}, [0, 4, 0, 0, 0, 0]);
+test("Consume calls wait to read while other calls use up the connection's memory budget", async () => {
+  const { broker, startCall, memory, session, send } = open({}, [0, 4, 0, 0, 0, 0]);
   const value = new Uint8Array(9 * 1024 * 1024);
   broker.append("t", 0, buildRecordBatch([{ key: null, value, headers: [] }], { nowMs: 1 }));
   for (let count = 0; count < 4; count++) {
-    await begin(`${SENTINEL}Consume`, messageBytes(CONSUME_REQUEST, { topic: "t" }));
+    await startCall(`${SENTINEL}Consume`, messageBytes(CONSUME_REQUEST, { topic: "t" }));
   }
-  // One record is held as it was read and as it is sent: the first call passes the bound.
+  // A record is held twice (as read and as encoded), so the first call alone exceeds the limit.
   ok(memory.heldBytes < LIMITS.connectionBytesMax + 2 * value.length, `${memory.heldBytes} bytes are held`);
   equal(session.callCount, 4);
   for (let id = 1; id < 8; id += 2) await send(frame("reset", 0, id, uint32(8)));

@@ -1,4 +1,4 @@
-/** The client's half of HTTP/2 for tests: makes frames, and reads those of the server. */
+/** The client side of HTTP/2 for tests. Builds frames and parses the server's frames. */
 import { ByteWriter } from "../../../src/bytes/byte_writer.ts";
 import { concatBytes } from "../../../src/bytes/concat.ts";
 import { encodeHeaders, type HeaderField, HpackReader } from "../../../src/protocols/grpc/http2/hpack.ts";
@@ -28,7 +28,7 @@ export function frame(
   return writer.written;
 }
 
-/** What a client says first. */
+/** The client connection preface, including its SETTINGS frame. */
 export function greeting(settings: Iterable<number> = []): Uint8Array {
   return concatBytes([PREFACE, frame("settings", 0, 0, settings)]);
 }
@@ -57,19 +57,19 @@ export function headers(
   return frame("headers", flags, streamId, encodeHeaders(fields));
 }
 
-/** A message behind gRPC's prefix. */
+/** Adds the gRPC length prefix to a message. */
 export function framed(message: Uint8Array, flag = 0): Uint8Array {
   return Uint8Array.from([flag, ...uint32(message.length), ...message]);
 }
 
-/** One frame of the server, for people: `data 1 END 5`, `headers 1 :status=200`, `goAway PROTOCOL_ERROR …`. */
+/** Renders each server frame as a line, such as `data 1 END 5` or `headers 1 :status=200`. */
 export class ServerFrames {
   readonly lines: string[] = [];
   /** Payloads of DATA by stream. */
   readonly data: Map<number, Uint8Array[]> = new Map();
   readonly #hpack = new HpackReader(65_536);
 
-  /** Whole frames only. Returns what is new. */
+  /** Parses complete frames and returns their lines. */
   add(bytes: Uint8Array): string[] {
     const before = this.lines.length;
     for (let at = 0; at < bytes.length;) {

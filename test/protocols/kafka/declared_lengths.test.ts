@@ -1,4 +1,4 @@
-/** What a request says of its own lengths and counts is not believed, whoever sends it: this is read before a sign-in. */
+/** Verifies that declared lengths and counts are not trusted. Requests are parsed before the client authenticates. */
 import { equal, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { KAFKA_HANDLERS } from "../../../src/protocols/kafka/handlers.ts";
@@ -8,8 +8,8 @@ import { randomStruct } from "../../schema/random_value.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { requestFrame } from "./request_frame.ts";
 
-/** Lengths and counts of each form, much too large, −1 and −2; two of them are varints. */
-const SAID: readonly (readonly number[])[] = [
+/** Invalid lengths and counts in each encoding: far too large, −1, −2 and zero. Two of them are varints. */
+const BAD_LENGTHS: readonly (readonly number[])[] = [
   [0x7f, 0xff, 0xff, 0xff],
   [0xff, 0xff, 0xff, 0xff],
   [0xff, 0xff, 0xff, 0xfe],
@@ -19,9 +19,11 @@ const SAID: readonly (readonly number[])[] = [
   [0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x01],
   [0x00],
 ];
-const PLACES_MAX = 80;
+const POSITIONS_MAX = 80;
 
-/** Everything that was made of a request: items of arrays and bytes of texts. An id has 16 bytes, or is a default. */
+/**
+ * The decoded size of a request: array items plus string and byte lengths. UUIDs are excluded as they can be defaults.
+ */
 function sizeOf(value: unknown): number {
   if (typeof value === "string") return isUuid(value) ? 0 : value.length;
   if (value instanceof Uint8Array) return value.length;
@@ -34,34 +36,34 @@ function isUuid(text: string): boolean {
   return text.length === 22;
 }
 
-test("no length, count or null in a request makes more of it than its bytes, in any version of any API", () => {
+test("readRequest never decodes more data than the request contains, in any version of any API", () => {
   const random = new SeededRandom(1);
-  let faults = 0;
+  let errors = 0;
   let values = 0;
   for (const { api, versions } of KAFKA_HANDLERS) {
     for (let version = versions.min; version <= versions.max; version += 1) {
       const request = randomStruct(random, api.request.fields, { version });
       const body = requestFrame(api, version, request as never).subarray(4);
-      const step = Math.max(1, Math.ceil((body.length - 8) / PLACES_MAX));
+      const step = Math.max(1, Math.ceil((body.length - 8) / POSITIONS_MAX));
       for (let at = 8 + random.below(step); at < body.length; at += step) {
-        for (const said of SAID) {
+        for (const length of BAD_LENGTHS) {
           const changed = body.slice();
-          changed.set(said.slice(0, body.length - at), at);
+          changed.set(length.slice(0, body.length - at), at);
           const read = readRequest(changed, api, version);
-          if (isSchemaError(read)) faults += 1;
+          if (isSchemaError(read)) errors += 1;
           else {
             values += 1;
-            ok(sizeOf(read.value) <= changed.length, `${api.name} v${version}, ${said} at ${at}`);
+            ok(sizeOf(read.value) <= changed.length, `${api.name} v${version}, ${length} at ${at}`);
           }
         }
       }
     }
   }
-  ok(faults > 1_000 && values > 1_000, `${faults} faults, ${values} values`);
+  ok(errors > 1_000 && values > 1_000, `${errors} errors, ${values} values`);
 });
 
-/** By their numbers: what Kafka's brokers and controllers ask of each other. */
-const OF_BROKERS: readonly number[] = [
+/** The API keys of Kafka's inter-broker and controller APIs. */
+const INTER_BROKER_API_KEYS: readonly number[] = [
   4,
   5,
   6,
@@ -86,7 +88,7 @@ const OF_BROKERS: readonly number[] = [
   87,
 ];
 
-test("nothing that only brokers may ask of each other is served to clients", () => {
+test("KAFKA_HANDLERS exposes no inter-broker API", () => {
   const served = new Set(KAFKA_HANDLERS.map(({ api }) => api.key));
-  equal(OF_BROKERS.filter((key) => served.has(key)).join(), "");
+  equal(INTER_BROKER_API_KEYS.filter((key) => served.has(key)).join(), "");
 });

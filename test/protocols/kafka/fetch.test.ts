@@ -1,5 +1,6 @@
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
+import { KAFKA_ERRORS } from "../../../src/protocols/kafka/wire/error_codes.ts";
 import { fetchApi, type FetchRequest } from "../../../src/protocols/kafka/wire/messages/fetch.ts";
 import type { MessageInput } from "../../../src/schema/message_schema.ts";
 import { buildRecordBatch } from "../../../src/records/build_batch.ts";
@@ -37,8 +38,8 @@ function request(partitions: readonly PartitionInput[], more: Partial<FetchInput
 }
 
 async function fetchPartitions(kafka: KafkaFixture, input: FetchInput, version = 12) {
-  const answer = await kafka.call(fetchApi, version, input);
-  return answer.responses.flatMap(({ partitions }) => partitions);
+  const response = await kafka.call(fetchApi, version, input);
+  return response.responses.flatMap(({ partitions }) => partitions);
 }
 
 /** Base offsets of the batches in a partition's records. */
@@ -54,7 +55,7 @@ function baseOffsets(records: Uint8Array | null): number[] {
   return offsets;
 }
 
-test("Fetch gives whole batches from the one that holds the offset, with the partition's ends", async () => {
+test("Fetch returns complete batches from the one that contains the offset, with the partition's offsets", async () => {
   await using kafka = await open();
   const [first, second] = await fetchPartitions(kafka, request([{ fetchOffset: 1 }, { partition: 1 }]));
   deepEqual(baseOffsets(first!.records), [1, 2]);
@@ -77,13 +78,13 @@ test("Fetch gives whole batches from the one that holds the offset, with the par
   deepEqual([second!.errorCode, second!.highWatermark, baseOffsets(second!.records)], [0, 0, []]);
 });
 
-test("aborted transactions are a list for readers of what is committed, null for the others", async () => {
+test("Fetch returns an aborted transactions list for READ_COMMITTED", async () => {
   await using kafka = await open();
   const [committed] = await fetchPartitions(kafka, request([{}], { isolationLevel: 1 }));
   deepEqual(committed!.abortedTransactions, []);
 });
 
-test("the first batch comes whole whatever the limits; a later partition whose batch does not fit is empty", async () => {
+test("Fetch returns the first batch regardless of size limits, and omits later batches that do not fit", async () => {
   await using kafka = await open();
   await produce(kafka.broker, "orders", "other", 1);
   const [first, second] = await fetchPartitions(
@@ -98,9 +99,9 @@ test("the first batch comes whole whatever the limits; a later partition whose b
   deepEqual([baseOffsets(none!.records), baseOffsets(all!.records)], [[], [0]]);
 });
 
-test("a fault of a partition has Kafka's number and no offsets; the others are answered", async () => {
+test("Fetch reports per-partition errors without offsets and still serves the other partitions", async () => {
   await using kafka = await open();
-  const answers = await fetchPartitions(
+  const responses = await fetchPartitions(
     kafka,
     request([
       { fetchOffset: 4 },
@@ -110,7 +111,7 @@ test("a fault of a partition has Kafka's number and no offsets; the others are a
       { currentLeaderEpoch: 0, fetchOffset: 3 },
     ]),
   );
-  deepEqual(answers.map(({ errorCode, highWatermark }) => [errorCode, highWatermark]), [
+  deepEqual(responses.map(({ errorCode, highWatermark }) => [errorCode, highWatermark]), [
     [1, -1],
     [1, -1],
     [3, -1],
@@ -118,29 +119,29 @@ test("a fault of a partition has Kafka's number and no offsets; the others are a
     [0, 3],
   ]);
   const [missing] = await fetchPartitions(kafka, request([{}], {}, "missing"));
-  equal(missing!.errorCode, 3);
+  equal(missing!.errorCode, KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION);
 });
 
-test("from version 13 on topics have ids: one that is gone is 100, at once when nothing else is asked for", async () => {
+test("Fetch v13+ returns UNKNOWN_TOPIC_ID, immediately if no other topic is requested", async () => {
   await using kafka = await open();
   const { topicId } = kafka.broker.describeTopic("orders")!;
-  const gone = "AAAAAAAAAAAAAAAAAAAABQ";
+  const unknownId = "AAAAAAAAAAAAAAAAAAAABQ";
   const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 }];
-  const ask = async (...topicIds: readonly string[]) => {
+  const fetchByIds = async (...topicIds: readonly string[]) => {
     const topics = topicIds.map((id) => ({ topicId: id, partitions }));
     const input = { maxWaitMs: 60_000, minBytes: 10_000_000, forgottenTopicsData: [], topics };
     const { responses } = await kafka.call(fetchApi, 17, input);
     return responses.map((topic) => [topic.topicId, topic.partitions[0]!.errorCode]);
   };
-  deepEqual(await ask(gone), [[gone, 100]]);
+  deepEqual(await fetchByIds(unknownId), [[unknownId, 100]]);
   const timers = kafka.clock.pending;
-  const waiting = ask(topicId, gone);
+  const waiting = fetchByIds(topicId, unknownId);
   while (kafka.clock.pending === timers) await new Promise((resolve) => setTimeout(resolve));
   kafka.clock.advance(60_000);
-  deepEqual(await waiting, [[topicId, 0], [gone, 100]]);
+  deepEqual(await waiting, [[topicId, 0], [unknownId, 100]]);
 });
 
-test("a session that names a deleted topic waits for the others: its client does not ask again and again", async () => {
+test("Fetch in a session with a deleted topic still waits for the other partitions", async () => {
   await using kafka = await open(0);
   await kafka.broker.createTopic("gone");
   const topics = ["orders", "gone"].map((topic) => ({
@@ -150,10 +151,10 @@ test("a session that names a deleted topic waits for the others: its client does
   const input = { maxWaitMs: 500, minBytes: 1, forgottenTopicsData: [], sessionEpoch: 0 };
   const waitedFor = async (more: object) => {
     const timers = kafka.clock.pending;
-    const answer = kafka.call(fetchApi, 12, { ...input, topics: [], ...more });
+    const response = kafka.call(fetchApi, 12, { ...input, topics: [], ...more });
     while (kafka.clock.pending === timers) await new Promise((resolve) => setTimeout(resolve));
     kafka.clock.advance(500);
-    return await answer;
+    return await response;
   };
   const { sessionId } = await waitedFor({ topics });
   await kafka.broker.deleteTopic("gone");
@@ -163,7 +164,7 @@ test("a session that names a deleted topic waits for the others: its client does
   }
 });
 
-test("a fetch waits for its bytes, and answers when they come, when its time is over, or when the connection ends", async () => {
+test("Fetch completes when data arrives, when maxWaitMs expires or when the connection closes", async () => {
   await using kafka = await open(0);
   const waiting = fetchPartitions(kafka, request([{}], { maxWaitMs: 1_000 }));
   await produce(kafka.broker, "orders", "late", 0);
@@ -175,29 +176,29 @@ test("a fetch waits for its bytes, and answers when they come, when its time is 
   kafka.clock.advance(1_000);
   deepEqual(baseOffsets((await untilTime)[0]!.records), []);
 
-  const withCancel = fetchPartitions(kafka, request([{ fetchOffset: 1 }], { maxWaitMs: 1_000 }));
+  const untilClose = fetchPartitions(kafka, request([{ fetchOffset: 1 }], { maxWaitMs: 1_000 }));
   kafka.session.endWaits();
-  deepEqual(baseOffsets((await withCancel)[0]!.records), []);
+  deepEqual(baseOffsets((await untilClose)[0]!.records), []);
 });
 
-test("a session that is not there is not found", async () => {
+test("Fetch returns FETCH_SESSION_ID_NOT_FOUND for an unknown session", async () => {
   await using kafka = await open();
   const unknown = await kafka.call(fetchApi, 12, request([{}], { sessionId: 7, sessionEpoch: 3 }));
   deepEqual([unknown.errorCode, unknown.sessionId, unknown.responses], [70, 0, []]);
 });
 
-test("a reader whose last record is of an epoch that the log never had is told where to look", async () => {
+test("Fetch returns OFFSET_OUT_OF_RANGE if lastFetchedEpoch is newer than the log's epochs", async () => {
   await using kafka = await open();
   const [fine] = await fetchPartitions(kafka, request([{ fetchOffset: 2, lastFetchedEpoch: 0 }]));
   deepEqual([fine!.errorCode, baseOffsets(fine!.records)], [0, [2]]);
   const [newer] = await fetchPartitions(kafka, request([{ fetchOffset: 2, lastFetchedEpoch: 3 }]));
-  equal(newer!.errorCode, 1);
+  equal(newer!.errorCode, KAFKA_ERRORS.OFFSET_OUT_OF_RANGE);
 });
 
-test("a follower is refused", async () => {
+test("Fetch rejects a follower with CLUSTER_AUTHORIZATION_FAILED", async () => {
   await using kafka = await open();
-  const answer = await kafka.call(fetchApi, 12, request([{}], { replicaId: 2 }));
-  deepEqual([answer.errorCode, answer.responses], [31, []]);
+  const response = await kafka.call(fetchApi, 12, request([{}], { replicaId: 2 }));
+  deepEqual([response.errorCode, response.responses], [31, []]);
 });
 
 test("Fetch omits empty batches unless they end the response, and keeps transaction markers", async () => {
@@ -211,8 +212,8 @@ test("Fetch omits empty batches unless they end the response, and keeps transact
     });
   const batches = [batch(0, true), emptyBatch(batch(1)), batch(2), emptyBatch(batch(3)), emptyBatch(batch(4))];
   const fetch = kafka.broker.fetch.bind(kafka.broker);
-  kafka.broker.fetch = (asked) => ({
-    result: fetch(asked).result.then(([part]) => [{ ...part!, batches }]),
+  kafka.broker.fetch = (requested) => ({
+    result: fetch(requested).result.then(([part]) => [{ ...part!, batches }]),
     cancel() {},
   });
   deepEqual(baseOffsets((await fetchPartitions(kafka, request([{}])))[0]!.records), [0, 2, 4]);

@@ -1,4 +1,4 @@
-/** Bytes that Kafka 4.3.1's own classes wrote (`*Data.write`): ours writes the same, and reads them back. */
+/** Verifies encoding and decoding against bytes written by Kafka 4.3.1's own classes (`*Data.write`). */
 import { deepEqual, equal } from "node:assert/strict";
 import { test } from "node:test";
 import { decodeHex, encodeHex } from "../../bytes/hex.ts";
@@ -21,7 +21,7 @@ function check<F extends Fields>(
   equal(encodeHex(schema.encode(value, version)), bytes);
   const read = schema.decode(decodeHex(bytes)!, version);
   equal(isSchemaError(read), false);
-  // What was read says the same when it is written again: nothing was lost on the way.
+  // Re-encoding the decoded value must give the same bytes, which shows that decoding lost nothing.
   deepEqual(encodeHex(schema.encode(read as typeof value, version)), bytes);
 }
 
@@ -108,7 +108,7 @@ test("Metadata response v12", () => {
   );
 });
 
-test("Metadata response v5, which is not flexible and drops what it cannot say", () => {
+test("Metadata response v5, which is not flexible and omits newer fields", () => {
   check(
     metadataResponse,
     5,

@@ -1,4 +1,4 @@
-/** A real broker in memory behind a session, and a client that speaks in values. */
+/** A Kafka session over a real in-memory broker, with a client that encodes requests and decodes responses. */
 import { concatBytes } from "../../../src/bytes/concat.ts";
 import type { Broker } from "../../../src/broker/broker.ts";
 import type { Settings } from "../../../src/base/settings.ts";
@@ -24,20 +24,20 @@ export interface KafkaFixture extends AsyncDisposable {
   readonly broker: Broker;
   readonly clock: ManualClock;
   readonly session: KafkaSession;
-  /** The next calls come on a connection of their own. */
+  /** Uses a new connection for subsequent calls. */
   reconnect(): void;
-  /** Two at most, ten partitions in all. */
+  /** Limited to two sessions and ten partitions in total. */
   readonly fetchSessions: FetchSessions;
-  /** What our own bugs said. */
+  /** Internal errors, which indicate bugs in the broker. */
   readonly internalErrors: string[];
-  /** Null: there was no response. */
+  /** Sends a request and decodes the response. Throws if there is no response. */
   call<Q extends AnySchema, A extends AnySchema>(
     api: KafkaApi<Q, A>,
     apiVersion: number,
     value: MessageInput<Q>,
     options?: { readonly clientId?: string },
   ): Promise<MessageValue<A>>;
-  /** As `call`, but the response is not read. */
+  /** Like `call`, but returns the raw response frame, or null if there is none. */
   send<Q extends AnySchema>(api: KafkaApi<Q>, apiVersion: number, value: MessageInput<Q>): Promise<Uint8Array | null>;
 }
 
@@ -77,7 +77,7 @@ export async function openKafka(options: Partial<Settings> = {}, disk?: FaultyDi
       request: { readonly clientId?: string } = {},
     ): Promise<MessageValue<A>> {
       const reply = await session.handle(requestFrame(api, apiVersion, value, request).subarray(4));
-      if (reply === null) throw new Error(`${api.name} was not answered`);
+      if (reply === null) throw new Error(`${api.name} returned no response`);
       return readResponse(api, apiVersion, concatBytes(reply));
     },
     async [Symbol.asyncDispose]() {
@@ -86,7 +86,7 @@ export async function openKafka(options: Partial<Settings> = {}, disk?: FaultyDi
   };
 }
 
-/** A whole response frame as a value; anything that is not exactly one throws. */
+/** Decodes a response frame. Throws unless the bytes are exactly one valid frame. */
 export function readResponse<A extends AnySchema>(
   api: KafkaApi<AnySchema, A>,
   apiVersion: number,

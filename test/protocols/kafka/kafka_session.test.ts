@@ -11,6 +11,7 @@ import {
 } from "../../../src/protocols/kafka/handler.ts";
 import { apiVersionsHandler } from "../../../src/protocols/kafka/handlers/api_versions.ts";
 import { KafkaSession } from "../../../src/protocols/kafka/kafka_session.ts";
+import { KAFKA_ERRORS } from "../../../src/protocols/kafka/wire/error_codes.ts";
 import { apiVersionsApi, apiVersionsResponse } from "../../../src/protocols/kafka/wire/messages/api_versions.ts";
 import { heartbeatApi, type HeartbeatResponse } from "../../../src/protocols/kafka/wire/messages/heartbeat.ts";
 import { produceApi, type ProduceResponse } from "../../../src/protocols/kafka/wire/messages/produce.ts";
@@ -19,10 +20,10 @@ import { ManualClock } from "../../manual_clock.ts";
 import { FakeBroker } from "../fake_broker.ts";
 import { requestFrame } from "./request_frame.ts";
 
-/** Requests that the test answers; what began is told by correlation-like group names. */
-class Held {
-  readonly begun: string[] = [];
-  readonly #answers = new Map<string, (answer: HandlerResult<HeartbeatResponse & ProduceResponse>) => void>();
+/** Handlers that block until the test responds. Requests are identified by their group id or transactional id. */
+class BlockingHandlers {
+  readonly started: string[] = [];
+  readonly #resolvers = new Map<string, (response: HandlerResult<HeartbeatResponse & ProduceResponse>) => void>();
 
   readonly heartbeat = defineHandler(heartbeatApi, {
     handle: (request) => this.#hold(request.groupId),
@@ -34,15 +35,15 @@ class Held {
     fail: () => ({ responses: [] }),
   });
 
-  answer(name: string, answer: HandlerResult<HeartbeatResponse> = { errorCode: 0 }): void {
-    this.#answers.get(name)!(
-      answer === null || answer instanceof CloseConnection ? answer : { ...answer, responses: [] },
+  respond(name: string, respond: HandlerResult<HeartbeatResponse> = { errorCode: 0 }): void {
+    this.#resolvers.get(name)!(
+      respond === null || respond instanceof CloseConnection ? respond : { ...respond, responses: [] },
     );
   }
 
   #hold(name: string): Promise<HandlerResult<HeartbeatResponse & ProduceResponse>> {
-    this.begun.push(name);
-    return new Promise((resolve) => this.#answers.set(name, resolve));
+    this.started.push(name);
+    return new Promise((resolve) => this.#resolvers.set(name, resolve));
   }
 }
 
@@ -61,52 +62,52 @@ function open(handlers: readonly KafkaHandler[]) {
   return { session, internal };
 }
 
-const beat = (groupId: string) =>
+const heartbeat = (groupId: string) =>
   requestFrame(heartbeatApi, 4, { groupId, generationId: 1, memberId: "m" }).subarray(4);
 const produce = (transactionalId: string) =>
   requestFrame(produceApi, 9, { transactionalId, acks: -1, timeoutMs: 1, topicData: [] }).subarray(4);
 const hex = (text: string) => decodeHex(text.replaceAll(" ", ""))!;
 
-test("one request is in work at a time; the next begins when it is answered", async () => {
-  const held = new Held();
+test("KafkaSession runs one request at a time and starts the next after responding", async () => {
+  const held = new BlockingHandlers();
   const { session } = open([held.heartbeat]);
-  const replies = ["a", "b", "c"].map((name) => session.handle(beat(name)));
-  deepEqual(held.begun, ["a"]);
-  held.answer("a");
+  const replies = ["a", "b", "c"].map((name) => session.handle(heartbeat(name)));
+  deepEqual(held.started, ["a"]);
+  held.respond("a");
   await replies[0];
-  deepEqual(held.begun, ["a", "b"]);
-  held.answer("b");
+  deepEqual(held.started, ["a", "b"]);
+  held.respond("b");
   await replies[1];
-  deepEqual(held.begun, ["a", "b", "c"]);
+  deepEqual(held.started, ["a", "b", "c"]);
 });
 
-test("produces begin in their order without waiting for each other; a later request waits for all", async () => {
-  const held = new Held();
+test("KafkaSession pipelines Produce requests in order, and other requests wait for them", async () => {
+  const held = new BlockingHandlers();
   const { session } = open([held.heartbeat, held.produce]);
-  const replies = [produce("1"), produce("2"), beat("a"), produce("3"), produce("4")].map((body) =>
+  const replies = [produce("1"), produce("2"), heartbeat("a"), produce("3"), produce("4")].map((body) =>
     session.handle(body)
   );
-  deepEqual(held.begun, ["1", "2"]);
-  held.answer("2");
+  deepEqual(held.started, ["1", "2"]);
+  held.respond("2");
   await replies[1];
-  deepEqual(held.begun, ["1", "2"]);
-  held.answer("1");
+  deepEqual(held.started, ["1", "2"]);
+  held.respond("1");
   await replies[0];
-  deepEqual(held.begun, ["1", "2", "a"]);
-  // One that comes now must not overtake those that wait.
+  deepEqual(held.started, ["1", "2", "a"]);
+  // A new request must not overtake the queued ones.
   const last = session.handle(produce("5"));
-  held.answer("a");
+  held.respond("a");
   await replies[2];
-  deepEqual(held.begun, ["1", "2", "a", "3", "4", "5"]);
-  for (const name of ["3", "4", "5"]) held.answer(name);
+  deepEqual(held.started, ["1", "2", "a", "3", "4", "5"]);
+  for (const name of ["3", "4", "5"]) held.respond(name);
   await last;
 });
 
-test("golden bytes: a flexible response has tags in its header, ApiVersions never has", async () => {
-  const held = new Held();
+test("KafkaSession writes tagged fields in flexible response headers, except for ApiVersions", async () => {
+  const held = new BlockingHandlers();
   const { session } = open([held.heartbeat, apiVersionsHandler]);
   const reply = session.handle(hex("000c 0004 00000007 0001 63 00  02 67 00000001 02 6d 00 00"));
-  held.answer("g", { errorCode: 27 });
+  held.respond("g", { errorCode: KAFKA_ERRORS.REBALANCE_IN_PROGRESS });
   deepEqual(concatBytes((await reply)!), hex("0000000c 00000007 00 00000000 001b 00"));
   const versions = await session.handle(hex("0012 0003 00000008 ffff 00  02 61 02 31 00"));
   deepEqual(
@@ -115,9 +116,9 @@ test("golden bytes: a flexible response has tags in its header, ApiVersions neve
   );
 });
 
-test("ApiVersions: a version of the future is answered in v0 with 35 and our range; bad names with 42", async () => {
+test("ApiVersions returns UNSUPPORTED_VERSION as v0 for a newer version, and INVALID_REQUEST for a bad name", async () => {
   const { session } = open([apiVersionsHandler]);
-  // The body is of a version that nobody knows.
+  // The body of an unknown version must not be parsed.
   const future = await session.handle(hex("0012 0009 00000001 0001 63 00 ffffffffff"));
   deepEqual(concatBytes(future!), hex("00000010 00000001 0023 00000001 0012 0000 0004"));
   const named = await session.handle(
@@ -128,49 +129,49 @@ test("ApiVersions: a version of the future is answered in v0 with 35 and our ran
   deepEqual([value.errorCode, value.apiKeys], [42, []]);
 });
 
-test("an unknown API, a version that is not served and a body that cannot be read end the connection", async () => {
-  const held = new Held();
+test("KafkaSession closes the connection on an unknown API, an unsupported version or a malformed body", async () => {
+  const held = new BlockingHandlers();
   for (
     const [body, expected] of [
       ["0063 0000 00000001 ffff", /API key 99/],
-      ["000c 0005 00000001 ffff", /Version 5 of Heartbeat/],
+      ["000c 0005 00000001 ffff", /version 5 of Heartbeat/],
       ["000c 0000 00000001 ffff 0001", /Heartbeat v0/],
       ["000c 0000 0000", /Request header/],
     ] as const
   ) {
     const { session } = open([held.heartbeat]);
     await rejects(session.handle(hex(body)), expected);
-    await rejects(session.handle(beat("after")), expected);
+    await rejects(session.handle(heartbeat("after")), expected);
   }
-  deepEqual(held.begun, []);
+  deepEqual(held.started, []);
 });
 
-test("requests before a bad one are still served", async () => {
-  const held = new Held();
+test("KafkaSession still serves the requests that precede an invalid one", async () => {
+  const held = new BlockingHandlers();
   const { session } = open([held.heartbeat]);
-  const [first, second] = [session.handle(beat("a")), session.handle(beat("b"))];
+  const [first, second] = [session.handle(heartbeat("a")), session.handle(heartbeat("b"))];
   const bad = rejects(session.handle(hex("0063 0000 00000001 ffff")), /API key 99/);
   await bad;
-  held.answer("a");
+  held.respond("a");
   await first;
-  held.answer("b");
+  held.respond("b");
   ok(await second !== null);
 });
 
-test("a handler may answer nothing, or end the connection with all that waits", async () => {
-  const held = new Held();
+test("KafkaSession lets a handler send no response, or close the connection and fail queued requests", async () => {
+  const held = new BlockingHandlers();
   const { session } = open([held.heartbeat, held.produce]);
   const none = session.handle(produce("1"));
-  held.answer("1", null);
+  held.respond("1", null);
   equal(await none, null);
-  const replies = [session.handle(produce("2")), session.handle(beat("a"))];
-  held.answer("2", new CloseConnection("acks 0 failed"));
+  const replies = [session.handle(produce("2")), session.handle(heartbeat("a"))];
+  held.respond("2", new CloseConnection("acks 0 failed"));
   await rejects(replies[0]!, /acks 0 failed/);
   await rejects(replies[1]!, /acks 0 failed/);
-  deepEqual(held.begun, ["1", "2"]);
+  deepEqual(held.started, ["1", "2"]);
 });
 
-test("a handler that throws answers in its API's form; our own bug is told, its text is not", async () => {
+test("KafkaSession turns a handler's exception into an error response and reports it as an internal error", async () => {
   const broken = defineHandler(heartbeatApi, {
     handle: () => {
       throw new TypeError("secret");
@@ -178,12 +179,12 @@ test("a handler that throws answers in its API's form; our own bug is told, its 
     fail: (_request, { errorCode }) => ({ errorCode }),
   });
   const { session, internal } = open([broken]);
-  const reply = concatBytes((await session.handle(beat("a")))!);
+  const reply = concatBytes((await session.handle(heartbeat("a")))!);
   deepEqual([...reply.subarray(-3)], [0xff, 0xff, 0]);
   deepEqual(internal, ["TypeError: secret"]);
 });
 
-test("the end of the waits reaches requests in work and those whose turn comes later", async () => {
+test("KafkaSession cancels the waits of in-flight and queued requests", async () => {
   const canceled: string[] = [];
   const waiting = defineHandler(heartbeatApi, {
     handle: (request, context) =>
@@ -194,7 +195,7 @@ test("the end of the waits reaches requests in work and those whose turn comes l
     fail: (_request, { errorCode }) => ({ errorCode }),
   });
   const { session } = open([waiting]);
-  const replies = [session.handle(beat("a")), session.handle(beat("b"))];
+  const replies = [session.handle(heartbeat("a")), session.handle(heartbeat("b"))];
   session.endWaits();
   await Promise.all(replies);
   deepEqual(canceled, ["a", "b"]);

@@ -1,4 +1,4 @@
-/** When the memory of a request may be used again: by whom it is held, and that nobody else releases it. */
+/** Verifies when request buffers are released for reuse, and that they are never released early. */
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../src/base/limits.ts";
@@ -13,7 +13,7 @@ import { requestFrame } from "./request_frame.ts";
 
 const TOPIC = "leases";
 
-/** The tail cache copies smaller batches, and holds no memory for them. */
+/** A value size above the tail cache's copy threshold. The cache copies smaller batches and holds no reference. */
 const UNCOPIED_BYTES = 1_000;
 
 function produceBody(records: Uint8Array, acks = -1): Uint8Array {
@@ -27,58 +27,58 @@ function fetchBody(fetchOffset: number): Uint8Array {
   return requestFrame(fetchApi, 11, { maxWaitMs: 0, minBytes: 1, forgottenTopicsData: [], topics }).subarray(4);
 }
 
-interface Lent {
-  readonly lease: RefCount;
-  hasEnded: boolean;
+interface TrackedBuffer {
+  readonly refCount: RefCount;
+  isReleased: boolean;
 }
 
-function lend(): Lent {
-  const lent: Lent = { lease: new RefCount(() => lent.hasEnded = true), hasEnded: false };
-  return lent;
+function trackBuffer(): TrackedBuffer {
+  const buffer: TrackedBuffer = { refCount: new RefCount(() => buffer.isReleased = true), isReleased: false };
+  return buffer;
 }
 
-/** A broker with the topic, in this engine. */
+/** Opens a broker with the test topic on the given storage engine. */
 async function openWithTopic(storageEngine: StorageEngine, disk?: FaultyDisk): Promise<KafkaFixture> {
   const kafka = await openKafka({ storageEngine }, disk);
   await kafka.broker.createTopic(TOPIC, { partitions: 1 });
   return kafka;
 }
 
-/** Fills the partition's tail cache, so that what was in it before goes. */
-async function passBy({ session }: KafkaFixture): Promise<void> {
+/** Fills the partition's tail cache to evict its earlier contents. */
+async function evictTailCache({ session }: KafkaFixture): Promise<void> {
   for (let part = 0; part < 3; part += 1) await session.handle(produceBody(batchOf(["x".repeat(900_000)])));
 }
 
-test("a produced batch's memory is held until it is answered, written and out of the tail cache", async () => {
+test("Produce holds its buffer until the batch is acknowledged, written and evicted from the tail cache", async () => {
   await using kafka = await openWithTopic("log");
-  const lent = lend();
-  await kafka.session.handle(produceBody(batchOf(["a".repeat(UNCOPIED_BYTES)])), lent.lease);
-  equal(lent.hasEnded, false);
-  await passBy(kafka);
-  equal(lent.hasEnded, true);
+  const buffer = trackBuffer();
+  await kafka.session.handle(produceBody(batchOf(["a".repeat(UNCOPIED_BYTES)])), buffer.refCount);
+  equal(buffer.isReleased, false);
+  await evictTailCache(kafka);
+  equal(buffer.isReleased, true);
 });
 
-test("an answer holds the memory that it has views of until it is sent, and for ever if it never is", async () => {
+test("Fetch response holds its buffers until it is sent, and never releases them if it is not", async () => {
   await using kafka = await openWithTopic("log");
-  const [sent, unsent] = [lend(), lend()];
+  const [sent, unsent] = [trackBuffer(), trackBuffer()];
   const large = (letter: string): Uint8Array => produceBody(batchOf([letter.repeat(1_000)]));
-  await kafka.session.handle(large("a"), sent.lease);
-  await kafka.session.handle(large("b"), unsent.lease);
+  await kafka.session.handle(large("a"), sent.refCount);
+  await kafka.session.handle(large("b"), unsent.refCount);
   const [first, second] = [await kafka.session.handle(fetchBody(0)), await kafka.session.handle(fetchBody(1))];
   ok(first !== null && second !== null);
-  await passBy(kafka);
-  equal(sent.hasEnded, false);
-  // Both batches came with the first answer, and the second one with the other, too.
+  await evictTailCache(kafka);
+  equal(sent.isReleased, false);
+  // The first response contains both batches, and the unsent response also contains the second.
   kafka.session.onSent(first);
-  equal(sent.hasEnded, true);
-  equal(unsent.hasEnded, false);
+  equal(sent.isReleased, true);
+  equal(unsent.isReleased, false);
 });
 
-test("batches from a file stay intact until their answer is sent, and are freed then", async () => {
+test("Fetch keeps batches read from a file intact until the response is sent, and then frees them", async () => {
   await using kafka = await openWithTopic("log");
   const values = ["a", "b"].map((letter) => letter.repeat(2_000));
   for (const value of values) await kafka.session.handle(produceBody(batchOf([value])));
-  await passBy(kafka);
+  await evictTailCache(kafka);
   const replies = [await kafka.session.handle(fetchBody(0)), await kafka.session.handle(fetchBody(0))];
   const [first, second] = replies.map((reply) => reply!.filter((slice) => slice.length > 2_000));
   equal(first!.length, 2);
@@ -88,65 +88,65 @@ test("batches from a file stay intact until their answer is sent, and are freed 
   for (const [index, value] of values.entries()) ok(texts[index]!.includes(value));
 });
 
-test("memory of a batch that is not written yet is held, though its request was answered", async () => {
+test("Produce with acks=0 holds its buffer until the batch is written", async () => {
   const disk = new FaultyDisk();
   await using kafka = await openWithTopic("log", disk);
   const { promise: opened, resolve: open } = Promise.withResolvers<void>();
   disk.before = async ({ operation, path }) => {
     if (operation === "write" && path.includes(`/${TOPIC}-0/`)) await opened;
   };
-  const lent = lend();
-  await kafka.session.handle(produceBody(batchOf(["a".repeat(UNCOPIED_BYTES)]), 0), lent.lease);
+  const buffer = trackBuffer();
+  await kafka.session.handle(produceBody(batchOf(["a".repeat(UNCOPIED_BYTES)]), 0), buffer.refCount);
   for (let part = 0; part < 3; part += 1) await kafka.session.handle(produceBody(batchOf(["x".repeat(900_000)]), 0));
-  equal(lent.hasEnded, false);
+  equal(buffer.isReleased, false);
   open();
-  await passBy(kafka);
-  equal(lent.hasEnded, true);
+  await evictTailCache(kafka);
+  equal(buffer.isReleased, true);
 });
 
-test("a batch that is still waited for is held, though its request was answered that it took too long", async () => {
+test("Produce holds its buffer after a timeout while the append is still pending", async () => {
   const disk = new FaultyDisk();
   await using kafka = await openWithTopic("log", disk);
   const { promise: opened, resolve: open } = Promise.withResolvers<void>();
   disk.before = async ({ operation, path }) => {
     if (operation === "sync" && path.includes(`/${TOPIC}-0/`) && path.endsWith(".log")) await opened;
   };
-  const lent = lend();
-  const answered = kafka.session.handle(produceBody(batchOf(["a".repeat(UNCOPIED_BYTES)])), lent.lease);
+  const buffer = trackBuffer();
+  const response = kafka.session.handle(produceBody(batchOf(["a".repeat(UNCOPIED_BYTES)])), buffer.refCount);
   for (let part = 0; part < 3; part += 1) await kafka.session.handle(produceBody(batchOf(["x".repeat(900_000)]), 0));
   kafka.clock.advance(LIMITS.kafkaProduceTimeoutMsMin);
-  await answered;
+  await response;
   await turns();
-  equal(lent.hasEnded, false);
+  equal(buffer.isReleased, false);
   open();
-  await passBy(kafka);
-  equal(lent.hasEnded, true);
+  await evictTailCache(kafka);
+  equal(buffer.isReleased, true);
 });
 
-test("a tree gives the memory back as the segment log does", async () => {
+test("Produce releases its buffer on the LSM engine as on the segment log", async () => {
   await using kafka = await openWithTopic("lsm");
-  const lent = lend();
-  await kafka.session.handle(produceBody(batchOf(["a".repeat(UNCOPIED_BYTES)])), lent.lease);
-  equal(lent.hasEnded, false);
-  await passBy(kafka);
-  equal(lent.hasEnded, true);
+  const buffer = trackBuffer();
+  await kafka.session.handle(produceBody(batchOf(["a".repeat(UNCOPIED_BYTES)])), buffer.refCount);
+  equal(buffer.isReleased, false);
+  await evictTailCache(kafka);
+  equal(buffer.isReleased, true);
 });
 
-test("a batch that is refused never gives its memory back", async () => {
+test("Produce never releases the buffer of a rejected batch", async () => {
   await using kafka = await openWithTopic("log");
-  const damaged = lend();
+  const corrupt = trackBuffer();
   const bytes = batchOf(["b".repeat(UNCOPIED_BYTES)]);
   bytes[bytes.length - 1]! ^= 1;
-  await kafka.session.handle(produceBody(bytes), damaged.lease);
-  await passBy(kafka);
-  equal(damaged.hasEnded, false);
+  await kafka.session.handle(produceBody(bytes), corrupt.refCount);
+  await evictTailCache(kafka);
+  equal(corrupt.isReleased, false);
 });
 
-test("a request of another kind never gives its memory back", async () => {
+test("Fetch never releases its request buffer", async () => {
   await using kafka = await openWithTopic("log");
   await kafka.session.handle(produceBody(batchOf(["a".repeat(UNCOPIED_BYTES)])));
-  const lent = lend();
-  const reply = await kafka.session.handle(fetchBody(0), lent.lease);
+  const buffer = trackBuffer();
+  const reply = await kafka.session.handle(fetchBody(0), buffer.refCount);
   kafka.session.onSent(reply!);
-  equal(lent.hasEnded, false);
+  equal(buffer.isReleased, false);
 });

@@ -33,11 +33,11 @@ async function errorOf(
   request: ProduceInput,
   version = 8,
 ): Promise<number> {
-  const answer = await kafka.call(produceApi, version, request);
-  return answer.responses[0]!.partitionResponses[0]!.errorCode;
+  const response = await kafka.call(produceApi, version, request);
+  return response.responses[0]!.partitionResponses[0]!.errorCode;
 }
 
-test("Produce appends the batch as bytes and answers its first offset", async () => {
+test("Produce appends the batch and returns its base offset", async () => {
   await using kafka = await open();
   await kafka.call(produceApi, 3, produceOne(batchOf(["a", "b"])));
   const { responses } = await kafka.call(produceApi, 9, produceOne(batchOf(["c"])));
@@ -58,7 +58,7 @@ test("Produce appends the batch as bytes and answers its first offset", async ()
   deepEqual(await values(kafka.broker, "orders"), ["a", "b", "c"]);
 });
 
-test("Produce finds topics by id from version 13 on, and answers 100 for one that is gone", async () => {
+test("Produce v13+ resolves topic ids and returns UNKNOWN_TOPIC_ID for a deleted topic", async () => {
   await using kafka = await open();
   const { topicId } = kafka.broker.describeTopic("orders")!;
   const by = (id: string) => ({
@@ -69,23 +69,26 @@ test("Produce finds topics by id from version 13 on, and answers 100 for one tha
   equal(await errorOf(kafka, by(topicId), 13), 0);
   deepEqual(await values(kafka.broker, "orders", 1), ["a"]);
   await kafka.broker.deleteTopic("orders");
-  equal(await errorOf(kafka, by(topicId), 13), 100);
+  equal(await errorOf(kafka, by(topicId), 13), KAFKA_ERRORS.UNKNOWN_TOPIC_ID);
 });
 
-test("Produce with acks 0 has no response; a failure ends the connection", async () => {
+test("Produce with acks=0 sends no response and closes the connection on failure", async () => {
   await using kafka = await open();
   equal(await kafka.send(produceApi, 7, produceOne(batchOf(["a"]), 0)), null);
   equal(await errorOf(kafka, produceOne(batchOf(["b"]))), 0);
   deepEqual(await values(kafka.broker, "orders"), ["a", "b"]);
-  await rejects(kafka.send(produceApi, 7, produceOne(batchOf(["a"]), 0, "missing")), /acks 0 failed with error 3/);
+  await rejects(
+    kafka.send(produceApi, 7, produceOne(batchOf(["a"]), 0, "missing")),
+    /acks=0 failed with UNKNOWN_TOPIC_OR_PARTITION/,
+  );
 });
 
-test("Produce takes the five codecs, zstd from version 7 on", async () => {
+test("Produce accepts every compression codec, and zstd only from v7 on", async () => {
   await using kafka = await open();
   for (const codec of ["gzip", "snappy", "lz4", "zstd"] as const) {
     equal(await errorOf(kafka, produceOne(await compressedBatchOf(codec, ["x", "y"])), 7), 0, codec);
   }
-  equal(await errorOf(kafka, produceOne(await compressedBatchOf("zstd", ["x"])), 6), 76);
+  equal(await errorOf(kafka, produceOne(await compressedBatchOf("zstd", ["x"])), 6), KAFKA_ERRORS.UNSUPPORTED_COMPRESSION_TYPE);
   const fetched = await fetchOne(kafka.broker, "orders");
   deepEqual(fetched.batches.map((batch) => [batch.codec, batch.baseOffset]), [
     ["gzip", 0],
@@ -95,7 +98,7 @@ test("Produce takes the five codecs, zstd from version 7 on", async () => {
   ]);
 });
 
-test("each fault of a batch has Kafka's number", async () => {
+test("Produce returns the same error as Kafka for each kind of invalid batch", async () => {
   await using kafka = await open();
   const change = (at: number, value: number): Uint8Array => {
     const bytes = batchOf(["a"]).slice();
@@ -104,41 +107,41 @@ test("each fault of a batch has Kafka's number", async () => {
   };
   const two = new Uint8Array([...batchOf(["a"]), ...batchOf(["b"])]);
   const cases: readonly (readonly [string, number, Uint8Array | null])[] = [
-    ["null records", 87, null],
-    ["no batch", 87, new Uint8Array(0)],
-    ["two batches", 87, two],
-    ["an old format", 87, change(16, 1)],
-    ["an old format, cut off", 87, change(16, 0).subarray(0, 40)],
-    ["a format that there is not", 2, change(16, 3)],
-    ["a format that there is not, cut off", 2, change(16, 0xff).subarray(0, 40)],
-    ["a wrong checksum", 2, change(65, 99)],
-    ["cut off", 87, batchOf(["a"]).subarray(0, 40)],
-    ["cut off in its head", 87, batchOf(["a"]).subarray(0, 10)],
-    ["a length beyond its end", 87, change(10, 1)],
-    ["a length beyond all bounds", 87, change(8, 0x40)],
-    ["a negative length", 2, change(8, 0xff)],
-    ["a length below a header's", 2, change(11, 13)],
-    ["a base offset", 87, change(7, 5)],
+    ["null records", KAFKA_ERRORS.INVALID_RECORD, null],
+    ["no batch", KAFKA_ERRORS.INVALID_RECORD, new Uint8Array(0)],
+    ["two batches", KAFKA_ERRORS.INVALID_RECORD, two],
+    ["legacy magic", KAFKA_ERRORS.INVALID_RECORD, change(16, 1)],
+    ["legacy magic, truncated", KAFKA_ERRORS.INVALID_RECORD, change(16, 0).subarray(0, 40)],
+    ["unknown magic", KAFKA_ERRORS.CORRUPT_MESSAGE, change(16, 3)],
+    ["unknown magic, truncated", KAFKA_ERRORS.CORRUPT_MESSAGE, change(16, 0xff).subarray(0, 40)],
+    ["a wrong checksum", KAFKA_ERRORS.CORRUPT_MESSAGE, change(65, 99)],
+    ["truncated", KAFKA_ERRORS.INVALID_RECORD, batchOf(["a"]).subarray(0, 40)],
+    ["truncated header", KAFKA_ERRORS.INVALID_RECORD, batchOf(["a"]).subarray(0, 10)],
+    ["length beyond the end of the buffer", KAFKA_ERRORS.INVALID_RECORD, change(10, 1)],
+    ["length above the limit", KAFKA_ERRORS.INVALID_RECORD, change(8, 0x40)],
+    ["a negative length", KAFKA_ERRORS.CORRUPT_MESSAGE, change(8, 0xff)],
+    ["length shorter than the header", KAFKA_ERRORS.CORRUPT_MESSAGE, change(11, 13)],
+    ["nonzero base offset", KAFKA_ERRORS.INVALID_RECORD, change(7, 5)],
   ];
   for (const [name, expected, records] of cases) equal(await errorOf(kafka, produceOne(records)), expected, name);
-  equal(await errorOf(kafka, produceOne(batchOf(["x".repeat(1_100_000)]))), 10);
-  equal(await errorOf(kafka, produceOne(batchOf(["a"]), -1, "missing")), 3);
-  equal(await errorOf(kafka, produceOne(batchOf(["a"]), -1, "orders", 2)), 3);
-  equal(await errorOf(kafka, produceOne(batchOf(["a"]), -1, "orders", -1)), 3);
-  equal(await errorOf(kafka, produceOne(batchOf(["a"]), 2)), 21);
+  equal(await errorOf(kafka, produceOne(batchOf(["x".repeat(1_100_000)]))), KAFKA_ERRORS.MESSAGE_TOO_LARGE);
+  equal(await errorOf(kafka, produceOne(batchOf(["a"]), -1, "missing")), KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION);
+  equal(await errorOf(kafka, produceOne(batchOf(["a"]), -1, "orders", 2)), KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION);
+  equal(await errorOf(kafka, produceOne(batchOf(["a"]), -1, "orders", -1)), KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION);
+  equal(await errorOf(kafka, produceOne(batchOf(["a"]), 2)), KAFKA_ERRORS.INVALID_REQUIRED_ACKS);
   deepEqual(await values(kafka.broker, "orders"), []);
 });
 
-test("a timestamp out of range names the record that has it", async () => {
+test("Produce returns INVALID_TIMESTAMP with the index of the offending record", async () => {
   await using kafka = await open();
   const late = kafka.clock.nowMs() + 7_200_000;
   const { responses } = await kafka.call(produceApi, 8, produceOne(batchOf(["a"], { timestamp: late })));
-  const [answer] = responses[0]!.partitionResponses;
-  equal(answer!.errorCode, 32);
-  deepEqual(answer!.recordErrors.map(({ batchIndex }) => batchIndex), [0]);
+  const [result] = responses[0]!.partitionResponses;
+  equal(result!.errorCode, KAFKA_ERRORS.INVALID_TIMESTAMP);
+  deepEqual(result!.recordErrors.map(({ batchIndex }) => batchIndex), [0]);
 });
 
-test("a refused batch names each bad record with its reason, from version 8 on", async () => {
+test("Produce v8+ lists each invalid record of a rejected batch with its reason", async () => {
   await using kafka = await openKafka();
   await kafka.broker.createTopic("tables", { config: { "cleanup.policy": "compact" } });
   const keyed = (key: string | null) => ({
@@ -152,16 +155,16 @@ test("a refused batch names each bad record with its reason, from version 8 on",
   for (const records of [batch.bytes, (await compressBatch(batch, "gzip", compression)).bytes]) {
     for (const version of [7, 8]) {
       const { responses } = await kafka.call(produceApi, version, produceOne(records, -1, "tables"));
-      const [answer] = responses[0]!.partitionResponses;
-      equal(answer!.errorCode, 87);
+      const [result] = responses[0]!.partitionResponses;
+      equal(result!.errorCode, KAFKA_ERRORS.INVALID_RECORD);
       const named = version === 7 ? [] : [0, 2];
-      deepEqual(answer!.recordErrors, named.map((batchIndex) => ({ batchIndex, batchIndexErrorMessage: message })));
-      equal(answer!.errorMessage, version === 7 ? null : message);
+      deepEqual(result!.recordErrors, named.map((batchIndex) => ({ batchIndex, batchIndexErrorMessage: message })));
+      equal(result!.errorMessage, version === 7 ? null : message);
     }
   }
 });
 
-test("one answer names a bounded number of bad records", async () => {
+test("Produce limits the number of record errors in a response", async () => {
   await using kafka = await openKafka();
   await kafka.broker.createTopic("tables", { config: { "cleanup.policy": "compact" } });
   const { recordErrorsMax, recordErrorsPerRequestMax } = LIMITS;
@@ -177,7 +180,7 @@ test("one answer names a bounded number of bad records", async () => {
   ]);
 });
 
-test("partitions of one request fail on their own", async () => {
+test("Produce fails each partition of a request independently", async () => {
   await using kafka = await open();
   const { responses } = await kafka.call(produceApi, 9, {
     acks: -1,
@@ -193,24 +196,24 @@ test("partitions of one request fail on their own", async () => {
   );
 });
 
-test("the broker's own topics take no records of clients", async () => {
+test("Produce rejects writes to internal topics with INVALID_TOPIC_EXCEPTION", async () => {
   await using kafka = await openKafka();
-  // Made when somebody first looks for a group.
+  // FindCoordinator creates the __consumer_offsets topic.
   await kafka.call(findCoordinatorApi, 0, { key: "group", coordinatorKeys: [] });
-  equal(await errorOf(kafka, produceOne(batchOf(["a"]), -1, "__consumer_offsets")), 17);
+  equal(await errorOf(kafka, produceOne(batchOf(["a"]), -1, "__consumer_offsets")), KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION);
 });
 
-test("requests that are pipelined are appended in their order", async () => {
+test("Produce appends pipelined requests in order", async () => {
   await using kafka = await open();
   const sent = Array.from({ length: 20 }, (_, index) => kafka.call(produceApi, 9, produceOne(batchOf([`${index}`]))));
-  const answers = await Promise.all(sent);
+  const results = await Promise.all(sent);
   deepEqual(
-    answers.map(({ responses }) => responses[0]!.partitionResponses[0]!.baseOffset),
+    results.map(({ responses }) => responses[0]!.partitionResponses[0]!.baseOffset),
     Array.from({ length: 20 }, (_, index) => index),
   );
 });
 
-test("a disk that does not answer ends in 7 after the client's time-out, and no request waits for ever", async () => {
+test("Produce returns REQUEST_TIMED_OUT after the client's timeout if the disk stalls", async () => {
   const disk = new FaultyDisk();
   await using kafka = await openKafka({}, disk);
   await kafka.broker.createTopic("orders");
@@ -218,23 +221,23 @@ test("a disk that does not answer ends in 7 after the client's time-out, and no 
   const released = new Promise<void>((resolve) => release = resolve);
   disk.before = ({ operation }) => operation === "sync" ? released : undefined;
   const timers = kafka.clock.pending;
-  const answer = errorOf(kafka, { ...produceOne(batchOf(["a"])), timeoutMs: 8_000 });
+  const response = errorOf(kafka, { ...produceOne(batchOf(["a"])), timeoutMs: 8_000 });
   while (kafka.clock.pending === timers) await new Promise((resolve) => setTimeout(resolve));
   kafka.clock.advance(7_999);
   await new Promise((resolve) => setTimeout(resolve));
   kafka.clock.advance(1);
-  equal(await answer, 7);
+  equal(await response, 7);
   release();
 });
 
-/** A batch of one record of producer `id`. */
+/** Builds a single-record batch for producer `id`. */
 function sequenced(id: number, epoch: number, sequence: number, isTransactional = false): Uint8Array {
   const record = { key: null, value: new TextEncoder().encode(`${id} ${epoch} ${sequence}`), headers: [] };
   const producer = { producerId: BigInt(id), producerEpoch: epoch, baseSequence: sequence, isTransactional };
   return buildRecordBatch([record], { nowMs: 1_000, ...producer }).bytes;
 }
 
-test("Produce takes an idempotent producer's batches once, in order, with Kafka's errors for others", async () => {
+test("Produce deduplicates an idempotent producer's batches and rejects bad sequences and stale epochs", async () => {
   await using kafka = await open();
   const { producerId, producerEpoch } = await kafka.call(initProducerIdApi, 4, {
     transactionalId: null,
@@ -245,7 +248,7 @@ test("Produce takes an idempotent producer's batches once, in order, with Kafka'
     const { errorCode, baseOffset } = responses[0]!.partitionResponses[0]!;
     return [errorCode, baseOffset];
   };
-  // Five under way on one connection, the last two sent twice.
+  // Five batches are in flight on one connection, and the last two are sent twice.
   const sent = await Promise.all([0, 1, 2, 3, 4, 3, 4].map((sequence) => send(producerEpoch, sequence)));
   deepEqual(sent, [[0, 0], [0, 1], [0, 2], [0, 3], [0, 4], [0, 3], [0, 4]]);
   deepEqual(await send(0, 6), [KAFKA_ERRORS.OUT_OF_ORDER_SEQUENCE_NUMBER, -1]);
@@ -257,7 +260,7 @@ test("Produce takes an idempotent producer's batches once, in order, with Kafka'
   deepEqual([producer!.producerId, producer!.producerEpoch, producer!.lastSequence], [producerId, 1, 0]);
 });
 
-test("Produce refuses a transaction's batch with 53, and stores nothing", async () => {
+test("Produce rejects a transactional batch with TRANSACTIONAL_ID_AUTHORIZATION_FAILED and stores nothing", async () => {
   await using kafka = await open();
   equal(await errorOf(kafka, produceOne(sequenced(1, 0, 0, true))), KAFKA_ERRORS.TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
   equal(kafka.broker.ownPartitions("orders")[0]!.end, 0);

@@ -4,7 +4,7 @@ import { requestHeader } from "../../../src/protocols/kafka/wire/messages/header
 import type { AnySchema, MessageInput } from "../../../src/schema/message_schema.ts";
 import { SchemaWriter } from "../../../src/schema/schema_writer.ts";
 
-/** A whole request as a client sends it, length first. */
+/** Encodes a length-prefixed request frame, as a client sends it. */
 export function requestFrame<Q extends AnySchema>(
   api: KafkaApi<Q>,
   apiVersion: number,

@@ -10,7 +10,7 @@ import {
 } from "../../../tools/kafka_schemas.ts";
 import digests from "./schema_digests.json" with { type: "json" };
 
-test("every declaration says what Kafka's definition says", () => {
+test("message schemas match the digests of Kafka's definitions", () => {
   const expected: Readonly<Record<string, string>> = digests;
   deepEqual(DECLARED_SCHEMAS.map(({ name }) => name).sort(), Object.keys(expected).sort());
   for (const schema of DECLARED_SCHEMAS) {
@@ -22,7 +22,7 @@ test("every declaration says what Kafka's definition says", () => {
   }
 });
 
-test("a definition and a declaration come down to the same lines, and a difference is seen", () => {
+test("describeDefinition normalizes a Kafka definition, and differences reports changed lines", () => {
   const definition = parseDefinition(`{
     // a comment
     "apiKey": 1, "type": "request", "name": "XRequest", "validVersions": "2-4", "flexibleVersions": "3+",

@@ -44,17 +44,17 @@ function openSession(broker = new FakeBroker({ nowMs: () => 1_000 })) {
     if (isCborError(decoded)) throw new Error(decoded.error);
     return { ...reply, value: decoded.value as Record<string, unknown> };
   };
-  const ask = async (name: MessageName, value: CborInput) => await send(MESSAGE_TYPES[name], encodeCbor(value));
-  return { broker, session, send, ask };
+  const call = async (name: MessageName, value: CborInput) => await send(MESSAGE_TYPES[name], encodeCbor(value));
+  return { broker, session, send, call };
 }
 
 function bytesOf(slices: readonly Uint8Array[]): Uint8Array {
   return new Uint8Array(slices.flatMap((slice) => [...slice]));
 }
 
-test("NativeSession answers hello with version, names and limits", async () => {
-  const { ask } = openSession();
-  const reply = await ask("hello", { versions: [1, 2], client: "test/1" });
+test("NativeSession replies to hello with the version, broker identity and limits", async () => {
+  const { call } = openSession();
+  const reply = await call("hello", { versions: [1, 2], client: "test/1" });
   equal(reply.type, 0x5381);
   deepEqual(reply.value, {
     version: 1,
@@ -65,41 +65,41 @@ test("NativeSession answers hello with version, names and limits", async () => {
   });
 });
 
-test("NativeSession refuses versions that it does not speak and keeps the connection", async () => {
-  const { ask } = openSession();
-  const reply = await ask("hello", { versions: [2, 3], client: "test/1" });
+test("NativeSession rejects unsupported versions and keeps the connection open", async () => {
+  const { call } = openSession();
+  const reply = await call("hello", { versions: [2, 3], client: "test/1" });
   equal(reply.type, 0x53ff);
   equal(reply.value["code"], "unsupported_version");
-  equal((await ask("ping", {})).type, 0x5388);
+  equal((await call("ping", {})).type, 0x5388);
 });
 
-test("NativeSession refuses a token by name, since nothing would check it", async () => {
-  const { ask } = openSession();
-  const { value } = await ask("hello", { versions: [1], client: "test/1", token: "secret" });
-  deepEqual([value["code"], value["message"]], ["unauthenticated", "this broker asks nobody for credentials"]);
+test("NativeSession rejects a token if authentication is not enabled", async () => {
+  const { call } = openSession();
+  const { value } = await call("hello", { versions: [1], client: "test/1", token: "secret" });
+  deepEqual([value["code"], value["message"]], ["unauthenticated", "authentication is not enabled on this broker"]);
 });
 
 test("NativeSession copies the correlation id into replies and error replies", async () => {
-  const { ask, send } = openSession();
-  equal((await ask("ping", {})).correlationId, 1);
+  const { call, send } = openSession();
+  equal((await call("ping", {})).correlationId, 1);
   equal((await send(0x5377, encodeCbor({}))).correlationId, 2);
   equal((await send(0x5302, new Uint8Array([0xff]))).correlationId, 3);
 });
 
-test("NativeSession answers an unknown type with an error reply", async () => {
+test("NativeSession returns an error reply for an unknown message type", async () => {
   const { send } = openSession();
   const reply = await send(0x5399, encodeCbor({}));
   equal(reply.type, 0x53ff);
   deepEqual(reply.value, {
     code: "unsupported_version",
-    message: "message type 0x5399 is not known",
+    message: "unknown message type 0x5399",
     kafkaError: 35,
     retryable: false,
   });
 });
 
-test("NativeSession answers every bad payload with an error reply that names what is wrong", async () => {
-  const { ask, send } = openSession();
+test("NativeSession rejects an invalid payload with an error that names the field", async () => {
+  const { call, send } = openSession();
   const produce = { topic: "t", records: [] };
   const fetch = { topic: "t", partition: 0, offset: 0 };
   const cases: [MessageName, CborInput, RegExp][] = [
@@ -132,7 +132,7 @@ test("NativeSession answers every bad payload with an error reply that names wha
     ["hello", { versions: 1, client: "c" }, /versions is not a list/],
   ];
   for (const [name, value, expected] of cases) {
-    const reply = await ask(name, value);
+    const reply = await call(name, value);
     equal(reply.type, 0x53ff, `${name} ${JSON.stringify(value)}`);
     equal(reply.value["code"], "invalid_request");
     match(String(reply.value["message"]), expected);
@@ -141,16 +141,16 @@ test("NativeSession answers every bad payload with an error reply that names wha
     const reply = await send(0x5308, new Uint8Array(broken));
     equal(reply.value["code"], "invalid_request", `payload ${broken}`);
   }
-  equal((await ask("ping", {})).type, 0x5388);
+  equal((await call("ping", {})).type, 0x5388);
 });
 
-test("NativeSession ignores keys that it does not know", async () => {
-  const { ask } = openSession();
-  equal((await ask("ping", { future: [1, { a: 2 }] })).type, 0x5388);
+test("NativeSession ignores unknown keys", async () => {
+  const { call } = openSession();
+  equal((await call("ping", { future: [1, { a: 2 }] })).type, 0x5388);
 });
 
-test("NativeSession takes fetch values at their limits and refuses those above by name", async () => {
-  const { broker, ask } = openSession();
+test("NativeSession accepts fetch parameters at their limits and rejects values outside them", async () => {
+  const { broker, call } = openSession();
   broker.append("t", 0, buildRecordBatch([record("a")], { nowMs: 1 }));
   const limits: [string, number, number][] = [
     ["waitMs", 0, LIMITS.fetchWaitMsMax],
@@ -159,7 +159,7 @@ test("NativeSession takes fetch values at their limits and refuses those above b
     ["minBytes", 0, LIMITS.fetchBytesMax],
   ];
   for (const [name, min, max] of limits) {
-    const fetch = (value: number) => ask("fetch", { topic: "t", partition: 0, offset: 0, [name]: value });
+    const fetch = (value: number) => call("fetch", { topic: "t", partition: 0, offset: 0, [name]: value });
     for (const good of [min, max - 1, max]) equal((await fetch(good)).type, 0x5383, `${name} ${good}`);
     for (const bad of [min - 1, max + 1]) {
       const { value } = await fetch(bad);
@@ -170,26 +170,26 @@ test("NativeSession takes fetch values at their limits and refuses those above b
   }
 });
 
-test("NativeSession produces at most produceRecordsMax records in a request", async () => {
-  const { ask } = openSession();
-  const produce = (count: number) => ask("produce", { topic: "t", records: new Array(count).fill({ value: null }) });
+test("NativeSession accepts at most produceRecordsMax records per request", async () => {
+  const { call } = openSession();
+  const produce = (count: number) => call("produce", { topic: "t", records: new Array(count).fill({ value: null }) });
   equal((await produce(LIMITS.produceRecordsMax - 1)).type, 0x5382);
   equal((await produce(LIMITS.produceRecordsMax)).type, 0x5382);
   const reply = await produce(LIMITS.produceRecordsMax + 1);
-  equal(reply.value["message"], "10001 records are above the limit of 10000");
+  equal(reply.value["message"], "10001 records exceed the limit of 10000");
 });
 
-test("key, value, headers and timestamp come back as they were sent", async () => {
-  const { ask } = openSession();
+test("NativeSession round-trips a record's key, value, headers and timestamp", async () => {
+  const { call } = openSession();
   const sent = {
     key: bytes("k"),
     value: new Uint8Array([0, 255]),
     headers: [["h", bytes("1")], ["h", null]],
     timestamp: 123_456_789_012,
   };
-  const produced = await ask("produce", { topic: "t", records: [sent, { value: null }] });
+  const produced = await call("produce", { topic: "t", records: [sent, { value: null }] });
   deepEqual(produced.value, { acks: [{ partition: 0, first: 0, count: 2 }], durability: "memory" });
-  const { value } = await ask("fetch", { topic: "t", partition: 0, offset: "earliest" });
+  const { value } = await call("fetch", { topic: "t", partition: 0, offset: "earliest" });
   deepEqual(value, {
     records: [{ offset: 0, ...sent }, { offset: 1, timestamp: 1_000, value: null, headers: [] }],
     next: 2,
@@ -198,60 +198,60 @@ test("key, value, headers and timestamp come back as they were sent", async () =
   });
 });
 
-test("produce without a partition lets the broker choose, and a negative one is refused", async () => {
-  const { ask, broker } = openSession(new FakeBroker({ partitions: 3 }));
-  equal((await ask("produce", { topic: "t", records: [{ value: "a" }] })).type, 0x5382);
-  equal((await ask("produce", { topic: "t", partition: -1, records: [{ value: "a" }] })).type, 0x53ff);
-  equal((await ask("fetch", { topic: "t", partition: -1, offset: 0 })).type, 0x53ff);
+test("NativeSession lets the broker choose an omitted partition and rejects a negative one", async () => {
+  const { call, broker } = openSession(new FakeBroker({ partitions: 3 }));
+  equal((await call("produce", { topic: "t", records: [{ value: "a" }] })).type, 0x5382);
+  equal((await call("produce", { topic: "t", partition: -1, records: [{ value: "a" }] })).type, 0x53ff);
+  equal((await call("fetch", { topic: "t", partition: -1, offset: 0 })).type, 0x53ff);
   equal(broker.counters.recordsProduced, 1);
 });
 
-test("NativeSession names each bad record with a pointer, and stores nothing", async () => {
-  const { ask, broker } = openSession();
+test("NativeSession reports each invalid record with a JSON pointer and stores nothing", async () => {
+  const { call, broker } = openSession();
   const records = [{ value: "a" }, { key: "k" }, { value: 7 }, 4];
-  const { value } = await ask("produce", { topic: "t", records });
+  const { value } = await call("produce", { topic: "t", records });
   equal(value["code"], "invalid_record");
-  const pointers = (value["errors"] as { pointer: string }[]).map((fault) => fault.pointer);
+  const pointers = (value["errors"] as { pointer: string }[]).map((error) => error.pointer);
   deepEqual(pointers, ["/records/1", "/records/2/value", "/records/3"]);
   equal(broker.topics.size, 0);
 });
 
-test("acks none is answered at once with nothing, acks all waits", async () => {
-  const { ask, broker } = openSession();
+test("NativeSession replies immediately for acks none and waits for acks all", async () => {
+  const { call, broker } = openSession();
   let open = () => {};
   broker.produceGate = new Promise<void>((resolve) => open = resolve);
   const produce = { topic: "t", records: [{ value: "a" }] };
-  deepEqual((await ask("produce", { ...produce, acks: "none" })).value, {});
+  deepEqual((await call("produce", { ...produce, acks: "none" })).value, {});
   equal(broker.counters.recordsProduced, 0);
   let hasResponded = false;
-  const waiting = ask("produce", { ...produce, acks: "all" }).then((reply) => {
+  const waiting = call("produce", { ...produce, acks: "all" }).then((reply) => {
     hasResponded = true;
     return reply;
   });
-  await ask("ping", {});
+  await call("ping", {});
   equal(hasResponded, false);
   open();
   equal((await waiting).type, 0x5382);
   deepEqual(broker.produceCalls.map((call) => call.acks), ["none", "all"]);
 });
 
-test("NativeSession produces a batch as it is, and refuses bytes that are none", async () => {
-  const { ask } = openSession();
+test("NativeSession appends a record batch as is and rejects a malformed one", async () => {
+  const { call } = openSession();
   const batch = buildRecordBatch([record("a"), record("b")], { nowMs: 5 });
-  const produced = await ask("produce", { topic: "t", batch: batch.bytes });
+  const produced = await call("produce", { topic: "t", batch: batch.bytes });
   deepEqual(produced.value["acks"], [{ partition: 0, first: 0, count: 2 }]);
   const twice = new Uint8Array([...batch.bytes, ...batch.bytes]);
   for (const bad of [new Uint8Array(0), batch.bytes.subarray(0, 70), twice, new Uint8Array(100)]) {
-    equal((await ask("produce", { topic: "t", batch: bad })).value["code"], "corrupt_batch");
+    equal((await call("produce", { topic: "t", batch: bad })).value["code"], "corrupt_batch");
   }
 });
 
-test("NativeSession fetches from the middle of a batch and says where to go on", async () => {
-  const { ask, broker } = openSession();
+test("NativeSession fetches from the middle of a batch and returns the next offset", async () => {
+  const { call, broker } = openSession();
   broker.append("t", 0, buildRecordBatch([record("0"), record("1"), record("2")], { nowMs: 1 }));
   broker.append("t", 0, buildRecordBatch([record("3"), record("4")], { nowMs: 1 }));
   const read = async (offset: number, maxRecords: number) => {
-    const { value } = await ask("fetch", { topic: "t", partition: 0, offset, maxRecords });
+    const { value } = await call("fetch", { topic: "t", partition: 0, offset, maxRecords });
     return [(value["records"] as { offset: number }[]).map((one) => one.offset), value["next"]];
   };
   deepEqual(await read(1, 100), [[1, 2, 3, 4], 5]);
@@ -261,46 +261,46 @@ test("NativeSession fetches from the middle of a batch and says where to go on",
   deepEqual(await read(5, 3), [[], 5]);
 });
 
-test("NativeSession cuts an answer at maxBytes by record, but always gives the first", async () => {
-  const { ask, broker } = openSession();
+test("NativeSession limits a fetch reply to maxBytes but always returns the first record", async () => {
+  const { call, broker } = openSession();
   const large = "x".repeat(1_000);
   broker.append("t", 0, buildRecordBatch([record(large), record(large), record(large)], { nowMs: 1 }));
   const count = async (maxBytes: number) =>
-    ((await ask("fetch", { topic: "t", partition: 0, offset: 0, maxBytes })).value["records"] as unknown[]).length;
+    ((await call("fetch", { topic: "t", partition: 0, offset: 0, maxBytes })).value["records"] as unknown[]).length;
   equal(await count(1), 1);
   equal(await count(2_500), 2);
   equal(await count(10_000), 3);
 });
 
-test("NativeSession lets the fetches of one connection ask for no more together than it may hold", async () => {
-  const { ask, broker, session } = openSession();
-  await ask("createTopic", { topic: "t" });
-  const asked: number[] = [];
+test("NativeSession limits a connection's concurrent fetches to its memory budget", async () => {
+  const { call, broker, session } = openSession();
+  await call("createTopic", { topic: "t" });
+  const requested: number[] = [];
   const fetch = broker.fetch.bind(broker);
   broker.fetch = (request) => {
-    asked.push(request.maxBytes);
+    requested.push(request.maxBytes);
     return fetch(request);
   };
   const one = (maxBytes: number, waitMs: number) =>
-    ask("fetch", { topic: "t", partition: 0, offset: 0, maxBytes, waitMs, minBytes: maxBytes });
+    call("fetch", { topic: "t", partition: 0, offset: 0, maxBytes, waitMs, minBytes: maxBytes });
   const waiting = Array.from({ length: 64 }, () => one(LIMITS.fetchBytesMax, 30_000));
-  await ask("ping", {});
-  equal(asked.length, 64);
-  const together = asked.reduce((sum, bytes) => sum + bytes, 0);
+  await call("ping", {});
+  equal(requested.length, 64);
+  const together = requested.reduce((sum, bytes) => sum + bytes, 0);
   ok(together <= LIMITS.connectionBytesMax + 64 * 64 * 1024, `${together} bytes`);
   session.endWaits();
   await Promise.all(waiting);
   await one(LIMITS.connectionBytesMax, 0);
-  equal(asked.at(-1), LIMITS.connectionBytesMax);
+  equal(requested.at(-1), LIMITS.connectionBytesMax);
 });
 
-test("NativeSession never shows a control batch, and goes on behind it", async () => {
-  const { ask, broker } = openSession();
+test("NativeSession skips control batches and advances the next offset past them", async () => {
+  const { call, broker } = openSession();
   const control = buildRecordBatch([record("marker")], { nowMs: 1 });
   const view = new DataView(control.bytes.buffer);
   view.setInt16(21, 1 << 5);
   broker.append("t", 0, new RecordBatch(control.bytes));
-  deepEqual((await ask("fetch", { topic: "t", partition: 0, offset: 0 })).value, {
+  deepEqual((await call("fetch", { topic: "t", partition: 0, offset: 0 })).value, {
     records: [],
     next: 1,
     highWatermark: 1,
@@ -308,66 +308,66 @@ test("NativeSession never shows a control batch, and goes on behind it", async (
   });
 });
 
-test("NativeSession opens compressed batches", async () => {
-  const { ask, broker } = openSession();
+test("NativeSession decompresses fetched batches", async () => {
+  const { call, broker } = openSession();
   for (const codec of ["gzip", "snappy", "lz4", "zstd"] as const) {
     const plain = buildRecordBatch([record(`${codec}-0`), record(`${codec}-1`)], { nowMs: 1 });
     broker.append("t", 0, await compressBatch(plain, codec, platform.compression));
   }
-  const { value } = await ask("fetch", { topic: "t", partition: 0, offset: 1 });
+  const { value } = await call("fetch", { topic: "t", partition: 0, offset: 1 });
   const values = (value["records"] as { value: Uint8Array }[]).map((one) => new TextDecoder().decode(one.value));
   deepEqual(values, ["gzip-1", "snappy-0", "snappy-1", "lz4-0", "lz4-1", "zstd-0", "zstd-1"]);
   equal(value["next"], 8);
 });
 
-test("NativeSession answers a damaged compressed batch with corrupt_batch", async () => {
-  const { ask, broker } = openSession();
+test("NativeSession returns corrupt_batch for a corrupt compressed batch", async () => {
+  const { call, broker } = openSession();
   const batch = await compressBatch(buildRecordBatch([record("a")], { nowMs: 1 }), "gzip", platform.compression);
   batch.bytes.fill(0x55, 65);
   broker.append("t", 0, batch);
-  equal((await ask("fetch", { topic: "t", partition: 0, offset: 0 })).value["code"], "corrupt_batch");
+  equal((await call("fetch", { topic: "t", partition: 0, offset: 0 })).value["code"], "corrupt_batch");
 });
 
-test("fetch at latest reads from the end, and waits for what comes", async () => {
-  const { ask, broker } = openSession();
+test("NativeSession waits for new records when fetching at latest", async () => {
+  const { call, broker } = openSession();
   broker.append("t", 0, buildRecordBatch([record("old")], { nowMs: 1 }));
-  const waiting = ask("fetch", { topic: "t", partition: 0, offset: "latest", waitMs: 30_000 });
-  await ask("ping", {});
+  const waiting = call("fetch", { topic: "t", partition: 0, offset: "latest", waitMs: 30_000 });
+  await call("ping", {});
   equal(broker.waits, 1);
   broker.append("t", 0, buildRecordBatch([record("new")], { nowMs: 1 }));
   const { value } = await waiting;
   deepEqual((value["records"] as { offset: number }[]).map((one) => one.offset), [1]);
 });
 
-test("NativeSession ends the waits of a connection that ends, also of fetches that come later", async () => {
-  const { ask, broker, session } = openSession();
-  await ask("createTopic", { topic: "t" });
-  const waiting = ask("fetch", { topic: "t", partition: 0, offset: 0, waitMs: 30_000 });
+test("NativeSession cancels current and later long polls when the connection closes", async () => {
+  const { call, broker, session } = openSession();
+  await call("createTopic", { topic: "t" });
+  const waiting = call("fetch", { topic: "t", partition: 0, offset: 0, waitMs: 30_000 });
   session.endWaits();
   deepEqual((await waiting).value["records"], []);
-  deepEqual((await ask("fetch", { topic: "t", partition: 0, offset: 0, waitMs: 30_000 })).value["records"], []);
+  deepEqual((await call("fetch", { topic: "t", partition: 0, offset: 0, waitMs: 30_000 })).value["records"], []);
   equal(broker.waits, 0);
 });
 
-test("NativeSession answers a fetch's own faults by code", async () => {
-  const { ask, broker } = openSession();
+test("NativeSession returns the error code of a failed fetch", async () => {
+  const { call, broker } = openSession();
   broker.append("t", 0, buildRecordBatch([record("a")], { nowMs: 1 }));
   const code = async (more: Record<string, CborInput>) =>
-    (await ask("fetch", { topic: "t", partition: 0, offset: 0, ...more })).value["code"];
+    (await call("fetch", { topic: "t", partition: 0, offset: 0, ...more })).value["code"];
   equal(await code({ topic: "nope" }), "unknown_topic");
   equal(await code({ partition: 9 }), "unknown_partition");
   equal(await code({ offset: 2 }), "offset_out_of_range");
 });
 
 test("NativeSession creates, describes, alters and deletes topics", async () => {
-  const { ask } = openSession();
-  deepEqual((await ask("createTopic", { topic: "t", partitions: 2, config: { "retention.ms": "5" } })).value, {
+  const { call } = openSession();
+  deepEqual((await call("createTopic", { topic: "t", partitions: 2, config: { "retention.ms": "5" } })).value, {
     name: "t",
     partitions: 2,
   });
-  equal((await ask("createTopic", { topic: "t" })).value["code"], "topic_exists");
-  deepEqual((await ask("alterTopic", { topic: "t", partitions: 3, config: { "retention.ms": null } })).value, {});
-  const { value } = await ask("describeTopic", { topic: "t" });
+  equal((await call("createTopic", { topic: "t" })).value["code"], "topic_exists");
+  deepEqual((await call("alterTopic", { topic: "t", partitions: 3, config: { "retention.ms": null } })).value, {});
+  const { value } = await call("describeTopic", { topic: "t" });
   deepEqual([value["name"], value["config"], (value["partitions"] as unknown[]).length], ["t", {}, 3]);
   deepEqual((value["partitions"] as unknown[])[0], {
     partition: 0,
@@ -380,36 +380,36 @@ test("NativeSession creates, describes, alters and deletes topics", async () => 
     highWatermark: 0,
     bytes: 0,
   });
-  deepEqual((await ask("deleteTopic", { topic: "t" })).value, {});
-  equal((await ask("describeTopic", { topic: "t" })).value["code"], "unknown_topic");
+  deepEqual((await call("deleteTopic", { topic: "t" })).value, {});
+  equal((await call("describeTopic", { topic: "t" })).value["code"], "unknown_topic");
 });
 
-test("NativeSession answers metadata sorted, with an error for each unknown topic", async () => {
-  const { ask } = openSession();
-  for (const topic of ["b", "a"]) await ask("createTopic", { topic });
-  const all = (await ask("metadata", {})).value;
+test("NativeSession returns metadata sorted by topic, with an error for each unknown topic", async () => {
+  const { call } = openSession();
+  for (const topic of ["b", "a"]) await call("createTopic", { topic });
+  const all = (await call("metadata", {})).value;
   deepEqual((all["topics"] as { name: string }[]).map((topic) => topic.name), ["a", "b"]);
   deepEqual(all["brokers"], [{ id: 1, host: "127.0.0.1", port: 9092, http: "http://127.0.0.1:8080" }]);
-  const some = (await ask("metadata", { topics: ["b", "nope", "b"] })).value["topics"];
+  const some = (await call("metadata", { topics: ["b", "nope", "b"] })).value["topics"];
   deepEqual(some, [
     { name: "b", partitions: [{ partition: 0, leader: 1, epoch: 0, replicas: [1], isr: [1] }] },
     { name: "nope", partitions: [], error: "unknown_topic" },
   ]);
 });
 
-test("NativeSession answers offsets at the ends, at a time, and after the last record", async () => {
-  const { ask, broker } = openSession();
+test("NativeSession resolves offsets for earliest, latest and timestamps", async () => {
+  const { call, broker } = openSession();
   broker.append("t", 0, buildRecordBatch([record("a", { timestamp: 100 })], { nowMs: 1 }));
   broker.append("t", 0, buildRecordBatch([record("b", { timestamp: 200 })], { nowMs: 1 }));
-  const at = async (time: string | number) => (await ask("offsets", { topic: "t", partition: 0, at: time })).value;
+  const at = async (time: string | number) => (await call("offsets", { topic: "t", partition: 0, at: time })).value;
   deepEqual(await at("earliest"), { offset: 0, timestamp: -1 });
   deepEqual(await at("latest"), { offset: 2, timestamp: -1 });
   deepEqual(await at(150), { offset: 1, timestamp: 200 });
   deepEqual(await at(201), { offset: 2, timestamp: -1 });
 });
 
-test("NativeSession survives 5,000 mutated requests: each gets one reply", async () => {
-  const { send, ask } = openSession();
+test("NativeSession replies to each of 5,000 mutated requests without an internal error", async () => {
+  const { send, call } = openSession();
   const seeds = [
     [0x5302, encodeCbor({ topic: "t", records: [{ key: "k", value: "v", headers: [["h", "x"]] }] })],
     [0x5302, encodeCbor({ topic: "t", batch: buildRecordBatch([record("a")], { nowMs: 1 }).bytes })],
@@ -435,47 +435,47 @@ test("NativeSession survives 5,000 mutated requests: each gets one reply", async
     }
   }
   ok(errors > 1_000);
-  equal((await ask("ping", {})).type, 0x5388);
+  equal((await call("ping", {})).type, 0x5388);
 });
 
-test("get by key: a record, none, and what is refused", async () => {
-  const { broker, ask } = openSession();
+test("NativeSession getByKey returns a record or null and rejects invalid requests", async () => {
+  const { broker, call } = openSession();
   broker.lookUp = ({ key }) => ({
     topicId: "id",
     partition: 2,
     highWatermark: 9,
     record: key.length === 0 ? null : { offset: 7, timestamp: 5, key, value: bytes("v"), headers: [] },
   });
-  const reply = await ask("getByKey", { topic: "tables", key: bytes("k"), partition: 2, waitMs: 30_000 });
+  const reply = await call("getByKey", { topic: "tables", key: bytes("k"), partition: 2, waitMs: 30_000 });
   equal(reply.type, 0x53a0);
   deepEqual(reply.value, {
     partition: 2,
     highWatermark: 9,
     record: { offset: 7, timestamp: 5, key: bytes("k"), value: bytes("v"), headers: [] },
   });
-  deepEqual((await ask("getByKey", { topic: "tables", key: new Uint8Array(0) })).value["record"], null);
-  const { onWait: _, ...asked } = broker.lookups[0]!;
-  deepEqual(asked, { topic: "tables", key: bytes("k"), partition: 2, waitMs: 30_000 });
+  deepEqual((await call("getByKey", { topic: "tables", key: new Uint8Array(0) })).value["record"], null);
+  const { onWait: _, ...requested } = broker.lookups[0]!;
+  deepEqual(requested, { topic: "tables", key: bytes("k"), partition: 2, waitMs: 30_000 });
   equal(broker.lookups[1]!.waitMs, LIMITS.keyLookupWaitMsDefault);
-  for (const wrong of [{ key: "text" }, { waitMs: 30_001 }, { waitMs: -1 }, { partition: -1 }, { topic: "" }]) {
-    const refused = await ask("getByKey", { topic: "tables", key: bytes("k"), ...wrong });
-    deepEqual([refused.type, refused.value["code"]], [0x53ff, "invalid_request"]);
+  for (const invalid of [{ key: "text" }, { waitMs: 30_001 }, { waitMs: -1 }, { partition: -1 }, { topic: "" }]) {
+    const rejected = await call("getByKey", { topic: "tables", key: bytes("k"), ...invalid });
+    deepEqual([rejected.type, rejected.value["code"]], [0x53ff, "invalid_request"]);
   }
   equal(broker.lookups.length, 2);
 });
 
-test("get by key: the wait ends with the connection", async () => {
-  const { broker, ask, session } = openSession();
+test("NativeSession cancels a waiting getByKey when the connection closes", async () => {
+  const { broker, call, session } = openSession();
   let waits = 0;
   broker.lookUp = ({ onWait }) =>
     new Promise((_, reject) => {
       waits += 1;
       onWait!(() => reject(new SentinelError("key_index_behind", "ended", { facts: { appliedOffset: 3 } })));
     });
-  const first = ask("getByKey", { topic: "tables", key: bytes("k") });
+  const first = call("getByKey", { topic: "tables", key: bytes("k") });
   equal(waits, 1);
   session.endWaits();
   const { code, retryable, details } = (await first).value;
   deepEqual([code, retryable, details], ["key_index_behind", true, { appliedOffset: 3 }]);
-  equal((await ask("getByKey", { topic: "tables", key: bytes("k") })).value["code"], "key_index_behind");
+  equal((await call("getByKey", { topic: "tables", key: bytes("k") })).value["code"], "key_index_behind");
 });

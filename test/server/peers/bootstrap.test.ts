@@ -33,7 +33,7 @@ test("joinCluster() bootstraps one cluster from three empty nodes in any start o
         "2@n2:9094",
         "3@n3:9094",
       ]);
-      assert.equal(node!.directory.isNonceValid, true);
+      assert.equal(node!.directory.isNew, true);
     }
   }
 });

@@ -47,9 +47,9 @@ export class ClusterClient {
       if (isLost) return this.#lose(`${host.name} cannot be reached`, endMs);
       if (broker === null || process === null) return this.#lose(`${host.name} is not up`);
       const api = this.#isRouted ? broker.routed : broker;
-      const { gate, disk } = process;
+      const { events: gate, disk } = process;
       // A stopped process reads it when it goes on.
-      const answer = gate.isStopped ? new Promise<void>((go) => gate.pass(go)).then(() => work(api)) : work(api);
+      const answer = gate.isStopped ? new Promise<void>((go) => gate.sleep(go)).then(() => work(api)) : work(api);
       return this.#responseOf(host, settled(answer), disk.halted, endMs);
     });
   }
@@ -72,7 +72,7 @@ export class ClusterClient {
     if (random.chance(1, world.configuration.lostAnswerOneIn)) {
       return await this.#lose(`the connection to ${host.name} was lost`);
     }
-    if (outcome.isGood) return outcome.value;
+    if (outcome.isOk) return outcome.value;
     const { thrown } = outcome;
     if (thrown instanceof SentinelError && thrown.code === "internal") {
       world.violate("I48", `${host.name} has a bug: ${thrown.stack}`);
@@ -89,16 +89,16 @@ export class ClusterClient {
   }
 }
 
-type Outcome<Value> = { readonly isGood: true; readonly value: Value } | {
-  readonly isGood: false;
+type Outcome<Value> = { readonly isOk: true; readonly value: Value } | {
+  readonly isOk: false;
   readonly thrown: unknown;
 };
 
 async function settled<Value>(work: Promise<Value>): Promise<Outcome<Value>> {
   try {
-    return { isGood: true, value: await work };
+    return { isOk: true, value: await work };
   } catch (thrown) {
-    return { isGood: false, thrown };
+    return { isOk: false, thrown };
   }
 }
 

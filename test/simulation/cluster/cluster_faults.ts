@@ -27,6 +27,6 @@ export const CLUSTER_FAULTS: Faults<ClusterWorld> = {
     const move = () =>
       broker.placement.reassign(topic, [[partition, nodes]])
         .then(() => world.probes.sometimes("a partition began to move"), (thrown) => void failureOf(thrown));
-    process!.gate.pass(() => void world.guard(move));
+    process!.events.sleep(() => void world.guard(move));
   },
 };

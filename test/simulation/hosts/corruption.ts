@@ -1,5 +1,5 @@
 /** Corruption of what a host's disk has already synced. */
-import { cutShort, flipBit, overwrite } from "../../../adapters/simulation/disk_corruption.ts";
+import { flipBit, overwrite, truncateOnVolume } from "../../../adapters/simulation/disk_corruption.ts";
 import type { SimulatedRandom } from "../../../adapters/simulation/random.ts";
 import type { FileNode, Volume } from "../../../adapters/simulation/volume.ts";
 import { LOG_HEADER_BYTES, RECORD_HEADER_BYTES } from "../../../src/storage/lsm/wal_format.ts";
@@ -57,7 +57,7 @@ function loseTail(volume: Volume, path: string, random: SimulatedRandom): void {
   const bytes = bytesOf(volume, path);
   const position = nearEnd(bytes.length, random);
   if (random.chance(1, 3)) overwrite(volume, path, position, new Uint8Array(bytes.length - position));
-  else cutShort(volume, path, boundariesOf(bytes, path).includes(position) ? position + 1 : position);
+  else truncateOnVolume(volume, path, boundariesOf(bytes, path).includes(position) ? position + 1 : position);
 }
 
 function nearEnd(sizeBytes: number, random: SimulatedRandom): number {

@@ -56,14 +56,14 @@ export abstract class Host<Running> {
       networks: world.networks,
       hostName: this.name,
       volume: this.volume,
-      pace: this.pace,
+      latency: this.pace,
       random: world.random.stream(`${this.name} ${this.life}`),
       pieceBytesMax: Infinity,
       onEffect: () => this.onEffect?.(),
     });
     this.process = process;
     process.clock.wallOffsetMs = this.wallOffsetMs;
-    process.disk.faults.onMet = () => {
+    process.disk.faults.onTriggered = () => {
       this.needsRestart = true;
       world.probes.sometimes("a failed sync was met");
     };

@@ -33,9 +33,9 @@ export const HOST_FAULTS: Faults<HostsRun> = {
   },
   "bridge": (strike) => cut(strike, strike.random.pick(linksOf(strike)) ?? []),
   "pause": async ({ world, host: { process }, random }) => {
-    process?.gate.stop();
+    process?.events.stop();
     await world.sleep(random.pick([200, 1_500, 4_000]));
-    process?.gate.goOn();
+    process?.events.resume();
   },
   "failed sync": ({ host, random }) => {
     const operation = random.chance(3, 4) ? "sync" : "write";
@@ -76,7 +76,7 @@ export async function strikeHosts<World extends HostsRun>(world: World, ownFault
     const host = random.pick([...world.hosts, ...world.hosts.filter(({ isLeading }) => isLeading)]);
     const isQuiet = random.chance(1, 8) || !world.hasFault(fault) || world.isEnding;
     if (isQuiet || !world.decides(`nemesis ${turn}`, `${fault}, ${host.name}`)) continue;
-    world.scheduler.trace.note(world.scheduler.nowUs, `fault ${fault}`, 0);
+    world.scheduler.trace.record(world.scheduler.nowUs, `fault ${fault}`, 0);
     world.probes.sometimes(fault);
     struck.push(world.guard(async () => await (ownFaults[fault] ?? HOST_FAULTS[fault]!)({ world, host, random })));
     // The next fault may come before this one is over.

@@ -54,7 +54,7 @@ export abstract class HostsRun extends SimulatedRun {
     this.networks.unblockAll();
     for (const host of this.hosts) {
       host.onEffect = null;
-      host.process?.gate.goOn();
+      host.process?.events.resume();
       host.process?.disk.faults.clear();
       host.setFree(Infinity);
       host.pace.timing = { ...this.configuration.diskTiming, stallUs: 0 };

@@ -41,6 +41,6 @@ export class FrameNetwork {
     const arrive = (): void => {
       if (to.isListening) hear(to.driver!);
     };
-    this.#world.scheduler.after(delayUs, "frame", () => to.process?.gate.pass(arrive), payload);
+    this.#world.scheduler.after(delayUs, "frame", () => to.process?.events.sleep(arrive), payload);
   }
 }

@@ -126,18 +126,18 @@ export class ReplicaHost extends Host<RunningReplica> {
       onRebuild: () => watched === null ? leaderHeard.resolve() : void world.guard(() => this.#restart(votes)),
       onError: (error) => error.code === "internal" ? world.fail(error.cause) : undefined,
     });
-    const createLogger = () => {
+    const openLog = () => {
       const guard = recoveryGuardOf(votes, GROUP.id);
       return world.configuration.engine.open(disk, settings, { clock, cacheBytes, commits: false, guard });
     };
-    let engine = votes.get(GROUP.id)!.integrity === "corrupt" ? null : await createLogger().catch((thrown: unknown) => {
+    let engine = votes.get(GROUP.id)!.integrity === "corrupt" ? null : await openLog().catch((thrown: unknown) => {
       if (this.isCorrupt && thrown instanceof SentinelError && !this.needsRestart) return null;
       throw thrown;
     });
     if (engine === null) {
       driver.markCorrupt(GROUP.id, 0);
       await leaderHeard.promise;
-      engine = await this.#rebuild(process, votes).then(createLogger).catch((thrown: unknown) => {
+      engine = await this.#rebuild(process, votes).then(openLog).catch((thrown: unknown) => {
         // The new files were corrupted too. The next process starts over.
         this.needsRestart ||= this.isCorrupt;
         throw thrown;
@@ -175,7 +175,7 @@ export class ReplicaHost extends Host<RunningReplica> {
     await votes.put(GROUP.id, { ...votes.get(GROUP.id)!, integrity: "corrupt" });
     this.isCorrupt = false;
     for (const path of this.volume.filePaths()) if (!path.includes(NODE_STATE_FILE)) await disk.remove(path);
-    await (await engine.open(disk, log, { clock, isNonceValid: true })).close();
+    await (await engine.open(disk, log, { clock, isNew: true })).close();
     probes.sometimes("a corrupt replica was rebuilt");
     await votes.put(GROUP.id, { ...votes.get(GROUP.id)!, integrity: "suspect" });
   }
@@ -185,7 +185,7 @@ export class ReplicaHost extends Host<RunningReplica> {
     const { configuration: { engine, log }, members, random } = this.#world;
     this.#makes = null;
     const disk = new SimulatedDisk(this.volume);
-    await (await engine.open(disk, log, { clock: new YieldingClock(), isNonceValid: true })).close();
+    await (await engine.open(disk, log, { clock: new YieldingClock(), isNew: true })).close();
     const stored = when === "first" ? firstReplica(members) : newReplica(random);
     await (await this.#openVotes(disk, true)).put(GROUP.id, stored);
     this.#world.tell((checker) => checker.made?.({ node: this.node, incarnation: stored.incarnation }));
@@ -235,7 +235,7 @@ export class ReplicaHost extends Host<RunningReplica> {
     return (await this.#openVotes(new SimulatedDisk(image), false)).get(GROUP.id);
   }
 
-  #openVotes(disk: SimulatedDisk, isNonceValid: boolean): Promise<NodeState> {
-    return NodeState.open(disk, this.#world.random, { path: DATA_PATH, directoryId: this.name, isNonceValid });
+  #openVotes(disk: SimulatedDisk, isNew: boolean): Promise<NodeState> {
+    return NodeState.open(disk, this.#world.random, { path: DATA_PATH, directoryId: this.name, isNew });
   }
 }

@@ -99,7 +99,7 @@ export class ReplicasWorld extends HostsRun {
 
   /** Those that would answer a client as the leader: there may be old ones among them. */
   get leaders(): RunningReplica[] {
-    return this.hosts.filter((host) => host.isLeading && !host.process!.gate.isStopped).map((host) => host.running!)
+    return this.hosts.filter((host) => host.isLeading && !host.process!.events.isStopped).map((host) => host.running!)
       .filter(({ watched }) => !watched.isClosed);
   }
 
@@ -147,7 +147,7 @@ export class ReplicasWorld extends HostsRun {
       this.hostOf(node).start();
     }
     if (this.hosts.length === 1) return;
-    for (const host of this.hosts) host.process?.gate.pass(() => host.running?.replica.setMembers(this.members));
+    for (const host of this.hosts) host.process?.events.sleep(() => host.running?.replica.setMembers(this.members));
   }
 
   /** The files of this node's log are about to follow a cut or a reset: a power loss on the way is tried. */

@@ -190,7 +190,7 @@ function breakForGood(world: ReplicasWorld, host: ReplicaHost, random: Simulated
     "has a full disk": () => host.setFree(0),
     "cannot sync": () =>
       host.process!.disk.faults.add({ operation: "sync", effect: "lost", pathPart: "", code: "io", times: Infinity }),
-    "is stopped": () => host.process!.gate.stop(),
+    "is stopped": () => host.process!.events.stop(),
   };
   const [what, begin] = random.pick(Object.entries(faults));
   if (world.decides("for good", `${host.name} ${what}`)) begin();

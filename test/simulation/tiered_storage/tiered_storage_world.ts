@@ -3,7 +3,7 @@
  * and does requests late. At the end all disks are lost, and a new cluster is restored while the faults go on.
  */
 import {
-  REFUSED,
+  NOT_SERVED,
   type RequestOutcome,
   SERVED,
   SimulatedObjectStore,
@@ -59,7 +59,7 @@ export class BucketWorld extends ClusterWorld {
   };
 
   override async play(): Promise<void> {
-    this.#store.fateOf = () => this.#drawFate();
+    this.#store.outcomeOf = () => this.#drawFate();
     await playCluster(this);
     await this.within("not all is uploaded", () => this.#isUploaded());
     await this.#restore();
@@ -109,15 +109,15 @@ export class BucketWorld extends ClusterWorld {
   #drawFate(): RequestOutcome {
     const random = this.#random;
     if (this.isEnding) return SERVED;
-    if (this.nowMs < this.#goneUntilMs) return REFUSED;
+    if (this.nowMs < this.#goneUntilMs) return NOT_SERVED;
     const [soonMs, lateMs] = [random.between(1, 20), 100 + random.skewed(1_000, 15_000)];
-    if (!random.chance(1, this.#faultOneIn)) return { doneMs: soonMs, answerMs: 2 * soonMs };
+    if (!random.chance(1, this.#faultOneIn)) return { doneMs: soonMs, responseMs: 2 * soonMs };
     const [fault, fate] = random.pick(Object.entries<RequestOutcome>({
-      "refused": REFUSED,
-      "was gone": REFUSED,
-      "was slow": { doneMs: random.pick([soonMs, lateMs]), answerMs: lateMs + soonMs },
-      "lost an answer": { ...SERVED, isAnswerLost: true },
-      "did a request late": { doneMs: lateMs, answerMs: soonMs },
+      "refused": NOT_SERVED,
+      "was gone": NOT_SERVED,
+      "was slow": { doneMs: random.pick([soonMs, lateMs]), responseMs: lateMs + soonMs },
+      "lost an answer": { ...SERVED, isResponseLost: true },
+      "did a request late": { doneMs: lateMs, responseMs: soonMs },
     }));
     if (fault === "was gone") this.#goneUntilMs = this.nowMs + lateMs;
     this.probes.sometimes(`the store ${fault}`);

@@ -67,7 +67,7 @@ class Model {
   }
 
   async run(): Promise<void> {
-    this.#open = await this.#engine.open(this.#disk, this.#settings, { clock: this.#clock, isNonceValid: true });
+    this.#open = await this.#engine.open(this.#disk, this.#settings, { clock: this.#clock, isNew: true });
     for (let step = 0; step < STEPS; step++) {
       await this.#step(this.#random.below(100));
       this.#nowMs += this.#random.below(400);

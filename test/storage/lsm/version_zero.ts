@@ -128,18 +128,18 @@ export async function importVersionZero(disk: Disk, directory: string, store: Ke
   let count = 0;
   for (const { name } of tables) {
     const path = `${directory}/${name}`;
-    const entries = decodeVersionZeroTable(await readEncodedBody(disk, path));
+    const entries = decodeVersionZeroTable(await readAll(disk, path));
     if (typeof entries === "string") throw corruption(path, 0, entries);
     count += await putAll(store, entries);
   }
   if (names.includes("wal.log")) {
-    count += await putAll(store, decodeVersionZeroLog(await readEncodedBody(disk, `${directory}/wal.log`)).entries);
+    count += await putAll(store, decodeVersionZeroLog(await readAll(disk, `${directory}/wal.log`)).entries);
   }
   await store.sync();
   return count;
 }
 
-async function readEncodedBody(disk: Disk, path: string): Promise<Uint8Array> {
+async function readAll(disk: Disk, path: string): Promise<Uint8Array> {
   const bytes = await readSmallFile(disk, path, FILE_BYTES_MAX);
   if (bytes === null) throw corruption(path, 0, `the file is missing, or larger than ${FILE_BYTES_MAX} bytes`);
   return bytes;

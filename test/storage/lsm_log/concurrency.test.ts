@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextPartition } from "node:timers/promises";
 import { SentinelError } from "../../../src/base/errors.ts";
 import { Mutex } from "../../../src/base/async.ts";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
@@ -146,7 +146,7 @@ class Actors {
 
   async #turns(max = 40): Promise<void> {
     for (let turns = 1 + this.#random.below(max); turns > 0; turns--) await Promise.resolve();
-    await nextTurn();
+    await nextPartition();
   }
 }
 

@@ -42,8 +42,8 @@ class Side {
     return this.open.log;
   }
 
-  async start(settings: LogSettings, cacheBytes: number, isNonceValid = false): Promise<void> {
-    this.open = await this.engine.open(this.disk, settings, { clock: this.clock, isNonceValid, cacheBytes });
+  async start(settings: LogSettings, cacheBytes: number, isNew = false): Promise<void> {
+    this.open = await this.engine.open(this.disk, settings, { clock: this.clock, isNew, cacheBytes });
   }
 }
 

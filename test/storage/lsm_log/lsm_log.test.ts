@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextPartition } from "node:timers/promises";
 import { memoryDisk } from "../../../adapters/memory/disk.ts";
 import type { KeyValueStore } from "../../../src/storage/key_value_store.ts";
 import { MemoryStore } from "../lsm/memory_store.ts";
@@ -130,7 +130,7 @@ test("a truncation takes effect at once, and the store follows when it has room"
   disk.failNext("write", "no_space", { suffix: ".log" });
   log.truncateFrom(35);
   assert.equal(log.endOffset, 35);
-  while (refused.length === 0) await nextTurn();
+  while (refused.length === 0) await nextPartition();
   assert.match(refused[0]!, /no space/);
   log.retryWrite();
   await storeBatch(log, batchOf(99), 3);

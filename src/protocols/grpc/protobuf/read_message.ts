@@ -60,15 +60,15 @@ class MessageDecoder {
   }
 
   #readField(reader: ByteReader, wireType: number, field: Field, name: string, values: Values): void {
-    const acceptsGzip = field.rule === "many" && wireType === WIRE_TYPES.bytes &&
+    const isPacked = field.rule === "many" && wireType === WIRE_TYPES.bytes &&
       wireTypeOf(field.kind) === WIRE_TYPES.varint;
-    if (!acceptsGzip && wireType !== wireTypeOf(field.kind)) return skip(reader, wireType);
+    if (!isPacked && wireType !== wireTypeOf(field.kind)) return skip(reader, wireType);
     if (field.rule !== "many") {
       values[name] = this.#value(reader, field.kind);
       return;
     }
     const items = values[name] as unknown[];
-    const end = acceptsGzip ? reader.unsignedVarint() + reader.at : reader.at + 1;
+    const end = isPacked ? reader.unsignedVarint() + reader.at : reader.at + 1;
     while (reader.at < end && reader.error === null) {
       if (++this.#items > this.#itemsMax) reader.fail(`More than ${this.#itemsMax} items`);
       else items.push(this.#value(reader, field.kind));

@@ -89,8 +89,8 @@ async function fetchPlanned(
       const response = fetchIndex < 0
         ? failed(partition.requested.partition, KAFKA_ERRORS.UNKNOWN_TOPIC_ID)
         : toResponse(fetched[fetchIndex]!, committedOnly, context);
-      const isNonceValid = session === null || updateSession(session, partition, response, fetched[fetchIndex]);
-      if (isNonceValid || !isIncremental) responses.add(partition, response);
+      const isNew = session === null || updateSession(session, partition, response, fetched[fetchIndex]);
+      if (isNew || !isIncremental) responses.add(partition, response);
     }
     return { errorCode: KAFKA_ERRORS.NONE, sessionId: session?.id ?? 0, responses: responses.topics };
   } finally {
@@ -115,14 +115,14 @@ function updateSession(
   { errorCode, highWatermark, lastStableOffset = -1, logStartOffset = -1 }: PartitionResponse,
   fetched: FetchedPartition | undefined,
 ): boolean {
-  const isNonceValid = updateSessionPartition(session, partition, {
+  const isNew = updateSessionPartition(session, partition, {
     errorCode,
     hasRecords: fetched !== undefined && fetched.batches.length > 0,
     highWatermark,
     lastStable: lastStableOffset,
     logStart: logStartOffset,
   });
-  return isNonceValid || fetched?.diverging !== undefined;
+  return isNew || fetched?.diverging !== undefined;
 }
 
 function toBroker(topic: string, { requested }: FetchTarget): FetchPartition {
@@ -140,7 +140,7 @@ function toResponse(fetched: FetchedPartition, committedOnly: boolean, context: 
   if (fetched.error !== undefined) {
     return failed(fetched.partition, toApiError(fetched.error, context.onInternalError).errorCode);
   }
-  for (const { refCount: lease } of fetched.batches) if (lease !== null) context.releaseWhenSent(lease);
+  for (const { refCount } of fetched.batches) if (refCount !== null) context.releaseWhenSent(refCount);
   return {
     partitionIndex: fetched.partition,
     errorCode: KAFKA_ERRORS.NONE,

@@ -16,24 +16,24 @@ const EMPTY_TOKEN = new Uint8Array(0);
 const TOKENS_IN_REQUESTS_VERSION = 1;
 
 export const saslHandshakeHandler = defineHandler(saslHandshakeApi, {
-  handle({ mechanism }, { apiVersion, saslSession: openSaslSession }) {
-    if (openSaslSession?.canStart !== true) return { errorCode: KAFKA_ERRORS.ILLEGAL_SASL_STATE, mechanisms: [] };
-    const { mechanisms } = openSaslSession;
+  handle({ mechanism }, { apiVersion, saslSession }) {
+    if (saslSession?.canStart !== true) return { errorCode: KAFKA_ERRORS.ILLEGAL_SASL_STATE, mechanisms: [] };
+    const { mechanisms } = saslSession;
     if (apiVersion < TOKENS_IN_REQUESTS_VERSION) return { errorCode: KAFKA_ERRORS.UNSUPPORTED_VERSION, mechanisms };
-    const errorCode = openSaslSession.begin(mechanism) ? KAFKA_ERRORS.NONE : KAFKA_ERRORS.UNSUPPORTED_SASL_MECHANISM;
+    const errorCode = saslSession.begin(mechanism) ? KAFKA_ERRORS.NONE : KAFKA_ERRORS.UNSUPPORTED_SASL_MECHANISM;
     return { errorCode, mechanisms };
   },
   fail: (_request, error) => ({ errorCode: error.errorCode, mechanisms: [] }),
 });
 
 export const saslAuthenticateHandler = defineHandler(saslAuthenticateApi, {
-  async handle({ authBytes }, { saslSession: openSaslSession }) {
-    if (openSaslSession?.canStart !== true) {
+  async handle({ authBytes }, { saslSession }) {
+    if (saslSession?.canStart !== true) {
       const errorMessage = "SaslAuthenticate request received after successful authentication";
       return { errorCode: KAFKA_ERRORS.ILLEGAL_SASL_STATE, errorMessage, authBytes: EMPTY_TOKEN };
     }
     try {
-      return { errorCode: KAFKA_ERRORS.NONE, errorMessage: null, authBytes: await openSaslSession.evaluate(authBytes) };
+      return { errorCode: KAFKA_ERRORS.NONE, errorMessage: null, authBytes: await saslSession.evaluate(authBytes) };
     } catch (thrown) {
       // Kafka clients treat every error code here as fatal, but they retry after a disconnect.
       if (thrown instanceof SentinelError && thrown.definition.retryable) return new CloseConnection(thrown.message);

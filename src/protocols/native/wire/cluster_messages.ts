@@ -1,10 +1,10 @@
-/** A cluster's nodes and where its replicas are: what each message's payload is (native frames, version 1). */
+/** Payload schemas for cluster status, node removal and balancing (native protocol, version 1). */
 import { z } from "zod";
-import { integer, partitionIndex, text, wrong } from "./fields.ts";
+import { expected, integer, partitionIndex, text } from "./fields.ts";
 
 const nodeId = integer(0, 2 ** 31 - 1);
-const place = { topic: text, partition: partitionIndex };
-const moves = z.lazy(() => z.array(z.object({ ...place, nodes: z.array(nodeId), before: z.array(nodeId) })));
+const topicPartition = { topic: text, partition: partitionIndex };
+const moves = z.lazy(() => z.array(z.object({ ...topicPartition, nodes: z.array(nodeId), before: z.array(nodeId) })));
 
 export const clusterStatusRequest = z.object({});
 export const clusterStatusReply = z.lazy(() =>
@@ -12,14 +12,14 @@ export const clusterStatusReply = z.lazy(() =>
     nodes: z.array(z.object({ id: nodeId, downMs: z.int().nullable(), isLeaving: z.boolean() })),
     viewAgeMs: z.int(),
     moves,
-    problems: z.array(z.object({ ...place, node: nodeId, detail: text })),
+    problems: z.array(z.object({ ...topicPartition, node: nodeId, detail: text })),
   })
 );
 
 export const removeNodeRequest = z.object({ node: nodeId });
 
 export const balanceRequest = z.lazy(() =>
-  z.object({ dryRun: z.boolean({ error: wrong("true or false") }).default(false) })
+  z.object({ dryRun: z.boolean({ error: expected("true or false") }).default(false) })
 );
 export const balanceReply = z.object({ moves });
 

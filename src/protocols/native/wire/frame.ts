@@ -1,42 +1,42 @@
 /**
- * One frame, as both dialects of the binary port begin it.
+ * The frame format. Native and Kafka frames share the first two fields, which lets one port serve both protocols.
  *
  * Layout (big-endian):
  *
  *   0  length u32          bytes after this field: 6 + payload
- *   4  messageType u16     0x5300 and up: native; below: a Kafka API key
- *   6  correlationId u32   copied into the reply (native; Kafka has its version here)
- *  10  payload             one CBOR map
+ *   4  messageType u16     native if 0x5300 or above, otherwise a Kafka API key
+ *   6  correlationId u32   echoed in the reply (Kafka frames have the API version here)
+ *   10 payload             one CBOR map
  *
- * The *body* of a frame is what `length` counts: everything from the message type on.
+ * A frame's *body* is everything after the length field.
  */
 import { assert } from "../../../base/assert.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import { int32At, putInt16, putInt32 } from "../../../bytes/big_endian.ts";
 
-/** Bytes of the length field. */
+/** The size of the length field. */
 export const FRAME_LENGTH_BYTES = 4;
-/** Bytes of a body before its payload; also of the smallest body. */
+/** The size of the message type and correlation id, which is also the minimum body size. */
 export const BODY_HEADER_BYTES = 6;
 const HEAD_BYTES = FRAME_LENGTH_BYTES + BODY_HEADER_BYTES;
-/** Payloads up to this are copied behind their header: one slice costs a socket less than two. */
+/** Payloads up to this size are copied into the header's buffer, because one slice is cheaper to write than two. */
 const COPIED_PAYLOAD_BYTES = 4_096;
 
-/** The body of a native frame, taken apart. `payload` is a view. */
+/** A parsed native frame body. `payload` is a view of the body. */
 export interface Frame {
   readonly type: number;
   readonly correlationId: number;
   readonly payload: Uint8Array;
 }
 
-/** The message type of a body: says whose frame it is. `body` holds at least `BODY_HEADER_BYTES`. */
+/** Returns a body's message type, which identifies the protocol. `body` must have at least `BODY_HEADER_BYTES`. */
 export function frameType(body: Uint8Array): number {
   return (body[0]! << 8) | body[1]!;
 }
 
-/** `body` holds at least `BODY_HEADER_BYTES`, as the frame decoder guarantees. */
+/** `body` must have at least `BODY_HEADER_BYTES`, which the frame decoder guarantees. */
 export function readFrame(body: Uint8Array): Frame {
-  assert(body.length >= BODY_HEADER_BYTES, () => `A body of ${body.length} bytes is below ${BODY_HEADER_BYTES}`);
+  assert(body.length >= BODY_HEADER_BYTES, () => `Body of ${body.length} bytes is shorter than its header`);
   return {
     type: frameType(body),
     correlationId: int32At(body, 2) >>> 0,
@@ -44,7 +44,7 @@ export function readFrame(body: Uint8Array): Frame {
   };
 }
 
-/** A whole frame as slices to be written one after another. */
+/** Encodes a frame as slices to be written in order. */
 export function encodeFrame(type: number, correlationId: number, payload: Uint8Array): Uint8Array[] {
   if (payload.length > COPIED_PAYLOAD_BYTES) return [encodeFrameHead(type, correlationId, payload.length), payload];
   const bytes = encodeFrameHead(type, correlationId, payload.length, payload.length);
@@ -52,16 +52,16 @@ export function encodeFrame(type: number, correlationId: number, payload: Uint8A
   return [bytes];
 }
 
-/** What comes before a payload of `payloadBytes`, with room for `roomBytes` of it behind. */
+/** Encodes the header for a payload of `payloadBytes`, in a buffer that has `extraBytes` of space after the header. */
 export function encodeFrameHead(
   type: number,
   correlationId: number,
   payloadBytes: number,
-  roomBytes = 0,
+  extraBytes = 0,
 ): Uint8Array<ArrayBuffer> {
   const length = BODY_HEADER_BYTES + payloadBytes;
-  assert(length <= LIMITS.frameBytesMax, () => `A frame of ${length} bytes is above ${LIMITS.frameBytesMax}`);
-  const bytes = new Uint8Array(HEAD_BYTES + roomBytes);
+  assert(length <= LIMITS.frameBytesMax, () => `Frame of ${length} bytes exceeds ${LIMITS.frameBytesMax}`);
+  const bytes = new Uint8Array(HEAD_BYTES + extraBytes);
   putInt32(bytes, 0, length);
   putInt16(bytes, 4, type);
   putInt32(bytes, 6, correlationId);

@@ -4,86 +4,90 @@ import type { BufferPool } from "../../../bytes/buffer_pool.ts";
 import type { RefCount } from "../../../bytes/ref_count.ts";
 import { BODY_HEADER_BYTES, FRAME_LENGTH_BYTES } from "./frame.ts";
 
-/** Why no more frames can be found in a stream: where the next one begins is unknown, so the connection must end. */
-export interface FrameFault {
-  readonly fault: string;
+/** A framing error. The next frame boundary is unknown, so the connection must be closed. */
+export interface FrameError {
+  readonly error: string;
 }
 
 /**
- * Bytes of the first buffer of a frame that did not arrive whole; it grows fourfold as bytes really arrive. Most frames
- * fit, and are copied once; a connection that only declares a length holds no more than this for it.
+ * The initial buffer size for a frame that spans chunks. The buffer grows fourfold as data arrives. Most frames fit and
+ * are copied only once, and a peer that merely declares a large length cannot allocate more than this.
  */
 const FIRST_BUFFER_BYTES = 256 * 1024;
 const GROWTH = 4;
+const EMPTY = new Uint8Array(0);
 
 /**
- * Finds frames in a stream that was cut anywhere. Give it a chunk with `push`, then call `next` until it answers null.
+ * Splits a byte stream into frames, regardless of chunk boundaries. Call `push` with a chunk, then call `next` until it
+ * returns null.
  *
- * A length outside the rules is a fault before anything is allocated for it. What a peer only declares costs nothing:
- * the buffer grows with the bytes that came. Bodies that lie whole in one chunk are views of it; others are put together
- * in a buffer of the pool, where there is one.
+ * An invalid length is rejected before anything is allocated, and buffers grow with the bytes received rather than with
+ * the declared length. A body that is contained in one chunk is returned as a view of it. Other bodies are assembled in
+ * a buffer from the pool, if one is available.
  */
 export class FrameDecoder {
   readonly #bodyBytesMax: number;
   readonly #buffers: BufferPool | null;
-  #chunkLease: RefCount | null = null;
-  #bodyLease: RefCount | null = null;
-  #lease: RefCount | null = null;
+  #chunkRefCount: RefCount | null = null;
+  #bodyRefCount: RefCount | null = null;
+  #refCount: RefCount | null = null;
   #chunk: Uint8Array = EMPTY;
   #at = 0;
-  /** The length field of the frame in work, filled byte by byte where a chunk ended inside it. */
+  /** The current frame's length field. It is filled byte by byte because it can span chunks. */
   readonly #lengthBytes: Uint8Array = new Uint8Array(FRAME_LENGTH_BYTES);
   #lengthFilled = 0;
-  /** Bytes of the body in work, or −1 before its length is known. */
+  /** The current frame's body size, or −1 until its length field is complete. */
   #bodyBytes = -1;
   #body: Uint8Array = EMPTY;
   #bodyFilled = 0;
-  #fault: FrameFault | null = null;
+  #error: FrameError | null = null;
 
-  /** `bodyBytesMax`: the most that a length field may say. */
+  /** `bodyBytesMax` is the maximum value of the length field. */
   constructor(options: { readonly bodyBytesMax: number; readonly buffers?: BufferPool }) {
-    assert(options.bodyBytesMax >= BODY_HEADER_BYTES, "A frame must have room for its header");
+    assert(options.bodyBytesMax >= BODY_HEADER_BYTES, "bodyBytesMax is smaller than the frame header");
     this.#bodyBytesMax = options.bodyBytesMax;
     this.#buffers = options.buffers ?? null;
   }
 
-  /** Whether a frame has begun and not ended. */
+  /** Whether a frame has been partially received. */
   get isInsideFrame(): boolean {
     return this.#lengthFilled > 0 || this.#bodyBytes >= 0;
   }
 
-  /** Bytes of memory that the frame in work holds. */
+  /** The memory allocated for the partially received frame. */
   get heldBytes(): number {
     return this.#body.length;
   }
 
   /**
-   * The lease of the memory in which the body lies that `next` answered with last: held once for that body. Null: the
-   * body's memory is not used again.
+   * The reference count of the buffer that holds the body last returned by `next`. The caller owns one reference for
+   * that body. Null if the buffer is never reused.
    */
-  get lease(): RefCount | null {
-    return this.#lease;
+  get refCount(): RefCount | null {
+    return this.#refCount;
   }
 
-  /** Takes the next bytes of the stream, which belong to the decoder from now on, with its hold of their lease. */
-  push(chunk: Uint8Array, lease: RefCount | null = null): void {
-    assert(this.#at === this.#chunk.length, "The last chunk must be used up before the next one comes");
+  /**
+   * Adds the next chunk of the stream. The decoder takes ownership of the chunk and of the caller's reference to it.
+   */
+  push(chunk: Uint8Array, refCount: RefCount | null = null): void {
+    assert(this.#at === this.#chunk.length, "push() was called before the previous chunk was consumed");
     this.#dropChunk();
     this.#chunk = chunk;
-    this.#chunkLease = lease;
+    this.#chunkRefCount = refCount;
   }
 
-  /** The next frame's body; null: more bytes are needed. After a fault, the same fault for ever. */
-  next(): Uint8Array | FrameFault | null {
-    if (this.#fault !== null) return this.#fault;
+  /** Returns the next frame body, or null if more bytes are needed. After an error, always returns that error. */
+  next(): Uint8Array | FrameError | null {
+    if (this.#error !== null) return this.#error;
     if (this.#bodyBytes < 0) {
       if (!this.#readLength()) return null;
-      if (this.#fault !== null) return this.#fault;
+      if (this.#error !== null) return this.#error;
     }
     return this.#readBody();
   }
 
-  /** Whether the length is known now. */
+  /** Returns whether the length field is complete. */
   #readLength(): boolean {
     while (this.#lengthFilled < FRAME_LENGTH_BYTES) {
       if (this.#at === this.#chunk.length) {
@@ -94,9 +98,9 @@ export class FrameDecoder {
     }
     const length = int32At(this.#lengthBytes, 0) >>> 0;
     if (length < BODY_HEADER_BYTES) {
-      this.#fail(`a frame of ${length} bytes is below ${BODY_HEADER_BYTES}`);
+      this.#fail(`frame of ${length} bytes is below the minimum of ${BODY_HEADER_BYTES}`);
     } else if (length > this.#bodyBytesMax) {
-      this.#fail(`a frame of ${length} bytes is above the limit of ${this.#bodyBytesMax}`);
+      this.#fail(`frame of ${length} bytes exceeds the limit of ${this.#bodyBytesMax}`);
     } else {
       this.#bodyBytes = length;
     }
@@ -109,14 +113,14 @@ export class FrameDecoder {
     if (this.#bodyFilled === 0 && available >= missing) {
       const body = this.#chunk.subarray(this.#at, this.#at + missing);
       this.#at += missing;
-      this.#chunkLease?.hold();
-      this.#lease = this.#chunkLease;
+      this.#chunkRefCount?.hold();
+      this.#refCount = this.#chunkRefCount;
       this.#reset();
       return body;
     }
     const taken = Math.min(missing, available);
     if (taken > 0) {
-      this.#makeRoom(this.#bodyFilled + taken);
+      this.#ensureCapacity(this.#bodyFilled + taken);
       this.#body.set(this.#chunk.subarray(this.#at, this.#at + taken), this.#bodyFilled);
       this.#bodyFilled += taken;
       this.#at += taken;
@@ -124,26 +128,26 @@ export class FrameDecoder {
     if (this.#at === this.#chunk.length) this.#dropChunk();
     if (this.#bodyFilled < this.#bodyBytes) return null;
     const body = this.#body.subarray(0, this.#bodyBytes);
-    this.#lease = this.#bodyLease;
+    this.#refCount = this.#bodyRefCount;
     this.#reset();
     return body;
   }
 
-  #makeRoom(bytes: number): void {
+  #ensureCapacity(bytes: number): void {
     if (bytes <= this.#body.length) return;
     const size = Math.min(this.#bodyBytes, Math.max(bytes, FIRST_BUFFER_BYTES, this.#body.length * GROWTH));
     const pooled = this.#buffers?.take(size, this.#bodyBytes) ?? null;
     const larger = pooled?.bytes ?? new Uint8Array(size);
     larger.set(this.#body.subarray(0, this.#bodyFilled));
-    this.#bodyLease?.release();
+    this.#bodyRefCount?.release();
     this.#body = larger;
-    this.#bodyLease = pooled?.refCount ?? null;
+    this.#bodyRefCount = pooled?.refCount ?? null;
   }
 
-  /** The chunk is used up; bodies that lie in it hold it for themselves. */
+  /** Releases the consumed chunk. Bodies that point into it hold their own references. */
   #dropChunk(): void {
-    this.#chunkLease?.release();
-    this.#chunkLease = null;
+    this.#chunkRefCount?.release();
+    this.#chunkRefCount = null;
     this.#chunk = EMPTY;
     this.#at = 0;
   }
@@ -152,20 +156,17 @@ export class FrameDecoder {
     this.#lengthFilled = 0;
     this.#bodyBytes = -1;
     this.#body = EMPTY;
-    this.#bodyLease = null;
+    this.#bodyRefCount = null;
     this.#bodyFilled = 0;
   }
 
-  #fail(fault: string): void {
-    this.#fault = { fault };
+  #fail(error: string): void {
+    this.#error = { error };
     this.#chunk = EMPTY;
     this.#at = 0;
   }
 }
 
-const EMPTY = new Uint8Array(0);
-
-/** Whether `next` answered with a fault. */
-export function isFrameFault(answer: Uint8Array | FrameFault | null): answer is FrameFault {
-  return answer !== null && !(answer instanceof Uint8Array);
+export function isFrameError(result: Uint8Array | FrameError | null): result is FrameError {
+  return result !== null && !(result instanceof Uint8Array);
 }

@@ -1,33 +1,33 @@
-/** What the payloads of the group messages are (native frames, version 1). */
+/** Payload schemas for consumer group messages (native protocol, version 1). */
 import { z } from "zod";
 import { LIMITS } from "../../../base/limits.ts";
-import { integer, partitionIndex, text, topicName, wrong } from "./fields.ts";
+import { expected, integer, partitionIndex, text, topicName } from "./fields.ts";
 
 const INT32_MAX = 2_147_483_647;
 const count = integer(0, Number.MAX_SAFE_INTEGER);
 const int32 = integer(-2_147_483_648, INT32_MAX);
-/** Kafka's default of session.timeout.ms. */
+/** Kafka's default for session.timeout.ms. */
 const SESSION_MS_DEFAULT = 45_000;
-/** Kafka's default of max.poll.interval.ms, which is what its consumers give for it. */
+/** Kafka's default for max.poll.interval.ms, which Kafka consumers send as the rebalance timeout. */
 const REBALANCE_MS_DEFAULT = 300_000;
 
-/** An invalid name is refused where it is looked up; one that is too long for Kafka's strings is not written at all. */
+/** Invalid names are rejected on lookup. The length is checked here so that a name always fits in a Kafka string. */
 const readTopic = topicName.max(LIMITS.topicNameCharsMax, {
   error: `is longer than ${LIMITS.topicNameCharsMax} characters`,
 });
 const group = text.min(1, { error: "is required" });
 const memberId = text;
 const topicPartition = z.object({ topic: readTopic, partition: partitionIndex });
-const topicPartitions = z.array(topicPartition, { error: wrong("a list of partitions") })
+const topicPartitions = z.array(topicPartition, { error: expected("a list of partitions") })
   .max(LIMITS.brokerPartitionsMax, { error: `has more than ${LIMITS.brokerPartitionsMax} entries` });
 
 export const joinGroupRequest = z.lazy(() =>
   z.object({
     group,
-    /** The id that an earlier join gave; a newcomer has none. */
+    /** The id from an earlier join. Empty for a new member. */
     memberId: memberId.default(""),
     instanceId: text.nullable().default(null),
-    topics: z.array(readTopic, { error: wrong("a list of topics") }).min(1, { error: "is empty" }).max(1_000, {
+    topics: z.array(readTopic, { error: expected("a list of topics") }).min(1, { error: "is empty" }).max(1_000, {
       error: "has more than 1000 names",
     }),
     sessionTimeoutMs: integer(1, INT32_MAX).default(SESSION_MS_DEFAULT),
@@ -40,8 +40,10 @@ export const syncGroupRequest = z.lazy(() =>
     group,
     memberId,
     generation: int32,
-    /** From the leader. */
-    assignments: z.array(z.object({ memberId, partitions: topicPartitions }), { error: wrong("a list of assignments") })
+    /** Sent only by the group leader. */
+    assignments: z.array(z.object({ memberId, partitions: topicPartitions }), {
+      error: expected("a list of assignments"),
+    })
       .max(LIMITS.groupMembersMax, { error: `has more than ${LIMITS.groupMembersMax} entries` }).default([]),
   })
 );
@@ -50,7 +52,7 @@ export const groupHeartbeatRequest = z.object({ group, memberId, generation: int
 
 export const leaveGroupRequest = z.object({ group, memberId });
 
-/** Without a member: an administrator's, which only a group without members takes. */
+/** A commit without a member id is an admin commit, which is accepted only while the group is empty. */
 export const commitOffsetsRequest = z.lazy(() =>
   z.object({
     group,
@@ -62,7 +64,7 @@ export const commitOffsetsRequest = z.lazy(() =>
         leaderEpoch: int32.default(-1),
         metadata: text.default(""),
       }),
-      { error: wrong("a list of offsets") },
+      { error: expected("a list of offsets") },
     ).max(LIMITS.brokerPartitionsMax, { error: `has more than ${LIMITS.brokerPartitionsMax} entries` }),
   })
 );
@@ -99,7 +101,7 @@ export const committedOffsetsReply = z.lazy(() =>
       offset: count,
       leaderEpoch: int32,
       metadata: text,
-      /** When the offset last changed, in milliseconds since 1970; older brokers do not say it. */
+      /** When the offset last changed, in milliseconds since the Unix epoch. Older brokers omit it. */
       advancedMs: count.optional(),
     })),
   })
@@ -128,7 +130,7 @@ export const describeGroupReply = z.lazy(() =>
         partitions: z.array(topicPartition),
       }),
     ),
-    /** Records that workers have over HTTP, or had and did not acknowledge. An older broker has none. */
+    /** Records that are leased to HTTP workers, or that were leased and not acknowledged. Older brokers omit it. */
     leases: z.array(
       topicPartition.extend({
         generation: count,

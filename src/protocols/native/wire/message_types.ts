@@ -1,6 +1,6 @@
-/** The numbers of native frames (native frames, version 1). They are on the wire: append only, never reused. */
+/** Message type codes (native protocol, version 1). They are sent on the wire, so never change or reuse one. */
 
-/** All types from here up are native, all below are Kafka's API keys. */
+/** Types from this value up are native. Lower values are Kafka API keys. */
 export const NATIVE_TYPE_MIN = 0x5300;
 
 export const MESSAGE_TYPES = {
@@ -45,23 +45,23 @@ export const MESSAGE_TYPES = {
 
 export type MessageName = keyof typeof MESSAGE_TYPES;
 
-/** A reply's type is its request's plus this. */
+/** A reply's type is the request's type plus this value. */
 export const REPLY_STEP = 0x80;
-/** The reply to whatever could not be done. */
+/** The reply type for any failed request. */
 export const ERROR_REPLY = 0x53ff;
-/** The versions that this code speaks; `hello` settles on one. */
+/** The supported protocol versions. `hello` negotiates one. */
 export const PROTOCOL_VERSIONS: readonly number[] = [1];
 
 const NAMES: ReadonlyMap<number, MessageName> = new Map(
   (Object.keys(MESSAGE_TYPES) as MessageName[]).map((name) => [MESSAGE_TYPES[name], name]),
 );
 
-/** The request that a number stands for, or null for a number that no request has. */
+/** Returns the request name for a type code, or null if the code is unknown. */
 export function messageName(type: number): MessageName | null {
   return NAMES.get(type) ?? null;
 }
 
-/** How people read a type: `0x5302`. */
+/** Formats a type code for messages, for example `0x5302`. */
 export function formatMessageType(type: number): string {
   return `0x${type.toString(16).padStart(4, "0")}`;
 }

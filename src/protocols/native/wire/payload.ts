@@ -1,19 +1,19 @@
-/** A payload between bytes and a checked value. */
+/** Encoding, decoding and validation of CBOR payloads. */
 import type { z } from "zod";
 import { type FieldError, SentinelError } from "../../../base/errors.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import { decodeCbor, isCborError } from "../../../cbor/decode_cbor.ts";
 import { type CborInput, encodeCbor } from "../../../cbor/encode_cbor.ts";
 
-/** A payload before it is bytes. */
+/** A payload before encoding. */
 export type Payload = { readonly [key: string]: CborInput | undefined };
 
-/** Faults that one error names; a payload with more of them is not made clearer by a longer list. */
-const FAULTS_MAX = 20;
+/** The maximum number of invalid fields that one error lists. */
+const FIELD_ERRORS_MAX = 20;
 
 /**
- * The value that `payload` holds, if `schema` accepts it; else `invalid_request` that names each wrong field. Never
- * another error, whatever the bytes are. `itemsMax`: how many CBOR items are decoded; beyond it the payload is refused.
+ * Decodes `payload` and validates it against `schema`. For any invalid input it throws `invalid_request`, listing the
+ * invalid fields. A payload with more than `itemsMax` CBOR items is rejected.
  */
 export function readPayload<Schema extends z.ZodType>(
   payload: Uint8Array,
@@ -30,15 +30,17 @@ export function readPayload<Schema extends z.ZodType>(
   }
   const parsed = schema.safeParse(value);
   if (parsed.success) return parsed.data;
-  const faults: FieldError[] = parsed.error.issues.slice(0, FAULTS_MAX).map((issue) => ({
+  const errors: FieldError[] = parsed.error.issues.slice(0, FIELD_ERRORS_MAX).map((issue) => ({
     pointer: issue.path.map((step) => `/${String(step)}`).join(""),
     detail: issue.message,
   }));
-  const detail = faults.map((fault) => `${fault.pointer.slice(1).replaceAll("/", ".")} ${fault.detail}`).join("; ");
-  throw new SentinelError("invalid_request", detail, { errors: faults });
+  const detail = errors.map((error) => `${error.pointer.slice(1).replaceAll("/", ".")} ${error.detail}`).join("; ");
+  throw new SentinelError("invalid_request", detail, { errors });
 }
 
-/** Members that are undefined are left out; the rest must be what CBOR can say. Bytes are a payload that is written already. */
+/**
+ * Encodes a payload as CBOR, omitting undefined fields. A `Uint8Array` is returned as is because it is already encoded.
+ */
 export function writePayload(value: Payload | Uint8Array): Uint8Array {
   return value instanceof Uint8Array ? value : encodeCbor(value);
 }

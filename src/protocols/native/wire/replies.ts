@@ -1,26 +1,28 @@
-/** What each reply's payload is (native frames, version 1). Unknown keys are ignored, so that a newer broker can add some. */
+/**
+ * Reply payload schemas (native protocol, version 1). Unknown keys are ignored, so that newer brokers can add fields.
+ */
 import { z } from "zod";
 import { LIMITS } from "../../../base/limits.ts";
-import { integer, text, uncheckedList, wrong } from "./fields.ts";
+import { expected, integer, text, uncheckedList } from "./fields.ts";
 
 const count = integer(0, Number.MAX_SAFE_INTEGER);
 const int32 = integer(-2_147_483_648, 2_147_483_647);
-const nodeIds = z.array(int32, { error: wrong("a list of node ids") });
+const nodeIds = z.array(int32, { error: expected("a list of node ids") });
 
 export const helloReply = z.lazy(() =>
   z.object({
     version: count,
     broker: text,
     nodeId: int32,
-    /** Empty until the client has signed in, where it must. */
+    /** Empty while the client still has to authenticate. */
     clusterId: text,
-    /** Whether the client must sign in before anything else. */
+    /** Whether the client must authenticate before sending other requests. */
     authRequired: z.boolean().default(false),
     limits: z.object({ frameBytesMax: count, recordsMax: count }),
   })
 );
 
-/** Empty when acks were "none". */
+/** The reply is empty for acks "none". */
 export const produceReply = z.lazy(() =>
   z.object({
     acks: z.array(z.object({ partition: int32, first: count, count })).default([]),
@@ -28,7 +30,7 @@ export const produceReply = z.lazy(() =>
   })
 );
 
-/** `records` are maps of the record form with `offset`; `storedRecordFromCbor` reads one. */
+/** Each item of `records` is a CBOR record map with an `offset`. Decode it with `storedRecordFromCbor`. */
 export const fetchReply = z.lazy(() =>
   z.object({
     records: uncheckedList,
@@ -39,7 +41,7 @@ export const fetchReply = z.lazy(() =>
   })
 );
 
-/** `record`: as in a fetch; null: there is none with this key among those below `highWatermark`. */
+/** `record` is encoded as in a fetch reply. It is null if no record below `highWatermark` has the key. */
 export const getByKeyReply = z.object({ partition: int32, highWatermark: count, record: z.unknown() });
 
 const partitionMetadata = z.object({ partition: int32, leader: int32, epoch: int32, replicas: nodeIds, isr: nodeIds });
@@ -51,7 +53,7 @@ export const metadataReply = z.lazy(() =>
     clusterId: text,
     controller: int32,
     brokers,
-    /** Nodes that the one that answers cannot reach. */
+    /** Nodes that the responding node cannot reach. */
     down: brokers.default([]),
     topics: z.array(z.object({ name: text, partitions: z.array(partitionMetadata), error: text.optional() })),
   })
@@ -95,8 +97,8 @@ export const errorReply = z.lazy(() =>
 );
 
 export type HelloReply = z.output<typeof helloReply>;
-/** As it is sent: a field with its default value may be left out. */
-export type HelloReplyForm = z.input<typeof helloReply>;
+/** The reply as sent, in which fields that have their default value may be omitted. */
+export type HelloReplyInput = z.input<typeof helloReply>;
 export type ProduceReply = z.output<typeof produceReply>;
 export type FetchReply = z.output<typeof fetchReply>;
 export type GetByKeyReply = z.output<typeof getByKeyReply>;
@@ -108,7 +110,7 @@ export type DescribeTopicReply = z.output<typeof describeTopicReply>;
 export type AllocateProducerIdReply = z.output<typeof allocateProducerIdReply>;
 export type ErrorReply = z.output<typeof errorReply>;
 
-/** What a broker that speaks version 1 tells of its bounds. */
+/** The limits that `hello` advertises. */
 export const HELLO_LIMITS: HelloReply["limits"] = {
   frameBytesMax: LIMITS.frameBytesMax,
   recordsMax: LIMITS.produceRecordsMax,

@@ -1,8 +1,9 @@
-/** What each request's payload must be (native frames, version 1). Unknown keys are ignored, so that fields can be added. */
+/** Request payload schemas (native protocol, version 1). Unknown keys are ignored, so that fields can be added. */
 import { z } from "zod";
 import { LIMITS } from "../../../base/limits.ts";
 import {
   byteString,
+  expected,
   integer,
   partitionIndex,
   partitionsCount,
@@ -12,12 +13,11 @@ import {
   timePoint,
   topicName,
   uncheckedList,
-  wrong,
 } from "./fields.ts";
 
 export const helloRequest = z.lazy(() =>
   z.object({
-    versions: z.array(integer(0, 65_535), { error: wrong("a list of versions") }).max(100, {
+    versions: z.array(integer(0, 65_535), { error: expected("a list of versions") }).max(100, {
       error: "has more than 100 entries",
     }),
     client: text.max(255, { error: "is longer than 255 characters" }),
@@ -26,23 +26,23 @@ export const helloRequest = z.lazy(() =>
 );
 
 /**
- * The producer of `records`: `sequences` are pairs of a partition and the sequence of its next record; 0 where there is
- * none.
+ * The idempotent producer of `records`. `sequences` holds pairs of a partition and its next sequence number. Partitions
+ * that are not listed start at 0.
  */
 const recordsProducer = z.lazy(() =>
   z.object({
     id: integer(0, Number.MAX_SAFE_INTEGER),
-    sequences: z.array(z.tuple([partitionIndex, integer(0, 2_147_483_647)]), { error: wrong("a list of pairs") })
+    sequences: z.array(z.tuple([partitionIndex, integer(0, 2_147_483_647)]), { error: expected("a list of pairs") })
       .max(LIMITS.topicPartitionsMax, { error: `has more than ${LIMITS.topicPartitionsMax} entries` }),
   })
 );
 
-/** `records`: maps of the record form, each checked by `recordFromCbor`. Exactly one of `records` and `batch`. */
+/** Exactly one of `records` and `batch` is required. `recordFromCbor` validates each item of `records`. */
 export const produceRequest = z.lazy(() =>
   z.compile(z.object({
     topic: topicName,
     partition: partitionIndex.optional(),
-    acks: z.enum(["all", "leader", "none"], { error: wrong('"all", "leader" or "none"') }).default("all"),
+    acks: z.enum(["all", "leader", "none"], { error: expected('"all", "leader" or "none"') }).default("all"),
     records: uncheckedList.optional(),
     batch: byteString.optional(),
     producer: recordsProducer.unwrap().optional(),
@@ -60,7 +60,7 @@ export const fetchRequest = z.object({
   minBytes: integer(0, LIMITS.fetchBytesMax).default(1),
 });
 
-/** The key's bytes; without a partition the broker's partitioner names it. */
+/** If `partition` is omitted, the broker's partitioner derives it from the key. */
 export const getByKeyRequest = z.lazy(() =>
   z.object({
     topic: topicName,
@@ -72,7 +72,7 @@ export const getByKeyRequest = z.lazy(() =>
 
 export const metadataRequest = z.lazy(() =>
   z.object({
-    topics: z.array(topicName, { error: wrong("a list of names") }).max(LIMITS.topicsMax, {
+    topics: z.array(topicName, { error: expected("a list of names") }).max(LIMITS.topicsMax, {
       error: `has more than ${LIMITS.topicsMax} names`,
     }).optional(),
   })
@@ -85,18 +85,18 @@ export const createTopicRequest = z.lazy(() =>
     topic: topicName,
     partitions: partitionsCount.optional(),
     replicas: replicasCount.optional(),
-    config: z.record(z.string(), text, { error: wrong("a map of settings") }).optional(),
+    config: z.record(z.string(), text, { error: expected("a map of settings") }).optional(),
   })
 );
 
 export const deleteTopicRequest = z.object({ topic: topicName });
 
-/** A setting that is null returns to its default. */
+/** A null value resets a config to its default. */
 export const alterTopicRequest = z.lazy(() =>
   z.object({
     topic: topicName,
     partitions: partitionsCount.optional(),
-    config: z.record(z.string(), text.nullable(), { error: wrong("a map of settings") }).optional(),
+    config: z.record(z.string(), text.nullable(), { error: expected("a map of settings") }).optional(),
   })
 );
 

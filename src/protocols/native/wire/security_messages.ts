@@ -1,19 +1,19 @@
-/** Signing in, users, ACLs, quotas and tokens: what each message's payload is (native frames, version 1). */
+/** Payload schemas for authentication, users, ACLs, quotas and tokens (native protocol, version 1). */
 import { z } from "zod";
 import { aclFilterSchema, aclRuleSchema, aclRulesSchema, aclSchema, aclsSchema } from "../../../base/acl_rule.ts";
 import { LIMITS } from "../../../base/limits.ts";
 import { quotaChangesSchema, quotaSchema } from "../../../base/quota.ts";
 import { SCRAM_MECHANISMS, type ScramMechanism } from "../../../sasl/scram.ts";
-import { byteString, integer, text, wrong } from "./fields.ts";
+import { byteString, expected, integer, text } from "./fields.ts";
 
-const scramMechanism = z.enum(SCRAM_MECHANISMS as [ScramMechanism], { error: wrong("a SCRAM mechanism") });
+const scramMechanism = z.enum(SCRAM_MECHANISMS as [ScramMechanism], { error: expected("a SCRAM mechanism") });
 const time = integer(0, Number.MAX_SAFE_INTEGER);
 
-/** A SASL message; the first of an exchange names the mechanism. */
+/** A SASL message. The first message of an exchange also specifies the mechanism. */
 export const authenticateRequest = z.object({ mechanism: text.optional(), message: byteString });
 export const authenticateReply = z.object({ message: byteString });
 
-/** `expiresMs` null: the token has no end. */
+/** A null `expiresMs` creates a token that never expires. */
 export const createTokenRequest = z.object({ name: text, rules: aclRulesSchema, expiresMs: time.nullable() });
 const tokenDescription = z.lazy(() =>
   z.object({
@@ -58,10 +58,10 @@ export const removeUserRequest = z.object({ user: text });
 export const createAclsRequest = z.object({ acls: aclsSchema });
 
 export const listAclsRequest = z.object({ filter: aclFilterSchema.default({}) });
-/** `aclsEnforced`: whether users may do only what ACLs allow, which is so since the first one was made. */
+/** `aclsEnforced` is true if users are restricted to what ACLs allow, which starts when the first ACL is created. */
 export const listAclsReply = z.lazy(() => z.object({ acls: z.array(aclSchema), aclsEnforced: z.boolean() }));
 
-/** One ACL that several filters find is in the reply once. */
+/** An ACL that matches several filters appears in the reply only once. */
 export const deleteAclsRequest = z.lazy(() =>
   z.object({ filters: z.array(aclFilterSchema).min(1).max(LIMITS.aclChangesMax) })
 );

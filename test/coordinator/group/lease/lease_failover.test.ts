@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../../src/base/limits.ts";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextPartition } from "node:timers/promises";
 import { OFFSETS_TOPIC } from "../../../../src/metadata/internal_topics.ts";
 import type { LeaseMode } from "../../../../src/coordinator/group/lease/types.ts";
 import { LEASE_GROUP, LEASE_TOPIC } from "../../../simulation/lease_model.ts";
@@ -39,7 +39,7 @@ for (const mode of ["ordered", "share"] satisfies LeaseMode[]) {
         }
         assert.equal(workers.left, 0, "some record was never done");
         const waiting = workers.take(10_000);
-        for (let turn = 0; turn < 100; turn++) await nextTurn();
+        for (let turn = 0; turn < 100; turn++) await nextPartition();
         moving.loseAll();
         assert.deepEqual(await waiting, []);
         assert.equal(pendingTimers(), timers, "a timer of a wait is left");

@@ -3,7 +3,7 @@ import type { ErrorCode } from "../../../../src/base/errors.ts";
 import type { ChangeOutcome, Granted, ReadOffer } from "../../../../src/coordinator/group/lease/group_leases.ts";
 import type { Offer } from "../../../../src/coordinator/group/lease/leased_partition.ts";
 import type { LeaseChange, LeaseClaim, LeaseTerms } from "../../../../src/coordinator/group/lease/types.ts";
-import { RaftDriver } from "../group_harness.ts";
+import { GroupHarness } from "../group_harness.ts";
 
 export const PLACE = { topic: "t", partition: 0 };
 
@@ -14,7 +14,7 @@ export interface ToldLease {
 }
 
 export class LeaseDriver {
-  readonly groups = new RaftDriver();
+  readonly groups = new GroupHarness();
   /** Records of the partition. */
   end = 0;
   readonly dead: number[] = [];

@@ -19,7 +19,7 @@ const HUFFMAN = [
   ["8286 84be 5886 a8eb 1064 9cbf", PLAIN[1][1]],
 ] as const;
 
-test("HpackReader reads the requests of RFC 7541, appendix C, plain and in Huffman's code", () => {
+test("HpackReader decodes the requests of RFC 7541, appendix C, with and without Huffman coding", () => {
   for (const requests of [PLAIN, HUFFMAN]) {
     const reader = new HpackReader(16_384);
     for (const [hex, fields] of requests) {
@@ -35,8 +35,8 @@ test("HpackReader reads the requests of RFC 7541, appendix C, plain and in Huffm
   }
 });
 
-test("HpackReader reads Huffman's code of every byte that a header has", () => {
-  // Appendix C.6.1: a date, an address and a status with punctuation and digits.
+test("HpackReader decodes Huffman-coded digits and punctuation", () => {
+  // RFC 7541, appendix C.6.1: a status, a date and a URL.
   equal(
     read(
       new HpackReader(16_384),
@@ -47,7 +47,7 @@ test("HpackReader reads Huffman's code of every byte that a header has", () => {
   );
 });
 
-test("encodeHeaders writes what HpackReader reads, long values too", () => {
+test("encodeHeaders round-trips through HpackReader, including long values", () => {
   const fields: HeaderField[] = [[":status", "200"], ["grpc-status", "0"], ["grpc-message", "x".repeat(300)], [
     "a",
     "",
@@ -57,23 +57,23 @@ test("encodeHeaders writes what HpackReader reads, long values too", () => {
   deepEqual(list.fields, fields);
 });
 
-test("HpackReader refuses what is cut off, no index, no code, or too large a table", () => {
-  const wrong: readonly (readonly [string, RegExp])[] = [
-    ["80", /no field 0/],
-    ["be", /no field 62/],
-    ["ffffffffffff7f", /cut off or too long/],
-    ["400a6375", /cut off/],
-    ["0085ffffffffff00", /no Huffman code/],
-    ["008100 00", /no Huffman code/],
-    ["3fe21f", /4097 bytes is above 4096/],
-    ["823f00", /behind the first field/],
+test("HpackReader rejects truncated input, invalid indexes, invalid Huffman codes and bad table size updates", () => {
+  const invalid: readonly (readonly [string, RegExp])[] = [
+    ["80", /table index 0/],
+    ["be", /table index 62/],
+    ["ffffffffffff7f", /truncated or too long/],
+    ["400a6375", /truncated/],
+    ["0085ffffffffff00", /Invalid Huffman encoding/],
+    ["008100 00", /Invalid Huffman encoding/],
+    ["3fe21f", /4097 exceeds 4096/],
+    ["823f00", /after a header field/],
   ];
-  for (const [hex, expected] of wrong) match(read(new HpackReader(16_384), hex), expected, hex);
+  for (const [hex, expected] of invalid) match(read(new HpackReader(16_384), hex), expected, hex);
 });
 
-test("HpackReader keeps no more fields than its bound, and goes on with the table", () => {
+test("HpackReader drops fields beyond its size limit but still updates the dynamic table", () => {
   const reader = new HpackReader(100);
-  // A field of 4,000 bytes for the table, then 1,000 times the same by one byte each.
+  // Add a 4,000-byte field to the table, then reference it 1,000 times with one byte each.
   const block = Uint8Array.from([
     0x40,
     1,

@@ -28,8 +28,8 @@ const ALL = message("All", {
   present: maybe(9, "string", "choice"),
 });
 
-test("messages are written as Protocol Buffers' own examples, and read again", () => {
-  // The encoding guide: 150 in field 1 is 08 96 01; "testing" in a text; a negative int32 takes ten bytes.
+test("messageBytes matches the Protocol Buffers encoding examples and round-trips through readMessage", () => {
+  // From the encoding guide: 150 in field 1, the string "testing", and a negative int32, which takes ten bytes.
   equal(encodeHex(messageBytes(ALL, { number: 150 })), "089601");
   equal(encodeHex(messageBytes(ALL, { text: "testing" })), "220774657374696e67");
   equal(encodeHex(messageBytes(ALL, { number: -2 })), "08feffffffffffffffff01");
@@ -50,7 +50,7 @@ test("messages are written as Protocol Buffers' own examples, and read again", (
   deepEqual(readMessage(ALL, messageBytes(ALL, value), 10), value);
 });
 
-test("readMessage fills in what is absent, skips what it does not know, and takes unpacked numbers", () => {
+test("readMessage applies defaults, skips unknown fields and accepts unpacked repeated numbers", () => {
   const read = readMessage(
     ALL,
     decodeHex("3801" + "3802" + "a00605" + "a206026162" + "a50600000000" + "a1060000000000000000")!,
@@ -67,25 +67,25 @@ test("readMessage fills in what is absent, skips what it does not know, and take
   ]);
 });
 
-test("readMessage refuses what is cut off, groups, long varints, and too many items", () => {
-  const wrong: readonly (readonly [string, RegExp])[] = [
-    ["08", /do not fit/],
-    ["2205", /do not fit/],
+test("readMessage rejects truncated input, groups, overlong varints and too many items", () => {
+  const invalid: readonly (readonly [string, RegExp])[] = [
+    ["08", /Expected 1 bytes but only 0 remain/],
+    ["2205", /Expected 5 bytes but only 0 remain/],
     ["0b", /wire type 3/],
-    ["08ffffffffffffffffffff01", /more than 64 bits/],
+    ["08ffffffffffffffffffff01", /exceeds 64 bits/],
     ["2201ff", /not UTF-8/],
     ["320322026162", /Inner/],
     ["420042004200", /More than 2 items/],
     ["3a03010101", /More than 2 items/],
   ];
-  for (const [hex, expected] of wrong) {
+  for (const [hex, expected] of invalid) {
     const read = readMessage(ALL, decodeHex(hex)!, 2);
     match(isMessageError(read) ? read.decodeError : "a message", expected, hex);
   }
   ok(!isMessageError(readMessage(ALL, decodeHex("42004200")!, 2)));
 });
 
-test("proto/sentinel.proto says the same as our declarations", () => {
+test("proto/sentinel.proto matches the declarations in sentinel_proto.ts", () => {
   const text = readFileSync(new URL("../../../../proto/sentinel.proto", import.meta.url), "utf8")
     .replace(/\/\/.*$/gm, "").replace(/\s+/g, " ");
   const declared: string[] = [];

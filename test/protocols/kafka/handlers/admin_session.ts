@@ -1,4 +1,4 @@
-/** A Kafka session over a whole broker in memory, whose clock the test moves. */
+/** A Kafka session over an in-memory broker with a manual clock. */
 import { equal } from "node:assert/strict";
 import type { Broker } from "../../../../src/broker/broker.ts";
 import type { BrokerApi } from "../../../../src/broker/broker_api.ts";
@@ -17,8 +17,8 @@ import { ManualClock } from "../../../manual_clock.ts";
 import type { FaultyDisk } from "../../../storage/faulty_disk.ts";
 import { requestFrame } from "../request_frame.ts";
 
-/** Sends a request at a version and reads the whole response. Fails where the connection ends. */
-export type Ask = <Q extends AnySchema, A extends AnySchema>(
+/** Sends a request and decodes the response. Rejects if the broker closes the connection. */
+export type KafkaCall = <Q extends AnySchema, A extends AnySchema>(
   api: KafkaApi<Q, A>,
   version: number,
   request: MessageInput<Q>,
@@ -28,9 +28,9 @@ export interface AdminSession extends AsyncDisposable {
   readonly broker: Broker;
   readonly disk: FaultyDisk;
   readonly clock: ManualClock;
-  /** Failures that are our own bugs. */
+  /** Internal errors, which indicate bugs in the broker. */
   readonly internal: string[];
-  readonly ask: Ask;
+  readonly call: KafkaCall;
 }
 
 export async function openAdminSession(
@@ -45,13 +45,13 @@ export async function openAdminSession(
     disk: opened.disk,
     clock,
     internal,
-    ask: sessionOf(opened.broker, 1, clock, internal),
+    call: sessionOf(opened.broker, 1, clock, internal),
     [Symbol.asyncDispose]: () => opened[Symbol.asyncDispose](),
   };
 }
 
-/** A connection to the broker that is node `nodeId`. */
-export function sessionOf(broker: BrokerApi, nodeId: NodeId, clock: Clock, internal: string[]): Ask {
+/** Opens a connection to `broker`, which is node `nodeId`. */
+export function sessionOf(broker: BrokerApi, nodeId: NodeId, clock: Clock, internal: string[]): KafkaCall {
   const services = {
     broker,
     clock,
@@ -63,9 +63,9 @@ export function sessionOf(broker: BrokerApi, nodeId: NodeId, clock: Clock, inter
     const slices = await session.handle(requestFrame(api, version, request).subarray(4));
     const bytes = concatBytes([...slices!]).subarray(4 + (api.response.isFlexible(version) ? 5 : 4));
     const reader = new SchemaReader(bytes);
-    const answer = api.response.read(reader, version);
+    const response = api.response.read(reader, version);
     equal(reader.error, null);
     equal(reader.left, 0);
-    return answer as never;
+    return response as never;
   };
 }

@@ -1,7 +1,8 @@
-/** DescribeConfigs, AlterConfigs, IncrementalAlterConfigs and ListConfigResources, as frames over a broker in memory. */
+/** Tests the config APIs with encoded requests against an in-memory broker. */
 import { deepEqual, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../../../src/base/limits.ts";
+import { KAFKA_ERRORS } from "../../../../src/protocols/kafka/wire/error_codes.ts";
 import { alterConfigsApi } from "../../../../src/protocols/kafka/wire/messages/alter_configs.ts";
 import { describeConfigsApi } from "../../../../src/protocols/kafka/wire/messages/describe_configs.ts";
 import { incrementalAlterConfigsApi } from "../../../../src/protocols/kafka/wire/messages/incremental_alter_configs.ts";
@@ -25,7 +26,7 @@ async function alter(
   configs: readonly Config[],
   validateOnly = false,
 ): Promise<readonly [number, string | null]> {
-  const { responses } = await session.ask(incrementalAlterConfigsApi, 1, {
+  const { responses } = await session.call(incrementalAlterConfigsApi, 1, {
     resources: [{
       resourceType,
       resourceName,
@@ -47,13 +48,13 @@ async function describe(
   options: { readonly includeSynonyms?: boolean; readonly includeDocumentation?: boolean } = {},
 ) {
   const resources = [{ resourceType, resourceName, configurationKeys }];
-  const { results } = await session.ask(describeConfigsApi, version, { resources, ...options });
+  const { results } = await session.call(describeConfigsApi, version, { resources, ...options });
   const [result] = results;
   deepEqual([result!.resourceType, result!.resourceName], [resourceType, resourceName]);
   return result!;
 }
 
-test("DescribeConfigs describes a topic in every version, with what the version can tell", async () => {
+test("DescribeConfigs describes a topic in every version", async () => {
   await using session = await openAdminSession();
   await session.broker.createTopic("orders", { config: { "retention.bytes": "5" } });
   for (let version = 1; version <= 4; version++) {
@@ -80,7 +81,7 @@ test("DescribeConfigs describes a topic in every version, with what the version 
   deepEqual([plain.configs[0]!.synonyms, plain.configs[0]!.documentation], [[], null]);
 });
 
-test("DescribeConfigs describes all settings, or those that are named, once", async () => {
+test("DescribeConfigs returns all configs, or each requested config once", async () => {
   await using session = await openAdminSession();
   await session.broker.createTopic("orders");
   const all = session.broker.describeTopicConfig("orders")!.map(({ name }) => name);
@@ -92,7 +93,7 @@ test("DescribeConfigs describes all settings, or those that are named, once", as
   deepEqual(await names(["no.such"]), []);
 });
 
-test("DescribeConfigs tells every type of a setting by Kafka's number", async () => {
+test("DescribeConfigs reports Kafka's ConfigType for each config", async () => {
   await using session = await openAdminSession();
   await session.broker.createTopic("orders");
   const { configs } = await describe(session, TOPIC, "orders");
@@ -111,7 +112,7 @@ test("DescribeConfigs tells every type of a setting by Kafka's number", async ()
   );
 });
 
-test("DescribeConfigs describes this broker, and nothing that is set for all", async () => {
+test("DescribeConfigs describes this broker, and returns no cluster-wide defaults if none are set", async () => {
   await using session = await openAdminSession({ nodeId: 1, partitions: 4 });
   for (const name of ["1", "01", "+1"]) {
     const { errorCode, configs } = await describe(session, BROKER, name, ["num.partitions", "node.id"]);
@@ -125,25 +126,25 @@ test("DescribeConfigs describes this broker, and nothing that is set for all", a
   deepEqual([forAll.errorCode, forAll.configs], [0, []]);
 });
 
-test("DescribeConfigs says in Kafka's words what it cannot describe", async () => {
+test("DescribeConfigs rejects invalid resources with Kafka's messages", async () => {
   await using session = await openAdminSession();
   const bad = "contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'";
-  const wrong: readonly (readonly [number, string, number, string])[] = [
-    [TOPIC, "none", 3, ""],
-    [TOPIC, "", 17, "Topic name is invalid: the empty string is not allowed"],
-    [TOPIC, "a b", 17, `Topic name is invalid: 'a b' ${bad}`],
-    [BROKER, "7", 42, "Unexpected broker id, expected 1 or empty string, but received 7"],
-    [BROKER, "-1", 42, "Unexpected broker id, expected 1 or empty string, but received -1"],
-    [BROKER, "x", 42, "Broker id must be an integer, but it is: x"],
-    [BROKER, " 1", 42, "Broker id must be an integer, but it is:  1"],
-    [BROKER, "2147483648", 42, "Broker id must be an integer, but it is: 2147483648"],
-    [LOGGER, "", 42, "Broker id must not be empty"],
-    [LOGGER, "x", 42, "Broker id must be an integer, but it is: x"],
-    [LOGGER, "7", 42, "Unexpected broker id, expected 1 but received 7"],
-    [METRICS, "", 42, "Client metrics subscription name must not be empty"],
-    [GROUP, "", 42, "Group name must not be empty"],
+  const invalid: readonly (readonly [number, string, number, string])[] = [
+    [TOPIC, "none", KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, ""],
+    [TOPIC, "", KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION, "Topic name is invalid: the empty string is not allowed"],
+    [TOPIC, "a b", KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION, `Topic name is invalid: 'a b' ${bad}`],
+    [BROKER, "7", KAFKA_ERRORS.INVALID_REQUEST, "Unexpected broker id, expected 1 or empty string, but received 7"],
+    [BROKER, "-1", KAFKA_ERRORS.INVALID_REQUEST, "Unexpected broker id, expected 1 or empty string, but received -1"],
+    [BROKER, "x", KAFKA_ERRORS.INVALID_REQUEST, "Broker id must be an integer, but it is: x"],
+    [BROKER, " 1", KAFKA_ERRORS.INVALID_REQUEST, "Broker id must be an integer, but it is:  1"],
+    [BROKER, "2147483648", KAFKA_ERRORS.INVALID_REQUEST, "Broker id must be an integer, but it is: 2147483648"],
+    [LOGGER, "", KAFKA_ERRORS.INVALID_REQUEST, "Broker id must not be empty"],
+    [LOGGER, "x", KAFKA_ERRORS.INVALID_REQUEST, "Broker id must be an integer, but it is: x"],
+    [LOGGER, "7", KAFKA_ERRORS.INVALID_REQUEST, "Unexpected broker id, expected 1 but received 7"],
+    [METRICS, "", KAFKA_ERRORS.INVALID_REQUEST, "Client metrics subscription name must not be empty"],
+    [GROUP, "", KAFKA_ERRORS.INVALID_REQUEST, "Group name must not be empty"],
   ];
-  for (const [type, name, errorCode, errorMessage] of wrong) {
+  for (const [type, name, errorCode, errorMessage] of invalid) {
     const result = await describe(session, type, name);
     deepEqual([result.errorCode, result.errorMessage, result.configs], [errorCode, errorMessage, []]);
   }
@@ -153,11 +154,11 @@ test("DescribeConfigs says in Kafka's words what it cannot describe", async () =
   }
 });
 
-test("DescribeConfigs refuses a whole request with a type that it does not know", async () => {
+test("DescribeConfigs rejects the entire request if a resource type is unknown", async () => {
   await using session = await openAdminSession();
   await session.broker.createTopic("orders");
   for (const type of [0, 3, 99, -1]) {
-    const { results } = await session.ask(describeConfigsApi, 4, {
+    const { results } = await session.call(describeConfigsApi, 4, {
       resources: [{ resourceType: TOPIC, resourceName: "orders", configurationKeys: null }, {
         resourceType: type,
         resourceName: "x",
@@ -167,26 +168,26 @@ test("DescribeConfigs refuses a whole request with a type that it does not know"
     deepEqual(results.map(({ errorCode, configs }) => [errorCode, configs.length]), [[42, 0], [42, 0]]);
     ok(results[0]!.errorMessage!.startsWith("This most likely occurs because of a request being malformed"));
   }
-  deepEqual((await session.ask(describeConfigsApi, 4, { resources: [] })).results, []);
+  deepEqual((await session.call(describeConfigsApi, 4, { resources: [] })).results, []);
 });
 
-test("DescribeConfigs tells no more settings than one request may have", async () => {
+test("DescribeConfigs returns POLICY_VIOLATION for resources beyond the response limit", async () => {
   await using session = await openAdminSession();
   const each = session.broker.describeBrokerConfig().length;
-  const answered = Math.ceil(LIMITS.describedSettingsMax / each);
+  const returned = Math.ceil(LIMITS.describedSettingsMax / each);
   const resource = { resourceType: BROKER, resourceName: "1", configurationKeys: null };
-  const resources = Array.from({ length: answered + 2 }, () => resource);
-  const { results } = await session.ask(describeConfigsApi, 4, { resources });
-  deepEqual(results.slice(0, answered).filter(({ errorCode }) => errorCode !== 0), []);
-  deepEqual(results.slice(answered).map(({ errorCode, configs }) => [errorCode, configs.length]), [[44, 0], [44, 0]]);
+  const resources = Array.from({ length: returned + 2 }, () => resource);
+  const { results } = await session.call(describeConfigsApi, 4, { resources });
+  deepEqual(results.slice(0, returned).filter(({ errorCode }) => errorCode !== 0), []);
+  deepEqual(results.slice(returned).map(({ errorCode, configs }) => [errorCode, configs.length]), [[44, 0], [44, 0]]);
 });
 
-test("IncrementalAlterConfigs sets, unsets and leaves what it does not name, in every version", async () => {
+test("IncrementalAlterConfigs sets and deletes configs and leaves others unchanged, in every version", async () => {
   await using session = await openAdminSession();
   await session.broker.createTopic("orders", { config: { "segment.ms": "5" } });
   for (let version = 0; version <= 1; version++) {
     const configs = [{ name: "retention.ms", configOperation: SET!, value: `${version + 1}` }];
-    const { responses } = await session.ask(incrementalAlterConfigsApi, version, {
+    const { responses } = await session.call(incrementalAlterConfigsApi, version, {
       resources: [{ resourceType: TOPIC, resourceName: "orders", configs }],
       validateOnly: false,
     });
@@ -202,7 +203,7 @@ test("IncrementalAlterConfigs sets, unsets and leaves what it does not name, in 
   deepEqual(session.broker.describeTopic("orders")!.config, { "segment.ms": "5" });
 });
 
-test("IncrementalAlterConfigs adds to a list and takes from it", async () => {
+test("IncrementalAlterConfigs appends to and subtracts from a list", async () => {
   await using session = await openAdminSession();
   await session.broker.createTopic("orders");
   deepEqual(await alter(session, TOPIC, "orders", [["cleanup.policy", APPEND!, "delete"]]), [0, null]);
@@ -212,63 +213,63 @@ test("IncrementalAlterConfigs adds to a list and takes from it", async () => {
   deepEqual(session.broker.describeTopic("orders")!.config, { "cleanup.policy": "" });
 });
 
-test("IncrementalAlterConfigs says in Kafka's words and order what is wrong, and changes nothing then", async () => {
+test("IncrementalAlterConfigs rejects invalid changes with Kafka's messages and precedence", async () => {
   await using session = await openAdminSession();
   await session.broker.createTopic("orders");
   const notList = (verb: string, name: string) => `Can't ${verb} to key ${name} because its type is not LIST.`;
   const dynamic = (names: string) => `Cannot update these configs dynamically: [${names}]`;
-  const wrong: readonly (readonly [number, string, readonly Config[], number, string])[] = [
-    [TOPIC, "none", [["retention.ms", SET!, "5"]], 3, "The topic 'none' does not exist."],
-    [TOPIC, "none", [], 3, "The topic 'none' does not exist."],
-    [TOPIC, "", [["retention.ms", SET!, "5"]], 42, "Default topic resources are not allowed."],
+  const invalid: readonly (readonly [number, string, readonly Config[], number, string])[] = [
+    [TOPIC, "none", [["retention.ms", SET!, "5"]], KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, "The topic 'none' does not exist."],
+    [TOPIC, "none", [], KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, "The topic 'none' does not exist."],
+    [TOPIC, "", [["retention.ms", SET!, "5"]], KAFKA_ERRORS.INVALID_REQUEST, "Default topic resources are not allowed."],
     [
       TOPIC,
       "a b",
       [],
-      17,
+      KAFKA_ERRORS.INVALID_TOPIC_EXCEPTION,
       "Topic name is invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'",
     ],
-    [TOPIC, "orders", [["no.such", SET!, "5"]], 40, "Unknown topic config name: no.such"],
+    [TOPIC, "orders", [["no.such", SET!, "5"]], KAFKA_ERRORS.INVALID_CONFIG, "Unknown topic config name: no.such"],
     [
       TOPIC,
       "orders",
       [["retention.ms", SET!, "x"]],
-      40,
+      KAFKA_ERRORS.INVALID_CONFIG,
       "Invalid value x for configuration retention.ms: Not a number of type LONG",
     ],
-    [TOPIC, "orders", [["retention.ms", SET!, null]], 42, "Null value not supported for : retention.ms"],
+    [TOPIC, "orders", [["retention.ms", SET!, null]], KAFKA_ERRORS.INVALID_REQUEST, "Null value not supported for : retention.ms"],
     [
       TOPIC,
       "none",
       [["retention.ms", SET!, null], ["segment.ms", APPEND!, null]],
-      42,
+      KAFKA_ERRORS.INVALID_REQUEST,
       "Null value not supported for : retention.ms, segment.ms",
     ],
-    [TOPIC, "orders", [["retention.ms", APPEND!, "5"]], 40, notList("APPEND", "retention.ms")],
-    [TOPIC, "none", [["retention.ms", SUBTRACT!, "5"]], 40, notList("SUBTRACT", "retention.ms")],
-    [TOPIC, "orders", [["no.such", APPEND!, "5"]], 40, notList("APPEND", "no.such")],
-    [TOPIC, "orders", [["retention.ms", 4, "5"]], 42, "Unknown operation 4 on retention.ms"],
-    [TOPIC, "orders", [["retention.ms", -1, "5"]], 42, "Unknown operation -1 on retention.ms"],
+    [TOPIC, "orders", [["retention.ms", APPEND!, "5"]], KAFKA_ERRORS.INVALID_CONFIG, notList("APPEND", "retention.ms")],
+    [TOPIC, "none", [["retention.ms", SUBTRACT!, "5"]], KAFKA_ERRORS.INVALID_CONFIG, notList("SUBTRACT", "retention.ms")],
+    [TOPIC, "orders", [["no.such", APPEND!, "5"]], KAFKA_ERRORS.INVALID_CONFIG, notList("APPEND", "no.such")],
+    [TOPIC, "orders", [["retention.ms", 4, "5"]], KAFKA_ERRORS.INVALID_REQUEST, "Unknown operation 4 on retention.ms"],
+    [TOPIC, "orders", [["retention.ms", -1, "5"]], KAFKA_ERRORS.INVALID_REQUEST, "Unknown operation -1 on retention.ms"],
     [
       TOPIC,
       "none",
       [["retention.ms", SET!, null], ["retention.ms", DELETE!, "5"]],
-      42,
+      KAFKA_ERRORS.INVALID_REQUEST,
       "Error due to duplicate config keys",
     ],
-    [BROKER, "1", [["num.partitions", SET!, "5"], ["broker.id", SET!, "1"]], 42, dynamic("num.partitions, broker.id")],
-    [BROKER, "", [["num.partitions", SET!, "5"]], 42, dynamic("num.partitions")],
-    [BROKER, "7", [], 42, "Unexpected broker id, expected 1, but received 7"],
-    [BROKER, "x", [], 42, "Node id must be an integer, but it is: x"],
-    [LOGGER, "1", [["root", SET!, "INFO"]], 40, "Logger root does not exist!"],
-    [LOGGER, "7", [], 42, "Unexpected node id. Expected 1, but received 7"],
-    [LOGGER, "", [], 42, "Node id must be an integer, but it is: "],
-    [METRICS, "m", [], 42, "Unknown resource type 16"],
-    [GROUP, "g", [], 42, "Unknown resource type 32"],
-    [3, "orders", [], 42, "Unknown resource type 3"],
+    [BROKER, "1", [["num.partitions", SET!, "5"], ["broker.id", SET!, "1"]], KAFKA_ERRORS.INVALID_REQUEST, dynamic("num.partitions, broker.id")],
+    [BROKER, "", [["num.partitions", SET!, "5"]], KAFKA_ERRORS.INVALID_REQUEST, dynamic("num.partitions")],
+    [BROKER, "7", [], KAFKA_ERRORS.INVALID_REQUEST, "Unexpected broker id, expected 1, but received 7"],
+    [BROKER, "x", [], KAFKA_ERRORS.INVALID_REQUEST, "Node id must be an integer, but it is: x"],
+    [LOGGER, "1", [["root", SET!, "INFO"]], KAFKA_ERRORS.INVALID_CONFIG, "Logger root does not exist!"],
+    [LOGGER, "7", [], KAFKA_ERRORS.INVALID_REQUEST, "Unexpected node id. Expected 1, but received 7"],
+    [LOGGER, "", [], KAFKA_ERRORS.INVALID_REQUEST, "Node id must be an integer, but it is: "],
+    [METRICS, "m", [], KAFKA_ERRORS.INVALID_REQUEST, "Unknown resource type 16"],
+    [GROUP, "g", [], KAFKA_ERRORS.INVALID_REQUEST, "Unknown resource type 32"],
+    [KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, "orders", [], KAFKA_ERRORS.INVALID_REQUEST, "Unknown resource type 3"],
   ];
   for (const validateOnly of [true, false]) {
-    for (const [type, name, configs, errorCode, errorMessage] of wrong) {
+    for (const [type, name, configs, errorCode, errorMessage] of invalid) {
       deepEqual(await alter(session, type, name, configs, validateOnly), [errorCode, errorMessage]);
     }
   }
@@ -278,7 +279,7 @@ test("IncrementalAlterConfigs says in Kafka's words and order what is wrong, and
   }
 });
 
-test("a resource that is named twice is refused each time, the others are altered", async () => {
+test("both AlterConfigs APIs reject a duplicate resource and alter the others", async () => {
   await using session = await openAdminSession();
   await session.broker.createTopic("orders");
   await session.broker.createTopic("other");
@@ -289,65 +290,69 @@ test("a resource that is named twice is refused each time, the others are altere
   });
   const resources = [resource("orders", "1"), resource("other", "2"), resource("orders", "3")];
   const twice = "Each resource must appear at most once.";
-  const expected = [[42, twice], [0, null], [42, twice]];
-  const { responses } = await session.ask(incrementalAlterConfigsApi, 1, { resources, validateOnly: false });
+  const expected = [[KAFKA_ERRORS.INVALID_REQUEST, twice], [0, null], [KAFKA_ERRORS.INVALID_REQUEST, twice]];
+  const { responses } = await session.call(incrementalAlterConfigsApi, 1, { resources, validateOnly: false });
   deepEqual(responses.map(({ errorCode, errorMessage }) => [errorCode, errorMessage]), expected);
-  const whole = await session.ask(alterConfigsApi, 2, {
+  const replaced = await session.call(alterConfigsApi, 2, {
     resources: resources.map(({ configs, ...rest }) => ({
       ...rest,
       configs: configs.map(({ name, value }) => ({ name, value })),
     })),
     validateOnly: false,
   });
-  deepEqual(whole.responses.map(({ errorCode, errorMessage }) => [errorCode, errorMessage]), expected);
+  deepEqual(replaced.responses.map(({ errorCode, errorMessage }) => [errorCode, errorMessage]), expected);
   deepEqual(session.broker.describeTopic("orders")!.config, {});
   deepEqual(session.broker.describeTopic("other")!.config, { "retention.ms": "2" });
 });
 
-test("AlterConfigs replaces all settings of a topic, in every version", async () => {
+test("AlterConfigs replaces a topic's entire config, in every version", async () => {
   await using session = await openAdminSession();
   await session.broker.createTopic("orders", { config: { "segment.ms": "5" } });
-  const ask = async (version: number, configs: readonly { name: string; value: string | null }[], name = "orders") => {
+  const replace = async (
+    version: number,
+    configs: readonly { name: string; value: string | null }[],
+    name = "orders",
+  ) => {
     const resources = [{ resourceType: TOPIC, resourceName: name, configs }];
-    const { responses } = await session.ask(alterConfigsApi, version, { resources, validateOnly: version === 2 });
+    const { responses } = await session.call(alterConfigsApi, version, { resources, validateOnly: version === 2 });
     return [responses[0]!.errorCode, responses[0]!.errorMessage];
   };
-  deepEqual(await ask(0, [{ name: "retention.ms", value: "7" }]), [0, null]);
+  deepEqual(await replace(0, [{ name: "retention.ms", value: "7" }]), [0, null]);
   deepEqual(session.broker.describeTopic("orders")!.config, { "retention.ms": "7" });
-  deepEqual(await ask(2, []), [0, null]);
+  deepEqual(await replace(2, []), [0, null]);
   deepEqual(session.broker.describeTopic("orders")!.config, { "retention.ms": "7" });
-  deepEqual(await ask(1, []), [0, null]);
+  deepEqual(await replace(1, []), [0, null]);
   deepEqual(session.broker.describeTopic("orders")!.config, {});
-  deepEqual(await ask(1, [{ name: "segment.ms", value: null }]), [42, "Null value not supported for : segment.ms"]);
-  deepEqual(await ask(1, [{ name: "no.such", value: "1" }]), [40, "Unknown topic config name: no.such"]);
-  deepEqual(await ask(1, [], "none"), [3, "The topic 'none' does not exist."]);
+  deepEqual(await replace(1, [{ name: "segment.ms", value: null }]), [KAFKA_ERRORS.INVALID_REQUEST, "Null value not supported for : segment.ms"]);
+  deepEqual(await replace(1, [{ name: "no.such", value: "1" }]), [KAFKA_ERRORS.INVALID_CONFIG, "Unknown topic config name: no.such"]);
+  deepEqual(await replace(1, [], "none"), [KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, "The topic 'none' does not exist."]);
 });
 
-test("AlterConfigs names no loggers, and no setting of a broker", async () => {
+test("AlterConfigs rejects loggers and read-only broker configs", async () => {
   await using session = await openAdminSession();
-  const ask = async (resourceType: number, ...names: readonly string[]) => {
+  const replace = async (resourceType: number, ...names: readonly string[]) => {
     const configs = names.map((name) => ({ name, value: "1" }));
     const resources = [{ resourceType, resourceName: "1", configs }];
-    const { responses } = await session.ask(alterConfigsApi, 2, { resources, validateOnly: false });
+    const { responses } = await session.call(alterConfigsApi, 2, { resources, validateOnly: false });
     return [responses[0]!.errorCode, responses[0]!.errorMessage];
   };
-  deepEqual(await ask(LOGGER, "root"), [42, "Unknown resource type 8"]);
-  deepEqual(await ask(BROKER, "num.partitions"), [42, "Cannot update these configs dynamically: [num.partitions]"]);
-  deepEqual(await ask(BROKER), [0, null]);
+  deepEqual(await replace(LOGGER, "root"), [KAFKA_ERRORS.INVALID_REQUEST, "Unknown resource type 8"]);
+  deepEqual(await replace(BROKER, "num.partitions"), [KAFKA_ERRORS.INVALID_REQUEST, "Cannot update these configs dynamically: [num.partitions]"]);
+  deepEqual(await replace(BROKER), [0, null]);
 });
 
-test("ListConfigResources lists what has settings, by type", async () => {
+test("ListConfigResources lists resources by type", async () => {
   await using session = await openAdminSession();
   await session.broker.createTopic("orders");
-  const ask = async (version: number, resourceTypes: readonly number[]) => {
+  const list = async (version: number, resourceTypes: readonly number[]) => {
     const request = version === 0 ? { resourceTypes: [] } : { resourceTypes };
-    const { errorCode, configResources } = await session.ask(listConfigResourcesApi, version, request);
+    const { errorCode, configResources } = await session.call(listConfigResourcesApi, version, request);
     return [errorCode, ...configResources.map(({ resourceName, resourceType }) => `${resourceType}/${resourceName}`)];
   };
-  deepEqual(await ask(0, []), [0]);
-  deepEqual(await ask(1, []), [0, "2/orders", "4/1"]);
-  deepEqual(await ask(1, [TOPIC]), [0, "2/orders"]);
-  deepEqual(await ask(1, [BROKER, TOPIC, BROKER]), [0, "4/1", "2/orders"]);
-  deepEqual(await ask(1, [LOGGER, METRICS, GROUP]), [0]);
-  for (const type of [0, 3, 99, -1]) deepEqual(await ask(1, [BROKER, type]), [35]);
+  deepEqual(await list(0, []), [0]);
+  deepEqual(await list(1, []), [0, "2/orders", "4/1"]);
+  deepEqual(await list(1, [TOPIC]), [0, "2/orders"]);
+  deepEqual(await list(1, [BROKER, TOPIC, BROKER]), [0, "4/1", "2/orders"]);
+  deepEqual(await list(1, [LOGGER, METRICS, GROUP]), [0]);
+  for (const type of [0, 3, 99, -1]) deepEqual(await list(1, [BROKER, type]), [35]);
 });

@@ -1,4 +1,4 @@
-/** The group APIs as frames, in all their versions, over a real broker. */
+/** Tests every version of the group APIs with encoded requests against a real broker. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Broker } from "../../../../src/broker/broker.ts";
@@ -8,6 +8,7 @@ import { HandlerRegistry } from "../../../../src/protocols/kafka/handler.ts";
 import { KAFKA_HANDLERS } from "../../../../src/protocols/kafka/handlers.ts";
 import { KafkaSession } from "../../../../src/protocols/kafka/kafka_session.ts";
 import type { KafkaApi } from "../../../../src/protocols/kafka/wire/api.ts";
+import { KAFKA_ERRORS } from "../../../../src/protocols/kafka/wire/error_codes.ts";
 import { deleteGroupsApi } from "../../../../src/protocols/kafka/wire/messages/delete_groups.ts";
 import { describeGroupsApi } from "../../../../src/protocols/kafka/wire/messages/describe_groups.ts";
 import { findCoordinatorApi } from "../../../../src/protocols/kafka/wire/messages/find_coordinator.ts";
@@ -42,21 +43,21 @@ async function open(): Promise<Opened> {
   return { opened, broker, session: () => new KafkaSession(services, registry, "127.0.0.1:5") };
 }
 
-/** Length, correlation id, and in flexible versions a byte of tags. */
-async function ask<Q extends AnySchema, A extends AnySchema>(
+/** Sends a request and decodes the response, skipping its length, correlation id and (if flexible) tag byte. */
+async function call<Q extends AnySchema, A extends AnySchema>(
   session: KafkaSession,
   api: KafkaApi<Q, A>,
   version: number,
   request: Readonly<Record<string, unknown>>,
 ): Promise<MessageValue<A>> {
-  // What a version does not have is left out, which the type of all versions together cannot say.
+  // Requests omit the fields that their version lacks, which the combined type of all versions cannot express.
   const slices = await session.handle(requestFrame(api, version, request as never).subarray(4));
   const bytes = concatBytes([...slices!]).subarray(4 + (api.request.isFlexible(version) ? 5 : 4));
   const reader = new SchemaReader(bytes);
-  const answer = api.response.read(reader, version) as MessageValue<A>;
+  const response = api.response.read(reader, version) as MessageValue<A>;
   assert.equal(reader.error, null);
   assert.equal(reader.left, 0);
-  return answer;
+  return response;
 }
 
 const JOIN = {
@@ -69,23 +70,23 @@ const JOIN = {
 
 async function join(session: KafkaSession, version: number): Promise<{ memberId: string; generationId: number }> {
   const request = version === 0 ? JOIN : { ...JOIN, rebalanceTimeoutMs: 5_000 };
-  let answer = await ask(session, joinGroupApi, version, request);
+  let response = await call(session, joinGroupApi, version, request);
   if (version >= 4) {
-    assert.equal(answer.errorCode, 79);
-    assert.equal(answer.generationId, -1);
-    assert.match(answer.memberId, /^test-[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
-    answer = await ask(session, joinGroupApi, version, { ...request, memberId: answer.memberId });
+    assert.equal(response.errorCode, KAFKA_ERRORS.MEMBER_ID_REQUIRED);
+    assert.equal(response.generationId, -1);
+    assert.match(response.memberId, /^test-[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
+    response = await call(session, joinGroupApi, version, { ...request, memberId: response.memberId });
   }
-  assert.equal(answer.errorCode, 0);
-  assert.equal(answer.protocolName, "range");
-  if (version >= 7) assert.equal(answer.protocolType, "consumer");
-  assert.equal(answer.leader, answer.memberId);
-  assert.deepEqual(answer.members.map(({ memberId }) => memberId), [answer.memberId]);
-  assert.deepEqual([...answer.members[0]!.metadata], [...writeSubscription(["t"])]);
-  return answer;
+  assert.equal(response.errorCode, 0);
+  assert.equal(response.protocolName, "range");
+  if (version >= 7) assert.equal(response.protocolType, "consumer");
+  assert.equal(response.leader, response.memberId);
+  assert.deepEqual(response.members.map(({ memberId }) => memberId), [response.memberId]);
+  assert.deepEqual([...response.members[0]!.metadata], [...writeSubscription(["t"])]);
+  return response;
 }
 
-test("a member's life in every version of JoinGroup, SyncGroup, Heartbeat and LeaveGroup", async () => {
+test("JoinGroup, SyncGroup, Heartbeat and LeaveGroup complete a member's lifecycle in every version", async () => {
   const { opened, session } = await open();
   await using _ = opened;
   for (let version = 0; version <= 9; version++) {
@@ -93,7 +94,7 @@ test("a member's life in every version of JoinGroup, SyncGroup, Heartbeat and Le
     const { memberId, generationId } = await join(connection, version);
     const capped = (most: number) => Math.min(version, most);
     const assignment = writeAssignment([{ topic: "t", partition: 0 }]);
-    const synced = await ask(connection, syncGroupApi, capped(5), {
+    const synced = await call(connection, syncGroupApi, capped(5), {
       groupId: "g",
       generationId,
       memberId,
@@ -101,17 +102,17 @@ test("a member's life in every version of JoinGroup, SyncGroup, Heartbeat and Le
     });
     assert.deepEqual([synced.errorCode, [...synced.assignment]], [0, [...assignment]]);
     assert.equal(
-      (await ask(connection, heartbeatApi, capped(4), { groupId: "g", generationId, memberId })).errorCode,
+      (await call(connection, heartbeatApi, capped(4), { groupId: "g", generationId, memberId })).errorCode,
       0,
     );
     const stale = { groupId: "g", generationId: generationId - 1, memberId };
-    assert.equal((await ask(connection, heartbeatApi, capped(4), stale)).errorCode, 22);
+    assert.equal((await call(connection, heartbeatApi, capped(4), stale)).errorCode, KAFKA_ERRORS.ILLEGAL_GENERATION);
     const isBatch = capped(5) >= 3;
     const leaving = isBatch ? { groupId: "g", members: [{ memberId }, { memberId: "x" }] } : { groupId: "g", memberId };
-    const left = await ask(connection, leaveGroupApi, capped(5), leaving);
+    const left = await call(connection, leaveGroupApi, capped(5), leaving);
     assert.equal(left.errorCode, 0);
     assert.deepEqual(left.members.map(({ errorCode }) => errorCode), isBatch ? [0, 25] : []);
-    const again = await ask(connection, leaveGroupApi, capped(5), leaving);
+    const again = await call(connection, leaveGroupApi, capped(5), leaving);
     assert.deepEqual(
       [again.errorCode, again.members.map(({ errorCode }) => errorCode)],
       isBatch ? [0, [25, 25]] : [25, []],
@@ -137,19 +138,19 @@ test("OffsetCommit and OffsetFetch in every version, by name and by id", async (
     const topics = version >= 10
       ? [{ topicId, partitions }, { topicId: unknownId, partitions }]
       : [{ name: "t", partitions }];
-    const committed = await ask(session(), offsetCommitApi, version, { groupId: "g", topics });
+    const committed = await call(session(), offsetCommitApi, version, { groupId: "g", topics });
     assert.deepEqual(committed.topics[0]!.partitions.map(({ errorCode }) => errorCode), [0, 3]);
     if (version >= 10) assert.deepEqual(committed.topics[1]!.partitions.map(({ errorCode }) => errorCode), [100, 100]);
     const member = { groupId: "gone", generationIdOrMemberEpoch: 3, memberId: "m", topics };
-    const refused = await ask(session(), offsetCommitApi, version, member);
-    assert.equal(refused.topics[0]!.partitions[0]!.errorCode, version >= 9 ? 69 : 22);
+    const rejected = await call(session(), offsetCommitApi, version, member);
+    assert.equal(rejected.topics[0]!.partitions[0]!.errorCode, version >= 9 ? 69 : 22);
   }
   for (let version = 1; version <= 10; version++) {
     const topics = version >= 10 ? [{ topicId, partitionIndexes: [0, 1] }] : [{ name: "t", partitionIndexes: [0, 1] }];
     for (const wanted of version === 1 ? [topics] : [topics, null]) {
       const request = version >= 8 ? { groups: [{ groupId: "g", topics: wanted }] } : { groupId: "g", topics: wanted };
-      const answer = await ask(session(), offsetFetchApi, version, request);
-      const group = version >= 8 ? answer.groups[0]! : answer;
+      const response = await call(session(), offsetFetchApi, version, request);
+      const group = version >= 8 ? response.groups[0]! : response;
       assert.equal(group.errorCode, 0);
       const [topic] = group.topics;
       assert.equal(
@@ -162,8 +163,8 @@ test("OffsetCommit and OffsetFetch in every version, by name and by id", async (
       assert.deepEqual(found, wanted === null ? [[0, 10, "v10", 0]] : [[0, 10, "v10", 0], [1, -1, "", 0]]);
     }
   }
-  const empty = await ask(session(), offsetFetchApi, 8, { groups: [{ groupId: "", topics: null }] });
-  assert.equal(empty.groups[0]!.errorCode, 24);
+  const empty = await call(session(), offsetFetchApi, 8, { groups: [{ groupId: "", topics: null }] });
+  assert.equal(empty.groups[0]!.errorCode, KAFKA_ERRORS.INVALID_GROUP_ID);
 });
 
 test("FindCoordinator in every version", async () => {
@@ -171,8 +172,8 @@ test("FindCoordinator in every version", async () => {
   await using _ = opened;
   for (let version = 0; version <= 6; version++) {
     const request = version >= 4 ? { keyType: 0, coordinatorKeys: ["g", "h"] } : { key: "g" };
-    const answer = await ask(session(), findCoordinatorApi, version, request);
-    const found = version >= 4 ? answer.coordinators : [answer];
+    const response = await call(session(), findCoordinatorApi, version, request);
+    const found = version >= 4 ? response.coordinators : [response];
     assert.deepEqual(
       found.map(({ nodeId, host, port, errorCode }) => [nodeId, host, port, errorCode]),
       found.map(() => [1, "broker.test", 9092, 0]),
@@ -180,8 +181,8 @@ test("FindCoordinator in every version", async () => {
     assert.equal(found.length, version >= 4 ? 2 : 1);
     if (version === 0) continue;
     const share = version >= 4 ? { keyType: 2, coordinatorKeys: ["g"] } : { keyType: 2, key: "g" };
-    const refused = await ask(session(), findCoordinatorApi, version, share);
-    const [one] = version >= 4 ? refused.coordinators : [refused];
+    const rejected = await call(session(), findCoordinatorApi, version, share);
+    const [one] = version >= 4 ? rejected.coordinators : [rejected];
     assert.deepEqual([one!.errorCode, one!.nodeId, one!.port], [42, -1, -1]);
   }
 });
@@ -191,29 +192,29 @@ test("ListGroups, DescribeGroups, OffsetDelete and DeleteGroups in every version
   await using _ = opened;
   const { memberId, generationId } = await join(session(), 9);
   const assignment = writeAssignment([{ topic: "t", partition: 1 }]);
-  await ask(session(), syncGroupApi, 5, {
+  await call(session(), syncGroupApi, 5, {
     groupId: "g",
     generationId,
     memberId,
     assignments: [{ memberId, assignment }],
   });
   const partitions = [{ partitionIndex: 0, committedOffset: 1, committedMetadata: "" }];
-  await ask(session(), offsetCommitApi, 2, { groupId: "empty", topics: [{ name: "t", partitions }] });
+  await call(session(), offsetCommitApi, 2, { groupId: "empty", topics: [{ name: "t", partitions }] });
   for (let version = 0; version <= 5; version++) {
-    const all = await ask(session(), listGroupsApi, version, {});
+    const all = await call(session(), listGroupsApi, version, {});
     assert.deepEqual(all.groups.map(({ groupId, protocolType }) => [groupId, protocolType]), [["empty", ""], [
       "g",
       "consumer",
     ]]);
     if (version < 4) continue;
-    const stable = await ask(session(), listGroupsApi, version, { statesFilter: ["STABLE"] });
+    const stable = await call(session(), listGroupsApi, version, { statesFilter: ["STABLE"] });
     assert.deepEqual(stable.groups.map(({ groupId, groupState }) => [groupId, groupState]), [["g", "Stable"]]);
     if (version < 5) continue;
     assert.deepEqual(stable.groups.map(({ groupType }) => groupType), ["classic"]);
-    assert.deepEqual((await ask(session(), listGroupsApi, version, { typesFilter: ["share"] })).groups, []);
+    assert.deepEqual((await call(session(), listGroupsApi, version, { typesFilter: ["share"] })).groups, []);
   }
   for (let version = 0; version <= 6; version++) {
-    const { groups } = await ask(session(), describeGroupsApi, version, { groups: ["g", "nothing"] });
+    const { groups } = await call(session(), describeGroupsApi, version, { groups: ["g", "nothing"] });
     assert.deepEqual(groups.map(({ groupState, errorCode }) => [groupState, errorCode]), [
       ["Stable", 0],
       ["Dead", version >= 6 ? 69 : 0],
@@ -224,15 +225,15 @@ test("ListGroups, DescribeGroups, OffsetDelete and DeleteGroups in every version
   }
   const topics = [{ name: "t", partitions: [{ partitionIndex: 0 }, { partitionIndex: 9 }] }];
   const deletions = async (groupId: string) => {
-    const { errorCode, topics: answered } = await ask(session(), offsetDeleteApi, 0, { groupId, topics });
-    return [errorCode, ...answered.flatMap((topic) => topic.partitions.map((partition) => partition.errorCode))];
+    const { errorCode, topics: returned } = await call(session(), offsetDeleteApi, 0, { groupId, topics });
+    return [errorCode, ...returned.flatMap((topic) => topic.partitions.map((partition) => partition.errorCode))];
   };
   assert.deepEqual(await deletions("g"), [0, 86, 3]);
   assert.deepEqual(await deletions("nothing"), [69]);
   assert.deepEqual(await deletions("empty"), [0, 0, 3]);
   for (let version = 0; version <= 2; version++) {
-    await ask(session(), offsetCommitApi, 2, { groupId: "empty", topics: [{ name: "t", partitions }] });
-    const { results } = await ask(session(), deleteGroupsApi, version, { groupsNames: ["empty", "g", "nothing"] });
+    await call(session(), offsetCommitApi, 2, { groupId: "empty", topics: [{ name: "t", partitions }] });
+    const { results } = await call(session(), deleteGroupsApi, version, { groupsNames: ["empty", "g", "nothing"] });
     assert.deepEqual(results.map(({ groupId, errorCode }) => [groupId, errorCode]), [["empty", 0], ["g", 68], [
       "nothing",
       69,
@@ -240,19 +241,19 @@ test("ListGroups, DescribeGroups, OffsetDelete and DeleteGroups in every version
   }
 });
 
-test("a member whose connection ends while it waits is answered, and the group goes on", async () => {
+test("JoinGroup returns NOT_COORDINATOR if the connection closes while it waits, and the rebalance continues", async () => {
   const { opened, session } = await open();
   await using _ = opened;
   const first = session();
   const { memberId, generationId } = await join(first, 9);
   const second = session();
-  const { memberId: otherId } = await ask(second, joinGroupApi, 9, JOIN);
-  const waiting = ask(second, joinGroupApi, 9, { ...JOIN, memberId: otherId });
+  const { memberId: otherId } = await call(second, joinGroupApi, 9, JOIN);
+  const waiting = call(second, joinGroupApi, 9, { ...JOIN, memberId: otherId });
   second.endWaits();
-  assert.equal((await waiting).errorCode, 16);
-  assert.equal((await ask(first, heartbeatApi, 4, { groupId: "g", generationId, memberId })).errorCode, 27);
-  const again = await ask(first, joinGroupApi, 9, { ...JOIN, memberId });
+  assert.equal((await waiting).errorCode, KAFKA_ERRORS.NOT_COORDINATOR);
+  assert.equal((await call(first, heartbeatApi, 4, { groupId: "g", generationId, memberId })).errorCode, KAFKA_ERRORS.REBALANCE_IN_PROGRESS);
+  const again = await call(first, joinGroupApi, 9, { ...JOIN, memberId });
   assert.deepEqual(again.members.map((member) => member.memberId), [memberId, otherId]);
-  const synced = await ask(session(), syncGroupApi, 5, { groupId: "g", generationId: 1, memberId, assignments: [] });
+  const synced = await call(session(), syncGroupApi, 5, { groupId: "g", generationId: 1, memberId, assignments: [] });
   assert.deepEqual([synced.errorCode, [...synced.assignment]], [22, [...NO_BYTES]]);
 });

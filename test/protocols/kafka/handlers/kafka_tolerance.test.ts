@@ -27,7 +27,7 @@ const DEFAULTS = { durability: "fsync", engine: "log", segmentBytesMin: 1 } as c
 
 /** Sets broker configs; a null value deletes one. */
 async function alterBroker(
-  { ask }: AdminSession,
+  { call }: AdminSession,
   resourceName: string,
   config: Record<string, string | null>,
   validateOnly = false,
@@ -38,24 +38,24 @@ async function alterBroker(
     configOperation: value === null ? 1 : 0,
   }));
   const resources = [{ resourceType: BROKER, resourceName, configs }];
-  const { errorCode, errorMessage } = (await ask(incrementalAlterConfigsApi, 1, { resources, validateOnly }))
+  const { errorCode, errorMessage } = (await call(incrementalAlterConfigsApi, 1, { resources, validateOnly }))
     .responses[0]!;
   return errorCode === 0 ? "ok" : `${errorCode} ${errorMessage}`;
 }
 
-async function valueAndSource({ ask }: AdminSession, resourceType: number, resourceName: string, name: string) {
+async function valueAndSource({ call }: AdminSession, resourceType: number, resourceName: string, name: string) {
   const resources = [{ resourceType, resourceName, configurationKeys: [name] }];
-  const { results } = await ask(describeConfigsApi, 4, { resources });
+  const { results } = await call(describeConfigsApi, 4, { resources });
   return results[0]!.configs.flatMap(({ value, configSource }) => [value, configSource]);
 }
 
-async function commit({ ask }: AdminSession, offsets: readonly number[]): Promise<number[]> {
+async function commit({ call }: AdminSession, offsets: readonly number[]): Promise<number[]> {
   const partitions = offsets.map((committedOffset, partitionIndex) => ({
     partitionIndex,
     committedOffset,
     committedMetadata: "note",
   }));
-  const { topics } = await ask(offsetCommitApi, 5, {
+  const { topics } = await call(offsetCommitApi, 5, {
     groupId: "g",
     generationIdOrMemberEpoch: -1,
     memberId: "",
@@ -64,9 +64,9 @@ async function commit({ ask }: AdminSession, offsets: readonly number[]): Promis
   return topics[0]!.partitions.map(({ errorCode }) => errorCode);
 }
 
-async function committed({ ask, broker }: AdminSession): Promise<string[]> {
+async function committed({ call, broker }: AdminSession): Promise<string[]> {
   await broker.groups.whenLoaded("g");
-  const { topics } = await ask(offsetFetchApi, 5, { groupId: "g", topics: null, groups: [] });
+  const { topics } = await call(offsetFetchApi, 5, { groupId: "g", topics: null, groups: [] });
   return topics[0]!.partitions.map(({ committedOffset, metadata }) => `${committedOffset} ${metadata}`);
 }
 
@@ -165,7 +165,7 @@ test("dynamic broker configs apply in the order topic, node, cluster, default, a
 
   equal(await alterBroker(session, "1", { "log.retention.ms": null }), "ok");
   deepEqual(await valueAndSource(session, TOPIC, "orders", "retention.ms"), ["1000", FROM_CLUSTER]);
-  await session.ask(alterConfigsApi, 2, {
+  await session.call(alterConfigsApi, 2, {
     resources: [{ resourceType: BROKER, resourceName: "", configs: [] }],
     validateOnly: false,
   });

@@ -1,4 +1,4 @@
-/** InitProducerId and DescribeProducers, as frames. */
+/** Tests InitProducerId and DescribeProducers with encoded requests. */
 import { deepEqual, equal, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { concatBytes } from "../../../../src/bytes/concat.ts";
@@ -7,6 +7,7 @@ import { describeProducersHandler } from "../../../../src/protocols/kafka/handle
 import { initProducerIdHandler } from "../../../../src/protocols/kafka/handlers/init_producer_id.ts";
 import { KafkaSession } from "../../../../src/protocols/kafka/kafka_session.ts";
 import type { KafkaApi } from "../../../../src/protocols/kafka/wire/api.ts";
+import { KAFKA_ERRORS } from "../../../../src/protocols/kafka/wire/error_codes.ts";
 import { describeProducersApi } from "../../../../src/protocols/kafka/wire/messages/describe_producers.ts";
 import { initProducerIdApi } from "../../../../src/protocols/kafka/wire/messages/init_producer_id.ts";
 import type { AnySchema, MessageInput } from "../../../../src/schema/message_schema.ts";
@@ -25,8 +26,8 @@ function open() {
   return { broker, session };
 }
 
-/** Length, correlation id, and in flexible versions a byte of tags. */
-async function ask<Q extends AnySchema, A extends AnySchema>(
+/** Sends a request and decodes the response, skipping its length, correlation id and (if flexible) tag byte. */
+async function call<Q extends AnySchema, A extends AnySchema>(
   session: KafkaSession,
   api: KafkaApi<Q, A>,
   version: number,
@@ -35,51 +36,51 @@ async function ask<Q extends AnySchema, A extends AnySchema>(
   const slices = await session.handle(requestFrame(api, version, request).subarray(4));
   const bytes = concatBytes([...slices!]).subarray(4 + (api.request.isFlexible(version) ? 5 : 4));
   const reader = new SchemaReader(bytes);
-  const answer = api.response.read(reader, version) as Record<string, unknown>;
+  const response = api.response.read(reader, version) as Record<string, unknown>;
   equal(reader.error, null);
   equal(reader.left, 0);
-  return answer;
+  return response;
 }
 
 const idempotent = { transactionalId: null, transactionTimeoutMs: 60_000 };
 
-test("InitProducerId gives a new id with epoch 0 in every version, whatever the request names", async () => {
+test("InitProducerId returns a new id with epoch 0 in every version, ignoring the id in the request", async () => {
   const { session } = open();
   for (let version = 0; version <= 5; version++) {
     const request = version < 3 ? idempotent : { ...idempotent, producerId: 77, producerEpoch: 5 };
-    const { errorCode, producerId, producerEpoch } = await ask(session, initProducerIdApi, version, request);
+    const { errorCode, producerId, producerEpoch } = await call(session, initProducerIdApi, version, request);
     deepEqual({ errorCode, producerId, producerEpoch }, { errorCode: 0, producerId: version, producerEpoch: 0 });
   }
 });
 
-test("InitProducerId with a transactional id is final: there are no transactions", async () => {
+test("InitProducerId rejects a transactional id with a fatal error", async () => {
   const { broker, session } = open();
   for (const [transactionalId, errorCode] of [["orders", 53], ["", 42]] as const) {
-    const answer = await ask(session, initProducerIdApi, 5, { ...idempotent, transactionalId });
-    deepEqual([answer["errorCode"], answer["producerId"], answer["producerEpoch"]], [errorCode, -1, -1]);
+    const response = await call(session, initProducerIdApi, 5, { ...idempotent, transactionalId });
+    deepEqual([response["errorCode"], response["producerId"], response["producerEpoch"]], [errorCode, -1, -1]);
   }
   equal(broker.producerIds, 0);
 });
 
-test("InitProducerId refuses an id without its epoch, and an epoch without its id", async () => {
+test("InitProducerId rejects an id without an epoch, and an epoch without an id", async () => {
   const { broker, session } = open();
   for (const half of [{ producerId: 5, producerEpoch: -1 }, { producerId: -1, producerEpoch: 5 }]) {
-    const answer = await ask(session, initProducerIdApi, 5, { ...idempotent, ...half });
-    deepEqual([answer["errorCode"], answer["producerId"], answer["producerEpoch"]], [42, -1, -1]);
+    const response = await call(session, initProducerIdApi, 5, { ...idempotent, ...half });
+    deepEqual([response["errorCode"], response["producerId"], response["producerEpoch"]], [42, -1, -1]);
   }
   equal(broker.producerIds, 0);
 });
 
-test("InitProducerId does not serve version 6", async () => {
+test("InitProducerId does not support v6", async () => {
   const { session } = open();
   await rejects(session.handle(requestFrame(initProducerIdApi, 6, idempotent).subarray(4)));
 });
 
-test("DescribeProducers tells each partition's producers, and faults in their own partition", async () => {
+test("DescribeProducers returns each partition's producers or its error", async () => {
   const { broker, session } = open();
   await broker.createTopic("orders", { partitions: 2 });
   broker.producers = [{ producerId: 5n, epoch: 1, lastSequence: 41, lastTimestamp: 1_700_000_000_000 }];
-  const answer = await ask(session, describeProducersApi, 0, {
+  const response = await call(session, describeProducersApi, 0, {
     topics: [{ name: "orders", partitionIndexes: [1, 9] }, { name: "none", partitionIndexes: [0] }],
   });
   const producer = {
@@ -90,31 +91,31 @@ test("DescribeProducers tells each partition's producers, and faults in their ow
     coordinatorEpoch: -1,
     currentTxnStartOffset: -1,
   };
-  deepEqual(answer["topics"], [
+  deepEqual(response["topics"], [
     {
       name: "orders",
       partitions: [
         { partitionIndex: 1, errorCode: 0, errorMessage: null, activeProducers: [producer] },
-        { partitionIndex: 9, errorCode: 3, errorMessage: "orders-9 does not exist", activeProducers: [] },
+        { partitionIndex: 9, errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage: "orders-9 does not exist", activeProducers: [] },
       ],
     },
     {
       name: "none",
-      partitions: [{ partitionIndex: 0, errorCode: 3, errorMessage: "none-0 does not exist", activeProducers: [] }],
+      partitions: [{ partitionIndex: 0, errorCode: KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION, errorMessage: "none-0 does not exist", activeProducers: [] }],
     },
   ]);
 });
 
-test("DescribeProducers answers no more than its bound", async () => {
+test("DescribeProducers limits the number of producers in a response", async () => {
   const { broker, session } = open();
   await broker.createTopic("orders");
   broker.producers = Array.from({ length: 60_000 }, (_, index) => (
     { producerId: BigInt(index), epoch: 0, lastSequence: 0, lastTimestamp: 0 }
   ));
-  const answer = await ask(session, describeProducersApi, 0, {
+  const response = await call(session, describeProducersApi, 0, {
     topics: [{ name: "orders", partitionIndexes: [0, 0] }],
   });
-  const [topic] = answer["topics"] as { partitions: { errorCode: number; activeProducers: unknown[] }[] }[];
+  const [topic] = response["topics"] as { partitions: { errorCode: number; activeProducers: unknown[] }[] }[];
   deepEqual(topic!.partitions.map(({ activeProducers }) => activeProducers.length), [60_000, 0]);
-  equal(topic!.partitions[1]!.errorCode, 19);
+  equal(topic!.partitions[1]!.errorCode, KAFKA_ERRORS.NOT_ENOUGH_REPLICAS);
 });
