@@ -25,6 +25,7 @@ import { manyPartitions } from "./workloads/many_partitions.ts";
 import { manyTopics } from "./workloads/many_topics.ts";
 import { nativeFetch } from "./workloads/native_fetch.ts";
 import { nativeProduce } from "./workloads/native_produce.ts";
+import { natsCluster } from "./workloads/nats_cluster.ts";
 import { overloadBurst, overloadReaders } from "./workloads/overload.ts";
 import { raftCore } from "./workloads/raft_core.ts";
 import { skiplistGet, skiplistPut, skiplistRandom } from "./workloads/skiplist.ts";
@@ -73,6 +74,7 @@ export const WORKLOADS: readonly Workload[] = [
   kafkaPeer,
   kafkaTls,
   kafkaCluster,
+  natsCluster,
   clusterPartitions,
   kafkaConnections,
   kafkaCodecs,
