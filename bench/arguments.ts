@@ -7,7 +7,7 @@ export interface BenchArguments {
   readonly isJson: boolean;
   /** Results are appended here, a line of JSON each. */
   readonly outPath: string | null;
-  /** Write `bench/RESULTS.md` from this results file and do nothing else. */
+  /** Merge this file into `bench/results.jsonl` and regenerate the page and charts, without running a workload. */
   readonly tablePath: string | null;
 }
 

@@ -9,19 +9,21 @@
  * - `--smoke`: a size that only shows that everything works; without a name, all workloads. Fails when something breaks,
  *   never because something is slow.
  * - `--json`: one line a figure, for programs: workload, figure, value, unit, beside, besideValue, ratio, runtime, commit.
- * - `--out FILE`: appends the results to FILE, one line of JSON each, with the machine.
- * - `--table FILE`: puts such a file into `bench/RESULTS.md`; other workloads stay there. The whole page is made so:
- *   `npm run bench -- all --out results.jsonl`, the same with `--runtime deno`, then `npm run bench -- --table results.jsonl`.
+ * - `--out FILE`: appends the results to FILE, one line of JSON each, with the machine and the date.
+ * - `--table FILE`: merges such a file into `bench/results.jsonl`, where other workloads keep their results, and
+ *   regenerates `bench/RESULTS.md` and `bench/charts/`. Pass `bench/results.jsonl` itself to regenerate them only.
  *
  * Files go to `.bench/` in the project, not to the system's temporary directory, which often is memory and syncs for
  * nothing; they are removed afterwards.
  */
-import { appendFile, mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { appendFile, mkdir, mkdtemp, rm } from "node:fs/promises";
 import process from "node:process";
 import { type BenchArguments, parseBenchArguments } from "./arguments.ts";
 import type { Figure } from "./measurement.ts";
 import { describeMachine, type Machine } from "./machine.ts";
-import { jsonLine, markdownPage, type Result, resultOf, textTable } from "./report.ts";
+import { formatResults, recordResults } from "./page/results_file.ts";
+import { updateResultsPage } from "./page/results_page.ts";
+import { jsonLine, resultOf, textTable } from "./report.ts";
 import { currentPlatform, currentRuntime, ROOT } from "./runtime.ts";
 import type { BenchContext, Workload } from "./workload.ts";
 import { WORKLOADS } from "./workloads.ts";
@@ -34,6 +36,7 @@ const NOT_IN_ALL = [
   "bucket",
   "kafka-peer",
   "kafka-cluster",
+  "nats-cluster",
   "kafka-connections",
   "kafka-codecs",
   "kafka-compact",
@@ -74,18 +77,12 @@ async function runAll(wanted: BenchArguments): Promise<void> {
     const results = found.map((figure) => resultOf(figure, machine));
     if (wanted.isJson) { for (const result of results) console.log(jsonLine(result)); }
     if (wanted.outPath !== null) {
-      await appendFile(wanted.outPath, results.map((result) => `${JSON.stringify(result)}\n`).join(""));
+      await appendFile(wanted.outPath, formatResults(recordResults(results)));
     }
   }
   if (wanted.isJson) return;
   console.log(`${machine.description}; ${machine.runtime}; ${machine.commit}${wanted.isSmoke ? "; smoke" : ""}`);
   console.log(textTable(figures));
-}
-
-async function makePage(path: string): Promise<void> {
-  const lines = (await readFile(path, "utf8")).split("\n").filter((line) => line !== "");
-  const page = `${ROOT}bench/RESULTS.md`;
-  await writeFile(page, markdownPage(lines.map((line) => JSON.parse(line) as Result), await readFile(page, "utf8")));
 }
 
 async function main(): Promise<number> {
@@ -95,7 +92,7 @@ async function main(): Promise<number> {
     console.error(wanted.fault);
     return 2;
   }
-  if (wanted.tablePath !== null) await makePage(wanted.tablePath);
+  if (wanted.tablePath !== null) await updateResultsPage(wanted.tablePath);
   else if (wanted.workloads.length === 0) list();
   else await runAll(wanted);
   return 0;

@@ -1,4 +1,4 @@
-/** How figures are told: a line of JSON each, a table on a terminal, a table in a page. */
+/** Formats figures as lines of JSON or as a table for the terminal. */
 import type { Figure } from "./measurement.ts";
 import type { Machine } from "./machine.ts";
 
@@ -70,42 +70,4 @@ function alignedRows(figures: readonly string[][]): string[][] {
 
 export function textTable(figures: readonly Figure[]): string {
   return alignedRows(figures.map(cells)).map((row) => row.join("  ").trimEnd()).join("\n");
-}
-
-/**
- * A page with a table for each machine, runtime and commit, in the order of the results. Workloads of `earlierPage` that
- * were not measured again on their runtime stay, under their own commit.
- */
-export function markdownPage(results: readonly Result[], earlierPage = ""): string {
-  const groups = new Map<string, string[][]>();
-  const add = (heading: string, row: string[]) => groups.set(heading, [...groups.get(heading) ?? [], row]);
-  for (const result of results) {
-    add(`${result.runtime}, ${result.commit || "no commit"}, ${result.machine}`, cells(result));
-  }
-  const firstWord = (text: string): string => text.split(" ")[0]!;
-  const measured = new Set(results.map(({ runtime, workload }) => `${firstWord(runtime)} ${workload}`));
-  for (const section of earlierPage.split("\n## ").slice(1)) {
-    const [heading = "", ...lines] = section.split("\n");
-    for (const line of lines.filter((line) => line.startsWith("|")).slice(2)) {
-      const row = line.split("|").slice(1, -1).map((cell) => cell.trim());
-      if (!measured.has(`${firstWord(heading)} ${row[0]}`)) add(heading, row);
-    }
-  }
-  const lines = [
-    "# Benchmarks",
-    "",
-    "Made by `npm run bench -- --table FILE` from a results file; how to read it stands at the top of `bench/main.ts`.",
-    "",
-    "The client of `kafka-peer` and `kafka-cluster` is librdkafka (confluent-kafka-python). Rows with `java` use Kafka's own",
-    "ProducerPerformance, and rows with `frames` send requests that lie ready.",
-  ];
-  for (const [heading, group] of groups) {
-    const [head, ...rows] = alignedRows(group).map((row) => `| ${row.join(" | ")} |`);
-    // Laid out as the formatter would, which checks this page too.
-    const rule = head!.slice(2, -2).split(" | ").map((cell, column) =>
-      RIGHT.has(COLUMNS[column]!) ? `${"-".repeat(cell.length - 1)}:` : "-".repeat(cell.length)
-    );
-    lines.push("", `## ${heading}`, "", head!, `| ${rule.join(" | ")} |`, ...rows);
-  }
-  return `${lines.join("\n")}\n`;
 }

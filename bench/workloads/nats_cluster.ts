@@ -7,7 +7,7 @@
 import { Buffer } from "node:buffer";
 import { writeFile } from "node:fs/promises";
 import { setTimeout as pause } from "node:timers/promises";
-import type { Figure } from "../figure.ts";
+import type { Figure } from "../measurement.ts";
 import { KafkaConnection } from "../kafka_connection.ts";
 import { createTopicRequest, errorOf, holdGood, produceRequest } from "../kafka_frames.ts";
 import { makeBatch, textValue } from "../payloads.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { judge } from "../../bench/measurement.ts";
-import { jsonLine, markdownPage, resultOf, textTable } from "../../bench/report.ts";
+import { jsonLine, resultOf, textTable } from "../../bench/report.ts";
 import { besideFigure, loneFigure } from "../../bench/workload.ts";
 
 const MACHINE = { description: "AMD EPYC, 2 cores, linux x64", runtime: "bun 1.4.4", commit: "abc1234" };
@@ -39,27 +39,6 @@ test("textTable() lines its columns up", () => {
       "soak          memory_at_end_mb   152.7  MB",
     ].join("\n"),
   );
-});
-
-test("markdownPage() has one table for each machine, runtime and commit", () => {
-  const other = { ...MACHINE, runtime: "deno 2.9.6" };
-  const page = markdownPage([resultOf(BESIDE, MACHINE), resultOf(BESIDE, other), resultOf(LONE, MACHINE)]);
-  const headings = page.split("\n").filter((line) => line.startsWith("## "));
-  assert.deepEqual(headings, [
-    "## bun 1.4.4, abc1234, AMD EPYC, 2 cores, linux x64",
-    "## deno 2.9.6, abc1234, AMD EPYC, 2 cores, linux x64",
-  ]);
-  const bunPart = page.slice(page.indexOf("## bun"), page.indexOf("## deno"));
-  const row = /^\| http-produce +\| records_per_s +\| +41,000 \| 1\/s +\| parse-only handler +\| +60,000 \| +0.68 \|/m;
-  assert.match(bunPart, row);
-  assert.match(bunPart, /^\| soak +\| memory_at_end_mb +\| +152.7 \| MB +\|/m);
-});
-
-test("markdownPage() keeps the workloads that were not measured again, under their own commit", () => {
-  const kept = [resultOf(LONE, MACHINE), resultOf(BESIDE, { ...MACHINE, runtime: "deno 2.9.6" })];
-  const earlier = markdownPage([resultOf(BESIDE, MACHINE), ...kept]);
-  const again = resultOf(BESIDE, { ...MACHINE, runtime: "bun 1.4.5", commit: "def5678" });
-  assert.equal(markdownPage([again], earlier), markdownPage([again, ...kept]));
 });
 
 test("judge() at, below and above a bound", () => {
