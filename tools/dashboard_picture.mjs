@@ -37,9 +37,9 @@ const write = async (topic, perSecond, wave) => {
   await send("POST", `/v1/topics/${topic}/records`, { records });
 };
 const startedMs = performance.now();
-let isOk = false;
+let isDone = false;
 const work = async () => {
-  for (let step = 0; !isOk; step++) await writeAll(step);
+  for (let step = 0; !isDone; step++) await writeAll(step);
 };
 const writeAll = async (step) => {
   const wave = 1 + 0.35 * Math.sin(step / 60) + 0.1 * Math.sin(step / 7);
@@ -56,7 +56,7 @@ const picture = await page.picture(QUALITY);
 writeFileSync(join(ROOT, "docs/dashboard.webp"), picture);
 console.log(`docs/dashboard.webp: ${picture.length} bytes`);
 await page.close();
-isOk = true;
+isDone = true;
 await working;
 for (const reader of readers) reader.kill();
 await broker.stop();

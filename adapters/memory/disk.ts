@@ -149,7 +149,7 @@ class MemoryDisk implements Disk {
     for (const part of partsOf(path)) {
       let next = directory.entries.get(part);
       if (next === undefined) directory.entries.set(part, next = new MemoryDirectoryNode());
-      if (next.kind === "file") throw new PlatformError("create directory", "make directory", path);
+      if (next.kind === "file") throw new PlatformError("not_a_directory", "create directory", path);
       directory = next;
     }
   }
@@ -203,7 +203,7 @@ class MemoryDisk implements Disk {
   }
 
   async space(path: string): Promise<DiskSpace> {
-    if (this.#find(path) === null) throw new PlatformError("stat", "measure", path);
+    if (this.#find(path) === null) throw new PlatformError("not_found", "stat", path);
     const { capacityBytes, freeBytes } = this.#capacity;
     return { totalBytes: capacityBytes === Number.MAX_SAFE_INTEGER ? null : capacityBytes, freeBytes };
   }
@@ -251,7 +251,7 @@ class MemoryDisk implements Disk {
     const parts = partsOf(path);
     const name = parts.pop();
     if (name === undefined) {
-      throw new PlatformError("it is the root directory", operation, path, { detail: "it is the root" });
+      throw new PlatformError("permission_denied", operation, path, { detail: "it is the root directory" });
     }
     return { directory: this.#directory(operation, parts.join("/")), name };
   }

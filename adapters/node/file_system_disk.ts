@@ -112,7 +112,7 @@ class NodeDisk implements Disk {
       // A path that is not a directory yields one of two codes, depending on the runtime and on whether it is the path
       // itself or a parent.
       if (!(thrown instanceof PlatformError) || thrown.code !== "already_exists") throw thrown;
-      throw new PlatformError("create directory", "make directory", path, { cause: thrown.cause });
+      throw new PlatformError("not_a_directory", "create directory", path, { cause: thrown.cause });
     }
   }
 

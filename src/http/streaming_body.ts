@@ -44,7 +44,7 @@ export function streamingBody(memory: ResponseMemory, source: BodySource): Reada
   let isEnded = false;
   let isAborted = false;
   const unsent = {
-    buildPage(): void {
+    abort(): void {
       isAborted = true;
       end();
     },

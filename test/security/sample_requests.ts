@@ -200,9 +200,9 @@ const GRPC_REQUESTS: Readonly<Record<string, Uint8Array>> = {
 /** The status with its text. */
 export async function askGrpc(view: BrokerApi, path: string): Promise<string> {
   const grpc = openGrpc({ view });
-  await grpc.begin(path, GRPC_REQUESTS[path] ?? new Uint8Array(0));
+  await grpc.startCall(path, GRPC_REQUESTS[path] ?? new Uint8Array(0));
   // One that watches ends with its connection.
-  while (!path.endsWith("Watch") && grpc.session.callCount > 0) await grpc.answers();
+  while (!path.endsWith("Watch") && grpc.session.callCount > 0) await grpc.drain();
   grpc.session.close();
   deepEqual(grpc.bugs, [], path);
   return statusIn(grpc.frames.lines, 1);

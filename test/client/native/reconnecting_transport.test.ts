@@ -22,7 +22,7 @@ test("a request that a quota refuses is sent again when the broker said, unless 
     },
     close: () => {},
   };
-  const opened = { pipe, clusterId: "a" };
+  const opened = { transport: pipe, clusterId: "a" };
   const lasting = new ReconnectingTransport(opened, () => Promise.resolve(opened), clock, {});
   const { fetch, produce } = MESSAGE_TYPES;
   await rejects(lasting.request(produce, answer, 1_000), { code: "overloaded" });
