@@ -1,11 +1,11 @@
-/** Requests to the broker that served this page. They go to its public HTTP API; `/openapi.json` describes it. */
+/** Client for the public HTTP API of the broker that served this page. `/openapi.json` describes the API. */
 import { signal } from "@preact/signals";
 
 const TOKEN_NAME = "sentinel-token";
 
-/** Kept until the tab is closed. */
+/** The bearer token. It is kept in session storage until the tab is closed. */
 export const token = signal(sessionStorage.getItem(TOKEN_NAME) ?? "");
-/** Whether the broker has asked for a token, or refused the one that it got. */
+/** True after a 401 response: the token is missing or invalid. */
 export const needsToken = signal(false);
 
 export function setToken(text: string): void {
@@ -14,9 +14,9 @@ export function setToken(text: string): void {
   needsToken.value = false;
 }
 
-/** What the broker answered instead (RFC 9457), or that it did not answer. */
+/** An error response from the broker (RFC 9457 problem details), or a network error. */
 export class ApiProblem extends Error {
-  /** 0: there was no answer. */
+  /** The HTTP status, or 0 if no response arrived. */
   readonly status: number;
 
   constructor(status: number, detail: string) {
@@ -32,8 +32,11 @@ export interface CallOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The answer, parsed; null where there is none. `path` begins without a slash, so that a proxy may put one before it. */
-export async function call<Answer>(path: string, options: CallOptions = {}): Promise<Answer> {
+/**
+ * Sends a request and returns the parsed response body, or null if the body is empty. `path` has no leading slash, so
+ * that the dashboard also works under a reverse proxy's path prefix.
+ */
+export async function call<Result>(path: string, options: CallOptions = {}): Promise<Result> {
   const { method = "GET", body, signal } = options;
   const headers: Record<string, string> = { accept: "application/json" };
   if (token.value !== "") headers["authorization"] = `Bearer ${token.value}`;
@@ -48,15 +51,15 @@ export async function call<Answer>(path: string, options: CallOptions = {}): Pro
     });
   } catch (thrown) {
     if (signal?.aborted) throw thrown;
-    throw new ApiProblem(0, "The broker does not answer");
+    throw new ApiProblem(0, "Cannot reach the broker");
   }
   if (response.status === 401) needsToken.value = true;
   const text = await response.text();
-  if (response.ok) return (text === "" ? null : JSON.parse(text)) as Answer;
-  throw new ApiProblem(response.status, detailOf(text) ?? `The broker answered with status ${response.status}`);
+  if (response.ok) return (text === "" ? null : JSON.parse(text)) as Result;
+  throw new ApiProblem(response.status, detailOf(text) ?? `The request failed with HTTP status ${response.status}`);
 }
 
-/** Path and query; what is undefined or empty is left out. */
+/** Appends a query string to `path`, omitting undefined and empty values. */
 export function withQuery(path: string, query: Readonly<Record<string, string | number | undefined>>): string {
   const parameters = new URLSearchParams();
   for (const [name, value] of Object.entries(query)) {
@@ -70,7 +73,7 @@ function detailOf(text: string): string | null {
     const { detail } = JSON.parse(text) as { detail?: unknown };
     return typeof detail === "string" ? detail : null;
   } catch {
-    // A proxy's own page.
+    // The body is not JSON, for example a proxy's error page.
     return null;
   }
 }

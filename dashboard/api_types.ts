@@ -1,15 +1,15 @@
-/** What the broker answers with: the parts that the page shows. Times are milliseconds since 1970. */
+/** The fields of HTTP API responses that the dashboard uses. Timestamps are milliseconds since the Unix epoch. */
 export type { TopicRow } from "../src/http/topic_routes.ts";
 
-/** Columns: each list has a value for each time. */
+/** Time series in columnar form: every array has one value per entry of `times`. */
 export interface History {
   readonly times: readonly number[];
-  /** Each second. */
+  /** Rates are per second. */
   readonly recordsIn: readonly number[];
   readonly recordsOut: readonly number[];
   readonly bytesIn: readonly number[];
   readonly bytesOut: readonly number[];
-  /** Of a hundred produce requests, 99 were answered within this time; null: there were none. */
+  /** The p99 latency of produce requests, or null if there were none in the interval. */
   readonly produceMs: readonly (number | null)[];
   readonly errors: readonly number[];
 }
@@ -36,7 +36,7 @@ export interface NodeAddress {
 
 export interface Cluster {
   readonly clusterId: string;
-  /** −1: there is none now. */
+  /** The controller's node id, or -1 if there is no controller. */
   readonly controller: number;
   readonly nodes: readonly NodeAddress[];
   readonly down: readonly NodeAddress[];
@@ -77,11 +77,11 @@ export interface LogRecord {
   readonly value?: string | null;
   readonly valueB64?: string;
   readonly headers: readonly (readonly [string, string | null | { readonly b64: string }])[];
-  /** Of the whole value, where only its beginning is here. */
+  /** The size of the complete value. Present only if the value is truncated. */
   readonly valueBytes?: number;
 }
 
-export interface SearchAnswer {
+export interface SearchResponse {
   readonly records: readonly LogRecord[];
   readonly before?: string;
   readonly after: string;
@@ -113,7 +113,7 @@ export interface Group {
   readonly leases: readonly Lease[];
 }
 
-/** Records that a worker over HTTP has taken. */
+/** A range of records leased to an HTTP worker. */
 export interface Lease {
   readonly topic: string;
   readonly partition: number;

@@ -9,52 +9,52 @@ export interface Line {
 
 export interface ChartProps {
   readonly title: string;
-  /** Milliseconds since 1970. */
+  /** Milliseconds since the Unix epoch. */
   readonly times: readonly number[];
-  /** One or two. */
+  /** One or two series. */
   readonly lines: readonly Line[];
-  /** How a value reads. */
+  /** Formats a value for the axis and the legend. */
   readonly text: (value: number) => string;
 }
 
 const HEIGHT = 180;
 const SECONDS_MIN = 60;
 const COLORS = ["--first", "--second"] as const;
-/** Minutes that all charts show. */
+/** The time range of all charts, in minutes. */
 export const minutes = signal(15);
-const darkness = matchMedia("(prefers-color-scheme: dark)");
+const darkScheme = matchMedia("(prefers-color-scheme: dark)");
 const clock = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit" });
 const clockWithSeconds = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit", second: "2-digit" });
 
-/** Lines over time. Their values now, or under the pointer, stand above them as text. */
+/** A time series chart. The legend shows the values under the pointer, or else the latest values. */
 export function Chart({ title, times, lines, text }: ChartProps) {
-  const place = useRef<HTMLDivElement>(null);
+  const container = useRef<HTMLDivElement>(null);
   const plot = useRef<UPlot | null>(null);
-  const [pointed, setPointed] = useState<number | null>(null);
-  const [isDark, setDark] = useState(darkness.matches);
+  const [hoveredIndex, setHoveredIndex] = useState<number | null>(null);
+  const [isDark, setDark] = useState(darkScheme.matches);
   const latest = useRef({ times, lines });
   latest.current = { times, lines };
   const draw = (): void => plot.current?.setData(dataOf(latest.current));
 
   useEffect(() => {
-    const onChange = (): void => setDark(darkness.matches);
-    darkness.addEventListener("change", onChange);
-    return () => darkness.removeEventListener("change", onChange);
+    const onChange = (): void => setDark(darkScheme.matches);
+    darkScheme.addEventListener("change", onChange);
+    return () => darkScheme.removeEventListener("change", onChange);
   }, []);
   useEffect(() => {
-    const element = place.current!;
-    const made = new UPlot(optionsOf(element, lines.length, text, setPointed), dataOf(latest.current), element);
-    plot.current = made;
-    const observer = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height: HEIGHT }));
+    const element = container.current!;
+    const created = new UPlot(optionsOf(element, lines.length, text, setHoveredIndex), dataOf(latest.current), element);
+    plot.current = created;
+    const observer = new ResizeObserver(() => created.setSize({ width: element.clientWidth, height: HEIGHT }));
     observer.observe(element);
     return () => {
       observer.disconnect();
-      made.destroy();
+      created.destroy();
     };
   }, [isDark]);
   useEffect(draw, [times, minutes.value]);
 
-  const at = pointed !== null && pointed < times.length ? pointed : times.length - 1;
+  const at = hoveredIndex !== null && hoveredIndex < times.length ? hoveredIndex : times.length - 1;
   return (
     <figure class="chart">
       <figcaption>
@@ -66,9 +66,9 @@ export function Chart({ title, times, lines, text }: ChartProps) {
             </li>
           ))}
         </ul>
-        <time>{pointed !== null && times[at] !== undefined ? clockWithSeconds.format(times[at]) : ""}</time>
+        <time>{hoveredIndex !== null && times[at] !== undefined ? clockWithSeconds.format(times[at]) : ""}</time>
       </figcaption>
-      <div ref={place} aria-hidden="true" />
+      <div ref={container} aria-hidden="true" />
     </figure>
   );
 }
@@ -81,7 +81,7 @@ function optionsOf(
   element: HTMLElement,
   lineCount: number,
   text: (value: number) => string,
-  onPoint: (index: number | null) => void,
+  onHover: (index: number | null) => void,
 ): UPlot.Options {
   const style = getComputedStyle(document.documentElement);
   const color = (name: string): string => style.getPropertyValue(name).trim();
@@ -98,7 +98,7 @@ function optionsOf(
     legend: { show: false },
     cursor: { sync: { key: "time" }, points: { size: 6 }, drag: { x: false, y: false } },
     hooks: {
-      setCursor: [({ cursor }) => onPoint(cursor.left !== undefined && cursor.left >= 0 ? cursor.idx ?? null : null)],
+      setCursor: [({ cursor }) => onHover(cursor.left !== undefined && cursor.left >= 0 ? cursor.idx ?? null : null)],
     },
     axes: [
       {
@@ -112,7 +112,7 @@ function optionsOf(
     ],
     scales: {
       x: {
-        // A broker that was started now has no hour to show.
+        // Shrink the range to the available history, because a recently started broker has little.
         range: ({ data: [seconds] }) => {
           const end = seconds.at(-1) ?? Date.now() / 1_000;
           return [Math.max(end - minutes.peek() * 60, Math.min(seconds[0] ?? end, end - SECONDS_MIN)), end];

@@ -1,25 +1,25 @@
-/** Numbers and times as people read them. */
+/** Formats numbers, sizes and times for display. */
 
-const WHOLE = new Intl.NumberFormat("en");
-const SHORT = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
+const INTEGER_FORMAT = new Intl.NumberFormat("en");
+const COMPACT_FORMAT = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
 const BYTE_UNITS = ["B", "kB", "MB", "GB", "TB", "PB"] as const;
 
-/** Whole numbers up to a hundred thousand, then `1.2M`. */
-export function countText(count: number): string {
-  return count < 100_000 ? WHOLE.format(Math.round(count)) : SHORT.format(count);
+/** Formats a count as an integer below 100,000, and in compact notation (`1.2M`) from there on. */
+export function formatCount(count: number): string {
+  return count < 100_000 ? INTEGER_FORMAT.format(Math.round(count)) : COMPACT_FORMAT.format(count);
 }
 
-export function exactText(count: number): string {
-  return WHOLE.format(count);
+export function formatInteger(count: number): string {
+  return INTEGER_FORMAT.format(count);
 }
 
-/** Small rates keep a digit: a record in three seconds is not none. */
-export function rateText(perSecond: number | undefined): string {
+/** Formats a rate. Rates below 10 keep one decimal, so that one record every three seconds does not show as 0. */
+export function formatRate(perSecond: number | undefined): string {
   if (perSecond === undefined) return "–";
-  return perSecond > 0 && perSecond < 10 ? String(Math.round(perSecond * 10) / 10) : countText(perSecond);
+  return perSecond > 0 && perSecond < 10 ? String(Math.round(perSecond * 10) / 10) : formatCount(perSecond);
 }
 
-export function bytesText(bytes: number): string {
+export function formatBytes(bytes: number): string {
   let unit = 0;
   let size = bytes;
   while (size >= 1_000 && unit < BYTE_UNITS.length - 1) {
@@ -29,7 +29,7 @@ export function bytesText(bytes: number): string {
   return `${unit > 0 && size < 10 ? size.toFixed(1) : Math.round(size)} ${BYTE_UNITS[unit]}`;
 }
 
-export function durationText(ms: number): string {
+export function formatDuration(ms: number): string {
   if (ms < 1_000) return `${ms < 10 ? Math.round(ms * 10) / 10 : Math.round(ms)} ms`;
   const seconds = ms / 1_000;
   if (seconds < 60) return `${Math.round(seconds)} s`;
@@ -38,12 +38,12 @@ export function durationText(ms: number): string {
   return `${Math.round(seconds / 86_400)} days`;
 }
 
-export function agoText(timeMs: number | undefined): string {
-  return timeMs === undefined || timeMs === 0 ? "–" : `${durationText(Math.max(0, Date.now() - timeMs))} ago`;
+export function formatAge(timeMs: number | undefined): string {
+  return timeMs === undefined || timeMs === 0 ? "–" : `${formatDuration(Math.max(0, Date.now() - timeMs))} ago`;
 }
 
-/** `14:03:22.041`, with the day before it unless that is today. */
-export function timeText(timeMs: number): string {
+/** Formats a local time as `14:03:22.041`, preceded by the date unless it is today. */
+export function formatTime(timeMs: number): string {
   if (timeMs < 0) return "–";
   const local = new Date(timeMs - new Date(timeMs).getTimezoneOffset() * 60_000);
   if (Number.isNaN(local.getTime())) return String(timeMs);
@@ -51,6 +51,6 @@ export function timeText(timeMs: number): string {
   return new Date().toDateString() === new Date(timeMs).toDateString() ? time : `${day} ${time}`;
 }
 
-export function plural(count: number, one: string): string {
-  return `${countText(count)} ${one}${count === 1 ? "" : "s"}`;
+export function plural(count: number, noun: string): string {
+  return `${formatCount(count)} ${noun}${count === 1 ? "" : "s"}`;
 }

@@ -1,15 +1,15 @@
 import { useState } from "preact/hooks";
 import type { Group, GroupOffset, Lease, Topic } from "./api_types.ts";
 import { call, withQuery } from "./api.ts";
-import { Action, Fault, Mark, Search, ViewHead } from "./parts.tsx";
-import { usePolled } from "./use_polling.ts";
+import { Action, ErrorMessage, Search, Status, ViewHeader } from "./parts.tsx";
+import { usePolling } from "./use_polling.ts";
 import { linkTo } from "./route.ts";
 import { node, useGroups } from "./state.ts";
 import { Table } from "./table.tsx";
-import { agoText, countText, durationText, exactText, plural, timeText } from "./format.ts";
+import { formatAge, formatCount, formatDuration, formatInteger, formatTime, plural } from "./format.ts";
 
 export function Groups() {
-  const { value: groups, fault } = useGroups();
+  const { value: groups, error } = useGroups();
   const [text, setText] = useState("");
   const wanted = text.trim().toLowerCase();
   const shown = (groups ?? []).filter(({ group, topics }) =>
@@ -17,10 +17,10 @@ export function Groups() {
   );
   return (
     <>
-      <ViewHead title="Consumer groups">
-        <Search label="Find a group or topic" value={text} onInput={setText} />
-      </ViewHead>
-      <Fault fault={fault} />
+      <ViewHeader title="Consumer groups">
+        <Search label="Filter by group or topic" value={text} onInput={setText} />
+      </ViewHeader>
+      <ErrorMessage error={error} />
       <section>
         <p class="quiet">{groups === undefined ? "Loading…" : plural(shown.length, "group")}</p>
         {groups !== undefined && (
@@ -29,32 +29,32 @@ export function Groups() {
             rows={shown}
             keyOf={({ group }) => group}
             sortedBy="Lag"
-            empty={wanted === "" ? "There are no consumer groups." : `No group or topic has “${text}” in its name.`}
+            empty={wanted === "" ? "No consumer groups." : `No group or topic name contains “${text}”.`}
             columns={[
               {
                 title: "Group",
-                by: ({ group }) => group,
-                show: ({ group }) => <a href={linkTo("groups", group)}>{group}</a>,
+                sortKey: ({ group }) => group,
+                render: ({ group }) => <a href={linkTo("groups", group)}>{group}</a>,
               },
-              { title: "Lag", isNumber: true, by: ({ lag }) => lag, show: ({ lag }) => countText(lag) },
+              { title: "Lag", isNumber: true, sortKey: ({ lag }) => lag, render: ({ lag }) => formatCount(lag) },
               {
                 title: "Last progress",
                 isNumber: true,
-                by: ({ advancedAt }) => advancedAt ?? 0,
-                show: ({ advancedAt }) => agoText(advancedAt),
+                sortKey: ({ advancedAt }) => advancedAt ?? 0,
+                render: ({ advancedAt }) => formatAge(advancedAt),
               },
               {
                 title: "Members",
                 isNumber: true,
-                by: ({ members }) => members,
-                show: ({ members }) => countText(members),
+                sortKey: ({ members }) => members,
+                render: ({ members }) => formatCount(members),
               },
-              { title: "Topics", isExtra: true, show: ({ topics }) => <TopicLinks names={topics} /> },
+              { title: "Topics", isOptional: true, render: ({ topics }) => <TopicLinks names={topics} /> },
               {
                 title: "State",
-                isExtra: true,
-                by: ({ state }) => state,
-                show: ({ state }) => <GroupState state={state} />,
+                isOptional: true,
+                sortKey: ({ state }) => state,
+                render: ({ state }) => <GroupState state={state} />,
               },
             ]}
           />
@@ -82,9 +82,9 @@ function TopicLinks({ names }: { names: readonly string[] }) {
 }
 
 function GroupState({ state }: { state: string }) {
-  if (state === "Stable") return <Mark kind="good">Stable</Mark>;
-  if (state === "Empty") return <Mark kind="quiet">No members</Mark>;
-  return <Mark kind="warn">{state === "Dead" ? "Deleted" : "Rebalancing"}</Mark>;
+  if (state === "Stable") return <Status kind="good">Stable</Status>;
+  if (state === "Empty") return <Status kind="quiet">No members</Status>;
+  return <Status kind="warn">{state === "Dead" ? "Deleted" : "Rebalancing"}</Status>;
 }
 
 interface GroupAndOffsets {
@@ -101,10 +101,10 @@ export function GroupView({ name }: { name: string }) {
     ]);
     return { group, offsets };
   };
-  const { value, fault, reload } = usePolled(load, 3_000, [name]);
+  const { value, error, reload } = usePolling(load, 3_000, [name]);
   return (
     <>
-      <ViewHead
+      <ViewHeader
         title={
           <>
             <a href={linkTo("groups")}>Groups</a> / {name}
@@ -112,9 +112,15 @@ export function GroupView({ name }: { name: string }) {
         }
       >
         {value !== undefined && <GroupState state={value.group.state} />}
-        {value !== undefined && node.value?.dashboardWrite && <Reset path={path} value={value} onDone={reload} />}
-      </ViewHead>
-      <Fault fault={fault} />
+        {value !== undefined && node.value?.dashboardWrite && (
+          <ResetOffsets
+            path={path}
+            value={value}
+            onDone={reload}
+          />
+        )}
+      </ViewHeader>
+      <ErrorMessage error={error} />
       <section>
         <h2>Offsets</h2>
         <Offsets value={value} />
@@ -140,45 +146,45 @@ function Offsets({ value }: { value: GroupAndOffsets | undefined }) {
       rows={value?.offsets ?? []}
       keyOf={({ topic, partition }) => `${topic}-${partition}`}
       sortedBy="Lag"
-      empty={value === undefined ? "Loading…" : "The group has committed nothing."}
+      empty={value === undefined ? "Loading…" : "The group has no committed offsets."}
       columns={[
         {
           title: "Topic",
-          by: ({ topic }) => topic,
-          show: ({ topic }) => <a href={linkTo("topics", topic)}>{topic}</a>,
+          sortKey: ({ topic }) => topic,
+          render: ({ topic }) => <a href={linkTo("topics", topic)}>{topic}</a>,
         },
-        { title: "Partition", isNumber: true, by: (row) => -row.partition, show: (row) => row.partition },
+        { title: "Partition", isNumber: true, sortKey: (row) => -row.partition, render: (row) => row.partition },
         {
           title: "Committed",
           isNumber: true,
-          isExtra: true,
-          by: ({ offset }) => offset,
-          show: ({ offset }) => exactText(offset),
+          isOptional: true,
+          sortKey: ({ offset }) => offset,
+          render: ({ offset }) => formatInteger(offset),
         },
         {
-          title: "End",
+          title: "End offset",
           isNumber: true,
-          isExtra: true,
-          by: ({ end }) => end ?? 0,
-          show: ({ end }) => end === undefined ? "–" : exactText(end),
+          isOptional: true,
+          sortKey: ({ end }) => end ?? 0,
+          render: ({ end }) => end === undefined ? "–" : formatInteger(end),
         },
         {
           title: "Lag",
           isNumber: true,
-          by: ({ lag }) => lag ?? 0,
-          show: ({ lag }) => lag === undefined ? "–" : exactText(lag),
+          sortKey: ({ lag }) => lag ?? 0,
+          render: ({ lag }) => lag === undefined ? "–" : formatInteger(lag),
         },
         {
-          title: "Behind",
+          title: "Time lag",
           isNumber: true,
-          by: ({ lagMs }) => lagMs ?? 0,
-          show: ({ lag, lagMs }) => lag === 0 || lagMs === undefined ? "–" : durationText(lagMs),
+          sortKey: ({ lagMs }) => lagMs ?? 0,
+          render: ({ lag, lagMs }) => lag === 0 || lagMs === undefined ? "–" : formatDuration(lagMs),
         },
         {
           title: "Last progress",
           isNumber: true,
-          by: ({ advancedAt }) => advancedAt ?? 0,
-          show: ({ advancedAt }) => agoText(advancedAt),
+          sortKey: ({ advancedAt }) => advancedAt ?? 0,
+          render: ({ advancedAt }) => formatAge(advancedAt),
         },
       ]}
     />
@@ -191,23 +197,23 @@ function Members({ value }: { value: GroupAndOffsets | undefined }) {
       label="Members"
       rows={value?.group.members ?? []}
       keyOf={({ memberId }) => memberId}
-      empty={value === undefined ? "Loading…" : "Nobody reads with this group now."}
+      empty={value === undefined ? "Loading…" : "The group has no active members."}
       columns={[
-        { title: "Client", by: ({ clientId }) => clientId, show: ({ clientId }) => clientId },
-        { title: "Address", by: ({ host }) => host, show: ({ host }) => host },
+        { title: "Client", sortKey: ({ clientId }) => clientId, render: ({ clientId }) => clientId },
+        { title: "Address", sortKey: ({ host }) => host, render: ({ host }) => host },
         {
           title: "Partitions",
           isNumber: true,
-          by: ({ partitions }) => partitions.length,
-          show: ({ partitions }) => countText(partitions.length),
+          sortKey: ({ partitions }) => partitions.length,
+          render: ({ partitions }) => formatCount(partitions.length),
         },
         {
           title: "Last progress",
           isNumber: true,
-          by: ({ advancedAt }) => advancedAt ?? 0,
-          show: ({ advancedAt }) => agoText(advancedAt),
+          sortKey: ({ advancedAt }) => advancedAt ?? 0,
+          render: ({ advancedAt }) => formatAge(advancedAt),
         },
-        { title: "Member id", isExtra: true, show: ({ memberId }) => <code>{memberId}</code> },
+        { title: "Member ID", isOptional: true, render: ({ memberId }) => <code>{memberId}</code> },
       ]}
     />
   );
@@ -221,57 +227,68 @@ function Leases({ leases }: { leases: readonly Lease[] }) {
       keyOf={({ topic, partition, generation }) => `${topic}-${partition}-${generation}`}
       empty=""
       columns={[
-        { title: "Topic", by: ({ topic }) => topic, show: ({ topic }) => topic },
-        { title: "Partition", isNumber: true, by: (row) => -row.partition, show: (row) => row.partition },
-        { title: "Offsets", isNumber: true, show: ({ first, last }) => `${exactText(first)} to ${exactText(last)}` },
-        { title: "Not done", isNumber: true, by: ({ records }) => records, show: ({ records }) => countText(records) },
-        { title: "Attempt", isNumber: true, by: ({ attempt }) => attempt, show: ({ attempt }) => attempt },
-        { title: "State", by: ({ state }) => state, show: ({ state }) => <LeaseState state={state} /> },
-        { title: "Until", isExtra: true, show: ({ untilMs }) => timeText(untilMs) },
+        { title: "Topic", sortKey: ({ topic }) => topic, render: ({ topic }) => topic },
+        { title: "Partition", isNumber: true, sortKey: (row) => -row.partition, render: (row) => row.partition },
+        {
+          title: "Offsets",
+          isNumber: true,
+          render: ({ first, last }) => `${formatInteger(first)} to ${formatInteger(last)}`,
+        },
+        {
+          title: "Unacknowledged",
+          isNumber: true,
+          sortKey: ({ records }) => records,
+          render: ({ records }) => formatCount(records),
+        },
+        { title: "Attempt", isNumber: true, sortKey: ({ attempt }) => attempt, render: ({ attempt }) => attempt },
+        { title: "State", sortKey: ({ state }) => state, render: ({ state }) => <LeaseState state={state} /> },
+        { title: "Deadline", isOptional: true, render: ({ untilMs }) => formatTime(untilMs) },
       ]}
     />
   );
 }
 
 function LeaseState({ state }: Pick<Lease, "state">) {
-  if (state === "leased") return <Mark kind="good">In work</Mark>;
-  if (state === "returned") return <Mark kind="warn">To be tried again</Mark>;
-  return <Mark kind="bad">Given up</Mark>;
+  if (state === "leased") return <Status kind="good">Leased</Status>;
+  if (state === "returned") return <Status kind="warn">Awaiting retry</Status>;
+  return <Status kind="bad">Attempts exhausted</Status>;
 }
 
-interface ResetProps {
+interface ResetOffsetsProps {
   readonly path: string;
   readonly value: GroupAndOffsets;
   readonly onDone: () => void;
 }
 
-function Reset({ path, value: { group, offsets }, onDone }: ResetProps) {
-  const [where, setWhere] = useState("earliest");
+function ResetOffsets({ path, value: { group, offsets }, onDone }: ResetOffsetsProps) {
+  const [target, setTarget] = useState("earliest");
   const topics = [...new Set(offsets.map(({ topic }) => topic))];
   const run = async (form: FormData): Promise<void> => {
     const topic = String(form.get("topic"));
-    const only = String(form.get("partition") ?? "");
-    const place = where === "time" ? `@${new Date(String(form.get("time"))).getTime()}` : where;
+    const partitionFilter = String(form.get("partition") ?? "");
+    const timestamp = target === "time" ? `@${new Date(String(form.get("time"))).getTime()}` : target;
     const { partitions } = await call<Topic>(`v1/topics/${encodeURIComponent(topic)}`);
-    const wanted = partitions.filter(({ partition }) => only === "" || partition === Number(only));
-    const positions = await Promise.all(wanted.map(async ({ partition, start, highWatermark }) => {
-      const offset = where === "earliest"
+    const wanted = partitions.filter(({ partition }) =>
+      partitionFilter === "" || partition === Number(partitionFilter)
+    );
+    const newOffsets = await Promise.all(wanted.map(async ({ partition, start, highWatermark }) => {
+      const offset = target === "earliest"
         ? start
-        : where === "latest"
+        : target === "latest"
         ? highWatermark
-        : where === "offset"
+        : target === "offset"
         ? Math.min(Math.max(Number(form.get("offset")), start), highWatermark)
-        : await offsetAt(topic, partition, place);
+        : await offsetAt(topic, partition, timestamp);
       return { topic, partition, offset };
     }));
-    await call(`${path}/offsets`, { method: "PUT", body: { offsets: positions } });
+    await call(`${path}/offsets`, { method: "PUT", body: { offsets: newOffsets } });
     onDone();
   };
   return (
     <Action title="Reset offsets" isDangerous run={run}>
       {group.state === "Empty"
-        ? <p>The group's members go on from there when they come back.</p>
-        : <p>Stop the members first: only a group without members can be reset.</p>}
+        ? <p>Consumers resume from the new offsets when they rejoin the group.</p>
+        : <p>Stop all consumers first. Offsets can be reset only while the group is empty.</p>}
       <label>
         Topic
         <select name="topic">{topics.map((topic) => <option key={topic}>{topic}</option>)}</select>
@@ -280,20 +297,20 @@ function Reset({ path, value: { group, offsets }, onDone }: ResetProps) {
         Partition<input type="number" name="partition" min={0} placeholder="all" />
       </label>
       <label>
-        Go to
-        <select value={where} onChange={(event) => setWhere(event.currentTarget.value)}>
-          <option value="earliest">the first record</option>
-          <option value="latest">the end</option>
-          <option value="time">a time</option>
-          <option value="offset">an offset</option>
+        Reset to
+        <select value={target} onChange={(event) => setTarget(event.currentTarget.value)}>
+          <option value="earliest">Earliest</option>
+          <option value="latest">Latest</option>
+          <option value="time">Timestamp</option>
+          <option value="offset">Specific offset</option>
         </select>
       </label>
-      {where === "time" && (
+      {target === "time" && (
         <label>
           Time<input type="datetime-local" name="time" step={1} required />
         </label>
       )}
-      {where === "offset" && (
+      {target === "offset" && (
         <label>
           Offset<input type="number" name="offset" min={0} required />
         </label>
@@ -302,7 +319,7 @@ function Reset({ path, value: { group, offsets }, onDone }: ResetProps) {
   );
 }
 
-/** The first record at or after a time, or the end. */
+/** Returns the offset of the first record at or after the timestamp `from`, or the end offset if there is none. */
 async function offsetAt(topic: string, partition: number, from: string): Promise<number> {
   const path = `v1/topics/${encodeURIComponent(topic)}/partitions/${partition}/records`;
   const page = await call<{ records: { offset: number }[]; next: number }>(

@@ -1,11 +1,11 @@
-/** The dashboard: one page, a view for each part of the broker. */
+/** Entry point of the dashboard, a single-page application with overview, topic, group and node views. */
 import { render } from "preact";
 import { needsToken, setToken, token } from "./api.ts";
 import { Groups, GroupView } from "./groups.tsx";
 import { Nodes } from "./nodes.tsx";
 import { Overview } from "./overview.tsx";
-import { Mark, ViewHead } from "./parts.tsx";
-import { usePolled } from "./use_polling.ts";
+import { Status, ViewHeader } from "./parts.tsx";
+import { usePolling } from "./use_polling.ts";
 import { linkTo, route } from "./route.ts";
 import { loadNode } from "./state.ts";
 import { TopicView } from "./topic.tsx";
@@ -14,7 +14,7 @@ import { Topics } from "./topics.tsx";
 const VIEWS = [["", "Overview"], ["topics", "Topics"], ["groups", "Groups"], ["nodes", "Nodes"]] as const;
 
 function App() {
-  const { fault } = usePolled(loadNode, 2_000, [token.value]);
+  const { error } = usePolling(loadNode, 2_000, [token.value]);
   const [view = ""] = route.value;
   return (
     <>
@@ -26,13 +26,13 @@ function App() {
           ))}
         </nav>
         <span role="status">
-          {fault === null
-            ? <Mark kind="good">Connected</Mark>
-            : <Mark kind="bad">{needsToken.value ? "Not signed in" : fault.message}</Mark>}
+          {error === null
+            ? <Status kind="good">Connected</Status>
+            : <Status kind="bad">{needsToken.value ? "Not signed in" : error.message}</Status>}
         </span>
       </header>
       <main>
-        {needsToken.value ? <SaslSession /> : <View key={`${route.value.slice(0, 2).join("/")} ${token.value}`} />}
+        {needsToken.value ? <SignIn /> : <View key={`${route.value.slice(0, 2).join("/")} ${token.value}`} />}
       </main>
     </>
   );
@@ -44,22 +44,22 @@ function View() {
   if (view === "topics") return name === undefined ? <Topics /> : <TopicView name={name} tab={tab ?? "records"} />;
   if (view === "groups") return name === undefined ? <Groups /> : <GroupView name={name} />;
   if (view === "nodes") return <Nodes />;
-  return <ViewHead title="There is nothing here" />;
+  return <ViewHeader title="Page not found" />;
 }
 
-function SaslSession() {
+function SignIn() {
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     setToken(String(new FormData(event.currentTarget as HTMLFormElement).get("token")).trim());
   };
   return (
     <form class="sign-in" onSubmit={submit}>
-      <ViewHead title="Sign in" />
-      <p>{token.value === "" ? "This broker asks who you are." : "The broker does not take this token."}</p>
+      <ViewHeader title="Sign in" />
+      <p>{token.value === "" ? "This broker requires authentication." : "The broker rejected this token."}</p>
       <label>
         Token<input type="password" name="token" required autoComplete="current-password" />
       </label>
-      <p class="quiet">It is kept until you close this tab.</p>
+      <p class="quiet">The token is stored until you close this tab.</p>
       <button type="submit" class="main">Sign in</button>
     </form>
   );

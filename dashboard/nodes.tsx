@@ -1,20 +1,20 @@
 import type { Cluster, NodeState } from "./api_types.ts";
-import { type Fact, Facts, Fault, Mark, ViewHead } from "./parts.tsx";
+import { ErrorMessage, type Stat, Stats, Status, ViewHeader } from "./parts.tsx";
 import { linkTo } from "./route.ts";
 import { node, useCluster, useLeaders } from "./state.ts";
 import { Table } from "./table.tsx";
-import { bytesText, countText, durationText } from "./format.ts";
+import { formatBytes, formatCount, formatDuration } from "./format.ts";
 import { TryIt } from "./try_it.tsx";
 
 export function Nodes() {
-  const { value: cluster, fault } = useCluster();
+  const { value: cluster, error } = useCluster();
   const leaders = useLeaders().value;
-  const own = node.value;
+  const localNode = node.value;
   return (
     <>
-      <ViewHead title="Nodes" />
-      <Fault fault={fault} />
-      {own !== null && <ThisNode state={own} />}
+      <ViewHeader title="Nodes" />
+      <ErrorMessage error={error} />
+      {localNode !== null && <ThisNode state={localNode} />}
       <section>
         <h2>All nodes</h2>
         <Table
@@ -23,22 +23,23 @@ export function Nodes() {
           keyOf={({ id }) => String(id)}
           empty="Loading…"
           columns={[
-            { title: "Node", show: ({ id }) => id === own?.id ? `${id} (this one)` : id },
-            { title: "State", show: ({ id }) => <NodeMark id={id} cluster={cluster!} /> },
+            { title: "Node", render: ({ id }) => id === localNode?.id ? `${id} (this node)` : id },
+            { title: "State", render: ({ id }) => <NodeMark id={id} cluster={cluster!} /> },
             {
-              title: "Kafka, gRPC, native frames",
-              isExtra: true,
-              show: ({ host, port }) => <code>{`${host}:${port}`}</code>,
+              title: "Kafka, gRPC and native protocol",
+              isOptional: true,
+              render: ({ host, port }) => <code>{`${host}:${port}`}</code>,
             },
             {
               title: "HTTP",
-              show: ({ http }) => http === null ? "–" : <a href={`${http}/${linkTo("nodes")}`}>{http}</a>,
+              render: ({ http }) => http === null ? "–" : <a href={`${http}/${linkTo("nodes")}`}>{http}</a>,
             },
             {
-              title: "Partitions led",
+              title: "Leader partitions",
               isNumber: true,
-              isExtra: true,
-              show: ({ id }) => leaders === undefined ? "–" : countText(leaders.filter((each) => each === id).length),
+              isOptional: true,
+              render: ({ id }) =>
+                leaders === undefined ? "–" : formatCount(leaders.filter((each) => each === id).length),
             },
           ]}
         />
@@ -49,30 +50,30 @@ export function Nodes() {
 }
 
 function NodeMark({ id, cluster }: { id: number; cluster: Cluster }) {
-  if (cluster.down.some((each) => each.id === id)) return <Mark kind="bad">Down</Mark>;
-  return <Mark kind="good">{cluster.controller === id ? "Up, controller" : "Up"}</Mark>;
+  if (cluster.down.some((each) => each.id === id)) return <Status kind="bad">Down</Status>;
+  return <Status kind="good">{cluster.controller === id ? "Up, controller" : "Up"}</Status>;
 }
 
 function ThisNode({ state }: { state: NodeState }) {
   const { disk: { path, totalBytes, usableBytes } } = state;
-  const facts: readonly Fact[] = [
+  const stats: readonly Stat[] = [
     {
-      name: `Node ${state.id} is up for`,
-      value: durationText(Date.now() - state.startedAt),
+      name: `Node ${state.id} uptime`,
+      value: formatDuration(Date.now() - state.startedAt),
       note: `Sentinel ${state.version}, ${state.runtime}`,
     },
-    { name: "Connections", value: countText(state.connections) },
-    { name: "Memory", value: state.memoryBytes === null ? "–" : bytesText(state.memoryBytes) },
+    { name: "Connections", value: formatCount(state.connections) },
+    { name: "Memory", value: state.memoryBytes === null ? "–" : formatBytes(state.memoryBytes) },
     {
-      name: "Free disk",
-      value: usableBytes === null ? "–" : bytesText(usableBytes),
-      note: totalBytes === null ? path : `of ${bytesText(totalBytes)}, ${path}`,
+      name: "Free disk space",
+      value: usableBytes === null ? "–" : formatBytes(usableBytes),
+      note: totalBytes === null ? path : `of ${formatBytes(totalBytes)}, ${path}`,
     },
     {
       name: "Event loop delay",
-      value: state.eventLoopDelayMs === null ? "–" : durationText(state.eventLoopDelayMs),
-      note: "the longest of the last ten seconds",
+      value: state.eventLoopDelayMs === null ? "–" : formatDuration(state.eventLoopDelayMs),
+      note: "maximum over the last 10 seconds",
     },
   ];
-  return <Facts label={`Node ${state.id}`} facts={facts} />;
+  return <Stats label={`Node ${state.id}`} stats={stats} />;
 }

@@ -1,20 +1,22 @@
 import type { Cluster, GroupRow, NodeState } from "./api_types.ts";
 import { Chart, minutes } from "./chart.tsx";
-import { type Fact, Facts, Mark, ViewHead } from "./parts.tsx";
+import { type Stat, Stats, Status, ViewHeader } from "./parts.tsx";
 import { linkTo } from "./route.ts";
 import { type LiveTopic, node, useCluster, useGroups, useTopics } from "./state.ts";
 import { Table } from "./table.tsx";
-import { agoText, bytesText, countText, durationText, plural, rateText } from "./format.ts";
+import { formatAge, formatBytes, formatCount, formatDuration, formatRate, plural } from "./format.ts";
 import { TryIt } from "./try_it.tsx";
 
 const ROWS = 8;
 const WINDOWS = [5, 15, 60] as const;
-/** A group with members that has records to read and has committed nothing new for so long needs a look. */
-const STUCK_MS = 60_000;
+/**
+ * A group is reported as stalled if it has members and lag but its committed offsets have not advanced for this long.
+ */
+const STALLED_MS = 60_000;
 const DISK_PERCENT_MAX = 85;
 const EVENT_LOOP_MS_MAX = 1_000;
 
-/** What an operator looks at all day: what is wrong, how much goes in and out, who is busy and who is behind. */
+/** The overview page: alerts, throughput, the busiest topics and the groups with the highest lag. */
 export function Overview() {
   const topics = useTopics();
   const groups = useGroups();
@@ -23,8 +25,8 @@ export function Overview() {
   const isCluster = cluster !== undefined && cluster.nodes.length + cluster.down.length > 1;
   return (
     <>
-      <ViewHead title="Overview">
-        <div class="choice" role="group" aria-label="Time that the charts show">
+      <ViewHeader title="Overview">
+        <div class="choice" role="group" aria-label="Chart time range">
           {WINDOWS.map((count) => (
             <button
               type="button"
@@ -36,24 +38,24 @@ export function Overview() {
             </button>
           ))}
         </div>
-      </ViewHead>
-      <Attention
-        faults={[
-          ...clusterFaultsOf(cluster, topics.value ?? []),
-          ...problemsOf(state, topics.value ?? [], groups.value ?? []),
+      </ViewHeader>
+      <Alerts
+        alerts={[
+          ...clusterAlerts(cluster, topics.value ?? []),
+          ...resourceAlerts(state, topics.value ?? [], groups.value ?? []),
         ]}
         isKnown={topics.value !== undefined}
       />
       {state !== null && topics.value !== undefined && (
-        <Facts
-          label="In all"
-          facts={[
-            ...factsOf(topics.value, groups.value ?? []),
-            ...isCluster ? clusterFactsOf(cluster, topics.value) : nodeFactsOf(state),
+        <Stats
+          label="Summary"
+          stats={[
+            ...summaryStats(topics.value, groups.value ?? []),
+            ...isCluster ? clusterStats(cluster, topics.value) : nodeStats(state),
           ]}
         />
       )}
-      {state !== null && <Charts state={state} where={isCluster ? `, node ${state.id}` : ""} />}
+      {state !== null && <Charts state={state} titleSuffix={isCluster ? `, node ${state.id}` : ""} />}
       {topics.value?.length === 0 ? <TryIt /> : (
         <div class="columns">
           <section>
@@ -61,8 +63,8 @@ export function Overview() {
             <BusiestTopics topics={topics.value} />
           </section>
           <section>
-            <h2>Groups furthest behind</h2>
-            <LastGroups groups={groups.value} />
+            <h2>Highest consumer lag</h2>
+            <LaggingGroups groups={groups.value} />
           </section>
         </div>
       )}
@@ -74,73 +76,81 @@ function sum(topics: readonly LiveTopic[], name: Exclude<keyof LiveTopic, "name"
   return topics.reduce((all, topic) => all + (topic[name] ?? 0), 0);
 }
 
-function factsOf(topics: readonly LiveTopic[], groups: readonly GroupRow[]): readonly Fact[] {
+function summaryStats(topics: readonly LiveTopic[], groups: readonly GroupRow[]): readonly Stat[] {
   return [
-    { name: "Topics", value: countText(topics.length), note: plural(sum(topics, "partitions"), "partition") },
+    { name: "Topics", value: formatCount(topics.length), note: plural(sum(topics, "partitions"), "partition") },
     {
       name: "Stored",
-      value: bytesText(sum(topics, "bytes")),
+      value: formatBytes(sum(topics, "bytes")),
       note: plural(sum(topics, "records"), "record"),
     },
     {
       name: "Consumer groups",
-      value: countText(groups.length),
-      note: `${countText(groups.reduce((all, { lag }) => all + lag, 0))} behind in all`,
+      value: formatCount(groups.length),
+      note: `total lag ${formatCount(groups.reduce((all, { lag }) => all + lag, 0))}`,
     },
   ];
 }
 
-function clusterFactsOf({ nodes, down, controller }: Cluster, topics: readonly LiveTopic[]): readonly Fact[] {
+function clusterStats({ nodes, down, controller }: Cluster, topics: readonly LiveTopic[]): readonly Stat[] {
   const all = sum(topics, "partitions");
   return [
     {
-      name: "Records a second",
-      value: rateText(topics.every(({ rate }) => rate === undefined) ? undefined : sum(topics, "rate")),
-      note: "written, on all nodes",
+      name: "Records per second",
+      value: formatRate(topics.every(({ rate }) => rate === undefined) ? undefined : sum(topics, "rate")),
+      note: "produced, all nodes",
     },
     {
       name: "Nodes up",
       value: `${nodes.length} of ${nodes.length + down.length}`,
       note: controller < 0 ? "no controller" : `node ${controller} is the controller`,
     },
-    { name: "In sync", value: `${countText(all - sum(topics, "unhealthy"))} of ${countText(all)}`, note: "partitions" },
-  ];
-}
-
-function nodeFactsOf(state: NodeState): readonly Fact[] {
-  const { disk: { usableBytes }, memoryBytes, connections, history } = state;
-  return [
-    { name: "Connections", value: countText(connections), note: `${rateText(history.errors.at(-1))} errors a second` },
-    { name: "Memory", value: memoryBytes === null ? "–" : bytesText(memoryBytes), note: "of the process" },
     {
-      name: "Free disk",
-      value: usableBytes === null ? "–" : bytesText(usableBytes),
-      note: `up for ${durationText(Date.now() - state.startedAt)}`,
+      name: "In sync",
+      value: `${formatCount(all - sum(topics, "unhealthy"))} of ${formatCount(all)}`,
+      note: "partitions",
     },
   ];
 }
 
-/** Of the partitions that this node leads. */
-function Charts({ state: { history }, where }: { state: NodeState; where: string }) {
+function nodeStats(state: NodeState): readonly Stat[] {
+  const { disk: { usableBytes }, memoryBytes, connections, history } = state;
+  return [
+    {
+      name: "Connections",
+      value: formatCount(connections),
+      note: `${formatRate(history.errors.at(-1))} errors per second`,
+    },
+    { name: "Memory", value: memoryBytes === null ? "–" : formatBytes(memoryBytes), note: "broker process" },
+    {
+      name: "Free disk space",
+      value: usableBytes === null ? "–" : formatBytes(usableBytes),
+      note: `uptime ${formatDuration(Date.now() - state.startedAt)}`,
+    },
+  ];
+}
+
+/** Throughput and latency charts for the partitions that this node leads. */
+function Charts({ state: { history }, titleSuffix }: { state: NodeState; titleSuffix: string }) {
   const { times } = history;
   return (
     <div class="charts">
       <Chart
-        title={`Records a second${where}`}
+        title={`Records per second${titleSuffix}`}
         times={times}
-        text={rateText}
+        text={formatRate}
         lines={[{ name: "in", values: history.recordsIn }, { name: "out", values: history.recordsOut }]}
       />
       <Chart
-        title={`Bytes a second${where}`}
+        title={`Bytes per second${titleSuffix}`}
         times={times}
-        text={bytesText}
+        text={formatBytes}
         lines={[{ name: "in", values: history.bytesIn }, { name: "out", values: history.bytesOut }]}
       />
       <Chart
-        title={`Time to store (p99)${where}`}
+        title={`Produce latency (p99)${titleSuffix}`}
         times={times}
-        text={durationText}
+        text={formatDuration}
         lines={[{ name: "produce", values: history.produceMs }]}
       />
     </div>
@@ -155,98 +165,104 @@ function BusiestTopics({ topics }: { topics: readonly LiveTopic[] | undefined })
       label="Busiest topics"
       rows={busiest.slice(0, ROWS)}
       keyOf={({ topicId }) => topicId}
-      empty="There are no topics."
+      empty="No topics."
       columns={[
-        { title: "Topic", show: ({ name }) => <a href={linkTo("topics", name)}>{name}</a> },
-        { title: "Records/s", isNumber: true, show: ({ rate }) => rateText(rate) },
-        { title: "Records", isNumber: true, show: ({ records }) => countText(records) },
-        { title: "Size", isNumber: true, isExtra: true, show: ({ bytes }) => bytesText(bytes) },
+        { title: "Topic", render: ({ name }) => <a href={linkTo("topics", name)}>{name}</a> },
+        { title: "Records/s", isNumber: true, render: ({ rate }) => formatRate(rate) },
+        { title: "Records", isNumber: true, render: ({ records }) => formatCount(records) },
+        { title: "Size", isNumber: true, isOptional: true, render: ({ bytes }) => formatBytes(bytes) },
       ]}
     />
   );
 }
 
-function LastGroups({ groups }: { groups: readonly GroupRow[] | undefined }) {
+function LaggingGroups({ groups }: { groups: readonly GroupRow[] | undefined }) {
   if (groups === undefined) return <p class="quiet">Loading…</p>;
   return (
     <Table
-      label="Groups furthest behind"
+      label="Highest consumer lag"
       rows={[...groups].sort((left, right) => right.lag - left.lag).slice(0, ROWS)}
       keyOf={({ group }) => group}
-      empty="There are no consumer groups."
+      empty="No consumer groups."
       columns={[
-        { title: "Group", show: ({ group }) => <a href={linkTo("groups", group)}>{group}</a> },
-        { title: "Lag", isNumber: true, show: ({ lag }) => countText(lag) },
-        { title: "Members", isNumber: true, isExtra: true, show: ({ members }) => countText(members) },
-        { title: "Last progress", isNumber: true, show: ({ advancedAt }) => agoText(advancedAt) },
+        { title: "Group", render: ({ group }) => <a href={linkTo("groups", group)}>{group}</a> },
+        { title: "Lag", isNumber: true, render: ({ lag }) => formatCount(lag) },
+        { title: "Members", isNumber: true, isOptional: true, render: ({ members }) => formatCount(members) },
+        { title: "Last progress", isNumber: true, render: ({ advancedAt }) => formatAge(advancedAt) },
       ]}
     />
   );
 }
 
-interface FaultLine {
+interface Alert {
   readonly text: string;
   readonly link: string;
 }
 
-function Attention({ faults, isKnown }: { faults: readonly FaultLine[]; isKnown: boolean }) {
+function Alerts({ alerts, isKnown }: { alerts: readonly Alert[]; isKnown: boolean }) {
   if (!isKnown) return <p class="attention">&nbsp;</p>;
-  if (faults.length === 0) {
+  if (alerts.length === 0) {
     return (
       <p class="attention">
-        <Mark kind="good">Nothing needs your attention</Mark>
+        <Status kind="good">No problems detected</Status>
       </p>
     );
   }
   return (
     <ul class="attention">
-      {faults.slice(0, ROWS).map(({ text, link }) => (
+      {alerts.slice(0, ROWS).map(({ text, link }) => (
         <li key={text}>
-          <Mark kind="bad">
+          <Status kind="bad">
             <a href={link}>{text}</a>
-          </Mark>
+          </Status>
         </li>
       ))}
-      {faults.length > ROWS && <li>{plural(faults.length - ROWS, "other fault")}</li>}
+      {alerts.length > ROWS && <li>{plural(alerts.length - ROWS, "more alert")}</li>}
     </ul>
   );
 }
 
-/** A node that is down takes a replica from every topic: that is one line, not one for each. */
-function clusterFaultsOf(cluster: Cluster | undefined, topics: readonly LiveTopic[]): FaultLine[] {
+/**
+ * Returns cluster-wide alerts. A node failure affects many topics, so under-replicated partitions are summed into one
+ * alert.
+ */
+function clusterAlerts(cluster: Cluster | undefined, topics: readonly LiveTopic[]): Alert[] {
   const link = linkTo("nodes");
-  const faults = (cluster?.down ?? []).map(({ id }) => ({ text: `Node ${id} is down`, link }));
-  if (cluster?.controller === -1) faults.push({ text: "There is no controller: topics cannot be changed", link });
-  const lacking = sum(topics, "underReplicated");
-  if (lacking > 0) {
-    faults.push({ text: `${plural(lacking, "partition")} with too few replicas`, link: linkTo("topics") });
+  const alerts = (cluster?.down ?? []).map(({ id }) => ({ text: `Node ${id} is down`, link }));
+  if (cluster?.controller === -1) alerts.push({ text: "No active controller: topics cannot be changed", link });
+  const underReplicatedCount = sum(topics, "underReplicated");
+  if (underReplicatedCount > 0) {
+    alerts.push({ text: plural(underReplicatedCount, "under-replicated partition"), link: linkTo("topics") });
   }
-  return faults;
+  return alerts;
 }
 
-function problemsOf(state: NodeState | null, topics: readonly LiveTopic[], groups: readonly GroupRow[]): FaultLine[] {
-  const faults: FaultLine[] = [];
+function resourceAlerts(state: NodeState | null, topics: readonly LiveTopic[], groups: readonly GroupRow[]): Alert[] {
+  const alerts: Alert[] = [];
   const { totalBytes = null, usableBytes = null } = state?.disk ?? {};
   if (totalBytes !== null && usableBytes !== null) {
     const percent = Math.floor(100 * (1 - usableBytes / totalBytes));
-    if (percent >= DISK_PERCENT_MAX) faults.push({ text: `The disk is ${percent} % full`, link: linkTo("nodes") });
+    if (percent >= DISK_PERCENT_MAX) alerts.push({ text: `The disk is ${percent}% full`, link: linkTo("nodes") });
   }
   const delayMs = state?.eventLoopDelayMs ?? 0;
   if (delayMs >= EVENT_LOOP_MS_MAX) {
-    faults.push({ text: `The node is overloaded: work waits for ${durationText(delayMs)}`, link: linkTo("nodes") });
+    alerts.push({
+      text: `The node is overloaded: event loop delay is ${formatDuration(delayMs)}`,
+      link: linkTo("nodes"),
+    });
   }
   for (const { name, unhealthy, underReplicated } of topics) {
     if (unhealthy === underReplicated) continue;
-    faults.push({
-      text: `${name}: ${plural(unhealthy - underReplicated, "partition")} offline or damaged`,
+    alerts.push({
+      text: `${name}: ${plural(unhealthy - underReplicated, "partition")} offline or corrupt`,
       link: linkTo("topics", name, "partitions"),
     });
   }
   for (const { group, lag, members, advancedAt } of groups) {
-    const stillMs = Date.now() - (advancedAt ?? Date.now());
-    if (lag === 0 || members === 0 || stillMs < STUCK_MS) continue;
-    const text = `${group} is ${plural(lag, "record")} behind and has not moved for ${durationText(stillMs)}`;
-    faults.push({ text, link: linkTo("groups", group) });
+    const stalledMs = Date.now() - (advancedAt ?? Date.now());
+    if (lag === 0 || members === 0 || stalledMs < STALLED_MS) continue;
+    const text = `${group} has a lag of ${plural(lag, "record")} and has been stalled for ${formatDuration(stalledMs)}`;
+    alerts.push({ text, link: linkTo("groups", group) });
   }
-  return faults;
+  return alerts;
 }

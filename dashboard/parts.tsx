@@ -1,14 +1,14 @@
-/** Small pieces that several views are made of. */
+/** Components shared by several views. */
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 
-/** A state in a word, with a color that only repeats it. */
-export function Mark({ kind, children }: { kind: "good" | "bad" | "warn" | "quiet"; children: ComponentChildren }) {
+/** A status label. The color is redundant with the text, for accessibility. */
+export function Status({ kind, children }: { kind: "good" | "bad" | "warn" | "quiet"; children: ComponentChildren }) {
   return <span class={`mark ${kind}`}>{children}</span>;
 }
 
-export function Fault({ fault }: { fault: Error | null }) {
-  return fault === null ? null : <p class="fault" role="alert">{fault.message}</p>;
+export function ErrorMessage({ error }: { error: Error | null }) {
+  return error === null ? null : <p class="error" role="alert">{error.message}</p>;
 }
 
 export function Search(
@@ -25,17 +25,17 @@ export function Search(
   );
 }
 
-export interface Fact {
+export interface Stat {
   readonly name: string;
   readonly value: string;
   readonly note?: string;
 }
 
-/** Numbers in a row. */
-export function Facts({ label, facts }: { label: string; facts: readonly Fact[] }) {
+/** A row of summary statistics. */
+export function Stats({ label, stats }: { label: string; stats: readonly Stat[] }) {
   return (
-    <dl class="facts" aria-label={label}>
-      {facts.map(({ name, value, note }) => (
+    <dl class="stats" aria-label={label}>
+      {stats.map(({ name, value, note }) => (
         <div key={name}>
           <dt>{name}</dt>
           <dd>
@@ -48,12 +48,12 @@ export function Facts({ label, facts }: { label: string; facts: readonly Fact[] 
   );
 }
 
-/** The head of a view. It takes the focus, so that a screen reader says where a link has led. */
-export function ViewHead({ title, children }: { title: ComponentChildren; children?: ComponentChildren }) {
+/** The header of a view. It takes the focus on navigation, so that a screen reader announces the new view. */
+export function ViewHeader({ title, children }: { title: ComponentChildren; children?: ComponentChildren }) {
   const heading = useRef<HTMLHeadingElement>(null);
   useEffect(() => {
     document.title = `${heading.current?.textContent} – Sentinel`;
-    // Not when the page is opened: there is nothing to lead away from.
+    // Do not move the focus on the initial page load.
     if (hasOpened) heading.current?.focus({ preventScroll: true });
     hasOpened = true;
   }, []);
@@ -68,28 +68,28 @@ export function ViewHead({ title, children }: { title: ComponentChildren; childr
 let hasOpened = false;
 
 export interface ActionProps {
-  /** On the button that opens the dialog, and on the one that does it. */
+  /** The label of both the button that opens the dialog and the submit button. */
   readonly title: string;
   readonly isDangerous?: boolean;
-  /** Fails with what is to be shown. */
+  /** Performs the action. If it rejects, the dialog shows the error message. */
   readonly run: (form: FormData) => Promise<void>;
   readonly children: ComponentChildren;
 }
 
-/** A button that asks in a dialog before it changes anything. */
+/** A button that opens a confirmation dialog and runs the action when the dialog is submitted. */
 export function Action({ title, isDangerous = false, run, children }: ActionProps) {
   const dialog = useRef<HTMLDialogElement>(null);
-  const [fault, setFault] = useState<Error | null>(null);
+  const [error, setError] = useState<Error | null>(null);
   const [isBusy, setBusy] = useState(false);
   const submit = async (event: SubmitEvent): Promise<void> => {
     event.preventDefault();
     setBusy(true);
-    setFault(null);
+    setError(null);
     try {
       await run(new FormData(event.currentTarget as HTMLFormElement));
       dialog.current?.close();
     } catch (thrown) {
-      setFault(thrown as Error);
+      setError(thrown as Error);
     }
     setBusy(false);
   };
@@ -98,11 +98,11 @@ export function Action({ title, isDangerous = false, run, children }: ActionProp
       <button type="button" class={isDangerous ? "danger" : ""} onClick={() => dialog.current?.showModal()}>
         {title}
       </button>
-      <dialog ref={dialog} aria-label={title} onClose={() => setFault(null)}>
+      <dialog ref={dialog} aria-label={title} onClose={() => setError(null)}>
         <form onSubmit={submit}>
           <h2>{title}</h2>
           {children}
-          <Fault fault={fault} />
+          <ErrorMessage error={error} />
           <footer>
             <button type="button" onClick={() => dialog.current?.close()}>Cancel</button>
             <button type="submit" class={isDangerous ? "danger" : "main"} disabled={isBusy}>{title}</button>

@@ -1,50 +1,52 @@
 import { useEffect, useState } from "preact/hooks";
 import type { LogRecord } from "./api_types.ts";
 import { call, withQuery } from "./api.ts";
-import { Action, Fault } from "./parts.tsx";
-import { keyText } from "./records.tsx";
+import { Action, ErrorMessage } from "./parts.tsx";
+import { formatKey } from "./records.tsx";
 import { node } from "./state.ts";
-import { bytesText } from "./format.ts";
+import { formatBytes } from "./format.ts";
 import { Copy } from "./try_it.tsx";
-import { bytesOf, formsOf, showAs, type ValueForm } from "./value_formats.ts";
+import { bytesOf, formatAs, formatsOf, type ValueFormat } from "./value_formats.ts";
 
-/** Larger values are loaded when they are asked for. */
-const LOADED_BYTES_MAX = 1_000_000;
+/** Values up to this size are loaded automatically, and larger values on demand. */
+const AUTO_LOAD_BYTES_MAX = 1_000_000;
 
-/** A whole record: its key, its headers, and its value in the form that reads best. */
+/** Shows a record's key, headers and value. The value's display format defaults to the most readable one. */
 export function RecordDetail({ path, record: found }: { path: string; record: LogRecord }) {
   const [record, setRecord] = useState(found);
-  const [fault, setFault] = useState<Error | null>(null);
-  const [chosen, setForm] = useState<ValueForm | null>(null);
+  const [error, setError] = useState<Error | null>(null);
+  const [chosen, setFormat] = useState<ValueFormat | null>(null);
   const isTruncated = record.valueBytes !== undefined;
   const load = async (): Promise<void> => {
     try {
-      const place = `${path}/partitions/${found.partition}/records`;
+      const recordsPath = `${path}/partitions/${found.partition}/records`;
       const query = { from: found.offset, to: found.offset + 1, limit: 1, peek: "true" };
-      const [whole] = (await call<{ records: LogRecord[] }>(withQuery(place, query))).records;
-      if (whole === undefined) throw new Error("The record is gone: retention or compaction has removed it");
-      setRecord(whole);
+      const [complete] = (await call<{ records: LogRecord[] }>(withQuery(recordsPath, query))).records;
+      if (complete === undefined) {
+        throw new Error("The record no longer exists: it was deleted by retention or compaction");
+      }
+      setRecord(complete);
     } catch (thrown) {
-      setFault(thrown as Error);
+      setError(thrown as Error);
     }
   };
   useEffect(() => {
-    if (isTruncated && found.valueBytes! <= LOADED_BYTES_MAX) void load();
+    if (isTruncated && found.valueBytes! <= AUTO_LOAD_BYTES_MAX) void load();
   }, []);
   const text = record.valueB64 === undefined ? record.value ?? null : null;
   const bytes = bytesOf(record.value, record.valueB64);
-  const forms = formsOf(text);
-  const form = chosen ?? forms[0]!;
+  const formats = formatsOf(text);
+  const format = chosen ?? formats[0]!;
   const produceAgain = async (): Promise<void> => {
-    const { timestamp: _, ...again } = record;
-    await call(`${path}/records`, { method: "POST", body: { records: [again] } });
+    const { timestamp: _, ...copy } = record;
+    await call(`${path}/records`, { method: "POST", body: { records: [copy] } });
   };
   return (
     <div class="detail">
       <dl>
         <dt>Key</dt>
         <dd>
-          <code>{keyText(record)}</code>
+          <code>{formatKey(record)}</code>
         </dd>
         {record.headers.map(([name, value], index) => [
           <dt key={`${index}-name`}>{name}</dt>,
@@ -54,42 +56,42 @@ export function RecordDetail({ path, record: found }: { path: string; record: Lo
         ])}
         <dt>Value</dt>
         <dd>
-          {record.value === null ? "none: the record deletes its key" : bytesText(record.valueBytes ?? bytes.length)}
+          {record.value === null ? "null (tombstone)" : formatBytes(record.valueBytes ?? bytes.length)}
         </dd>
       </dl>
       {record.value !== null && (
         <>
           <div class="actions">
-            <div class="choice" role="group" aria-label="Form of the value">
-              {forms.map((each) => (
+            <div class="choice" role="group" aria-label="Value format">
+              {formats.map((each) => (
                 <button
                   type="button"
                   key={each}
-                  aria-pressed={form === each}
-                  onClick={() => setForm(each)}
+                  aria-pressed={format === each}
+                  onClick={() => setFormat(each)}
                 >
                   {each}
                 </button>
               ))}
             </div>
-            {isTruncated && <button type="button" onClick={load}>Load the whole value</button>}
+            {isTruncated && <button type="button" onClick={load}>Load full value</button>}
             {!isTruncated && text !== null && <Copy text={text} />}
-            {!isTruncated && <button type="button" onClick={() => save(record, bytes)}>Save</button>}
+            {!isTruncated && <button type="button" onClick={() => download(record, bytes)}>Download</button>}
             {!isTruncated && node.value?.dashboardWrite && (
               <Action title="Produce again" run={produceAgain}>
-                <p>The same key, headers and value are written at the end of partition {record.partition}.</p>
+                <p>Appends a record with the same key, headers and value to partition {record.partition}.</p>
               </Action>
             )}
           </div>
-          <pre tabIndex={0}>{showAs(form, text, bytes)}</pre>
+          <pre tabIndex={0}>{formatAs(format, text, bytes)}</pre>
         </>
       )}
-      <Fault fault={fault} />
+      <ErrorMessage error={error} />
     </div>
   );
 }
 
-function save({ partition, offset }: LogRecord, bytes: Uint8Array<ArrayBuffer>): void {
+function download({ partition, offset }: LogRecord, bytes: Uint8Array<ArrayBuffer>): void {
   const url = URL.createObjectURL(new Blob([bytes]));
   const link = document.createElement("a");
   link.href = url;

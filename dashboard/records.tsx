@@ -1,11 +1,11 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { LogRecord, SearchAnswer } from "./api_types.ts";
+import type { LogRecord, SearchResponse } from "./api_types.ts";
 import { call, withQuery } from "./api.ts";
-import { Fault } from "./parts.tsx";
+import { ErrorMessage } from "./parts.tsx";
 import { RecordDetail } from "./record_detail.tsx";
-import { bytesText, exactText, plural, timeText } from "./format.ts";
+import { formatBytes, formatInteger, formatTime, plural } from "./format.ts";
 
-/** What is searched for; what is undefined or empty does not count. */
+/** Search filters. Undefined and empty filters are ignored. */
 interface Query {
   readonly text?: string;
   readonly key?: string;
@@ -15,18 +15,18 @@ interface Query {
   readonly to?: string;
 }
 
-interface Shown {
+interface Results {
   readonly records: readonly LogRecord[];
-  /** Where older records begin; undefined: there are none. */
+  /** The cursor for older records, or undefined if there are none. */
   readonly before: string | undefined;
   readonly after: string | undefined;
   readonly searched: { readonly records: number; readonly bytes: number };
-  /** More came than can be shown. */
+  /** True if records arrived faster than the live view could show them. */
   readonly hasGaps: boolean;
   readonly problem: string | null;
 }
 
-const NOTHING: Shown = {
+const NO_RESULTS: Results = {
   records: [],
   before: undefined,
   after: undefined,
@@ -34,36 +34,39 @@ const NOTHING: Shown = {
   hasGaps: false,
   problem: null,
 };
-const PAGE = 50;
-const LIVE_EVERY_MS = 1_000;
-/** While records come, older ones make room for them. */
+const PAGE_SIZE = 50;
+const LIVE_INTERVAL_MS = 1_000;
+/** In live mode, the oldest rows beyond this limit are dropped. */
 const LIVE_ROWS_MAX = 200;
-/** As in the style: below it, what is rarely needed is folded up. */
-const NARROW = 640;
+/** The breakpoint of style.css, in pixels. On narrower screens the advanced filters start collapsed. */
+const NARROW_WIDTH = 640;
 
-/** The newest records of a topic, as they come, or those that a search finds. */
+/** Shows a live tail of a topic's newest records, or search results. */
 export function Records({ path, count }: { path: string; count: number }) {
   const [query, setQuery] = useState<Query>({});
   const [isLive, setLive] = useState(true);
-  const [shown, setShown] = useState(NOTHING);
-  const [fault, setFault] = useState<Error | null>(null);
+  const [results, setResults] = useState(NO_RESULTS);
+  const [error, setError] = useState<Error | null>(null);
   const [isBusy, setBusy] = useState(true);
   const [opened, setOpened] = useState<string | null>(null);
   const after = useRef<string | undefined>(undefined);
   const search = (more: Readonly<Record<string, string | number | undefined>>, signal?: AbortSignal) =>
-    call<SearchAnswer>(withQuery(`${path}/search`, { ...query, limit: PAGE, ...more }), signal ? { signal } : {});
+    call<SearchResponse>(
+      withQuery(`${path}/search`, { ...query, limit: PAGE_SIZE, ...more }),
+      signal ? { signal } : {},
+    );
 
   useEffect(() => {
     const aborter = new AbortController();
     after.current = undefined;
-    setShown(NOTHING);
+    setResults(NO_RESULTS);
     setOpened(null);
     setBusy(true);
-    search({}, aborter.signal).then((answer) => {
-      after.current = answer.after;
-      setShown(withOlder(NOTHING, answer));
-      setFault(null);
-    }).catch((thrown) => !aborter.signal.aborted && setFault(thrown)).finally(() =>
+    search({}, aborter.signal).then((response) => {
+      after.current = response.after;
+      setResults(withOlder(NO_RESULTS, response));
+      setError(null);
+    }).catch((thrown) => !aborter.signal.aborted && setError(thrown)).finally(() =>
       !aborter.signal.aborted && setBusy(false)
     );
     return () => aborter.abort();
@@ -72,23 +75,23 @@ export function Records({ path, count }: { path: string; count: number }) {
   useEffect(() => {
     if (!isLive || query.to !== undefined) return;
     const aborter = new AbortController();
-    const look = async (): Promise<void> => {
+    const poll = async (): Promise<void> => {
       if (document.hidden || after.current === undefined) return;
       try {
-        const answer = await search({ after: after.current, limit: LIVE_ROWS_MAX }, aborter.signal);
-        after.current = answer.after;
-        setFault(null);
-        if (answer.records.length > 0) setShown((old) => withNewer(old, answer));
+        const response = await search({ after: after.current, limit: LIVE_ROWS_MAX }, aborter.signal);
+        after.current = response.after;
+        setError(null);
+        if (response.records.length > 0) setResults((old) => withNewer(old, response));
       } catch (thrown) {
-        if (!aborter.signal.aborted) setFault(thrown as Error);
+        if (!aborter.signal.aborted) setError(thrown as Error);
       }
     };
     let timer = 0;
-    const again = async (): Promise<void> => {
-      await look();
-      if (!aborter.signal.aborted) timer = setTimeout(again, LIVE_EVERY_MS);
+    const pollLoop = async (): Promise<void> => {
+      await poll();
+      if (!aborter.signal.aborted) timer = setTimeout(pollLoop, LIVE_INTERVAL_MS);
     };
-    timer = setTimeout(again, LIVE_EVERY_MS);
+    timer = setTimeout(pollLoop, LIVE_INTERVAL_MS);
     return () => {
       aborter.abort();
       clearTimeout(timer);
@@ -99,15 +102,15 @@ export function Records({ path, count }: { path: string; count: number }) {
     setBusy(true);
     setLive(false);
     try {
-      const answer = await search({ before: shown.before });
-      setShown((old) => withOlder(old, answer));
+      const response = await search({ before: results.before });
+      setResults((old) => withOlder(old, response));
     } catch (thrown) {
-      setFault(thrown as Error);
+      setError(thrown as Error);
     }
     setBusy(false);
   };
   const open = (name: string): void => {
-    // What is being read must not move away.
+    // Pause live mode so that the opened record does not scroll away.
     if (opened !== name) setLive(false);
     setOpened(opened === name ? null : name);
   };
@@ -125,13 +128,20 @@ export function Records({ path, count }: { path: string; count: number }) {
           </button>
         )}
       </SearchForm>
-      <Fault fault={fault} />
-      {shown.problem !== null && <p class="fault" role="alert">{shown.problem}</p>}
-      {shown.hasGaps && <p class="quiet">More records come than can be shown: these are some of the newest.</p>}
-      {shown.records.length > 0 && <RecordTable records={shown.records} path={path} opened={opened} onOpen={open} />}
+      <ErrorMessage error={error} />
+      {results.problem !== null && <p class="error" role="alert">{results.problem}</p>}
+      {results.hasGaps && <p class="quiet">Records are arriving faster than they can be shown. Some are skipped.</p>}
+      {results.records.length > 0 && (
+        <RecordTable
+          records={results.records}
+          path={path}
+          opened={opened}
+          onOpen={open}
+        />
+      )}
       <div class="found" role="status">
-        {isBusy ? "Searching…" : summaryOf(shown)}
-        {!isBusy && shown.before !== undefined && (
+        {isBusy ? "Searching…" : summaryOf(results)}
+        {!isBusy && results.before !== undefined && (
           <button type="button" onClick={showOlder}>Search older records</button>
         )}
       </div>
@@ -139,7 +149,7 @@ export function Records({ path, count }: { path: string; count: number }) {
   );
 }
 
-function withOlder(old: Shown, { records, before, after, searched, problems }: SearchAnswer): Shown {
+function withOlder(old: Results, { records, before, after, searched, problems }: SearchResponse): Results {
   return {
     records: [...old.records, ...records],
     before,
@@ -150,7 +160,7 @@ function withOlder(old: Shown, { records, before, after, searched, problems }: S
   };
 }
 
-function withNewer(old: Shown, { records, before, problems }: SearchAnswer): Shown {
+function withNewer(old: Results, { records, before, problems }: SearchResponse): Results {
   return {
     ...old,
     records: [...records, ...old.records].slice(0, LIVE_ROWS_MAX),
@@ -159,16 +169,16 @@ function withNewer(old: Shown, { records, before, problems }: SearchAnswer): Sho
   };
 }
 
-function summaryOf({ records, before, searched }: Shown): string {
+function summaryOf({ records, before, searched }: Results): string {
   const last = records.at(-1);
   if (last === undefined) {
-    const where = `${plural(searched.records, "record")} (${bytesText(searched.bytes)})`;
-    return before === undefined ? "No record was found." : `Nothing was found yet in the newest ${where}.`;
+    const scanned = `${plural(searched.records, "record")} (${formatBytes(searched.bytes)})`;
+    return before === undefined ? "No records found." : `No matches so far in the newest ${scanned}.`;
   }
-  return before === undefined ? "These are all." : `Back to ${timeText(last.timestamp)}.`;
+  return before === undefined ? "End of results." : `Showing records since ${formatTime(last.timestamp)}.`;
 }
 
-const PLACES = [["text", "Key or value"], ["key", "Key"], ["value", "Value"]] as const;
+const SEARCH_FIELDS = [["text", "Key or value"], ["key", "Key"], ["value", "Value"]] as const;
 
 function SearchForm(
   { count, onSearch, children }: {
@@ -193,13 +203,13 @@ function SearchForm(
   };
   return (
     <form class="search" onSubmit={submit}>
-      <select name="place" aria-label="Where to look">
-        {PLACES.map(([place, title]) => <option key={place} value={place}>{title}</option>)}
+      <select name="place" aria-label="Search in">
+        {SEARCH_FIELDS.map(([place, title]) => <option key={place} value={place}>{title}</option>)}
       </select>
-      <input type="search" name="text" aria-label="Text to find" placeholder="contains…" />
+      <input type="search" name="text" aria-label="Search text" placeholder="contains…" />
       <button type="submit" class="main">Search</button>
       {children}
-      <details open={innerWidth > NARROW}>
+      <details open={innerWidth > NARROW_WIDTH}>
         <summary>Partition, offset, time</summary>
         {count > 1 && (
           <label>
@@ -213,7 +223,7 @@ function SearchForm(
           From<input type="datetime-local" name="from" step={1} />
         </label>
         <label>
-          to<input type="datetime-local" name="to" step={1} />
+          To<input type="datetime-local" name="to" step={1} />
         </label>
       </details>
     </form>
@@ -246,15 +256,15 @@ function RecordTable({ records, path, opened, onOpen }: RecordTableProps) {
             const isOpen = opened === name;
             return [
               <tr key={name}>
-                <td class="time">{timeText(record.timestamp)}</td>
+                <td class="time">{formatTime(record.timestamp)}</td>
                 <td class="number extra">{record.partition}</td>
-                <td class="number">{exactText(record.offset)}</td>
+                <td class="number">{formatInteger(record.offset)}</td>
                 <td>
-                  <code>{keyText(record)}</code>
+                  <code>{formatKey(record)}</code>
                 </td>
                 <td>
                   <button type="button" class="value" aria-expanded={isOpen} onClick={() => onOpen(name)}>
-                    <code>{valueText(record)}</code>
+                    <code>{formatValue(record)}</code>
                   </button>
                 </td>
               </tr>,
@@ -273,11 +283,11 @@ function RecordTable({ records, path, opened, onOpen }: RecordTableProps) {
   );
 }
 
-export function keyText({ key, keyB64 }: LogRecord): string {
+export function formatKey({ key, keyB64 }: LogRecord): string {
   return key ?? (keyB64 === undefined ? "–" : `base64 ${keyB64}`);
 }
 
-function valueText({ value, valueB64 }: LogRecord): string {
+function formatValue({ value, valueB64 }: LogRecord): string {
   if (valueB64 !== undefined) return `base64 ${valueB64}`;
   return value === null ? "deleted (tombstone)" : value === "" ? "empty" : value ?? "";
 }

@@ -1,4 +1,4 @@
-/** Which view is open: `#/topics/orders/settings` is `["topics", "orders", "settings"]`. */
+/** The current route as path segments: `#/topics/orders/settings` is `["topics", "orders", "settings"]`. */
 import { signal } from "@preact/signals";
 
 export const route = signal(readRoute());
@@ -17,7 +17,7 @@ function readRoute(): readonly string[] {
     try {
       return decodeURIComponent(part);
     } catch {
-      // Somebody typed it: it names nothing, and the view says so.
+      // Invalid percent-encoding in a hand-typed URL. Keep the segment as is; the view reports that it was not found.
       return part;
     }
   });

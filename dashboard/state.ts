@@ -1,26 +1,26 @@
-/** What several views show: this node, its topics, its groups. */
+/** State shared by several views: the node, the cluster, topics and groups. */
 import { signal } from "@preact/signals";
 import type { Cluster, GroupRow, History, NodeState, TopicRow } from "./api_types.ts";
 import { call, withQuery } from "./api.ts";
-import { type Polled, usePolled } from "./use_polling.ts";
+import { type PollResult, usePolling } from "./use_polling.ts";
 
 const HISTORY_MS = 60 * 60_000;
 
-/** The node that served this page, as it was last seen. */
+/** The last known state of the node that served this page. */
 export const node = signal<NodeState | null>(null);
 
-/** Brings `node` up to date: only what is new of its history is asked for. */
+/** Refreshes `node`, requesting only the history samples that are newer than the last known one. */
 export async function loadNode(abort: AbortSignal): Promise<void> {
   const known = node.value;
   const after = known?.history.times.at(-1);
-  const answer = await call<NodeState>(withQuery("v1/node", { after }), { signal: abort });
-  if (known === null) node.value = answer;
-  // Behind a load balancer it may be another node, with a past of its own.
-  else if (known.startedAt !== answer.startedAt) node.value = await call<NodeState>("v1/node", { signal: abort });
-  else node.value = { ...answer, history: joined(known.history, answer.history) };
+  const response = await call<NodeState>(withQuery("v1/node", { after }), { signal: abort });
+  if (known === null) node.value = response;
+  // The node restarted, or a load balancer chose another node: reload the complete history.
+  else if (known.startedAt !== response.startedAt) node.value = await call<NodeState>("v1/node", { signal: abort });
+  else node.value = { ...response, history: mergeHistory(known.history, response.history) };
 }
 
-function joined(old: History, fresh: History): History {
+function mergeHistory(old: History, fresh: History): History {
   const firstMs = (fresh.times.at(-1) ?? old.times.at(-1) ?? 0) - HISTORY_MS;
   const from = old.times.findIndex((time) => time > firstMs);
   const kept = from < 0 ? old.times.length : from;
@@ -30,15 +30,17 @@ function joined(old: History, fresh: History): History {
   ) as unknown as History;
 }
 
-/** A topic, with the records that were written to it each second since the last look; undefined at the first one. */
+/**
+ * A topic with its produce rate in records per second since the previous poll. The rate is undefined on the first poll.
+ */
 export interface LiveTopic extends TopicRow {
   readonly rate: number | undefined;
 }
 
 let lastTopics = new Map<string, { readonly end: number; readonly timeMs: number }>();
 
-export function useTopics(): Polled<readonly LiveTopic[]> {
-  return usePolled(loadTopics, 5_000);
+export function useTopics(): PollResult<readonly LiveTopic[]> {
+  return usePolling(loadTopics, 5_000);
 }
 
 async function loadTopics(abort: AbortSignal): Promise<readonly LiveTopic[]> {
@@ -55,26 +57,26 @@ async function loadTopics(abort: AbortSignal): Promise<readonly LiveTopic[]> {
   return topics;
 }
 
-export function useGroups(): Polled<readonly GroupRow[]> {
-  return usePolled((abort) => loadPages<GroupRow>("v1/groups", "groups", abort), 5_000);
+export function useGroups(): PollResult<readonly GroupRow[]> {
+  return usePolling((abort) => loadPages<GroupRow>("v1/groups", "groups", abort), 5_000);
 }
 
-export function useCluster(): Polled<Cluster> {
-  return usePolled((signal) => call<Cluster>("v1/cluster?limit=1", { signal }), 2_000);
+export function useCluster(): PollResult<Cluster> {
+  return usePolling((signal) => call<Cluster>("v1/cluster?limit=1", { signal }), 2_000);
 }
 
-/** The node that leads each partition of each topic. */
-export function useLeaders(): Polled<readonly number[]> {
+/** Polls the leader node id of every partition of every topic. */
+export function useLeaders(): PollResult<readonly number[]> {
   const load = (abort: AbortSignal) => loadPages<{ leaders: number[] }>("v1/cluster", "leaders", abort);
-  return usePolled(async (abort) => (await load(abort)).flatMap(({ leaders }) => leaders), 5_000);
+  return usePolling(async (abort) => (await load(abort)).flatMap(({ leaders }) => leaders), 5_000);
 }
 
-async function loadPages<Row>(path: string, member: string, abort: AbortSignal): Promise<Row[]> {
+async function loadPages<Row>(path: string, field: string, abort: AbortSignal): Promise<Row[]> {
   const rows: Row[] = [];
   let pageToken: string | undefined;
   do {
     const page = await call<Record<string, unknown>>(withQuery(path, { pageToken }), { signal: abort });
-    for (const row of page[member] as Row[]) rows.push(row);
+    for (const row of page[field] as Row[]) rows.push(row);
     pageToken = page["nextPageToken"] as string | undefined;
   } while (pageToken !== undefined);
   return rows;

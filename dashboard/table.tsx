@@ -1,34 +1,34 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { countText } from "./format.ts";
+import { formatCount } from "./format.ts";
 
 export interface Column<Row> {
   readonly title: string;
-  readonly show: (row: Row) => ComponentChildren;
-  /** By which the column can be sorted. */
-  readonly by?: (row: Row) => string | number;
+  readonly render: (row: Row) => ComponentChildren;
+  /** Returns the sort key. A column without one is not sortable. */
+  readonly sortKey?: (row: Row) => string | number;
   readonly isNumber?: boolean;
-  /** Left out where the screen is narrow. */
-  readonly isExtra?: boolean;
+  /** Hides the column on narrow screens. */
+  readonly isOptional?: boolean;
 }
 
 export interface TableProps<Row> {
-  /** What the table has, for people who do not see it. */
+  /** The accessible name of the table, for screen readers. */
   readonly label: string;
   readonly columns: readonly Column<Row>[];
   readonly rows: readonly Row[];
   readonly keyOf: (row: Row) => string;
-  /** Title of the column by which it is sorted at first. */
+  /** The title of the initial sort column. */
   readonly sortedBy?: string;
   readonly empty: ComponentChildren;
 }
 
-const ROWS_AT_ONCE = 100;
+const INITIAL_ROWS = 100;
 
-/** A table that is sorted by a click on a heading. It shows a hundred rows, and more when it is asked for them. */
+/** A table that sorts when a column heading is clicked. It shows 100 rows initially and more on demand. */
 export function Table<Row>({ label, columns, rows, keyOf, sortedBy, empty }: TableProps<Row>) {
   const [order, setOrder] = useState({ title: sortedBy ?? "", isReversed: false });
-  const [rowsMax, setRowsMax] = useState(ROWS_AT_ONCE);
+  const [rowsMax, setRowsMax] = useState(INITIAL_ROWS);
   if (rows.length === 0) return <p class="quiet">{empty}</p>;
   const sorted = sortRows(rows, columns.find(({ title }) => title === order.title), order.isReversed);
   const rest = sorted.length - rowsMax;
@@ -44,15 +44,15 @@ export function Table<Row>({ label, columns, rows, keyOf, sortedBy, empty }: Tab
           <tbody>
             {sorted.slice(0, rowsMax).map((row) => (
               <tr key={keyOf(row)}>
-                {columns.map((column) => <td key={column.title} class={classOf(column)}>{column.show(row)}</td>)}
+                {columns.map((column) => <td key={column.title} class={classOf(column)}>{column.render(row)}</td>)}
               </tr>
             ))}
           </tbody>
         </table>
       </div>
       {rest > 0 && (
-        <button type="button" class="more" onClick={() => setRowsMax(rowsMax + 5 * ROWS_AT_ONCE)}>
-          Show more of {countText(rest)} others
+        <button type="button" class="more" onClick={() => setRowsMax(rowsMax + 5 * INITIAL_ROWS)}>
+          Show more ({formatCount(rest)} remaining)
         </button>
       )}
     </>
@@ -67,8 +67,8 @@ interface Order {
 function Heading<Row>(
   { column, order, onSort }: { column: Column<Row>; order: Order; onSort: (order: Order) => void },
 ) {
-  const { title, by } = column;
-  if (by === undefined) return <th scope="col" class={classOf(column)}>{title}</th>;
+  const { title, sortKey } = column;
+  if (sortKey === undefined) return <th scope="col" class={classOf(column)}>{title}</th>;
   const isSorted = order.title === title;
   const direction = isSorted ? (order.isReversed === (column.isNumber === true) ? "ascending" : "descending") : "none";
   return (
@@ -80,17 +80,17 @@ function Heading<Row>(
   );
 }
 
-/** Texts from A on, numbers from the largest on. */
+/** Sorts strings in ascending and numbers in descending order, unless reversed. */
 function sortRows<Row>(rows: readonly Row[], column: Column<Row> | undefined, isReversed: boolean): readonly Row[] {
-  const by = column?.by;
-  if (by === undefined) return rows;
+  const sortKey = column?.sortKey;
+  if (sortKey === undefined) return rows;
   const sign = isReversed ? -1 : 1;
-  return rows.map((row) => ({ row, value: by(row) })).sort(({ value: left }, { value: right }) => {
+  return rows.map((row) => ({ row, value: sortKey(row) })).sort(({ value: left }, { value: right }) => {
     if (typeof left === "number" && typeof right === "number") return sign * (right - left);
     return sign * (left < right ? -1 : left > right ? 1 : 0);
   }).map(({ row }) => row);
 }
 
-function classOf<Row>({ isNumber, isExtra }: Column<Row>): string {
-  return `${isNumber ? "number" : ""}${isExtra ? " extra" : ""}`.trim();
+function classOf<Row>({ isNumber, isOptional }: Column<Row>): string {
+  return `${isNumber ? "number" : ""}${isOptional ? " extra" : ""}`.trim();
 }

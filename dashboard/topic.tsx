@@ -1,24 +1,24 @@
 import type { Partition, Setting, Topic } from "./api_types.ts";
 import { call } from "./api.ts";
-import { Action, Fault, Mark, ViewHead } from "./parts.tsx";
-import { usePolled } from "./use_polling.ts";
+import { Action, ErrorMessage, Status, ViewHeader } from "./parts.tsx";
+import { usePolling } from "./use_polling.ts";
 import { Records } from "./records.tsx";
 import { linkTo } from "./route.ts";
 import { node } from "./state.ts";
 import { Table } from "./table.tsx";
-import { bytesText, exactText, plural } from "./format.ts";
+import { formatBytes, formatInteger, plural } from "./format.ts";
 
 const TABS = [["records", "Records"], ["partitions", "Partitions"], ["settings", "Settings"]] as const;
 
 export function TopicView({ name, tab }: { name: string; tab: string }) {
   const path = `v1/topics/${encodeURIComponent(name)}`;
-  const { value: topic, fault, reload } = usePolled((signal) => call<Topic>(path, { signal }), 5_000, [name]);
+  const { value: topic, error, reload } = usePolling((signal) => call<Topic>(path, { signal }), 5_000, [name]);
   const partitions = topic?.partitions ?? [];
   const records = partitions.reduce((sum, { start, highWatermark }) => sum + highWatermark - start, 0);
   const bytes = partitions.reduce((sum, each) => sum + each.bytes, 0);
   return (
     <>
-      <ViewHead
+      <ViewHeader
         title={
           <>
             <a href={linkTo("topics")}>Topics</a> / {name}
@@ -32,18 +32,18 @@ export function TopicView({ name, tab }: { name: string; tab: string }) {
             onDone={reload}
           />
         )}
-      </ViewHead>
-      <nav class="tabs" aria-label="Parts of the topic">
+      </ViewHeader>
+      <nav class="tabs" aria-label="Topic sections">
         {TABS.map(([id, title]) => (
           <a key={id} href={linkTo("topics", name, id)} aria-current={tab === id ? "page" : undefined}>{title}</a>
         ))}
         {topic !== undefined && (
           <span class="quiet extra">
-            {plural(partitions.length, "partition")}, {plural(records, "record")}, {bytesText(bytes)}
+            {plural(partitions.length, "partition")}, {plural(records, "record")}, {formatBytes(bytes)}
           </span>
         )}
       </nav>
-      <Fault fault={fault} />
+      <ErrorMessage error={error} />
       {tab === "partitions" && <Partitions partitions={partitions} />}
       {tab === "settings" && <Settings path={path} />}
       {tab === "records" && topic !== undefined && (
@@ -69,7 +69,7 @@ function TopicActions({ path, topic, onDone }: { path: string; topic: Topic; onD
     onDone();
   };
   const remove = async (form: FormData): Promise<void> => {
-    if (form.get("name") !== topic.name) throw new Error(`Type ${topic.name} to delete it`);
+    if (form.get("name") !== topic.name) throw new Error(`Type ${topic.name} to confirm the deletion`);
     await call(path, { method: "DELETE" });
     location.hash = linkTo("topics");
   };
@@ -93,9 +93,9 @@ function TopicActions({ path, topic, onDone }: { path: string; topic: Topic; onD
         </label>
       </Action>
       <Action title="Delete topic" isDangerous run={remove}>
-        <p>All records of {topic.name} are lost, for every application that uses it.</p>
+        <p>This permanently deletes all records of {topic.name} for every application that uses it.</p>
         <label>
-          Type the name of the topic<input name="name" required autoComplete="off" />
+          Type the topic name to confirm<input name="name" required autoComplete="off" />
         </label>
       </Action>
     </>
@@ -111,19 +111,19 @@ function Partitions({ partitions }: { partitions: readonly Partition[] }) {
         keyOf={({ partition }) => String(partition)}
         empty="Loading…"
         columns={[
-          { title: "Partition", isNumber: true, by: (row) => -row.partition, show: (row) => row.partition },
-          { title: "First offset", isNumber: true, isExtra: true, show: ({ start }) => exactText(start) },
+          { title: "Partition", isNumber: true, sortKey: (row) => -row.partition, render: (row) => row.partition },
+          { title: "Start offset", isNumber: true, isOptional: true, render: ({ start }) => formatInteger(start) },
           {
-            title: "Next offset",
+            title: "High watermark",
             isNumber: true,
-            by: ({ highWatermark }) => highWatermark,
-            show: ({ highWatermark }) => exactText(highWatermark),
+            sortKey: ({ highWatermark }) => highWatermark,
+            render: ({ highWatermark }) => formatInteger(highWatermark),
           },
-          { title: "Size", isNumber: true, by: ({ bytes }) => bytes, show: ({ bytes }) => bytesText(bytes) },
-          { title: "Leader", isNumber: true, isExtra: true, show: ({ leader }) => leader < 0 ? "–" : leader },
-          { title: "Nodes", isExtra: true, show: ({ replicas }) => replicas.join(", ") },
-          { title: "In sync", isExtra: true, show: ({ isr, replicas }) => `${isr.length} of ${replicas.length}` },
-          { title: "State", show: (row) => <PartitionState partition={row} /> },
+          { title: "Size", isNumber: true, sortKey: ({ bytes }) => bytes, render: ({ bytes }) => formatBytes(bytes) },
+          { title: "Leader", isNumber: true, isOptional: true, render: ({ leader }) => leader < 0 ? "–" : leader },
+          { title: "Replicas", isOptional: true, render: ({ replicas }) => replicas.join(", ") },
+          { title: "In sync", isOptional: true, render: ({ isr, replicas }) => `${isr.length} of ${replicas.length}` },
+          { title: "State", render: (row) => <PartitionState partition={row} /> },
         ]}
       />
     </section>
@@ -131,24 +131,24 @@ function Partitions({ partitions }: { partitions: readonly Partition[] }) {
 }
 
 function PartitionState({ partition: { offline, corruption, isr, replicas } }: { partition: Partition }) {
-  if (offline !== undefined) return <Mark kind="bad">Offline: {offline}</Mark>;
-  if (corruption !== undefined) return <Mark kind="bad">Corrupt: {corruption}</Mark>;
-  const behind = replicas.filter((id) => !isr.includes(id));
-  if (behind.length > 0) return <Mark kind="warn">Behind: node {behind.join(", ")}</Mark>;
-  return <Mark kind="good">OK</Mark>;
+  if (offline !== undefined) return <Status kind="bad">Offline: {offline}</Status>;
+  if (corruption !== undefined) return <Status kind="bad">Corrupt: {corruption}</Status>;
+  const outOfSync = replicas.filter((id) => !isr.includes(id));
+  if (outOfSync.length > 0) return <Status kind="warn">Out of sync: node {outOfSync.join(", ")}</Status>;
+  return <Status kind="good">OK</Status>;
 }
 
 function Settings({ path }: { path: string }) {
   const load = async (signal: AbortSignal): Promise<readonly Setting[]> =>
     (await call<{ settings: readonly Setting[] }>(`${path}/config`, { signal })).settings;
-  const { value: settings, fault, reload } = usePolled(load, 30_000, [path]);
+  const { value: settings, error, reload } = usePolling(load, 30_000, [path]);
   const change = async (name: string, value: string | null): Promise<void> => {
     await call(path, { method: "PATCH", body: { config: { [name]: value } } });
     reload();
   };
   return (
     <section>
-      <Fault fault={fault} />
+      <ErrorMessage error={error} />
       <Table
         label="Settings"
         rows={[...settings ?? []].sort((left, right) =>
@@ -159,7 +159,7 @@ function Settings({ path }: { path: string }) {
         columns={[
           {
             title: "Setting",
-            show: ({ name, documentation }) => (
+            render: ({ name, documentation }) => (
               <>
                 <code>{name}</code>
                 <small>{documentation}</small>
@@ -168,7 +168,7 @@ function Settings({ path }: { path: string }) {
           },
           {
             title: "Value",
-            show: ({ value, source }) =>
+            render: ({ value, source }) =>
               source === "topic" ? <b>{value}</b> : <span class="quiet">{value || "none"}</span>,
           },
           ...(node.value?.dashboardWrite
@@ -184,7 +184,7 @@ function Settings({ path }: { path: string }) {
                   </Action>
                   {source === "topic" && (
                     <Action title="Reset" run={() => change(name, null)}>
-                      <p>{name} returns to its default.</p>
+                      <p>{name} will be reset to its default value.</p>
                     </Action>
                   )}
                 </span>

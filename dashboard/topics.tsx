@@ -1,13 +1,13 @@
 import { useState } from "preact/hooks";
 import { call } from "./api.ts";
-import { Action, Fault, Mark, Search, ViewHead } from "./parts.tsx";
+import { Action, ErrorMessage, Search, Status, ViewHeader } from "./parts.tsx";
 import { linkTo } from "./route.ts";
 import { node, useTopics } from "./state.ts";
 import { Table } from "./table.tsx";
-import { bytesText, countText, plural, rateText } from "./format.ts";
+import { formatBytes, formatCount, formatRate, plural } from "./format.ts";
 
 export function Topics() {
-  const { value: topics, fault, reload } = useTopics();
+  const { value: topics, error, reload } = useTopics();
   const [text, setText] = useState("");
   const wanted = text.trim().toLowerCase();
   const shown = (topics ?? []).filter(({ name }) => name.toLowerCase().includes(wanted));
@@ -19,8 +19,8 @@ export function Topics() {
   };
   return (
     <>
-      <ViewHead title="Topics">
-        <Search label="Find a topic" value={text} onInput={setText} />
+      <ViewHeader title="Topics">
+        <Search label="Filter topics" value={text} onInput={setText} />
         {node.value?.dashboardWrite && (
           <Action title="Create topic" run={create}>
             <label>
@@ -31,13 +31,13 @@ export function Topics() {
             </label>
           </Action>
         )}
-      </ViewHead>
-      <Fault fault={fault} />
+      </ViewHeader>
+      <ErrorMessage error={error} />
       <section>
         <p class="quiet">
           {topics === undefined
             ? "Loading…"
-            : `${plural(shown.length, "topic")}, ${bytesText(shown.reduce((sum, { bytes }) => sum + bytes, 0))}`}
+            : `${plural(shown.length, "topic")}, ${formatBytes(shown.reduce((sum, { bytes }) => sum + bytes, 0))}`}
         </p>
         {topics !== undefined && (
           <Table
@@ -45,38 +45,48 @@ export function Topics() {
             rows={shown}
             keyOf={({ topicId }) => topicId}
             sortedBy="Name"
-            empty={wanted === "" ? "There are no topics yet." : `No topic has “${text}” in its name.`}
+            empty={wanted === "" ? "No topics yet." : `No topic name contains “${text}”.`}
             columns={[
               {
                 title: "Name",
-                by: ({ name }) => name,
-                show: ({ name }) => <a href={linkTo("topics", name)}>{name}</a>,
+                sortKey: ({ name }) => name,
+                render: ({ name }) => <a href={linkTo("topics", name)}>{name}</a>,
               },
-              { title: "Records/s", isNumber: true, by: ({ rate }) => rate ?? 0, show: ({ rate }) => rateText(rate) },
+              {
+                title: "Records/s",
+                isNumber: true,
+                sortKey: ({ rate }) => rate ?? 0,
+                render: ({ rate }) => formatRate(rate),
+              },
               {
                 title: "Records",
                 isNumber: true,
-                by: ({ records }) => records,
-                show: ({ records }) => countText(records),
+                sortKey: ({ records }) => records,
+                render: ({ records }) => formatCount(records),
               },
-              { title: "Size", isNumber: true, by: ({ bytes }) => bytes, show: ({ bytes }) => bytesText(bytes) },
+              {
+                title: "Size",
+                isNumber: true,
+                sortKey: ({ bytes }) => bytes,
+                render: ({ bytes }) => formatBytes(bytes),
+              },
               {
                 title: "Partitions",
                 isNumber: true,
-                isExtra: true,
-                by: ({ partitions }) => partitions,
-                show: ({ partitions }) => countText(partitions),
+                isOptional: true,
+                sortKey: ({ partitions }) => partitions,
+                render: ({ partitions }) => formatCount(partitions),
               },
               {
                 title: "State",
-                isExtra: true,
-                by: ({ unhealthy }) => -unhealthy,
-                show: ({ unhealthy, underReplicated }) =>
+                isOptional: true,
+                sortKey: ({ unhealthy }) => -unhealthy,
+                render: ({ unhealthy, underReplicated }) =>
                   unhealthy === 0
-                    ? <Mark kind="good">OK</Mark>
+                    ? <Status kind="good">OK</Status>
                     : unhealthy === underReplicated
-                    ? <Mark kind="warn">Lacks replicas</Mark>
-                    : <Mark kind="bad">{plural(unhealthy, "fault")}</Mark>,
+                    ? <Status kind="warn">Under-replicated</Status>
+                    : <Status kind="bad">{plural(unhealthy, "unhealthy partition")}</Status>,
               },
             ]}
           />

@@ -1,29 +1,32 @@
 import { useState } from "preact/hooks";
 import type { Cluster } from "./api_types.ts";
 import { call } from "./api.ts";
-import { usePolled } from "./use_polling.ts";
+import { usePolling } from "./use_polling.ts";
 
-/** Commands that work as they are, for a broker that has nothing to show yet. */
+/** Ready-to-run example commands, for getting started with an empty broker. */
 export function TryIt() {
-  const cluster = usePolled((signal) => call<Cluster>("v1/cluster?limit=1", { signal }), 60_000).value;
-  const http = shellWord(new URL(".", location.href).href.replace(/\/$/, ""));
+  const cluster = usePolling((signal) => call<Cluster>("v1/cluster?limit=1", { signal }), 60_000).value;
+  const http = shellQuote(new URL(".", location.href).href.replace(/\/$/, ""));
   const [first] = cluster?.nodes ?? [];
   const host = first?.host.includes(":") ? `[${first.host}]` : first?.host;
   const commands = [
     [
-      "Write a record",
+      "Produce a record",
       `curl -s ${http}/v1/topics/greetings/records -H 'content-type: application/json' -d '{"value":"Hello, log!"}'`,
     ],
-    ["Follow the topic", `curl -sN ${http}/v1/topics/greetings/records -H 'accept: text/event-stream'`],
-    ["Write from a Kafka client", `echo 'from kcat' | kcat -b ${shellWord(`${host}:${first?.port}`)} -P -t greetings`],
+    ["Tail the topic", `curl -sN ${http}/v1/topics/greetings/records -H 'accept: text/event-stream'`],
+    [
+      "Produce with a Kafka client",
+      `echo 'from kcat' | kcat -b ${shellQuote(`${host}:${first?.port}`)} -P -t greetings`,
+    ],
   ] as const;
   return (
     <section>
       <h2>Connect</h2>
       <dl class="commands">
-        {commands.map(([what, command]) => (
-          <div key={what}>
-            <dt>{what}</dt>
+        {commands.map(([title, command]) => (
+          <div key={title}>
+            <dt>{title}</dt>
             <dd>
               <code tabIndex={0}>{command}</code>
               <Copy text={command} />
@@ -32,7 +35,7 @@ export function TryIt() {
         ))}
       </dl>
       <p class="quiet">
-        <a href="openapi.json">API description</a> · <a href="metrics">Metrics for Prometheus</a>
+        <a href="openapi.json">OpenAPI document</a> · <a href="metrics">Prometheus metrics</a>
       </p>
     </section>
   );
@@ -40,7 +43,7 @@ export function TryIt() {
 
 export function Copy({ text }: { text: string }) {
   const [isCopied, setCopied] = useState(false);
-  // Only pages over HTTPS and on this machine have a clipboard.
+  // The Clipboard API is available only in secure contexts (HTTPS or localhost).
   if (!isSecureContext) return null;
   const copy = async (): Promise<void> => {
     await navigator.clipboard.writeText(text);
@@ -50,7 +53,7 @@ export function Copy({ text }: { text: string }) {
   return <button type="button" onClick={copy}>{isCopied ? "Copied" : "Copy"}</button>;
 }
 
-/** The text where it means itself to a shell, else in quotes. */
-function shellWord(text: string): string {
+/** Quotes `text` for a POSIX shell if it contains special characters. */
+function shellQuote(text: string): string {
   return /^[A-Za-z0-9._~:/[\]-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

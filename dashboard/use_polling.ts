@@ -1,24 +1,24 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
-export interface Polled<Value> {
-  /** The last answer; undefined before the first one. */
+export interface PollResult<Value> {
+  /** The last successful result, or undefined before the first one. */
   readonly value: Value | undefined;
-  /** Why the last request failed; null when it did not. */
-  readonly fault: Error | null;
-  /** Asks again at once. */
+  /** The error of the last request, or null if it succeeded. */
+  readonly error: Error | null;
+  /** Polls again immediately. */
   readonly reload: () => void;
 }
 
 /**
- * Asks again and again while the page is visible, and anew when one of `inputs` changes. An answer that takes long is
- * asked for less often: the page takes at most a tenth of the time of a busy broker.
+ * Polls while the page is visible, and restarts when one of `inputs` changes. The interval is at least ten times the
+ * duration of the last request, so that the dashboard adds little load to a busy broker.
  */
-export function usePolled<Value>(
+export function usePolling<Value>(
   load: (signal: AbortSignal) => Promise<Value>,
-  everyMs: number,
+  intervalMs: number,
   inputs: readonly unknown[] = [],
-): Polled<Value> {
-  const [state, setState] = useState<{ value: Value | undefined; fault: Error | null }>(NOTHING);
+): PollResult<Value> {
+  const [state, setState] = useState<{ value: Value | undefined; error: Error | null }>(INITIAL_STATE);
   const reload = useRef(() => {});
   useEffect(() => {
     const aborter = new AbortController();
@@ -32,22 +32,22 @@ export function usePolled<Value>(
       const startMs = performance.now();
       try {
         const value = await load(aborter.signal);
-        if (!aborter.signal.aborted) setState({ value, fault: null });
+        if (!aborter.signal.aborted) setState({ value, error: null });
       } catch (thrown) {
-        const fault = thrown instanceof Error ? thrown : new Error(String(thrown));
-        if (!aborter.signal.aborted) setState(({ value }) => ({ value, fault }));
+        const error = thrown instanceof Error ? thrown : new Error(String(thrown));
+        if (!aborter.signal.aborted) setState(({ value }) => ({ value, error }));
       }
       isRunning = false;
-      // The second look comes soon: rates are known from then on.
-      const pauseMs = Math.max(isFirst ? Math.min(everyMs, 1_000) : everyMs, 10 * (performance.now() - startMs));
+      // Poll again soon after the first request, because rates need two samples.
+      const delayMs = Math.max(isFirst ? Math.min(intervalMs, 1_000) : intervalMs, 10 * (performance.now() - startMs));
       isFirst = false;
-      if (!aborter.signal.aborted && !document.hidden) timer = setTimeout(run, pauseMs);
+      if (!aborter.signal.aborted && !document.hidden) timer = setTimeout(run, delayMs);
     };
     const onVisible = (): void => {
       if (!document.hidden) void run();
     };
     reload.current = () => void run();
-    setState(NOTHING);
+    setState(INITIAL_STATE);
     void run();
     document.addEventListener("visibilitychange", onVisible);
     return () => {
@@ -59,4 +59,4 @@ export function usePolled<Value>(
   return { ...state, reload: () => reload.current() };
 }
 
-const NOTHING = { value: undefined, fault: null };
+const INITIAL_STATE = { value: undefined, error: null };

@@ -1,23 +1,23 @@
-/** A record's bytes in forms that people can read. All of them are text, which the page never takes for markup. */
+/** Display formats for record values. Every format produces plain text, which the page never interprets as HTML. */
 
-export type ValueForm = "JSON" | "Text" | "Bytes";
+export type ValueFormat = "JSON" | "Text" | "Bytes";
 
-/** More is not shown; it can be saved. */
+/** Longer values are truncated for display. The user can download the complete value. */
 const DISPLAY_CHARS_MAX = 200_000;
-const SHOWN_BYTES_MAX = 8_192;
-const BYTES_A_LINE = 16;
+const DISPLAY_BYTES_MAX = 8_192;
+const BYTES_PER_LINE = 16;
 
-/** The forms that the value has, the best one first. */
-export function formsOf(text: string | null): readonly ValueForm[] {
+/** Returns the formats that apply to a value, most readable first. */
+export function formatsOf(text: string | null): readonly ValueFormat[] {
   if (text === null) return ["Bytes"];
   return isJson(text) ? ["JSON", "Text", "Bytes"] : ["Text", "Bytes"];
 }
 
-export function showAs(form: ValueForm, text: string | null, bytes: Uint8Array): string {
-  if (form === "Bytes") return hexDump(bytes);
-  const shown = form === "JSON" ? indentJson(text ?? "") : text ?? "";
+export function formatAs(format: ValueFormat, text: string | null, bytes: Uint8Array): string {
+  if (format === "Bytes") return hexDump(bytes);
+  const shown = format === "JSON" ? indentJson(text ?? "") : text ?? "";
   if (shown.length <= DISPLAY_CHARS_MAX) return shown;
-  return `${shown.slice(0, DISPLAY_CHARS_MAX)}\n… ${shown.length - DISPLAY_CHARS_MAX} characters more`;
+  return `${shown.slice(0, DISPLAY_CHARS_MAX)}\n… ${shown.length - DISPLAY_CHARS_MAX} more characters`;
 }
 
 function isJson(text: string): boolean {
@@ -30,7 +30,10 @@ function isJson(text: string): boolean {
   }
 }
 
-/** Puts lines and indents into valid JSON and leaves its numbers, names and texts as they are, which a parser would not. */
+/**
+ * Pretty-prints valid JSON while preserving its numbers, keys and strings exactly, which parsing and serializing would
+ * not.
+ */
 export function indentJson(text: string): string {
   const pieces: string[] = [];
   let depth = 0;
@@ -49,16 +52,16 @@ export function indentJson(text: string): string {
   return pieces.join("");
 }
 
-/** Offset, bytes and their ASCII letters, sixteen a line. */
+/** Formats a hex dump: the offset, 16 bytes and their ASCII characters on each line. */
 function hexDump(bytes: Uint8Array): string {
   const lines: string[] = [];
-  for (let at = 0; at < Math.min(bytes.length, SHOWN_BYTES_MAX); at += BYTES_A_LINE) {
-    const line = [...bytes.subarray(at, at + BYTES_A_LINE)];
+  for (let at = 0; at < Math.min(bytes.length, DISPLAY_BYTES_MAX); at += BYTES_PER_LINE) {
+    const line = [...bytes.subarray(at, at + BYTES_PER_LINE)];
     const hex = line.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
     const letters = line.map((byte) => byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : "·").join("");
-    lines.push(`${at.toString(16).padStart(6, "0")}  ${hex.padEnd(3 * BYTES_A_LINE - 1)}  ${letters}`);
+    lines.push(`${at.toString(16).padStart(6, "0")}  ${hex.padEnd(3 * BYTES_PER_LINE - 1)}  ${letters}`);
   }
-  if (bytes.length > SHOWN_BYTES_MAX) lines.push(`… ${bytes.length - SHOWN_BYTES_MAX} bytes more`);
+  if (bytes.length > DISPLAY_BYTES_MAX) lines.push(`… ${bytes.length - DISPLAY_BYTES_MAX} more bytes`);
   return lines.join("\n");
 }
 

@@ -1,4 +1,7 @@
-/** Starts a broker, gives it work for some minutes, and takes the picture of its dashboard: `docs/dashboard.webp`. */
+/**
+ * Starts a broker, generates load for `SECONDS` seconds, and saves a screenshot of the dashboard as
+ * `docs/dashboard.webp`.
+ */
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,7 +12,7 @@ import { findChromium, openPage } from "../test/interop/chromium.mjs";
 
 const SECONDS = 100;
 const EVERY_MS = 250;
-/** Records a second, and partitions. */
+/** For each topic: records per second and partition count. */
 const TOPICS = { clicks: [900, 6], orders: [240, 4], payments: [110, 2], inventory: [60, 3], "audit-log": [8, 1] };
 const GROUPS = { analytics: "clicks", billing: "payments", fulfilment: "orders" };
 const QUALITY = 80;

@@ -1,6 +1,6 @@
 /**
- * The dashboard in a real browser: every view is opened and used, on both runtimes; axe-core looks for what keeps people
- * out. `SENTINEL_PICTURES=FOLDER` keeps a picture of each view.
+ * Verifies the dashboard in a real browser: opens and uses every view on both runtimes, and checks accessibility with
+ * axe-core. `SENTINEL_PICTURES=FOLDER` saves a screenshot of each view.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -16,7 +16,7 @@ import { cacheDirectory, install } from "./suite.mjs";
 
 const AXE = "axe-core@4.14.1";
 const MANY_TOPICS = 5_000;
-/** Would run, load or show something if the page took it for markup. */
+/** An XSS payload: it would run a script, load an image or render bold text if the page treated it as HTML. */
 const MARKUP = `<img src=x onerror="globalThis.wasRun = true"><script>globalThis.wasRun = true</script><b>bold</b>`;
 
 type Page = Awaited<ReturnType<typeof openPage>>;
@@ -28,7 +28,7 @@ interface Opened {
   readonly http: string;
   readonly axe: string;
   send(method: string, path: string, body?: unknown): Promise<Json>;
-  /** Opens a view and waits until it shows a text. */
+  /** Navigates to a view and waits until it shows `text`. */
   view(hash: string, text: string): Promise<void>;
 }
 
@@ -72,7 +72,7 @@ const click = (page: Page, name: string) =>
     one.focus();
     one.click();
   })()`);
-/** Fills in a field of the open dialog or of the view, as if somebody typed it. */
+/** Fills in a field of the open dialog or the view, and fires the events that typing would. */
 const fill = (page: Page, name: string, value: string) =>
   page.run(`(() => {
     const field = [...document.querySelectorAll("[name=${name}]")].find((each) => each.checkVisibility());
@@ -81,7 +81,7 @@ const fill = (page: Page, name: string, value: string) =>
     field.dispatchEvent(new Event("change", { bubbles: true }));
   })()`);
 
-/** Until the page has drawn news of its node: what was typed must still be there. */
+/** Waits until the page has re-rendered with fresh node state. Typed input must survive the refresh. */
 async function untilRefreshed(page: Page): Promise<void> {
   await page.run("performance.clearResourceTimings()");
   await page.until(
@@ -89,16 +89,16 @@ async function untilRefreshed(page: Page): Promise<void> {
   );
 }
 
-/** Presses the tabulator until the focus is where it should come to. */
+/** Presses Tab until the expression `isFocused` is true. */
 async function tabTo(page: Page, isFocused: string): Promise<void> {
   await page.run("document.querySelector('h1').focus()");
   for (let tabs = 0; !await page.run(isFocused); tabs++) {
-    if (tabs > 30) throw new Error(`the keyboard does not lead to ${isFocused}`);
+    if (tabs > 30) throw new Error(`the Tab key never reached ${isFocused}`);
     await page.press("Tab");
   }
 }
 
-/** What axe-core finds, in both colors and on a phone; and nothing is wider than the phone. */
+/** Fails on axe-core violations or horizontal overflow, in the light and dark themes and at phone width. */
 async function inspect({ page, axe }: Opened, name: string): Promise<void> {
   const found: string[] = [];
   for (const [width, scheme] of [[1280, "light"], [1280, "dark"], [390, "light"]] as const) {
@@ -135,22 +135,22 @@ async function fillBroker({ send }: Opened): Promise<void> {
   await send("PUT", "/v1/groups/billing/offsets", { offsets: [{ topic: "payments", partition: 0, offset: 1 }] });
 }
 
-/** Each is one line of the suite's output. They run in this order, in one tab. */
+/** Each check is one line of the suite's output. The checks run in this order, in one browser tab. */
 const CHECKS: Readonly<Record<string, (opened: Opened) => Promise<void>>> = {
-  "a broker without topics says how to begin": async (opened) => {
-    await shows(opened.page, "Write a record");
+  "overview shows example commands when there are no topics": async (opened) => {
+    await shows(opened.page, "Produce a record");
     await inspect(opened, "empty");
   },
 
-  "the overview shows topics, groups and what goes through": async (opened) => {
+  "overview shows topics, groups and throughput": async (opened) => {
     await fillBroker(opened);
-    for (const text of ["orders", "billing", "Nothing needs your attention", "Records a second"]) {
+    for (const text of ["orders", "billing", "No problems detected", "Records per second"]) {
       await shows(opened.page, text);
     }
     await inspect(opened, "overview");
   },
 
-  "a topic is found by its name, with the keyboard alone": async (opened) => {
+  "topic list can be filtered and navigated with the keyboard only": async (opened) => {
     const { page, view } = opened;
     await view("#/topics", "2 topics");
     await inspect(opened, "topics");
@@ -162,26 +162,26 @@ const CHECKS: Readonly<Record<string, (opened: Opened) => Promise<void>>> = {
     await shows(page, "user-119");
   },
 
-  "records come as they are written, until the view is paused": async (opened) => {
+  "record view tails new records until it is paused": async (opened) => {
     const { page, send } = opened;
-    await send("POST", "/v1/topics/orders/records", { value: "comes by itself" });
-    await shows(page, "comes by itself");
+    await send("POST", "/v1/topics/orders/records", { value: "produced while live" });
+    await shows(page, "produced while live");
     await inspect(opened, "records");
     await click(page, "Live");
-    await send("POST", "/v1/topics/orders/records", { value: "comes later" });
+    await send("POST", "/v1/topics/orders/records", { value: "produced while paused" });
     await new Promise((resolve) => setTimeout(resolve, 2_500));
-    equal((await page.text()).includes("comes later"), false, "a record came while the view was paused");
+    equal((await page.text()).includes("produced while paused"), false, "a record appeared while the view was paused");
     await click(page, "Paused");
-    await shows(page, "comes later");
+    await shows(page, "produced while paused");
   },
 
-  "a search finds by key, value, offset and partition, and goes on to older records": async ({ page }) => {
+  "record search filters by key, value, offset and partition, and pages to older records": async ({ page }) => {
     await fill(page, "text", "USER-7");
     await click(page, "Search");
     await page.until(`document.querySelectorAll(".records tbody tr").length === 11`);
     await fill(page, "place", "value");
     await click(page, "Search");
-    await shows(page, "No record was found.");
+    await shows(page, "No records found.");
     await fill(page, "text", "");
     await fill(page, "partition", "1");
     await fill(page, "offset", "5");
@@ -195,7 +195,7 @@ const CHECKS: Readonly<Record<string, (opened: Opened) => Promise<void>>> = {
     await page.until(`document.querySelectorAll(".records tbody tr").length === 100`);
   },
 
-  "what a record contains is text and never markup; bytes and long values are shown, too": async (opened) => {
+  "record view escapes HTML and shows binary and long values": async (opened) => {
     const { page, view } = opened;
     await view("#/topics/payments", "<b>bold</b>");
     const openRecord = (index: number) => page.run(`document.querySelectorAll("button.value")[${index}].click()`);
@@ -212,7 +212,7 @@ const CHECKS: Readonly<Record<string, (opened: Opened) => Promise<void>>> = {
     await inspect(opened, "record");
   },
 
-  "settings are shown and changed": async (opened) => {
+  "settings tab shows and updates the topic config": async (opened) => {
     const { page, send, view } = opened;
     await view("#/topics/payments/settings", "retention.ms");
     await inspect(opened, "settings");
@@ -225,16 +225,16 @@ const CHECKS: Readonly<Record<string, (opened: Opened) => Promise<void>>> = {
       async () => (await send("GET", "/v1/topics/payments")).config["retention.ms"] === "86400000",
       "the setting",
     );
-    await view("#/topics/payments/partitions", "Next offset");
+    await view("#/topics/payments/partitions", "High watermark");
     await inspect(opened, "partitions");
   },
 
-  "a group's offsets are shown and reset": async (opened) => {
+  "group view shows and resets offsets": async (opened) => {
     const { page, send, view } = opened;
     await view("#/groups", "1 group");
     await inspect(opened, "groups");
     await click(page, "billing");
-    await shows(page, "Nobody reads with this group now.");
+    await shows(page, "The group has no active members.");
     await click(page, "Reset offsets");
     await inspect(opened, "reset");
     await page.run(`(() => {
@@ -252,24 +252,28 @@ const CHECKS: Readonly<Record<string, (opened: Opened) => Promise<void>>> = {
     await inspect(opened, "group");
   },
 
-  "a topic is deleted by who types its name": async ({ page, send, view }) => {
+  "topic deletion requires typing the topic name": async ({ page, send, view }) => {
     await view("#/topics/payments", "Delete topic");
     await click(page, "Delete topic");
     await fill(page, "name", "orders");
     await click(page, "Delete topic");
-    await shows(page, "Type payments to delete it");
+    await shows(page, "Type payments to confirm the deletion");
     await fill(page, "name", "payments");
     await click(page, "Delete topic");
     await shows(page, "1 topic,");
     equal((await send("GET", "/v1/topics")).topics.length, 1);
   },
 
-  "the nodes are shown, and nothing went wrong in all this": async (opened) => {
+  "node view renders, and the browser reported no errors during the session": async (opened) => {
     const { page, send, view } = opened;
     await view("#/nodes", "Event loop delay");
     await inspect(opened, "nodes");
     const { history } = await send("GET", "/v1/node");
-    equal(history.recordsOut.every((rate: number) => rate === 0), true, "the page's own reads count as consumption");
+    equal(
+      history.recordsOut.every((rate: number) => rate === 0),
+      true,
+      "the dashboard's reads were counted as consumed records",
+    );
     equal(page.complaints.join("\n"), "");
   },
 };
@@ -284,14 +288,14 @@ async function checkReadOnly(chromium: string, axe: string): Promise<void> {
   const opened = await open(chromium, axe, broker.http);
   try {
     const { page } = opened;
-    await shows(page, "This broker asks who you are.");
+    await shows(page, "This broker requires authentication.");
     await inspect(opened, "sign-in");
     await fill(page, "token", "wrong");
     await click(page, "Sign in");
-    await shows(page, "The broker does not take this token.");
+    await shows(page, "The broker rejected this token.");
     await fill(page, "token", token);
     await click(page, "Sign in");
-    await shows(page, "Write a record");
+    await shows(page, "Produce a record");
     for (let first = 0; first < MANY_TOPICS; first += 100) {
       const puts = Array.from(
         { length: 100 },
@@ -301,7 +305,7 @@ async function checkReadOnly(chromium: string, axe: string): Promise<void> {
     }
     await opened.view("#/topics", "5,000 topics");
     equal(await page.run(`document.querySelectorAll("tbody tr").length`), 100);
-    equal((await page.text()).includes("Create topic"), false, "a dashboard without --dashboard-write offers to write");
+    equal((await page.text()).includes("Create topic"), false, "write actions are shown without --dashboard-write");
     await page.run(`document.querySelector("input[type=search]").focus()`);
     await page.type("tenant-4711");
     await shows(page, "1 topic,");
@@ -323,15 +327,15 @@ async function checkCluster(chromium: string, axe: string): Promise<void> {
     const { id } = await (await fetch(`${first!.http}/v1/node`)).json();
     await first!.kill();
     await view("#/topics/orders", "user-");
-    await view("#/topics/orders/partitions", `Behind: node ${id}`);
+    await view("#/topics/orders/partitions", `Out of sync: node ${id}`);
     await inspect(opened, "cluster-partitions");
-    await view("#/topics", "Lacks replicas");
-    for (const text of [`Node ${id} is down`, "4 partitions with too few replicas", "billing"]) await view("#/", text);
+    await view("#/topics", "Under-replicated");
+    for (const text of [`Node ${id} is down`, "4 under-replicated partitions", "billing"]) await view("#/", text);
     await inspect(opened, "cluster-overview");
-    for (const text of ["Down", "Up, controller", "(this one)"]) await view("#/nodes", text);
+    for (const text of ["Down", "Up, controller", "(this node)"]) await view("#/nodes", text);
     await inspect(opened, "cluster-nodes");
     await second!.kill();
-    for (const text of ["1 of 3", "There is no controller", "orders: 3 partitions offline"]) await view("#/", text);
+    for (const text of ["1 of 3", "No active controller", "orders: 3 partitions offline"]) await view("#/", text);
   } finally {
     await page.close();
   }
@@ -347,9 +351,12 @@ async function run(): Promise<void> {
     await opened.page.close();
     await broker.stop();
   }
-  const last = "it asks for a token, offers nothing that writes, and finds one topic of 5,000";
+  const last = "read-only dashboard requires a token, hides write actions and filters 5,000 topics";
   await check(last, () => checkReadOnly(chromium, axe));
-  await check("a cluster shows its nodes and replicas while one is lost, then two", () => checkCluster(chromium, axe));
+  await check(
+    "cluster views show node and replica state after one and then two node failures",
+    () => checkCluster(chromium, axe),
+  );
 }
 
 await runChecks(run);
