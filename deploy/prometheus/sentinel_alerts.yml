@@ -71,7 +71,7 @@ groups:
           summary: "{{ $labels.instance }} has more work than one processor does"
           description: "Every request waits for {{ $value | humanizeDuration }}. Larger batches cost less than many small ones."
       - alert: SentinelDamage
-        expr: sentinel_partitions_damaged > 0 or sentinel_scrub_damaged_places > 0
+        expr: sentinel_partitions_corrupt > 0 or sentinel_scrub_corrupt_ranges > 0
         labels: { severity: warning }
         annotations:
           summary: "The scrub has found damage on the disk of {{ $labels.instance }}"

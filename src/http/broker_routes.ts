@@ -88,9 +88,9 @@ export async function getMetrics(app: HttpAppContext, exchange: Exchange): Promi
   const extra: MetricsExtra = {
     nowMonotonicMs: clock.monotonicMs(),
     activeConnections: app.activeConnections?.() ?? 0,
-    httpRequestsInWork: admission.requestsInFlight,
-    httpWaits: admission.waits,
-    httpAnswerBytes: memory.heldBytes,
+    httpRequestsInFlight: admission.requestsInFlight,
+    httpLongPolls: admission.waits,
+    httpResponseBufferBytes: memory.heldBytes,
     ...(collectors.has("groups") ? { groupLags: await readGroupLags(broker) } : {}),
     ...(node === undefined || !collectors.has("node") ? {} : { node: await nodeMetrics(broker, node) }),
   };

@@ -1,6 +1,6 @@
 /**
- * A disk that notes how long the writes and syncs of logs take, the two steps of a produce that the hardware decides, and
- * tells how they end.
+ * A disk wrapper that measures the latency of log writes and fsyncs, the two produce stages that depend on the
+ * hardware, and reports whether each one succeeded.
  */
 import { LatencyHistogram } from "../partitions/counters.ts";
 import type { Clock } from "../platform/clock.ts";
@@ -11,21 +11,24 @@ export class DiskLatencies {
   readonly sync = new LatencyHistogram();
 }
 
-/** Is told how each write and sync of a log has ended, and of each log that cannot be opened for writing. */
+/** Notified of the outcome of each log write and fsync, and of each failure to open a log file for writing. */
 export interface DiskOutcomes {
   onSuccess(): void;
   onFailure(thrown: unknown): void;
 }
 
-/** Segments and the tree's write-ahead logs; indexes and checkpoints delay no request. */
-const LOG_ENDING = ".log";
+/**
+ * Matches segments and LSM write-ahead logs. Indexes and checkpoints are not measured because no request waits for
+ * them.
+ */
+const LOG_SUFFIX = ".log";
 
-export function instrumentDisk(disk: Disk, clock: Clock, times: DiskLatencies, outcomes: DiskOutcomes): Disk {
+export function instrumentDisk(disk: Disk, clock: Clock, latencies: DiskLatencies, outcomes: DiskOutcomes): Disk {
   return {
     open: async (path, mode) => {
-      if (!path.endsWith(LOG_ENDING)) return await disk.open(path, mode);
+      if (!path.endsWith(LOG_SUFFIX)) return await disk.open(path, mode);
       try {
-        return measuredFile(await disk.open(path, mode), clock, times, outcomes);
+        return instrumentFile(await disk.open(path, mode), clock, latencies, outcomes);
       } catch (thrown) {
         if (mode !== "read") outcomes.onFailure(thrown);
         throw thrown;
@@ -42,11 +45,11 @@ export function instrumentDisk(disk: Disk, clock: Clock, times: DiskLatencies, o
   };
 }
 
-function measuredFile(file: DiskFile, clock: Clock, times: DiskLatencies, outcomes: DiskOutcomes): DiskFile {
-  const measure = async (latency: LatencyHistogram, work: Promise<void>): Promise<void> => {
+function instrumentFile(file: DiskFile, clock: Clock, latencies: DiskLatencies, outcomes: DiskOutcomes): DiskFile {
+  const measure = async (latency: LatencyHistogram, operation: Promise<void>): Promise<void> => {
     const startedMs = clock.monotonicMs();
     try {
-      await work;
+      await operation;
     } catch (thrown) {
       outcomes.onFailure(thrown);
       throw thrown;
@@ -56,8 +59,8 @@ function measuredFile(file: DiskFile, clock: Clock, times: DiskLatencies, outcom
   };
   return {
     readAt: (position, into) => file.readAt(position, into),
-    writeAt: (position, slices) => measure(times.write, file.writeAt(position, slices)),
-    sync: () => measure(times.sync, file.sync()),
+    writeAt: (position, slices) => measure(latencies.write, file.writeAt(position, slices)),
+    sync: () => measure(latencies.sync, file.sync()),
     truncate: (sizeBytes) => file.truncate(sizeBytes),
     sizeBytes: () => file.sizeBytes(),
     close: () => file.close(),

@@ -1,4 +1,6 @@
-/** What this node did in the last hour, in steps of two seconds: what a dashboard draws when it is opened. */
+/**
+ * The last hour of this node's throughput and latency, sampled every two seconds. The dashboard loads it when it opens.
+ */
 import { LIMITS } from "../base/limits.ts";
 import type { TimestampMs } from "../base/ids.ts";
 import type { NodeStats } from "../broker/operations/cluster.ts";
@@ -7,7 +9,7 @@ import type { BrokerCounters } from "../partitions/types.ts";
 import type { Cancel, Clock } from "../platform/clock.ts";
 import type { EventLoopDelay } from "./event_loop_delay.ts";
 
-/** One step. Rates are per second. */
+/** One sample. Rates are per second. */
 export interface HistoryStep {
   readonly timeMs: TimestampMs;
   readonly recordsIn: number;
@@ -15,9 +17,9 @@ export interface HistoryStep {
   readonly bytesIn: number;
   readonly bytesOut: number;
   readonly errors: number;
-  /** Of a hundred produce requests, 99 were answered within this time; null: there were none. */
+  /** The 99th percentile of produce latency, or null if there were no produce requests. */
   readonly produceMs: number | null;
-  /** The longest time for which the event loop was held up. */
+  /** The maximum event loop delay. */
   readonly delayMs: number;
 }
 
@@ -27,18 +29,18 @@ export interface NodeHistoryOptions {
   readonly eventLoop: EventLoopDelay;
 }
 
-type Counted = keyof Pick<
+type CounterName = keyof Pick<
   BrokerCounters,
   "recordsProduced" | "recordsConsumed" | "bytesProduced" | "bytesConsumed" | "errors"
 >;
 
-/** Steps whose delays are looked at together: ten seconds. */
+/** The number of samples that `recentDelayMs` covers: ten seconds. */
 const RECENT_STEPS = 5;
 
 export class NodeHistory {
   readonly #options: NodeHistoryOptions;
   readonly #steps: HistoryStep[] = [];
-  #last: Readonly<Record<Counted, number>>;
+  #last: Readonly<Record<CounterName, number>>;
   #lastCounts: readonly number[];
   #lastMs: number;
 
@@ -49,31 +51,31 @@ export class NodeHistory {
     this.#lastMs = options.clock.monotonicMs();
   }
 
-  /** Notes a step every `nodeHistoryStepMs`, until it is cancelled. */
+  /** Records a sample every `nodeHistoryStepMs` until cancelled. */
   start(): Cancel {
     let cancel = this.#options.clock.after(LIMITS.nodeHistoryStepMs, () => {
-      this.#note();
+      this.#recordSample();
       cancel = this.start();
     });
     return () => cancel();
   }
 
-  /** The steps after a time, the oldest first. */
+  /** Returns the samples taken after `timeMs`, oldest first. */
   since(timeMs: TimestampMs): readonly HistoryStep[] {
     return this.#steps.filter((step) => step.timeMs > timeMs);
   }
 
-  /** The longest time for which the event loop was held up in the last ten seconds. */
+  /** The maximum event loop delay in the last ten seconds. */
   get recentDelayMs(): number {
     return this.#steps.slice(-RECENT_STEPS).reduce((longest, { delayMs }) => Math.max(longest, delayMs), 0);
   }
 
-  #note(): void {
+  #recordSample(): void {
     const { clock, broker: { counters, produceLatency }, eventLoop } = this.#options;
     const nowMs = clock.monotonicMs();
     const seconds = Math.max(0.001, (nowMs - this.#lastMs) / 1_000);
-    const rate = (name: Counted): number => Math.round(10 * (counters[name] - this.#last[name]) / seconds) / 10;
-    const fresh = produceLatency.counts.map((count, bucket) => count - this.#lastCounts[bucket]!);
+    const rate = (name: CounterName): number => Math.round(10 * (counters[name] - this.#last[name]) / seconds) / 10;
+    const newCounts = produceLatency.counts.map((count, bucket) => count - this.#lastCounts[bucket]!);
     this.#steps.push({
       timeMs: clock.nowMs(),
       recordsIn: rate("recordsProduced"),
@@ -81,8 +83,8 @@ export class NodeHistory {
       bytesIn: rate("bytesProduced"),
       bytesOut: rate("bytesConsumed"),
       errors: rate("errors"),
-      produceMs: quantileMs(fresh, produceLatency.boundsMs, 0.99),
-      delayMs: eventLoop.takeLongestMs(),
+      produceMs: quantileMs(newCounts, produceLatency.boundsMs, 0.99),
+      delayMs: eventLoop.readAndResetMaxMs(),
     });
     if (this.#steps.length > LIMITS.nodeHistoryStepsMax) this.#steps.shift();
     this.#last = { ...counters };
@@ -92,22 +94,24 @@ export class NodeHistory {
 }
 
 /**
- * The time below which a share of the samples lies, between the bounds of its bucket as Prometheus' `histogram_quantile`
- * places it; above the last bound it is that bound. Null without samples.
+ * Estimates a quantile by interpolating within its bucket, like Prometheus' `histogram_quantile`. Returns the highest
+ * bucket bound if the quantile is above it, and null if there are no samples.
  */
 export function quantileMs(
   counts: LatencyHistogram["counts"],
   boundsMs: LatencyHistogram["boundsMs"],
-  share: number,
+  quantile: number,
 ): number | null {
   const total = counts.reduce((sum, count) => sum + count, 0);
   if (total === 0) return null;
-  let left = share * total;
+  let remaining = quantile * total;
   for (const [bucket, boundMs] of boundsMs.entries()) {
     const count = counts[bucket]!;
-    const belowMs = boundsMs[bucket - 1] ?? 0;
-    if (left <= count && count > 0) return Math.round(1_000 * (belowMs + (boundMs - belowMs) * left / count)) / 1_000;
-    left -= count;
+    const lowerBoundMs = boundsMs[bucket - 1] ?? 0;
+    if (remaining <= count && count > 0) {
+      return Math.round(1_000 * (lowerBoundMs + (boundMs - lowerBoundMs) * remaining / count)) / 1_000;
+    }
+    remaining -= count;
   }
   return boundsMs.at(-1)!;
 }

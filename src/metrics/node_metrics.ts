@@ -1,4 +1,4 @@
-/** Metrics of the process and of what lies under it. Their number does not depend on what is stored. */
+/** Process, disk and LSM store metrics. The number of series does not depend on the stored data. */
 import type { NodeStats } from "../broker/operations/cluster.ts";
 import type { LatencyHistogram, ProduceStageLatencies } from "../partitions/counters.ts";
 import type { RequestLatencies } from "./request_latencies.ts";
@@ -18,26 +18,36 @@ export interface NodeMetrics {
   readonly disk?: LogDirectoryDescription;
 }
 
-export function nodeFamilies(node: NodeMetrics, stepTimes: ProduceStageLatencies): string {
+export function nodeFamilies(node: NodeMetrics, stageLatencies: ProduceStageLatencies): string {
   const { version, runtime, startedAtMs, eventLoopDelay, requestTimes, diskTimes, usage, disk } = node;
-  return gauges("sentinel_build_info", "Version of the program and of what runs it", [[{ version, runtime }, 1]]) +
+  return gauges("sentinel_build_info", "Sentinel version and JavaScript runtime, as labels. The value is always 1", [[{
+    version,
+    runtime,
+  }, 1]]) +
     histograms(
       "sentinel_request_duration_seconds",
-      "Time from a request to its answer, with the waits that its caller asked for",
-      requestTimes.all().map(({ face, request, latency }) => [{ face, request }, latency]),
+      "Request latency by protocol and request type, including long-poll wait time",
+      requestTimes.all().map(({ protocol, request, latency }) => [{ protocol, request }, latency]),
     ) +
-    histograms("sentinel_produce_step_duration_seconds", "Time of one step on the way to the disk", [
-      [{ step: "queue" }, stepTimes.queue],
-      [{ step: "write" }, diskTimes.write],
-      [{ step: "sync" }, diskTimes.sync],
-      [{ step: "replicate" }, stepTimes.replicate],
-    ]) +
-    histograms("sentinel_event_loop_delay_seconds", "How late timers run", [[{}, eventLoopDelay]]) +
+    histograms(
+      "sentinel_produce_step_duration_seconds",
+      "Latency of each produce stage: queue, write, sync (fsync) and replicate",
+      [
+        [{ step: "queue" }, stageLatencies.queue],
+        [{ step: "write" }, diskTimes.write],
+        [{ step: "sync" }, diskTimes.sync],
+        [{ step: "replicate" }, stageLatencies.replicate],
+      ],
+    ) +
+    histograms("sentinel_event_loop_delay_seconds", "Event loop delay, measured as the lateness of a periodic timer", [[
+      {},
+      eventLoopDelay,
+    ]]) +
     processFamilies(startedAtMs, usage) +
     diskFamilies(disk);
 }
 
-/** Under the names that Prometheus' own clients use. */
+/** The `process_*` metrics use the names and help texts of the official Prometheus client libraries. */
 function processFamilies(startedAtMs: number, usage: ProcessUsage | undefined): string {
   const started = family(
     "process_start_time_seconds",
@@ -55,39 +65,45 @@ function processFamilies(startedAtMs: number, usage: ProcessUsage | undefined): 
       cpuSeconds.toFixed(3),
     ) +
     gauge("process_resident_memory_bytes", "Resident memory size in bytes.", residentBytes) +
-    gauge("sentinel_heap_bytes", "Memory of JavaScript objects", heapBytes);
+    gauge("sentinel_heap_bytes", "JavaScript heap memory in use", heapBytes);
 }
 
 function diskFamilies(disk: LogDirectoryDescription | undefined): string {
   const { totalBytes = null, usableBytes = null } = disk ?? {};
-  return (totalBytes === null ? "" : gauge("sentinel_disk_size_bytes", "Size of the data's file system", totalBytes)) +
+  return (totalBytes === null
+    ? ""
+    : gauge("sentinel_disk_size_bytes", "Total size of the file system that holds the data directory", totalBytes)) +
     (usableBytes === null
       ? ""
-      : gauge("sentinel_disk_free_bytes", "Bytes of the disk that this process may still use", usableBytes));
+      : gauge("sentinel_disk_free_bytes", "Disk space available to the broker in the data directory", usableBytes));
 }
 
-/** Of the node's tree; nothing where there is none. */
+/** Returns an empty string if the node has no LSM store. */
 export function lsmFamilies(stats: NodeStats["lsm"]): string {
   if (stats === null) return "";
   const levels = stats.levels.map((level, index) => [{ level: index }, level] as const);
-  return gauge("sentinel_tree_memtable_bytes", "Accounted bytes of the tree's newest memtable", stats.memtableBytes) +
-    gauge("sentinel_tree_memtables_waiting", "Memtables that wait to be written", stats.immutableMemtables) +
+  return gauge("sentinel_lsm_memtable_bytes", "Estimated size of the active LSM memtable", stats.memtableBytes) +
+    gauge("sentinel_lsm_memtables_waiting", "Immutable LSM memtables waiting to be flushed", stats.immutableMemtables) +
     gauges(
-      "sentinel_tree_tables",
-      "Tables of a level of the tree",
+      "sentinel_lsm_tables",
+      "Number of SSTables per LSM level",
       levels.map(([labels, { tables }]) => [labels, tables]),
     ) +
     gauges(
-      "sentinel_tree_bytes",
-      "Bytes of a level of the tree",
+      "sentinel_lsm_bytes",
+      "Total size of the SSTables per LSM level",
       levels.map(([labels, { bytes }]) => [labels, bytes]),
     ) +
-    gauge("sentinel_tree_block_cache_bytes", "Blocks of tables in memory", stats.blockCacheBytes) +
-    counter("sentinel_tree_block_cache_hits_total", "Blocks that were in memory", stats.blockCacheHits) +
-    counter("sentinel_tree_block_cache_misses_total", "Blocks that were not", stats.blockCacheMisses) +
+    gauge(
+      "sentinel_lsm_block_cache_bytes",
+      "Size of the SSTable blocks in the LSM block cache",
+      stats.blockCacheBytes,
+    ) +
+    counter("sentinel_lsm_block_cache_hits_total", "LSM block cache hits", stats.blockCacheHits) +
+    counter("sentinel_lsm_block_cache_misses_total", "LSM block cache misses", stats.blockCacheMisses) +
     counter(
-      "sentinel_tree_filter_rejections_total",
-      "Tables that a filter kept from being read",
+      "sentinel_lsm_filter_rejections_total",
+      "SSTable reads avoided by a Bloom filter",
       stats.filterRejections,
     );
 }

@@ -1,11 +1,14 @@
-/** Metrics that grow with what is stored: of partitions, of groups, of indexes of keys. */
+/** Metrics whose number of series grows with the stored data: partitions, consumer groups and key indexes. */
 import { LIMITS } from "../base/limits.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
 import type { GroupLag } from "../coordinator/group/groups_api.ts";
 import { withLeaderEndOffsets } from "../coordinator/group/lag.ts";
 import { gauge, gauges, type Labels } from "./prometheus_format.ts";
 
-/** Series of partitions that one answer shows, for each family: a scrape of more is slower than its interval. */
+/**
+ * The maximum number of partitions per metric family in one response. A larger scrape would outlast the scrape
+ * interval.
+ */
 export const METRICS_PARTITIONS_MAX = 10_000;
 
 type Row = readonly [Labels, number];
@@ -14,65 +17,83 @@ export function partitionFamilies(broker: BrokerApi): string {
   const start: Row[] = [];
   const end: Row[] = [];
   const size: Row[] = [];
-  const sums = { partitions: 0, offline: 0, damaged: 0, bytes: 0, left: 0 };
+  const sums = { partitions: 0, offline: 0, corrupt: 0, bytes: 0, omitted: 0 };
   const own = broker.describeCluster().nodes[0]?.id ?? -1;
   for (const topic of broker.topicNames()) {
-    const placed = broker.describeTopic(topic)!.partitions;
-    const partitions = broker.ownPartitions(topic).filter(({ partition }) => placed[partition]!.replicas.includes(own));
-    const isShown = start.length + partitions.length <= METRICS_PARTITIONS_MAX;
-    if (!isShown) sums.left += partitions.length;
+    const assignments = broker.describeTopic(topic)!.partitions;
+    const partitions = broker.ownPartitions(topic).filter(({ partition }) =>
+      assignments[partition]!.replicas.includes(own)
+    );
+    const isIncluded = start.length + partitions.length <= METRICS_PARTITIONS_MAX;
+    if (!isIncluded) sums.omitted += partitions.length;
     for (const { partition, start: first, highWatermark, bytes, offline, damaged } of partitions) {
       sums.partitions += 1;
       sums.bytes += bytes;
       if (offline !== undefined) sums.offline += 1;
-      if (damaged !== undefined) sums.damaged += 1;
-      if (!isShown) continue;
+      if (damaged !== undefined) sums.corrupt += 1;
+      if (!isIncluded) continue;
       const labels = { topic, partition };
       start.push([labels, first]);
       end.push([labels, highWatermark]);
       size.push([labels, bytes]);
     }
   }
-  return gauge("sentinel_partitions", "Partitions of this node", sums.partitions) +
-    gauge("sentinel_partitions_offline", "Partitions that cannot be used: damaged or failed storage", sums.offline) +
-    gauge("sentinel_partitions_damaged", "Partitions in which the scrub has found damage", sums.damaged) +
-    gauge("sentinel_logs_size_bytes", "Bytes of the logs of all partitions", sums.bytes) +
-    gauges("sentinel_partition_log_start_offset", "First offset of the partition", start) +
+  return gauge("sentinel_partitions", "Partition replicas on this node, excluding internal topics", sums.partitions) +
+    gauge(
+      "sentinel_partitions_offline",
+      "Partition replicas on this node that are offline because of corruption or a storage failure",
+      sums.offline,
+    ) +
+    gauge(
+      "sentinel_partitions_corrupt",
+      "Partition replicas on this node in which the scrubber found corruption",
+      sums.corrupt,
+    ) +
+    gauge(
+      "sentinel_logs_size_bytes",
+      "Total log size of the partition replicas on this node, excluding internal topics",
+      sums.bytes,
+    ) +
+    gauges("sentinel_partition_log_start_offset", "Log start offset of the partition", start) +
     gauges(
       "sentinel_partition_high_watermark",
-      "Offset after the last committed record of the partition",
+      "High watermark of the partition: the offset after the last committed record",
       end,
     ) +
-    gauges("sentinel_partition_size_bytes", "Bytes of the partition's log", size) +
-    gauge("sentinel_partitions_not_shown", "Partitions left out of this answer", sums.left);
+    gauges("sentinel_partition_size_bytes", "Log size of the partition", size) +
+    gauge(
+      "sentinel_partitions_omitted",
+      "Partitions omitted from the per-partition metrics by the series limit",
+      sums.omitted,
+    );
 }
 
-/** How far groups are behind, as it was looked up for one answer. */
+/** Consumer group lag, collected for one scrape. */
 export interface GroupLags {
   readonly rows: readonly GroupLag[];
-  /** Of each row, in milliseconds; null: not known. */
+  /** The time lag of each row in milliseconds, or null if unknown. */
   readonly lagsMs: readonly (number | null)[];
-  /** Rows that are left out. */
-  readonly left: number;
+  /** The number of rows omitted because of `metricsLagSeriesMax`. */
+  readonly omitted: number;
 }
 
-/** The first ones: the same are left out each time, and cost nothing. */
+/** Reads only the first `metricsLagSeriesMax` rows, so every scrape omits the same rows and does no work for them. */
 export async function readGroupLags(broker: BrokerApi): Promise<GroupLags> {
   const { groups } = broker;
   const own: GroupLag[] = [];
-  let left = 0;
+  let omitted = 0;
   for (const lag of groups.ownLags()) {
     if (own.length === LIMITS.metricsLagSeriesMax) {
-      left = groups.ownPositions - own.length;
+      omitted = groups.ownPositions - own.length;
       break;
     }
     own.push(lag);
   }
   const rows = await withLeaderEndOffsets(broker, own);
-  return { rows, lagsMs: await groups.lagsMs(rows), left };
+  return { rows, lagsMs: await groups.lagsMs(rows), omitted };
 }
 
-export function groupFamilies({ rows, lagsMs, left }: GroupLags): string {
+export function groupFamilies({ rows, lagsMs, omitted }: GroupLags): string {
   if (rows.length === 0) return "";
   const labelled = rows.map((lag, at) => ({
     labels: { group: lag.groupId, topic: lag.topic, partition: lag.partition },
@@ -82,26 +103,34 @@ export function groupFamilies({ rows, lagsMs, left }: GroupLags): string {
   const seconds = labelled.flatMap(({ labels, lagMs }): Row[] => lagMs === null ? [] : [[labels, lagMs / 1_000]]);
   return gauges(
     "sentinel_group_committed_offset",
-    "Offset that the group has committed",
+    "Committed offset of the consumer group",
     labelled.map(({ labels, lag }) => [labels, lag.offset]),
   ) +
     gauges(
       "sentinel_group_lag",
-      "Records between the group's committed offset and the high watermark",
+      "Consumer lag in records: the high watermark minus the committed offset",
       labelled.map(({ labels, lag }) => [labels, lag.lag]),
     ) +
-    gauges("sentinel_group_lag_seconds", "Age of the first record that the group has not committed", seconds) +
+    gauges("sentinel_group_lag_seconds", "Consumer lag in seconds: the age of the oldest uncommitted record", seconds) +
     gauges(
       "sentinel_group_advanced_timestamp_seconds",
-      "When the group's committed offset last changed",
+      "Unix time at which the group's committed offset last changed",
       labelled.map(({ labels, lag }) => [labels, lag.advancedMs / 1_000]),
     ) +
-    gauge("sentinel_group_lags_not_shown", "Group lags left out of this answer", left) +
-    gauges("sentinel_partition_lag", "Lag per partition", furthestBehind(rows));
+    gauge(
+      "sentinel_group_lags_omitted",
+      "Committed offsets omitted from the group metrics by the series limit",
+      omitted,
+    ) +
+    gauges(
+      "sentinel_partition_lag",
+      "Highest lag of any consumer group, in records, per topic:partition",
+      maxLagByPartition(rows),
+    );
 }
 
-/** The group that is furthest behind decides; the label has topic and partition in one. */
-function furthestBehind(rows: readonly GroupLag[]): Row[] {
+/** Returns the highest lag of any group for each partition. The label combines both names, as `topic:partition`. */
+function maxLagByPartition(rows: readonly GroupLag[]): Row[] {
   const lags = new Map<string, number>();
   for (const { topic, partition, lag } of rows) {
     const name = `${topic}:${partition}`;
@@ -110,17 +139,22 @@ function furthestBehind(rows: readonly GroupLag[]): Row[] {
   return [...lags].map(([partition, lag]) => [{ partition }, lag]);
 }
 
-/** How far each index of keys is behind. Sorted, so that the same ones are left out each time. */
+/** The lag of each key index. The rows are sorted, so every scrape omits the same ones. */
 export function keyIndexFamilies({ keys }: BrokerApi): string {
   const rows = keys.progress();
-  const shown = rows.slice(0, LIMITS.metricsLagSeriesMax);
-  if (shown.length === 0) return "";
+  const included = rows.slice(0, LIMITS.metricsLagSeriesMax);
+  if (included.length === 0) return "";
   return gauges(
     "sentinel_key_index_lag",
-    "Offsets between the index of the partition's keys and its high watermark",
-    shown.map(({ topic, partition, appliedOffset, highWatermark }) => [
+    "Key index lag: the high watermark minus the offset up to which the partition is indexed",
+    included.map(({ topic, partition, appliedOffset, highWatermark }) => [
       { topic, partition },
       Math.max(0, highWatermark - Math.max(0, appliedOffset)),
     ]),
-  ) + gauge("sentinel_key_index_lags_not_shown", "Index lags left out of this answer", rows.length - shown.length);
+  ) +
+    gauge(
+      "sentinel_key_index_lags_omitted",
+      "Key indexes omitted from sentinel_key_index_lag by the series limit",
+      rows.length - included.length,
+    );
 }

@@ -1,4 +1,4 @@
-/** Metrics of a cluster as this node sees it. A broker that stands alone is a cluster of one. */
+/** Cluster metrics from this node's point of view. A standalone broker reports a cluster of one node. */
 import type { NodeId } from "../base/ids.ts";
 import type { BrokerApi } from "../broker/broker_api.ts";
 import { inSync } from "../partitions/describe_topic.ts";
@@ -6,42 +6,61 @@ import type { ClusterDescription } from "../partitions/types.ts";
 import { gauge, gauges } from "./prometheus_format.ts";
 
 export function clusterFamilies({ nodes, down, controller, controllerEpoch }: ClusterDescription): string {
-  return gauge("sentinel_nodes_up", "Nodes that this one reaches, and itself", nodes.length) +
-    gauge("sentinel_nodes_down", "Nodes that it does not reach", down.length) +
-    gauge("sentinel_raft_controller", "1 while this node leads the metadata log", Number(controller === nodes[0]?.id)) +
-    gauge("sentinel_raft_controller_epoch", "Rises with each election of a controller", controllerEpoch);
+  return gauge("sentinel_nodes_up", "Nodes that are reachable from this node, including itself", nodes.length) +
+    gauge("sentinel_nodes_down", "Nodes that are unreachable from this node", down.length) +
+    gauge(
+      "sentinel_raft_controller",
+      "1 if this node is the controller (the leader of the metadata log), otherwise 0",
+      Number(controller === nodes[0]?.id),
+    ) +
+    gauge(
+      "sentinel_raft_controller_epoch",
+      "Controller epoch. Increases with each controller election",
+      controllerEpoch,
+    );
 }
 
-/** Of all partitions, those of groups and of idempotency keys too. What only a leader knows counts on its node alone. */
+/**
+ * Covers all partitions, including those of internal topics. Replication state is known only to a partition's leader,
+ * so only that node reports it.
+ */
 export function raftFamilies(broker: BrokerApi): string {
-  const own = broker.describeCluster().nodes[0]?.id;
-  const sums = { led: 0, leaderless: 0, underReplicated: 0, uncommitted: 0, epochs: 0 };
+  const nodeId = broker.describeCluster().nodes[0]?.id;
+  const sums = { leader: 0, leaderless: 0, underReplicated: 0, uncommitted: 0, epochs: 0 };
   const lags = new Map<NodeId, number>();
   for (const topic of broker.topicNames({ withInternal: true })) {
     const states = broker.ownPartitions(topic);
     for (const { partition, leader, epoch, replicas, isr } of broker.describeTopic(topic)!.partitions) {
       sums.epochs += epoch;
       if (leader === null) sums.leaderless += 1;
-      if (leader !== own) continue;
+      if (leader !== nodeId) continue;
       const { end, highWatermark, followers = [] } = states[partition]!;
-      sums.led += 1;
+      sums.leader += 1;
       sums.uncommitted += end - highWatermark;
       if (inSync(isr, followers).length < replicas.length) sums.underReplicated += 1;
       for (const { node, lag } of followers) lags.set(node, (lags.get(node) ?? 0) + lag);
     }
   }
-  return gauge("sentinel_raft_led_partitions", "Partitions that this node leads", sums.led) +
-    gauge("sentinel_raft_leaderless_partitions", "Partitions of which it knows no leader", sums.leaderless) +
+  return gauge("sentinel_raft_leader_partitions", "Partitions for which this node is the leader", sums.leader) +
+    gauge("sentinel_raft_leaderless_partitions", "Partitions for which this node knows no leader", sums.leaderless) +
     gauge(
       "sentinel_raft_under_replicated_partitions",
-      "Led partitions with a replica that is down or does not keep up",
+      "Partitions led by this node that have a replica that is down or out of sync",
       sums.underReplicated,
     ) +
-    gauge("sentinel_raft_uncommitted_records", "Records of led partitions that no majority has yet", sums.uncommitted) +
-    gauge("sentinel_raft_epochs", "Leader epochs of all partitions together: rises with each election", sums.epochs) +
+    gauge(
+      "sentinel_raft_uncommitted_records",
+      "Records not yet replicated to a quorum, in partitions led by this node",
+      sums.uncommitted,
+    ) +
+    gauge(
+      "sentinel_raft_epochs",
+      "Sum of the leader epochs of all partitions. Increases with each election",
+      sums.epochs,
+    ) +
     gauges(
       "sentinel_raft_follower_lag",
-      "Committed records of led partitions that another node lacks",
+      "Committed records that a follower has not yet replicated, summed over the partitions led by this node",
       [...lags].sort(([left], [right]) => left - right).map(([follower, lag]) => [{ follower }, lag]),
     );
 }

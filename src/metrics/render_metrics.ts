@@ -1,8 +1,8 @@
 /**
- * What the broker counts, in Prometheus' text format. Parts count for themselves; this only reads. Names, help texts and
- * the number formats of the first families are the seed's: dashboards know them.
+ * Renders the broker's metrics in the Prometheus text format. Each component maintains its own counters, and this
+ * module only reads them. Dashboards depend on the metric names and number formats.
  *
- * Metrics whose cost grows with the stored data are computed only when they are asked for (`collect`).
+ * Metrics whose cost grows with the stored data are computed only if the `collect` query parameter selects them.
  */
 import type { BrokerApi } from "../broker/broker_api.ts";
 import type { LatencyHistogram } from "../partitions/counters.ts";
@@ -12,18 +12,18 @@ import { lsmFamilies, nodeFamilies, type NodeMetrics } from "./node_metrics.ts";
 import { groupFamilies, type GroupLags, keyIndexFamilies, partitionFamilies } from "./partition_metrics.ts";
 import { clusterFamilies, raftFamilies } from "./raft_metrics.ts";
 
-/** Parts of the metrics. `node`: those whose number is fixed. */
+/** The groups of metrics that a scrape can select. `node` contains those with a fixed number of series. */
 export const COLLECTORS = ["node", "raft", "partitions", "groups", "keys"] as const;
 export type Collector = typeof COLLECTORS[number];
 
-/** What is counted outside of the broker. */
+/** Values that are tracked outside the broker core. */
 export interface MetricsExtra {
   readonly nowMonotonicMs: number;
-  /** Connections that are open now, on all listeners. */
+  /** Currently open connections on all listeners. */
   readonly activeConnections: number;
-  readonly httpRequestsInWork?: number;
-  readonly httpWaits?: number;
-  readonly httpAnswerBytes?: number;
+  readonly httpRequestsInFlight?: number;
+  readonly httpLongPolls?: number;
+  readonly httpResponseBufferBytes?: number;
   readonly node?: NodeMetrics;
   readonly groupLags?: GroupLags;
 }
@@ -43,108 +43,152 @@ export function renderMetrics(
 function brokerFamilies(broker: BrokerApi, extra: MetricsExtra): string {
   const { counters, produceLatency, fetchLatency, produceStages, startedMonotonicMs, lsm } = broker.nodeStats();
   const uptimeSeconds = Math.max(0, extra.nowMonotonicMs - startedMonotonicMs) / 1_000;
-  return family("sentinel_uptime_seconds", "gauge", "Time since server started", uptimeSeconds.toFixed(2)) +
-    counter("sentinel_messages_produced_total", "Total messages produced", counters.recordsProduced) +
-    counter("sentinel_messages_consumed_total", "Total messages consumed", counters.recordsConsumed) +
-    counter("sentinel_bytes_produced_total", "Total bytes produced", counters.bytesProduced) +
-    counter("sentinel_bytes_consumed_total", "Total bytes consumed", counters.bytesConsumed) +
-    counter("sentinel_errors_total", "Total errors", counters.errors) +
-    gauge("sentinel_active_connections", "Current active connections", extra.activeConnections) +
-    averageLatency("sentinel_produce_latency_ms", "Average produce latency", produceLatency) +
-    averageLatency("sentinel_consume_latency_ms", "Average consume latency", fetchLatency) +
-    histograms("sentinel_produce_duration_seconds", "Time from a produce request to its acknowledgement", [
+  return family("sentinel_uptime_seconds", "gauge", "Time since the broker started", uptimeSeconds.toFixed(2)) +
+    counter(
+      "sentinel_messages_produced_total",
+      "Records produced to this node, excluding duplicates",
+      counters.recordsProduced,
+    ) +
+    counter(
+      "sentinel_messages_consumed_total",
+      "Records fetched from this node by consumers",
+      counters.recordsConsumed,
+    ) +
+    counter(
+      "sentinel_bytes_produced_total",
+      "Bytes of record batches produced to this node, excluding duplicates",
+      counters.bytesProduced,
+    ) +
+    counter(
+      "sentinel_bytes_consumed_total",
+      "Bytes of record batches fetched from this node by consumers",
+      counters.bytesConsumed,
+    ) +
+    counter("sentinel_errors_total", "Failed requests and background errors", counters.errors) +
+    gauge("sentinel_active_connections", "Open client connections on all listeners", extra.activeConnections) +
+    averageLatency(
+      "sentinel_produce_latency_ms",
+      "Mean produce latency since startup, in milliseconds",
+      produceLatency,
+    ) +
+    averageLatency("sentinel_consume_latency_ms", "Mean fetch latency since startup, in milliseconds", fetchLatency) +
+    histograms("sentinel_produce_duration_seconds", "Produce latency, from request to acknowledgement", [
       [{}, produceLatency],
     ]) +
-    histograms("sentinel_fetch_duration_seconds", "Time from a fetch request to its answer", [[{}, fetchLatency]]) +
+    histograms("sentinel_fetch_duration_seconds", "Fetch latency, from request to response", [[{}, fetchLatency]]) +
     httpFamilies(extra) + clusterFamilies(broker.describeCluster()) +
     (extra.node === undefined ? "" : nodeFamilies(extra.node, produceStages)) +
-    gauge("sentinel_idempotency_keys", "Idempotency keys that are kept", counters.idempotencyKeys) +
+    gauge("sentinel_idempotency_keys", "Idempotency keys currently retained", counters.idempotencyKeys) +
     counter(
       "sentinel_idempotency_replays_total",
-      "Requests that were answered from an idempotency key",
+      "Retried requests that received the response stored for their idempotency key",
       counters.idempotencyReplays,
     ) +
     compactionFamilies(counters) + scrubFamilies(counters) + bucketFamilies(counters) + keyFamilies(counters) +
     lsmFamilies(lsm);
 }
 
-function httpFamilies({ httpRequestsInWork, httpWaits, httpAnswerBytes }: MetricsExtra): string {
-  const part = (name: string, help: string, value: number | undefined): string =>
+function httpFamilies({ httpRequestsInFlight, httpLongPolls, httpResponseBufferBytes }: MetricsExtra): string {
+  const optionalGauge = (name: string, help: string, value: number | undefined): string =>
     value === undefined ? "" : gauge(name, help, value);
-  return part("sentinel_http_requests_in_work", "HTTP requests in work", httpRequestsInWork) +
-    part("sentinel_http_waits", "HTTP long polls and streams that wait", httpWaits) +
-    part("sentinel_http_answer_bytes", "Answers that HTTP callers have not taken", httpAnswerBytes);
+  return optionalGauge("sentinel_http_requests_in_flight", "HTTP requests in flight", httpRequestsInFlight) +
+    optionalGauge("sentinel_http_long_polls", "HTTP long polls and streams that are waiting for data", httpLongPolls) +
+    optionalGauge(
+      "sentinel_http_response_buffer_bytes",
+      "Memory held by HTTP responses that clients have not yet read",
+      httpResponseBufferBytes,
+    );
 }
 
 function compactionFamilies(counters: BrokerCounters): string {
-  return counter("sentinel_cleaner_passes_total", "Passes of log compaction", counters.compactionPasses) +
-    counter("sentinel_cleaner_read_bytes_total", "Bytes that log compaction read", counters.compactionReadBytes) +
+  return counter("sentinel_cleaner_passes_total", "Log compaction passes", counters.compactionPasses) +
+    counter("sentinel_cleaner_read_bytes_total", "Bytes read by log compaction", counters.compactionReadBytes) +
     counter(
       "sentinel_cleaner_written_bytes_total",
-      "Bytes that log compaction wrote",
+      "Bytes written by log compaction",
       counters.compactionWrittenBytes,
     ) +
     counter(
       "sentinel_cleaner_removed_records_total",
-      "Records that were superseded",
+      "Records removed by log compaction",
       counters.compactionRemovedRecords,
     ) +
     family(
       "sentinel_cleaner_seconds_total",
       "counter",
-      "Time that log compaction took",
+      "Time spent in log compaction",
       (counters.compactionMs / 1_000).toFixed(3),
     ) +
-    counter("sentinel_cleaner_failures_total", "Passes that failed", counters.compactionFailures) +
+    counter("sentinel_cleaner_failures_total", "Failed log compaction passes", counters.compactionFailures) +
     gauge(
       "sentinel_cleaner_failed_partitions",
-      "Compacted partitions that cannot be compacted now",
+      "Partitions that currently cannot be compacted because of an error",
       counters.compactionFailedPartitions,
     );
 }
 
 function bucketFamilies(counters: BrokerCounters): string {
-  return counter("sentinel_bucket_uploaded_bytes_total", "Bytes of segments sent", counters.bucketUploadedBytes) +
-    counter("sentinel_bucket_downloaded_bytes_total", "Bytes of segments fetched", counters.bucketDownloadedBytes) +
-    counter("sentinel_bucket_failures_total", "Work with the bucket that failed", counters.bucketFailures) +
-    gauge("sentinel_bucket_pending_bytes", "Bytes that are not in the bucket yet", counters.bucketPendingBytes) +
+  return counter(
+    "sentinel_bucket_uploaded_bytes_total",
+    "Segment bytes uploaded to the object store",
+    counters.bucketUploadedBytes,
+  ) +
+    counter(
+      "sentinel_bucket_downloaded_bytes_total",
+      "Segment bytes downloaded from the object store",
+      counters.bucketDownloadedBytes,
+    ) +
+    counter("sentinel_bucket_failures_total", "Failed tiered storage operations", counters.bucketFailures) +
+    gauge(
+      "sentinel_bucket_pending_bytes",
+      "Log bytes not yet uploaded to the object store",
+      counters.bucketPendingBytes,
+    ) +
     gauge(
       "sentinel_bucket_saved_timestamp_seconds",
-      "When this node last saved topics and offsets",
+      "Unix time at which this node last saved topic metadata and committed offsets to the object store",
       Math.floor(counters.bucketSavedMs / 1_000),
     );
 }
 
 function scrubFamilies(counters: BrokerCounters): string {
-  return counter("sentinel_scrub_read_bytes_total", "Cold bytes that the scrub read again", counters.scrubReadBytes) +
-    counter("sentinel_scrub_passes_total", "Passes of the scrub over everything cold", counters.scrubPasses) +
-    counter("sentinel_scrub_damage_total", "Places with damage that the scrub found", counters.scrubDamage) +
-    gauge("sentinel_scrub_damaged_places", "Places that are damaged now", counters.scrubDamagedPlaces) +
+  return counter(
+    "sentinel_scrub_read_bytes_total",
+    "Bytes of cold data verified by the scrubber",
+    counters.scrubReadBytes,
+  ) +
+    counter("sentinel_scrub_passes_total", "Completed scrubber passes over all cold data", counters.scrubPasses) +
+    counter("sentinel_scrub_corruptions_total", "Corrupt ranges found by the scrubber", counters.scrubDamage) +
+    gauge(
+      "sentinel_scrub_corrupt_ranges",
+      "Ranges that are currently known to be corrupt",
+      counters.scrubDamagedPlaces,
+    ) +
     gauge(
       "sentinel_scrub_remaining_bytes",
-      "Bytes that the scrub's pass has still to read",
+      "Bytes left to verify in the current scrubber pass",
       counters.scrubRemainingBytes,
     ) +
     family(
       "sentinel_scrub_lag_seconds",
       "gauge",
-      "Time by which the last whole pass is older than its period",
+      "Time by which the age of the last complete scrubber pass exceeds the scrub period",
       (counters.scrubLagMs / 1_000).toFixed(0),
     );
 }
 
-/** Absent before the first sample: an average of nothing is no number. */
+/** Omits the metric until there is a sample, because the mean would be NaN. */
 function averageLatency(name: string, help: string, latency: LatencyHistogram): string {
   return latency.count === 0 ? "" : family(name, "gauge", help, (latency.sumMs / latency.count).toFixed(2));
 }
 
 function keyFamilies(counters: BrokerCounters): string {
-  return counter("sentinel_key_lookups_total", "Lookups by key that were answered", counters.keyLookups) +
-    counter("sentinel_key_lookups_found_total", "Lookups by key that found a record", counters.keyLookupsFound) +
+  return counter("sentinel_key_lookups_total", "Completed key lookups", counters.keyLookups) +
+    counter("sentinel_key_lookups_found_total", "Key lookups that found a record", counters.keyLookupsFound) +
     counter(
       "sentinel_key_index_rebuilds_total",
-      "Indexes of keys that were not their log's and were built anew",
+      "Key indexes that were rebuilt because they did not match their log",
       counters.keyIndexRebuilds,
     ) +
-    counter("sentinel_key_index_failures_total", "Steps of an index that failed", counters.keyIndexFailures);
+    counter("sentinel_key_index_failures_total", "Failed key index updates", counters.keyIndexFailures);
 }

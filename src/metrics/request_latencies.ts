@@ -1,26 +1,26 @@
 import { LatencyHistogram } from "../partitions/counters.ts";
 
-/** The ways into the broker. */
-export type Face = "kafka" | "native" | "http" | "grpc";
+/** The client protocols that the broker serves. */
+export type Protocol = "kafka" | "native" | "http" | "grpc";
 
-export interface RequestTime {
-  readonly face: Face;
+export interface RequestLatency {
+  readonly protocol: Protocol;
   readonly request: string;
   readonly latency: LatencyHistogram;
 }
 
 /**
- * How long requests took from their last byte to their answer, by the face that they came through and by what they asked.
- * Waits that the caller asked for are in it. `request` is a name of our own tables, never a caller's text.
+ * Request latency by protocol and request type, from the last byte of the request to the response, including long-poll
+ * wait time. `request` always comes from the broker's own API tables and never from client input.
  */
 export class RequestLatencies {
-  readonly #byFace = new Map<Face, Map<string, LatencyHistogram>>();
+  readonly #byProtocol = new Map<Protocol, Map<string, LatencyHistogram>>();
 
-  record(face: Face, request: string, durationMs: number): void {
-    let requests = this.#byFace.get(face);
+  record(protocol: Protocol, request: string, durationMs: number): void {
+    let requests = this.#byProtocol.get(protocol);
     if (requests === undefined) {
       requests = new Map();
-      this.#byFace.set(face, requests);
+      this.#byProtocol.set(protocol, requests);
     }
     let latency = requests.get(request);
     if (latency === undefined) {
@@ -30,11 +30,11 @@ export class RequestLatencies {
     latency.record(durationMs);
   }
 
-  /** Of everything that was ever asked, sorted. */
-  all(): readonly RequestTime[] {
-    return [...this.#byFace].flatMap(([face, requests]) =>
-      [...requests].map(([request, latency]) => ({ face, request, latency }))
-    ).sort((left, right) => compare(left.face, right.face) || compare(left.request, right.request));
+  /** Returns a histogram for every request type seen so far, sorted by protocol and name. */
+  all(): readonly RequestLatency[] {
+    return [...this.#byProtocol].flatMap(([protocol, requests]) =>
+      [...requests].map(([request, latency]) => ({ protocol, request, latency }))
+    ).sort((left, right) => compare(left.protocol, right.protocol) || compare(left.request, right.request));
   }
 }
 

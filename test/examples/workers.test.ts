@@ -1,4 +1,7 @@
-/** The functions of `deploy/workers/`, called as a platform calls them. `npm run test:interop -- workerd` runs them in workerd. */
+/**
+ * Verifies the functions in `deploy/workers/` by calling their fetch handlers. `npm run test:interop -- workerd` runs
+ * them in workerd.
+ */
 import assert from "node:assert/strict";
 import { env } from "node:process";
 import { after, test } from "node:test";
@@ -13,7 +16,7 @@ interface Worker {
   fetch(request: Request): Promise<Response>;
 }
 
-/** Loaded once the address is known. */
+/** Imports a worker lazily, after SENTINEL_URL is set. */
 async function worker(name: string): Promise<Worker> {
   return (await import(`../../deploy/workers/${name}.ts`)).default;
 }
@@ -22,7 +25,7 @@ const at = (path: string, init?: RequestInit): Request => new Request(`https://e
 const texts = async (topic: string): Promise<string[]> =>
   (await collect(log.consume(topic, { follow: false }))).map((record) => record.text());
 
-test("a webhook is stored once with its signature, and the schedule works on it once", async () => {
+test("webhook worker stores an event once with its signature, and schedule worker processes it once", async () => {
   const [webhook, schedule] = [await worker("webhook"), await worker("schedule")];
   const deliver = (id: string, body: string): Promise<Response> =>
     webhook.fetch(
@@ -43,12 +46,12 @@ test("a webhook is stored once with its signature, and the schedule works on it 
   const run = async () => (await (await schedule.fetch(at("/"))).json()).mails;
   assert.deepEqual([await run(), await run()], [2, 0]);
   await deliver("evt_3", "refunded");
-  // One of two at once has the lease.
+  // Only one of two concurrent runs acquires the lease.
   assert.deepEqual((await Promise.all([run(), run()])).toSorted(), [0, 1]);
   assert.deepEqual(await texts("mails"), ["paid", "sent", "refunded"].map((text) => `Dear customer, ${text}`));
 });
 
-test("the relay gives a browser its page, then records as they come, and leaves with it", async () => {
+test("relay worker serves its page, streams records, and closes the stream when the browser disconnects", async () => {
   const relay = await worker("relay");
   await log.topics.create("prices");
   assert.match(await (await relay.fetch(at("/", { headers: { accept: "text/html" } }))).text(), /new EventSource/);
@@ -64,28 +67,28 @@ test("the relay gives a browser its page, then records as they come, and leaves 
   const resumed = again.body!.getReader();
   assert.match(new TextDecoder().decode((await resumed.read()).value), /"value":"7.50"/);
   await resumed.cancel();
-  while (!/^sentinel_http_waits 0$/m.test(await (await fetch(`${broker.http}/metrics`)).text())) {
+  while (!/^sentinel_http_long_polls 0$/m.test(await (await fetch(`${broker.http}/metrics`)).text())) {
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
 });
 
-test("while no node answers, the relay tells the browser to ask again", async () => {
+test("relay worker tells the browser to retry while no node is reachable", async () => {
   const relay = await worker("relay");
   env["SENTINEL_URL"] = "http://127.0.0.1:1";
   try {
-    const answer = await relay.fetch(at("/", { headers: { accept: "text/event-stream" } }));
-    assert.deepEqual([answer.status, await answer.text()], [200, "retry: 1000\n\n"]);
+    const response = await relay.fetch(at("/", { headers: { accept: "text/event-stream" } }));
+    assert.deepEqual([response.status, await response.text()], [200, "retry: 1000\n\n"]);
   } finally {
     env["SENTINEL_URL"] = broker.http;
   }
 });
 
-test("the table answers a key's newest value", async () => {
+test("table worker returns the latest value of a key", async () => {
   const table = await worker("table");
   await log.topics.create("users", { config: { "cleanup.policy": "compact" } });
   const get = async (path: string): Promise<[number, string]> => {
-    const answer = await table.fetch(at(path));
-    return [answer.status, await answer.text()];
+    const response = await table.fetch(at(path));
+    return [response.status, await response.text()];
   };
   assert.deepEqual(await get("/a%2Fb"), [404, "not found\n"]);
   for (const name of ["Ada", "Grace"]) {

@@ -87,7 +87,7 @@ async function narrowApp() {
   app.broker.append("orders", 0, largeRecord());
   const heldBytes = async () => {
     const metrics = await (await app.call("/metrics")).text();
-    return Number(/^sentinel_http_answer_bytes (.*)$/m.exec(metrics)![1]);
+    return Number(/^sentinel_http_response_buffer_bytes (.*)$/m.exec(metrics)![1]);
   };
   return { ...app, heldBytes };
 }
@@ -173,7 +173,7 @@ test(
     }
     const heldBytes = async () => {
       const metrics = await (await fetch(`${broker.http}/metrics`)).text();
-      return Number(/^sentinel_http_answer_bytes (.*)$/m.exec(metrics)![1]);
+      return Number(/^sentinel_http_response_buffer_bytes (.*)$/m.exec(metrics)![1]);
     };
     const callers = Array.from({ length: 3 }, () => new RawClient(Number(new URL(broker.http).port)));
     for (const [at, caller] of callers.entries()) {

@@ -121,10 +121,10 @@ test("a long poll over the network answers when a record comes", async () => {
   await using broker = await live();
   await broker.post(RECORDS, { value: "before" });
   const answer = broker.json(`${FIRST}?from=latest&wait=25`);
-  await until(async () => await broker.metric("sentinel_http_waits") === 1);
+  await until(async () => await broker.metric("sentinel_http_long_polls") === 1);
   await broker.post(RECORDS, { value: "after" });
   assert.deepEqual((await answer).records.map((record: Json) => record.value), ["after"]);
-  await until(async () => await broker.metric("sentinel_http_waits") === 0);
+  await until(async () => await broker.metric("sentinel_http_long_polls") === 0);
 });
 
 test("a caller who goes away from its long poll frees its place", async () => {
@@ -132,10 +132,10 @@ test("a caller who goes away from its long poll frees its place", async () => {
   await broker.post(RECORDS, { value: "before" });
   const stop = new AbortController();
   const answer = fetch(`${broker.url}${FIRST}?from=latest&wait=25`, { signal: stop.signal });
-  await until(async () => await broker.metric("sentinel_http_waits") === 1);
+  await until(async () => await broker.metric("sentinel_http_long_polls") === 1);
   stop.abort();
   await assert.rejects(answer);
-  await until(async () => await broker.metric("sentinel_http_waits") === 0);
+  await until(async () => await broker.metric("sentinel_http_long_polls") === 0);
 });
 
 test("an event stream says at once that it is there, and is freed when its reader goes", async () => {
@@ -151,7 +151,7 @@ test("an event stream says at once that it is there, and is freed when its reade
   await broker.post(RECORDS, { value: "after" });
   assert.match(new TextDecoder().decode((await reader.read()).value), /"value":"after"/);
   stop.abort();
-  await until(async () => await broker.metric("sentinel_http_waits") === 0);
+  await until(async () => await broker.metric("sentinel_http_long_polls") === 0);
 });
 
 test("a reader that takes nothing makes the broker read no further", async () => {
@@ -180,7 +180,7 @@ test("a stop ends long polls and streams with an answer", async () => {
   await broker.post(RECORDS, { value: "before" });
   const poll = broker.json(`${FIRST}?from=latest&wait=25`);
   const stream = fetch(`${broker.url}${RECORDS}?from=latest`, { headers: { accept: "text/event-stream" } });
-  await until(async () => await broker.metric("sentinel_http_waits") === 2);
+  await until(async () => await broker.metric("sentinel_http_long_polls") === 2);
   const text = stream.then((response) => response.text());
   await broker[Symbol.asyncDispose]();
   assert.deepEqual((await poll).records, []);

@@ -1,11 +1,11 @@
-/** `/metrics` of the nodes of a cluster. */
+/** Verifies that `/metrics` reports the replication state and consumer lag of a cluster. */
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
 import { TestCluster } from "../cluster/cluster_fixture.ts";
 import { httpFace } from "../cluster/http_fixture.ts";
 import { deepTest } from "../test_size.ts";
 
-/** The values of the samples that begin so, on all nodes that run. */
+/** Returns the values of all samples that start with `name`, from all running nodes. */
 async function samples({ brokers }: TestCluster, name: string): Promise<number[]> {
   const texts = await Promise.all(
     brokers.map(async (each) => await (await httpFace(each).call("GET", "/metrics")).text()),
@@ -13,18 +13,18 @@ async function samples({ brokers }: TestCluster, name: string): Promise<number[]
   return texts.join("").split("\n").filter((line) => line.startsWith(name)).map((line) => Number(line.split(" ")[1]));
 }
 
-async function untilSum(cluster: TestCluster, name: string, isRight: (sum: number) => boolean): Promise<void> {
-  while (!isRight((await samples(cluster, name)).reduce((sum, value) => sum + value, 0))) await pause(10);
+async function untilSum(cluster: TestCluster, name: string, predicate: (sum: number) => boolean): Promise<void> {
+  while (!predicate((await samples(cluster, name)).reduce((sum, value) => sum + value, 0))) await pause(10);
 }
 
 deepTest(
-  "a node that is gone shows in replicas and lag until it is back; a majority that is gone, in leaders",
+  "Raft metrics report under-replication and lag while a node is down, and leaderless partitions without a quorum",
   async () => {
     await using cluster = await TestCluster.start(3, { offsetsTopicPartitions: 2 });
     await cluster.createTopic("orders");
-    // With those of groups and of idempotency keys.
+    // The count includes the partitions of the internal topics.
     const isAll = (partitions: number) => partitions === 4;
-    await untilSum(cluster, "sentinel_raft_led_partitions", isAll);
+    await untilSum(cluster, "sentinel_raft_leader_partitions", isAll);
     await untilSum(cluster, "sentinel_raft_controller ", (sum) => sum === 1);
     await cluster.stopNode(3);
     await untilSum(cluster, "sentinel_raft_under_replicated_partitions", isAll);
@@ -40,20 +40,23 @@ deepTest(
   },
 );
 
-deepTest("a group's lag is right where its coordinator has no replica, and a node tells only of its own", async () => {
-  await using cluster = await TestCluster.start(3, { offsetsTopicPartitions: 1 });
-  await cluster.controller.createTopic("orders", { assignment: [[1], [2], [3]] });
-  const { json } = httpFace(cluster.controller);
-  for (const partition of [0, 1, 2]) {
-    await json("POST", "/v1/topics/orders/records", Array(5).fill({ value: 1, partition }));
-    await json("PUT", "/v1/groups/g/offsets", { offsets: [{ topic: "orders", partition, offset: 1 }] });
-  }
-  await untilSum(cluster, "sentinel_group_lag{", (lag) => lag === 3 * 4);
-  deepEqual(await samples(cluster, "sentinel_partition_high_watermark"), [5, 5, 5]);
-  equal(cluster.controller.nodeStats().produceStages.replicate.count, 0);
-});
+deepTest(
+  "group lag is correct when the coordinator has no replica, and each node reports only its own partitions",
+  async () => {
+    await using cluster = await TestCluster.start(3, { offsetsTopicPartitions: 1 });
+    await cluster.controller.createTopic("orders", { assignment: [[1], [2], [3]] });
+    const { json } = httpFace(cluster.controller);
+    for (const partition of [0, 1, 2]) {
+      await json("POST", "/v1/topics/orders/records", Array(5).fill({ value: 1, partition }));
+      await json("PUT", "/v1/groups/g/offsets", { offsets: [{ topic: "orders", partition, offset: 1 }] });
+    }
+    await untilSum(cluster, "sentinel_group_lag{", (lag) => lag === 3 * 4);
+    deepEqual(await samples(cluster, "sentinel_partition_high_watermark"), [5, 5, 5]);
+    equal(cluster.controller.nodeStats().produceStages.replicate.count, 0);
+  },
+);
 
-deepTest("an election does not make a group late", async () => {
+deepTest("group lag stays at zero after a leader election", async () => {
   await using cluster = await TestCluster.start(3, { offsetsTopicPartitions: 1 });
   await cluster.controller.createTopic("orders", { assignment: [[3, 2, 1]] });
   const { json } = httpFace(cluster.controller);

@@ -14,7 +14,7 @@ function open() {
   return { clock, broker, eventLoop, history: new NodeHistory({ clock, broker, eventLoop }) };
 }
 
-test("a step has the rates of its time", () => {
+test("NodeHistory computes each sample's rates over its own interval", () => {
   const { clock, broker, history } = open();
   broker.counters.recordsProduced = 100;
   const cancel = history.start();
@@ -31,7 +31,7 @@ test("a step has the rates of its time", () => {
   assert.equal(clock.pending, 0);
 });
 
-test("nodeHistoryStepsMax: the oldest steps make room", () => {
+test("NodeHistory evicts the oldest samples beyond nodeHistoryStepsMax", () => {
   const { clock, history } = open();
   history.start();
   clock.advance(LIMITS.nodeHistoryStepsMax * LIMITS.nodeHistoryStepMs);
@@ -42,9 +42,9 @@ test("nodeHistoryStepsMax: the oldest steps make room", () => {
   assert.ok(history.since(0)[0]!.timeMs > first!.timeMs);
 });
 
-test("quantileMs() lies between the bounds of the bucket", () => {
+test("quantileMs() interpolates within the bucket", () => {
   const latency = new LatencyHistogram();
-  const at = (share: number) => quantileMs(latency.counts, latency.boundsMs, share);
+  const at = (quantile: number) => quantileMs(latency.counts, latency.boundsMs, quantile);
   assert.equal(at(0.5), null);
   for (let count = 0; count < 90; count++) latency.record(0.4);
   for (let count = 0; count < 10; count++) latency.record(40);
@@ -54,7 +54,7 @@ test("quantileMs() lies between the bounds of the bucket", () => {
   assert.equal(at(1), latency.boundsMs.at(-1));
 });
 
-test("the delay of the event loop is how late a timer runs", () => {
+test("EventLoopDelay measures how late its timer fires", () => {
   let monotonicMs = 0;
   const timers: (() => void)[] = [];
   const clock = {
@@ -68,7 +68,7 @@ test("the delay of the event loop is how late a timer runs", () => {
     monotonicMs += LIMITS.eventLoopCheckMs + lateMs;
     timers.shift()!();
   }
-  assert.equal(eventLoop.takeLongestMs(), 30);
-  assert.equal(eventLoop.takeLongestMs(), 0);
+  assert.equal(eventLoop.readAndResetMaxMs(), 30);
+  assert.equal(eventLoop.readAndResetMaxMs(), 0);
   assert.equal(eventLoop.histogram.sumMs, 35);
 });

@@ -11,7 +11,7 @@ import { FakeBroker } from "../protocols/fake_broker.ts";
 
 const EXTRA = { nowMonotonicMs: 12_345, activeConnections: 1 };
 
-test("renderMetrics() gives the seed's families, texts and number formats", () => {
+test("renderMetrics() renders the basic families with their help texts and number formats", () => {
   const broker = new FakeBroker();
   Object.assign(broker.counters, {
     recordsProduced: 100,
@@ -23,23 +23,28 @@ test("renderMetrics() gives the seed's families, texts and number formats", () =
   broker.produceLatency.record(1.5);
   broker.produceLatency.record(2);
   const text = renderMetrics(broker, EXTRA);
-  const seed = [
-    ["sentinel_uptime_seconds", "gauge", "Time since server started", "12.35"],
-    ["sentinel_messages_produced_total", "counter", "Total messages produced", "100"],
-    ["sentinel_messages_consumed_total", "counter", "Total messages consumed", "50"],
-    ["sentinel_bytes_produced_total", "counter", "Total bytes produced", "10000"],
-    ["sentinel_bytes_consumed_total", "counter", "Total bytes consumed", "5000"],
-    ["sentinel_errors_total", "counter", "Total errors", "1"],
-    ["sentinel_active_connections", "gauge", "Current active connections", "1"],
-    ["sentinel_produce_latency_ms", "gauge", "Average produce latency", "1.75"],
+  const basicFamilies = [
+    ["sentinel_uptime_seconds", "gauge", "Time since the broker started", "12.35"],
+    ["sentinel_messages_produced_total", "counter", "Records produced to this node, excluding duplicates", "100"],
+    ["sentinel_messages_consumed_total", "counter", "Records fetched from this node by consumers", "50"],
+    [
+      "sentinel_bytes_produced_total",
+      "counter",
+      "Bytes of record batches produced to this node, excluding duplicates",
+      "10000",
+    ],
+    ["sentinel_bytes_consumed_total", "counter", "Bytes of record batches fetched from this node by consumers", "5000"],
+    ["sentinel_errors_total", "counter", "Failed requests and background errors", "1"],
+    ["sentinel_active_connections", "gauge", "Open client connections on all listeners", "1"],
+    ["sentinel_produce_latency_ms", "gauge", "Mean produce latency since startup, in milliseconds", "1.75"],
   ];
-  const expected = seed.map(([name, type, help, value]) =>
+  const expected = basicFamilies.map(([name, type, help, value]) =>
     `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${name} ${value}\n\n`
   );
   assert.equal(text.slice(0, expected.join("").length), expected.join(""));
 });
 
-test("idempotency keys and replayed answers are counted", () => {
+test("renderMetrics() reports idempotency keys and replayed responses", () => {
   const broker = new FakeBroker();
   Object.assign(broker.counters, { idempotencyKeys: 7, idempotencyReplays: 3 });
   const text = renderMetrics(broker, EXTRA);
@@ -47,7 +52,7 @@ test("idempotency keys and replayed answers are counted", () => {
   assert.match(text, /^# TYPE sentinel_idempotency_replays_total counter\nsentinel_idempotency_replays_total 3$/m);
 });
 
-test("lookups by key are counted, and an index shows how far it is behind", () => {
+test("renderMetrics() reports key lookups and key index lag", () => {
   const broker = new FakeBroker();
   Object.assign(broker.counters, { keyLookups: 9, keyLookupsFound: 4, keyIndexRebuilds: 2, keyIndexFailures: 1 });
   broker.indexes = [
@@ -60,16 +65,16 @@ test("lookups by key are counted, and an index shows how far it is behind", () =
   );
   assert.deepEqual(totals, ["9", "4", "2", "1"]);
   assert.match(text, /^sentinel_key_index_lag\{topic="a",partition="0"\} 2\n.+partition="1"\} 5\n\n/m);
-  assert.match(text, /^sentinel_key_index_lags_not_shown 0$/m);
+  assert.match(text, /^sentinel_key_index_lags_omitted 0$/m);
 });
 
-test("an average is absent before its first sample", () => {
+test("renderMetrics() omits mean latencies until there is a sample", () => {
   const text = renderMetrics(new FakeBroker(), EXTRA);
   assert.equal(text.includes("latency_ms"), false);
   assert.equal(text.includes("sentinel_partition_lag"), false);
 });
 
-test("histograms are cumulative, in seconds, and end with +Inf", () => {
+test("renderMetrics() renders cumulative histograms in seconds, ending with +Inf", () => {
   const broker = new FakeBroker();
   for (const ms of [0.05, 1, 3, 20_000]) broker.fetchLatency.record(ms);
   const lines = renderMetrics(broker, EXTRA).split("\n").filter((line) =>
@@ -84,7 +89,7 @@ test("histograms are cumulative, in seconds, and end with +Inf", () => {
   assert.equal(lines.at(-1), "sentinel_fetch_duration_seconds_count 4");
 });
 
-test("partitions have their ends and their size", async () => {
+test("renderMetrics() reports each partition's log start offset, high watermark and size", async () => {
   const broker = new FakeBroker();
   await broker.createTopic("orders", { partitions: 2 });
   const batch = buildRecordBatch([{ key: null, value: null, headers: [] }], { nowMs: 1 });
@@ -98,19 +103,19 @@ test("partitions have their ends and their size", async () => {
   );
 });
 
-test("METRICS_PARTITIONS_MAX bounds the answer, and omitted rows are counted", async () => {
+test("renderMetrics() omits and counts partitions beyond METRICS_PARTITIONS_MAX", async () => {
   const broker = new FakeBroker();
   await broker.createTopic("a", { partitions: METRICS_PARTITIONS_MAX - 1 });
-  assert.match(renderMetrics(broker, EXTRA), /^sentinel_partitions_not_shown 0$/m);
+  assert.match(renderMetrics(broker, EXTRA), /^sentinel_partitions_omitted 0$/m);
   await broker.createTopic("b", { partitions: 1 });
-  assert.match(renderMetrics(broker, EXTRA), /^sentinel_partitions_not_shown 0$/m);
+  assert.match(renderMetrics(broker, EXTRA), /^sentinel_partitions_omitted 0$/m);
   await broker.createTopic("c", { partitions: 2 });
   const text = renderMetrics(broker, EXTRA);
-  assert.match(text, /^sentinel_partitions_not_shown 2$/m);
+  assert.match(text, /^sentinel_partitions_omitted 2$/m);
   assert.equal(text.includes('topic="c"'), false);
 });
 
-test("a label's value cannot end its quotes or its line", () => {
+test("escapeLabelValue() prevents a label value from terminating its quotes or line", () => {
   assert.equal(escapeLabelValue('a"b\\c\nd'), 'a\\"b\\\\c\\nd');
   const broker = new FakeBroker();
   broker.topics.set('x"} 1\n# evil', {
@@ -123,12 +128,12 @@ test("a label's value cannot end its quotes or its line", () => {
   }
 });
 
-test("every family has its head once, and a blank line after it", async () => {
+test("renderMetrics() renders each family's header once and ends each family with a blank line", async () => {
   const broker = new FakeBroker();
   await broker.createTopic("orders", { partitions: 3 });
   broker.fetchLatency.record(1);
   broker.indexes = [{ topic: "orders", partition: 0, appliedOffset: 0, highWatermark: 0 }];
-  const text = renderMetrics(broker, { ...EXTRA, httpRequestsInWork: 1, httpWaits: 0 });
+  const text = renderMetrics(broker, { ...EXTRA, httpRequestsInFlight: 1, httpLongPolls: 0 });
   const families = text.trimEnd().split("\n\n");
   const names = families.map((family) => /^# HELP (\S+) .+\n# TYPE \1 (counter|gauge|histogram)\n/.exec(family)?.[1]);
   assert.equal(names.includes(undefined), false);
@@ -136,23 +141,23 @@ test("every family has its head once, and a blank line after it", async () => {
   assert.ok(text.endsWith("\n\n"));
 });
 
-test("an answer with as many lags as it may have looks at no more, and says how many are left", async () => {
+test("readGroupLags() stops at metricsLagSeriesMax and reports the number of omitted rows", async () => {
   const broker = new FakeBroker();
-  let asked = 0;
+  let visited = 0;
   const lag = { groupId: "g", topic: "t", offset: 0, end: 0, lag: 0, advancedMs: 0 };
   const groups: GroupsApi = {
     ...NO_GROUPS,
     *ownLags() {
       for (let partition = 0; partition < 3 * LIMITS.metricsLagSeriesMax; partition += 1) {
-        asked += 1;
+        visited += 1;
         yield { ...lag, partition };
       }
     },
     ownPositions: 3 * LIMITS.metricsLagSeriesMax,
     lagsMs: async (lags) => lags.map(() => 0),
   };
-  const { rows, left } = await readGroupLags(Object.assign(broker, { groups }));
+  const { rows, omitted } = await readGroupLags(Object.assign(broker, { groups }));
   assert.equal(rows.length, LIMITS.metricsLagSeriesMax);
-  assert.equal(left, 2 * LIMITS.metricsLagSeriesMax);
-  assert.equal(asked, LIMITS.metricsLagSeriesMax + 1);
+  assert.equal(omitted, 2 * LIMITS.metricsLagSeriesMax);
+  assert.equal(visited, LIMITS.metricsLagSeriesMax + 1);
 });

@@ -1,4 +1,4 @@
-/** `/metrics` of a whole broker: what its parts have noted, and what is left out when it is not asked for. */
+/** Verifies that `/metrics` on a complete server reports what its components record, and honors `collect`. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { connectNative } from "../../src/client/native/native_client.ts";
@@ -28,15 +28,15 @@ async function open() {
   return { client, send, metrics, logged, [Symbol.asyncDispose]: close };
 }
 
-test("requests count by face and name, and a produce by its steps to the disk", async () => {
+test("/metrics counts requests by protocol and type, and produce requests by stage", async () => {
   await using opened = await open();
   await opened.send("POST", "/v1/topics/orders/records", [{ value: 1 }]);
   await opened.client.describeTopic("orders");
   const text = await opened.metrics();
   const count = (labels: string) =>
     Number(new RegExp(`^sentinel_\\w+_count\\{${labels}\\} (\\d+)$`, "m").exec(text)?.[1]);
-  assert.equal(count('face="http",request="produceRecords"'), 1);
-  assert.equal(count('face="native",request="describeTopic"'), 1);
+  assert.equal(count('protocol="http",request="produceRecords"'), 1);
+  assert.equal(count('protocol="native",request="describeTopic"'), 1);
   assert.equal(count('step="queue"'), 1);
   assert.ok(count('step="write"') >= 1);
   assert.ok(count('step="sync"') >= 1);
@@ -45,7 +45,7 @@ test("requests count by face and name, and a produce by its steps to the disk", 
   assert.match(text, /^sentinel_build_info\{version="[^"]+",runtime="[^"]+"\} 1$/m);
 });
 
-test("lag is in records and in time, by group, topic and partition", async () => {
+test("/metrics reports consumer lag in records and seconds, by group, topic and partition", async () => {
   await using opened = await open();
   const records = [1, 2, 3].map((value) => ({ value, partition: 1 }));
   await opened.send("POST", "/v1/topics/orders/records", records);
@@ -56,11 +56,11 @@ test("lag is in records and in time, by group, topic and partition", async () =>
   assert.match(text, /^sentinel_group_lag\{group="a",topic="orders",partition="1"\} 2$/m);
   assert.match(text, /^sentinel_group_lag_seconds\{group="a",topic="orders",partition="1"\} [\d.]+$/m);
   assert.match(text, /^sentinel_group_lag_seconds\{group="b",topic="orders",partition="1"\} 0$/m);
-  assert.match(text, /^# HELP sentinel_partition_lag Lag per partition\n# TYPE sentinel_partition_lag gauge\n/m);
+  assert.match(text, /^# HELP sentinel_partition_lag Highest lag .+\n# TYPE sentinel_partition_lag gauge\n/m);
   assert.match(text, /^sentinel_partition_lag\{partition="orders:1"\} 2$/m);
 });
 
-test("metrics that are not asked for are left out", async () => {
+test("/metrics returns only the collectors selected by ?collect", async () => {
   await using opened = await open();
   await opened.send("PUT", "/v1/topics/orders");
   const [node, partitions] = [await opened.metrics("?collect=node"), await opened.metrics("?collect=partitions,keys")];
@@ -71,7 +71,7 @@ test("metrics that are not asked for are left out", async () => {
   assert.equal(await opened.send("GET", "/metrics?collect=everything"), 422);
 });
 
-test("the log says who deleted a topic", async () => {
+test("the audit log records which client deleted a topic", async () => {
   await using opened = await open();
   for (const topic of ["a", "b"]) await opened.send("PUT", `/v1/topics/${topic}`);
   await opened.send("DELETE", "/v1/topics/a");

@@ -281,8 +281,8 @@ test("a broker tells of rot in its log, its description and its metrics, and ser
   assert.equal(partition!.offline, undefined);
   assert.equal(broker.ownPartitions("payments")[0]!.damaged, undefined);
   const text = renderMetrics(broker, { nowMonotonicMs: 0, activeConnections: 0 });
-  assert.match(text, /^sentinel_scrub_damage_total 1$/m);
-  assert.match(text, /^sentinel_scrub_damaged_places 1$/m);
+  assert.match(text, /^sentinel_scrub_corruptions_total 1$/m);
+  assert.match(text, /^sentinel_scrub_corrupt_ranges 1$/m);
   assert.match(text, /^sentinel_scrub_passes_total 1$/m);
   assert.match(text, new RegExp(`^sentinel_scrub_read_bytes_total ${broker.counters.scrubReadBytes}$`, "m"));
   assert.equal(await produce(broker, "orders", "more"), 20);
