@@ -261,7 +261,7 @@ export function isRefusal(thrown: unknown, recordCount = 0): boolean {
   if (REFUSALS.has(thrown.code)) return true;
   // A write that failed was cut back, and the log says so in these words. Of several batches the first may be stored.
   return recordCount === 1 && thrown.code === "storage_error" &&
-    /Cannot write to log|could not store/.test(thrown.message);
+    /Cannot write to (log|LSM store)/.test(thrown.message);
 }
 
 function pickWeighted(random: SimulatedRandom, weights: Readonly<Record<ClientAction, number>>): ClientAction {

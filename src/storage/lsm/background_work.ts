@@ -1,9 +1,10 @@
 /**
- * The background work of an open tree. Frozen memtables become tables, oldest first. Levels that are too large are
- * merged into the next. One flush and one compaction at a time, beside each other.
+ * Runs the flushes and compactions of an open LSM store. Immutable memtables are flushed to tables, oldest first, and
+ * levels that exceed their target size are compacted into the next level. At most one flush and one compaction run
+ * concurrently.
  *
- * What fails is kept, told and tried again (T10): the memtable stays readable and its log stays on the disk. A failed sync
- * ends the tree's writes.
+ * A failed flush or compaction is recorded, reported and retried. Meanwhile the memtable stays readable and its WAL
+ * stays on disk. A failed sync makes the store read-only.
  */
 import type { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -12,12 +13,12 @@ import { compactTables } from "./compact_tables.ts";
 import type { PlacedTable } from "./manifest_edit.ts";
 import type { Memtable } from "./memtable.ts";
 import {
-  boundsOf,
   bytesBeforeLevel0,
   bytesOf,
   type Compaction,
   compactionOf,
   type CompactionPointers,
+  keyRangeOf,
   pickCompaction,
 } from "./pick_compaction.ts";
 import { Condition } from "../../base/async.ts";
@@ -31,44 +32,46 @@ import { flushMemtable } from "./flush.ts";
 export class BackgroundWork {
   readonly #state: LsmState;
   readonly #pointers: CompactionPointers = new Map();
-  /** Noted after each flush and compaction, good or bad, and when the tree fails. */
+  /** Notified after each flush or compaction attempt, and when the store fails. */
   readonly progress = new Condition();
   #flushing: Promise<void> | null = null;
   #compacting: Promise<void> | null = null;
-  /** Tables that the running compaction has reserved. */
-  #merging: readonly TableReader[] = [];
-  /** While tables are dropped no compaction is chosen: it might take them. */
+  /** The input tables of the running compaction. */
+  #compactionInputs: readonly TableReader[] = [];
+  /** Set while tables are being dropped. No compaction is picked meanwhile, because it might select those tables. */
   #dropping: Promise<void> | null = null;
-  /** Why the last flush or compaction failed; null: it did not. */
+  /** The error of the last flush or compaction, or null if it succeeded. */
   flushError: SentinelError | null = null;
   compactionError: SentinelError | null = null;
   #cancelRetry: Cancel | null = null;
-  readonly #flushMeter: ThroughputEstimator;
-  readonly #compactionMeter: ThroughputEstimator;
-  /** The compaction that is under way empties level 0. */
+  readonly #flushEstimator: ThroughputEstimator;
+  readonly #compactionEstimator: ThroughputEstimator;
+  /** Whether the running compaction is a level-0 compaction. */
   #isLevel0Compacting = false;
 
   constructor(state: LsmState) {
     this.#state = state;
-    this.#flushMeter = new ThroughputEstimator(state.location.clock);
-    this.#compactionMeter = new ThroughputEstimator(state.location.clock);
+    this.#flushEstimator = new ThroughputEstimator(state.location.clock);
+    this.#compactionEstimator = new ThroughputEstimator(state.location.clock);
   }
 
-  /** Until the oldest memtable that waits is a table; null: unknown. */
-  flushLeftMs(): number | null {
+  /** Estimates the time until the oldest immutable memtable is flushed. Returns null if unknown. */
+  flushRemainingMs(): number | null {
     const { immutables } = this.#state;
-    const moreBytes = this.#flushMeter.isRunning ? 0 : immutables[0]?.list.accountedBytes ?? 0;
-    return this.#flushMeter.leftMs(moreBytes);
+    const moreBytes = this.#flushEstimator.isRunning ? 0 : immutables[0]?.list.accountedBytes ?? 0;
+    return this.#flushEstimator.remainingMs(moreBytes);
   }
 
-  /** Until compaction has emptied level 0; null: unknown. */
-  level0LeftMs(): number | null {
+  /** Estimates the time until compaction has emptied level 0. Returns null if unknown. */
+  level0RemainingMs(): number | null {
     const { versions, settings } = this.#state;
-    return this.#compactionMeter.leftMs(this.#isLevel0Compacting ? 0 : bytesBeforeLevel0(versions.current, settings));
+    return this.#compactionEstimator.remainingMs(
+      this.#isLevel0Compacting ? 0 : bytesBeforeLevel0(versions.current, settings),
+    );
   }
 
-  /** Looks for work. */
-  kick(): void {
+  /** Starts a flush and a compaction if they are needed and not already running. */
+  maybeSchedule(): void {
     const { gate, isClosing, immutables } = this.#state;
     if (gate.failure !== null || isClosing) return;
     if (immutables.length > 0) this.#flushing ??= this.#flushAll();
@@ -76,16 +79,17 @@ export class BackgroundWork {
   }
 
   /**
-   * Resolves when a flush or a compaction has ended, and starts them when they do not run; there must be work for one.
-   * Notify only after progress. Otherwise a waiting loop would leave no turn for the disk.
+   * Schedules background work and resolves when a flush or compaction finishes. Requires that there is work to do.
+   * Waiters are notified only after progress, because a caller that loops on this method would otherwise starve disk
+   * I/O.
    */
   next(): Promise<void> {
-    const ended = this.progress.wait();
-    this.kick();
-    return ended;
+    const finished = this.progress.wait();
+    this.maybeSchedule();
+    return finished;
   }
 
-  /** Stops compaction where it is, and waits for it and for the running flush. `isClosing` is set before. */
+  /** Aborts the running compaction and waits for it and for the running flush. Requires that `isClosing` is set. */
   async stop(): Promise<void> {
     this.#cancelRetry?.();
     if (this.#dropping !== null) await this.#dropping;
@@ -93,9 +97,9 @@ export class BackgroundWork {
     if (this.#flushing !== null) await this.#flushing;
   }
 
-  /** Flushes what waits, and the memtable that takes writes too: for a close. Fails where it cannot. */
+  /** Flushes the immutable memtables and then the active one, during close. Throws if a flush fails. */
   async flushEverything(): Promise<void> {
-    const { immutables, memtable, log, gate } = this.#state;
+    const { immutables, memtable, wal: log, gate } = this.#state;
     while (immutables.length > 0 && gate.failure === null) await this.#flush(immutables[0]!, false);
     if (gate.failure !== null || memtable.isEmpty) return;
     memtable.freeze();
@@ -104,7 +108,7 @@ export class BackgroundWork {
     await this.#state.removeQuietly(log.path);
   }
 
-  /** Merges level after level down to the last one that has a table. Fails where a compaction does. */
+  /** Compacts each level in order, down to the last non-empty one. Throws if a compaction fails. */
   async compactEverything(): Promise<void> {
     const { versions, settings } = this.#state;
     for (let level = 0; level + 1 < settings.levelsMax; level++) {
@@ -128,7 +132,7 @@ export class BackgroundWork {
 
   async #flushAll(): Promise<void> {
     const { immutables, gate } = this.#state;
-    // Start a turn later, so that the caller goes on first.
+    // Yield first, so that the caller continues before the flush starts.
     await Promise.resolve();
     try {
       while (immutables.length > 0 && gate.failure === null && !this.#state.isClosing) {
@@ -138,34 +142,36 @@ export class BackgroundWork {
         this.#compacting ??= this.#compactAll();
       }
     } catch (thrown) {
-      this.flushError = this.#told(thrown, this.flushError);
+      this.flushError = this.#report(thrown, this.flushError);
       this.#retryLater();
       this.progress.notifyAll();
     }
     this.#flushing = null;
   }
 
-  /** One memtable becomes a table; in one turn the table is there and the memtable gone (T7). Then its log goes. */
+  /**
+   * Flushes one memtable. The table replaces the memtable atomically for readers. Then the memtable's WAL is deleted.
+   */
   async #flush(memtable: Memtable, isActive: boolean): Promise<void> {
     const state = this.#state;
     const { versions, immutables, location, snapshots, gate } = state;
-    await state.beginWrites();
+    await state.initializeWrites();
     const added: PlacedTable[] = [];
     if (!memtable.isEmpty) {
-      const onWritten = (bytes: number): void => this.#flushMeter.note(bytes);
+      const onWritten = (bytes: number): void => this.#flushEstimator.recordProgress(bytes);
       const parts = { place: location, source: versions.source, snapshots, orFail: gate.orFail, onWritten };
-      this.#flushMeter.begin(memtable.list.accountedBytes);
+      this.#flushEstimator.start(memtable.list.accountedBytes);
       try {
-        added.push({ level: 0, meta: await flushMemtable(memtable, versions.takeFileNumber(), parts) });
+        added.push({ level: 0, meta: await flushMemtable(memtable, versions.newFileNumber(), parts) });
       } finally {
-        this.#flushMeter.end();
+        this.#flushEstimator.end();
       }
     }
     const next = isActive ? memtable.logNumber + 1 : (immutables[1] ?? state.memtable).logNumber;
     await this.#commit({ removed: [], added, flushedSequence: memtable.lastSequence, logNumber: next }, () => {
       if (!isActive) immutables.shift();
     });
-    if (!isActive) await state.removeQuietly(state.logPath(memtable.logNumber));
+    if (!isActive) await state.removeQuietly(state.walPath(memtable.logNumber));
   }
 
   // -- Compaction ---------------------------------------------------------------------------------------------------
@@ -182,7 +188,7 @@ export class BackgroundWork {
         this.progress.notifyAll();
       }
     } catch (thrown) {
-      this.compactionError = this.#told(thrown, this.compactionError);
+      this.compactionError = this.#report(thrown, this.compactionError);
       this.#retryLater();
       this.progress.notifyAll();
     }
@@ -192,13 +198,13 @@ export class BackgroundWork {
   async #compact(compaction: Compaction): Promise<void> {
     const { versions, snapshots, location, gate, settings } = this.#state;
     const { level, inputs, overlapping } = compaction;
-    this.#merging = [...inputs, ...overlapping];
+    this.#compactionInputs = [...inputs, ...overlapping];
     const version = versions.pin();
-    this.#compactionMeter.begin(bytesOf(inputs) + bytesOf(overlapping));
+    this.#compactionEstimator.start(bytesOf(inputs) + bytesOf(overlapping));
     this.#isLevel0Compacting = level === 0;
     try {
-      await this.#state.beginWrites();
-      // A table that overlaps nothing is moved as it is.
+      await this.#state.initializeWrites();
+      // Trivial move: a table that overlaps nothing in the next level is moved without being rewritten.
       const isMove = level > 0 && overlapping.length === 0;
       const added = isMove ? inputs.map(({ meta }) => ({ level: level + 1, meta })) : await compactTables(compaction, {
         place: location,
@@ -206,36 +212,36 @@ export class BackgroundWork {
         snapshots,
         orFail: gate.orFail,
         tableBytes: settings.tableBytes,
-        takeFileNumber: () => versions.takeFileNumber(),
-        giveWay: (bytes) => {
-          this.#compactionMeter.note(bytes);
-          return this.#giveWay();
+        newFileNumber: () => versions.newFileNumber(),
+        yieldAfter: (bytes) => {
+          this.#compactionEstimator.recordProgress(bytes);
+          return this.#yieldToEventLoop();
         },
       });
       if (added === null) return;
-      this.#pointers.set(level, boundsOf(inputs)[1]);
+      this.#pointers.set(level, keyRangeOf(inputs)[1]);
       await this.#commit({ removed: [...inputs, ...overlapping], added });
     } finally {
-      this.#merging = [];
-      this.#compactionMeter.end();
+      this.#compactionInputs = [];
+      this.#compactionEstimator.end();
       this.#isLevel0Compacting = false;
       versions.unpin(version);
     }
   }
 
   /**
-   * Removes the tables that are wanted in one edit, without reading them, but for those that are being merged. Returns
-   * how many bytes they have.
+   * Removes the matching tables in one manifest edit, without reading them. Skips the inputs of the running compaction.
+   * Returns the total size of the removed tables.
    */
-  async dropTables(isWanted: (meta: TableMeta) => boolean): Promise<number> {
+  async dropTables(matches: (meta: TableMeta) => boolean): Promise<number> {
     const { versions, gate, isClosing } = this.#state;
     while (this.#dropping !== null) await this.#dropping;
     if (gate.failure !== null || isClosing) return 0;
     const removed = versions.current.levels.flat().filter((table) =>
-      isWanted(table.meta) && !this.#merging.includes(table)
+      matches(table.meta) && !this.#compactionInputs.includes(table)
     );
     if (removed.length === 0) return 0;
-    const dropped = this.#state.beginWrites().then(() => this.#commit({ removed, added: [] }));
+    const dropped = this.#state.initializeWrites().then(() => this.#commit({ removed, added: [] }));
     this.#dropping = dropped.then(() => {}, () => {}).then(() => {
       this.#dropping = null;
     });
@@ -244,33 +250,33 @@ export class BackgroundWork {
     } catch (thrown) {
       throw this.#errorOf(thrown);
     }
-    // A writer that waits for room in level 0 may have it now, without any merge.
+    // Dropping level-0 tables may end a write stall without any compaction.
     this.progress.notifyAll();
     return removed.reduce((sum, { meta }) => sum + meta.sizeBytes, 0);
   }
 
   /**
-   * A turn of the event loop; false when the tree is closing. The disk is asked for it, not the clock: a process that waits
-   * for nothing but a timer ends, and a write that waits for room would with it.
+   * Yields to the event loop. Returns false if the store is closing. Uses a disk call instead of a timer, because
+   * timers do not keep the process alive: it would exit while a stalled write is still waiting.
    */
-  async #giveWay(): Promise<boolean> {
+  async #yieldToEventLoop(): Promise<boolean> {
     const { disk, directory } = this.#state.location;
     if (!this.#state.isClosing) await disk.status(directory);
     return !this.#state.isClosing;
   }
 
-  // -- Both ---------------------------------------------------------------------------------------------------------
+  // -- Shared by flush and compaction -------------------------------------------------------------------------------
 
-  async #commit(change: Parameters<LsmState["versions"]["commit"]>[0], onSeen?: () => void): Promise<void> {
+  async #commit(change: Parameters<LsmState["versions"]["commit"]>[0], onInstalled?: () => void): Promise<void> {
     const state = this.#state;
     try {
-      await state.versions.commit(change, state.givenSequence, onSeen);
+      await state.versions.commit(change, state.assignedSequence, onInstalled);
     } catch (thrown) {
-      // A failed sync leaves it open whether the edit is there: then the next start decides.
+      // After a failed sync it is unknown whether the edit is durable, so keep the files and let recovery decide.
       if (state.gate.failure === null) await this.#removeNew(change.added, change.removed.map(({ meta }) => meta));
       throw thrown;
     }
-    await state.storePoint();
+    await state.writeSyncPoint();
   }
 
   async #removeNew(added: readonly PlacedTable[], removed: readonly TableMeta[]): Promise<void> {
@@ -282,7 +288,7 @@ export class BackgroundWork {
     }
   }
 
-  #told(thrown: unknown, before: SentinelError | null): SentinelError {
+  #report(thrown: unknown, before: SentinelError | null): SentinelError {
     const error = this.#errorOf(thrown);
     if (before === null) this.#state.location.onBackgroundError?.(error);
     return error;
@@ -292,9 +298,9 @@ export class BackgroundWork {
     const { gate } = this.#state;
     try {
       return gate.appendError(thrown);
-    } catch (known) {
-      // A rule of our own that is broken ends the writes, as a failed sync does.
-      return gate.failure ?? (isSentinelError(known) ? known : gate.fail(known));
+    } catch (rethrown) {
+      // An assertion failure makes the store read-only, like a failed sync.
+      return gate.failure ?? (isSentinelError(rethrown) ? rethrown : gate.fail(rethrown));
     }
   }
 
@@ -302,7 +308,7 @@ export class BackgroundWork {
     const { gate, isClosing, location } = this.#state;
     if (gate.failure !== null || isClosing) return;
     this.#cancelRetry?.();
-    this.#cancelRetry = location.clock.after(LIMITS.lsmRetryMs, () => this.kick());
+    this.#cancelRetry = location.clock.after(LIMITS.lsmRetryMs, () => this.maybeSchedule());
   }
 }
 

@@ -1,15 +1,15 @@
 /**
- * A block of sorted entries, as data blocks and index blocks of a table have them.
+ * A block of sorted entries: the format of a table's data blocks and index block.
  *
  * Layout (little-endian):
  *
- *   entry    keyBytes u32, valueBytes i32 (−1: deleted), timestamp u64 (ms), sequence u64, key, value
+ *   entry    keyBytes u32, valueBytes i32 (−1: tombstone), timestamp u64 (ms), sequence u64, key, value
  *   block    entries back to back, the position of each in the block u32 …, count u32
- *   on disk  CRC-32 u32 over the block (with the file's seed at this position), blockBytes u32, block
+ *   on disk  CRC-32 u32 over the block (seeded by file and position), blockBytes u32, block
  *
- * Entries are sorted by key, and of one key the newest comes first. All entries of a key are in one block. The positions
- * make a search of log n steps of a block, at 4 bytes an entry; keys with a common prefix are not shortened, since what
- * that saves is little beside values of record batches and costs every search.
+ * Entries are sorted by key, then newest first. All entries of a key are in the same block. The position array allows
+ * binary search and costs 4 bytes per entry. Keys are not prefix-compressed, because that would slow every search and
+ * save little when the values are record batches.
  */
 import { compareSlice } from "../../bytes/compare_bytes.ts";
 import { crc32Of } from "../../bytes/crc32.ts";
@@ -21,7 +21,7 @@ const KEY_BYTES_AT = 0;
 const VALUE_BYTES_AT = 4;
 const TIMESTAMP_AT = 8;
 const SEQUENCE_AT = 16;
-const FIRST_BYTES = 8 * 1024;
+const INITIAL_BUFFER_BYTES = 8 * 1024;
 
 export class Block {
   readonly count: number;
@@ -29,7 +29,7 @@ export class Block {
   readonly #view: DataView;
   readonly #positionsAt: number;
 
-  /** `bytes` are a block that `decodeBlock` has checked. */
+  /** Requires that `decodeBlock` has validated `bytes`. */
   constructor(bytes: Uint8Array, view: DataView, count: number) {
     this.#bytes = bytes;
     this.#view = view;
@@ -41,7 +41,7 @@ export class Block {
     return this.#bytes.length;
   }
 
-  /** A view. */
+  /** Returns a view of the key, not a copy. */
   keyAt(entry: number): Uint8Array {
     const at = this.#at(entry);
     const from = at + ENTRY_HEADER_BYTES;
@@ -56,7 +56,7 @@ export class Block {
     return readUint64(this.#view, this.#at(entry) + TIMESTAMP_AT);
   }
 
-  /** A view of the value, or null for a deletion. */
+  /** Returns a view of the value, or null for a tombstone. */
   valueViewAt(entry: number): Uint8Array | null {
     const at = this.#at(entry);
     const valueBytes = this.#view.getInt32(at + VALUE_BYTES_AT, true);
@@ -65,12 +65,12 @@ export class Block {
     return this.#bytes.subarray(from, from + valueBytes);
   }
 
-  /** A copy of the value, or null for a deletion. */
+  /** Returns a copy of the value, or null for a tombstone. */
   valueAt(entry: number): Uint8Array | null {
     return this.valueViewAt(entry)?.slice() ?? null;
   }
 
-  /** The first entry at or after a key; `count` when there is none. */
+  /** Returns the first entry at or after `key`, or `count` if there is none. */
   lowerBound(key: Uint8Array): number {
     let low = 0;
     let high = this.count;
@@ -82,7 +82,7 @@ export class Block {
     return low;
   }
 
-  /** The last entry at or before a key, as an index is asked; −1 when there is none. */
+  /** Returns the last entry at or before `key`, or −1 if there is none. Used for index lookups. */
   lastAtOrBefore(key: Uint8Array): number {
     let low = 0;
     let high = this.count;
@@ -94,7 +94,7 @@ export class Block {
     return low - 1;
   }
 
-  /** The newest entry of a key that a reader at `sequence` sees, or −1. */
+  /** Returns the newest entry of `key` that is visible at `sequence`, or −1. */
   find(key: Uint8Array, sequence: number): number {
     for (let entry = this.lowerBound(key); entry < this.count && this.#compare(entry, key) === 0; entry++) {
       if (this.sequenceAt(entry) <= sequence) return entry;
@@ -113,36 +113,35 @@ export class Block {
   }
 }
 
-/** The block, or what is wrong with its form. The checksum is the caller's. */
+/** Returns the block, or an error message if it is malformed. The caller verifies the checksum. */
 export function decodeBlock(bytes: Uint8Array): Block | string {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  if (bytes.length < 4) return "the block has no count";
+  if (bytes.length < 4) return "block is too short for its entry count field";
   const count = view.getUint32(bytes.length - 4, true);
   const positionsAt = bytes.length - 4 - 4 * count;
-  if (positionsAt < 0) return `the block has no room for ${count} positions`;
+  if (positionsAt < 0) return `block is too short for ${count} entry positions`;
   let at = 0;
   for (let entry = 0; entry < count; entry++) {
-    if (view.getUint32(positionsAt + 4 * entry, true) !== at) return `entry ${entry} does not begin at ${at}`;
-    if (positionsAt - at < ENTRY_HEADER_BYTES) return `entry ${entry} is cut off`;
+    if (view.getUint32(positionsAt + 4 * entry, true) !== at) return `entry ${entry} does not start at position ${at}`;
+    if (positionsAt - at < ENTRY_HEADER_BYTES) return `entry ${entry} is truncated`;
     const keyBytes = view.getUint32(at + KEY_BYTES_AT, true);
     const valueBytes = view.getInt32(at + VALUE_BYTES_AT, true);
-    if (valueBytes < -1) return `entry ${entry} has a value of ${valueBytes} bytes`;
+    if (valueBytes < -1) return `entry ${entry} has invalid value length ${valueBytes}`;
     const end = at + ENTRY_HEADER_BYTES + keyBytes + Math.max(0, valueBytes);
-    if (end > positionsAt) return `entry ${entry} reaches past the block`;
+    if (end > positionsAt) return `entry ${entry} extends past the end of the block`;
     at = end;
   }
-  return at === positionsAt ? new Block(bytes, view, count) : "the block has bytes that are no entry";
+  return at === positionsAt ? new Block(bytes, view, count) : "block has trailing bytes after its last entry";
 }
 
-/** Puts a block together. */
 export class BlockBuilder {
   count = 0;
-  #bytes = new Uint8Array(FIRST_BYTES);
+  #bytes = new Uint8Array(INITIAL_BUFFER_BYTES);
   #view = new DataView(this.#bytes.buffer);
   #end = BLOCK_HEADER_BYTES;
   #positions = new Int32Array(64);
 
-  /** Bytes of the entries so far, with their positions. */
+  /** The size of the entries added so far, including their positions. */
   get sizeBytes(): number {
     return this.#end - BLOCK_HEADER_BYTES + 4 * this.count;
   }
@@ -167,7 +166,10 @@ export class BlockBuilder {
     this.count += 1;
   }
 
-  /** The block as it goes to the disk, in bytes of its own; the builder is empty afterwards. `seed`: at its position. */
+  /**
+   * Returns a copy of the block in its on-disk format and resets the builder. `seed` is the checksum seed at its
+   * position.
+   */
   finish(seed: number): Uint8Array {
     const end = this.#end + 4 * this.count + 4;
     this.#reserve(end);
@@ -191,23 +193,23 @@ export class BlockBuilder {
   }
 }
 
-/** Writes checksum and length before a block that begins at `BLOCK_HEADER_BYTES`. */
+/** Writes the checksum and length in front of a block that starts at `BLOCK_HEADER_BYTES`. */
 export function sealBlock(bytes: Uint8Array, seed: number): void {
   const view = new DataView(bytes.buffer, bytes.byteOffset, BLOCK_HEADER_BYTES);
   view.setUint32(0, crc32Of(bytes, BLOCK_HEADER_BYTES, bytes.length, seed), true);
   view.setUint32(4, bytes.length - BLOCK_HEADER_BYTES, true);
 }
 
-/** The bytes behind checksum and length, or what is wrong. */
-export function openBlock(bytes: Uint8Array, seed: number): Uint8Array | string {
-  if (bytes.length < BLOCK_HEADER_BYTES) return "the block has no header";
+/** Verifies a block's checksum and length. Returns its contents, or an error message. */
+export function verifyBlock(bytes: Uint8Array, seed: number): Uint8Array | string {
+  if (bytes.length < BLOCK_HEADER_BYTES) return "block header is truncated";
   const view = new DataView(bytes.buffer, bytes.byteOffset, BLOCK_HEADER_BYTES);
   const blockBytes = view.getUint32(4, true);
   if (blockBytes !== bytes.length - BLOCK_HEADER_BYTES) {
-    return `the block says ${blockBytes} bytes where the index says ${bytes.length - BLOCK_HEADER_BYTES}`;
+    return `block length is ${blockBytes} bytes, but the index specifies ${bytes.length - BLOCK_HEADER_BYTES}`;
   }
   if (view.getUint32(0, true) !== crc32Of(bytes, BLOCK_HEADER_BYTES, bytes.length, seed)) {
-    return "the block's checksum is wrong";
+    return "block checksum mismatch";
   }
   return bytes.subarray(BLOCK_HEADER_BYTES);
 }

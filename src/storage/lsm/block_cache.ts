@@ -1,4 +1,4 @@
-/** Checked blocks of tables, up to a number of bytes for the whole tree; the longest unused goes first. */
+/** An LRU cache of verified table blocks, with one byte limit for the entire LSM store. */
 
 interface CacheEntry {
   readonly owner: TableBlocks;
@@ -12,8 +12,8 @@ export interface Cacheable {
   readonly sizeBytes: number;
 }
 
-/** What an entry takes beside its bytes, about. */
-const ENTRY_BYTES = 200;
+/** The approximate memory overhead of a cache entry. */
+const ENTRY_OVERHEAD_BYTES = 200;
 
 export class BlockCache {
   budgetBytes: number;
@@ -27,12 +27,12 @@ export class BlockCache {
     this.budgetBytes = budgetBytes;
   }
 
-  /** The blocks of one table. */
+  /** Creates the cache handle for one table. */
   blocksOf(): TableBlocks {
     return new TableBlocks(this);
   }
 
-  /** For `TableBlocks` alone. */
+  /** Only `TableBlocks` may call this method. */
   touch(entry: CacheEntry): void {
     if (entry === this.#newest) return;
     this.#unlink(entry);
@@ -41,13 +41,13 @@ export class BlockCache {
 
   add(entry: CacheEntry): void {
     this.#linkNewest(entry);
-    this.usedBytes += entry.block.sizeBytes + ENTRY_BYTES;
+    this.usedBytes += entry.block.sizeBytes + ENTRY_OVERHEAD_BYTES;
     while (this.usedBytes > this.budgetBytes && this.#oldest !== null) this.#oldest.owner.drop(this.#oldest.position);
   }
 
   remove(entry: CacheEntry): void {
     this.#unlink(entry);
-    this.usedBytes -= entry.block.sizeBytes + ENTRY_BYTES;
+    this.usedBytes -= entry.block.sizeBytes + ENTRY_OVERHEAD_BYTES;
   }
 
   #linkNewest(entry: CacheEntry): void {
@@ -66,7 +66,7 @@ export class BlockCache {
   }
 }
 
-/** One table's share of the cache, by the blocks' positions in the file. */
+/** The cached blocks of one table, keyed by file position. */
 export class TableBlocks {
   readonly #cache: BlockCache;
   readonly #entries = new Map<number, CacheEntry>();

@@ -1,6 +1,5 @@
 /**
- * A Bloom filter of 10 bits a key and 7 probes: at most about one lookup in a hundred of a key that is not there goes on
- * .
+ * A Bloom filter with 10 bits per key and 7 probes, for a false positive rate of at most about 1%.
  *
  * Layout (little-endian): probes u32, then the bits; bit n is bit n % 8 of byte n / 8.
  */
@@ -12,7 +11,7 @@ const PROBES_MAX = 30;
 const HEADER_BYTES = 4;
 const BITS_MIN = 64;
 
-/** What the filters go by. */
+/** The hash function that filters apply to keys. */
 export const filterHash: (key: Uint8Array) => number = murmur2;
 
 export class BloomFilter {
@@ -30,20 +29,20 @@ export class BloomFilter {
     return this.#bytes.length;
   }
 
-  /** False: no key with this hash is in the table. */
-  mayHold(hash: number): boolean {
+  /** Returns false if the table definitely contains no key with this hash. */
+  mayContain(hash: number): boolean {
     const step = ((hash >>> 17) | (hash << 15)) >>> 0;
-    let place = hash >>> 0;
+    let probeHash = hash >>> 0;
     for (let probe = 0; probe < this.#probes; probe++) {
-      const bit = place % this.#bits;
+      const bit = probeHash % this.#bits;
       if ((this.#bytes[HEADER_BYTES + (bit >>> 3)]! & (1 << (bit & 7))) === 0) return false;
-      place = (place + step) >>> 0;
+      probeHash = (probeHash + step) >>> 0;
     }
     return true;
   }
 }
 
-/** A filter of the first `count` hashes. */
+/** Builds a filter from the first `count` hashes. */
 export function encodeBloomFilter(hashes: Int32Array, count: number): Uint8Array {
   const filterBytes = Math.ceil(Math.max(BITS_MIN, count * BITS_PER_KEY) / 8);
   const bytes = new Uint8Array(HEADER_BYTES + filterBytes);
@@ -52,17 +51,17 @@ export function encodeBloomFilter(hashes: Int32Array, count: number): Uint8Array
   for (let at = 0; at < count; at++) {
     const hash = hashes[at]!;
     const step = ((hash >>> 17) | (hash << 15)) >>> 0;
-    let place = hash >>> 0;
+    let probeHash = hash >>> 0;
     for (let probe = 0; probe < PROBES; probe++) {
-      const bit = place % bits;
+      const bit = probeHash % bits;
       bytes[HEADER_BYTES + (bit >>> 3)]! |= 1 << (bit & 7);
-      place = (place + step) >>> 0;
+      probeHash = (probeHash + step) >>> 0;
     }
   }
   return bytes;
 }
 
-/** The filter, or null when the bytes are none. */
+/** Returns null if the bytes are not a valid filter. */
 export function decodeBloomFilter(bytes: Uint8Array): BloomFilter | null {
   if (bytes.length <= HEADER_BYTES) return null;
   const probes = new DataView(bytes.buffer, bytes.byteOffset).getUint32(0, true);

@@ -1,10 +1,11 @@
 /**
- * Writes that cannot be done at once: in modes `written` and `always` all of them, else those that need room first. One
- * loop takes them in order: room in the memtable (a rotation if it is full), room in the log, then a group into the log,
- * and in mode `written` one write, in mode `always` one sync for the whole group before readers see any of it.
+ * Queues the writes that cannot complete synchronously: all writes in sync modes `written` and `always`, and stalled
+ * writes in the other modes. A single loop processes them in order. It makes space in the memtable (rotating it if it
+ * is full) and in the WAL buffer, then appends a group of writes to the WAL (group commit). The group becomes visible
+ * to readers after one file write in mode `written`, or after one sync in mode `always`.
  *
- * A write that fails is taken back, and everybody in its group hears of it: nothing of it was seen. Full buffers make
- * writers wait; work in the background that fails makes them fail.
+ * If the WAL write fails, the entire group is rolled back and rejected, and no reader has seen any of it. Full buffers
+ * stall writers. If the background work that would end the stall fails, the stalled writes fail too.
  */
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -18,10 +19,10 @@ import type { SyncMode } from "./options.ts";
 import type { LsmState } from "./state.ts";
 import { WriteThrottle } from "./write_throttle.ts";
 
-/** The log's buffer goes to the system when it has so many bytes. */
-const WRITE_AT_BYTES = 64 * 1024;
+/** The WAL buffer is written to the operating system when it reaches this size. */
+const WAL_WRITE_THRESHOLD_BYTES = 64 * 1024;
 
-interface WaitingWrite {
+interface PendingWrite {
   readonly batch: WriteBatch;
   readonly done: () => void;
   readonly failed: (thrown: unknown) => void;
@@ -30,53 +31,61 @@ interface WaitingWrite {
 export class CommitQueue {
   readonly #state: LsmState;
   readonly #background: BackgroundWork;
-  #waiting: WaitingWrite[] = [];
+  #waiting: PendingWrite[] = [];
   #waitingBytes = 0;
-  /** Works that must be alone: one of them, then a group of writes, so that neither waits for ever. */
+  /** Tasks that need exclusive access. They alternate with write groups, so that neither starves. */
   readonly #exclusive: (() => Promise<void>)[] = [];
   #running: Promise<void> | null = null;
   #isWriting = false;
-  /** Where writes end that are done and were not waited for: the log's buffer may still hold them. */
+  /** The WAL position after the last write that was acknowledged without waiting. Such writes may still be buffered. */
   #bufferedEnd = 0;
   #cancelTimer: Cancel | null = null;
-  #pointMs: number;
-  /** The log number and position of the last `checkpoint()`. */
+  #lastSyncPointMs: number;
+  /** The WAL number and position at the last `checkpoint()`. */
   #checkpointed = "";
-  readonly #pace: WriteThrottle;
+  readonly #throttle: WriteThrottle;
 
   constructor(state: LsmState, background: BackgroundWork) {
     this.#state = state;
     this.#background = background;
-    this.#pace = new WriteThrottle(state, background);
-    this.#pointMs = state.location.clock.monotonicMs();
+    this.#throttle = new WriteThrottle(state, background);
+    this.#lastSyncPointMs = state.location.clock.monotonicMs();
   }
 
-  /** Whether a write may go into log and memtable now, without waiting for anything. */
-  get isClear(): boolean {
-    const { gate, settings, memtable, log, givenSequence, isClosing, beginning } = this.#state;
-    return this.#running === null && beginning.isDone && !this.#pace.isOn && !isWaitedFor(settings.syncMode) &&
+  /** Whether a write can go into the WAL buffer and the memtable synchronously. */
+  get canCommitNow(): boolean {
+    const {
+      gate,
+      settings,
+      memtable,
+      wal: log,
+      assignedSequence: givenSequence,
+      isClosing,
+      writeInitializer: beginning,
+    } = this.#state;
+    return this.#running === null && beginning.isDone && !this.#throttle.isActive && !waitsForWal(settings.syncMode) &&
       gate.failure === null &&
       !isClosing &&
       !memtable.isFull(givenSequence + 1) && log.pendingBytes <= LIMITS.lsmLogPendingBytesMax &&
       (settings.syncMode === "none" || log.endPosition - log.syncedBytes <= LIMITS.lsmUnsyncedBytesMax);
   }
 
-  /** Writes a batch at once; `isClear` holds. */
+  /** Commits a batch synchronously. Requires `canCommitNow`. */
   commitNow(batch: WriteBatch): void {
     const timestamp = this.#state.location.clock.nowMs();
     this.#insert(batch, this.#append(batch, timestamp), timestamp);
-    this.#state.seenSequence = this.#state.givenSequence;
+    this.#state.visibleSequence = this.#state.assignedSequence;
     this.recordAppended();
   }
 
-  /** To be called after a write at once. */
+  /** Must be called after each synchronous write. Schedules the WAL write and sync. */
   recordAppended(): void {
-    this.#bufferedEnd = this.#state.log.endPosition;
+    this.#bufferedEnd = this.#state.wal.endPosition;
     if (this.#cancelTimer === null) this.#startTimer();
-    if (!this.#isWriting && this.#state.log.pendingBytes >= WRITE_AT_BYTES) void this.#writeLog();
+    if (!this.#isWriting && this.#state.wal.pendingBytes >= WAL_WRITE_THRESHOLD_BYTES) void this.#writeWal();
   }
 
-  /** Waits for its turn. The batch must not change until it is done. */
+  /** Queues a batch. The caller must not modify the batch until the promise settles. */
   enqueue(batch: WriteBatch): Promise<void> {
     const { gate } = this.#state;
     if (gate.failure !== null) return Promise.reject(gate.failure);
@@ -84,7 +93,7 @@ export class CommitQueue {
       this.#waiting.length >= LIMITS.storeWaitingWritesMax ||
       (this.#waiting.length > 0 && this.#waitingBytes + batch.sizeBytes > LIMITS.storeWaitingBytesMax)
     ) {
-      const detail = `${this.#waiting.length} writes with ${this.#waitingBytes} bytes wait in the store already`;
+      const detail = `The LSM store's write queue is full: ${this.#waiting.length} writes, ${this.#waitingBytes} bytes`;
       return Promise.reject(new SentinelError("overloaded", detail));
     }
     this.#waitingBytes += batch.sizeBytes;
@@ -94,12 +103,12 @@ export class CommitQueue {
     });
   }
 
-  /** Resolves when no write waits. */
+  /** Resolves when the queue is empty. */
   async idle(): Promise<void> {
     while (this.#running !== null) await this.#running;
   }
 
-  /** Runs `work` while no other write is done. It has its turn behind the group that is written now. */
+  /** Runs `work` after the current write group, while all other writes wait. */
   exclusively<Result>(work: () => Promise<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
       this.#exclusive.push(() => work().then(resolve, reject));
@@ -107,36 +116,36 @@ export class CommitQueue {
     });
   }
 
-  /** Writes a batch inside `exclusively`. */
+  /** Commits a batch. May only be called from within `exclusively`. */
   async commit(batch: WriteBatch): Promise<void> {
-    await this.#makeRoom();
+    await this.#waitForCapacity();
     await this.#commitGroup([{ batch, done: () => {}, failed: () => {} }]);
-    await this.#pace.pay(batch.sizeBytes);
+    await this.#throttle.delayAfter(batch.sizeBytes);
   }
 
   /**
-   * Makes finished writes durable. Writes in flight are included only where they cannot be separated. One sync serves
-   * all who wait.
+   * Makes completed writes durable. In-flight writes are included only if they cannot be separated. Concurrent callers
+   * share one sync.
    */
   async sync(): Promise<void> {
     const { settings, gate } = this.#state;
-    const isAllWritten = settings.syncMode === "written" && this.#bufferedEnd <= this.#state.log.writtenBytes;
+    const isAllWritten = settings.syncMode === "written" && this.#bufferedEnd <= this.#state.wal.writtenBytes;
     if (!isAllWritten) await this.idle();
-    const { log } = this.#state;
+    const { wal: log } = this.#state;
     if (gate.failure !== null) throw gate.failure;
     try {
       await (isAllWritten ? log.syncWritten() : log.sync());
     } catch (thrown) {
       throw log.failure === null ? gate.appendError(thrown) : gate.fail(thrown);
     }
-    this.#maybeStorePoint();
+    this.#maybeWriteSyncPoint();
   }
 
-  /** Freezes the memtable, unless it is empty, when its turn has come. */
+  /** Queues a memtable rotation and waits for it. Does nothing if the memtable is empty. */
   async rotateNow(): Promise<void> {
     await this.exclusively(async () => {
       while (!this.#state.memtable.isEmpty) {
-        await this.#state.beginWrites();
+        await this.#state.initializeWrites();
         if (this.#state.immutables.length < LIMITS.lsmImmutableMemtablesMax) return await this.#rotate();
         if (this.#background.flushError !== null) throw this.#background.flushError;
         if (this.#state.gate.failure !== null) throw this.#state.gate.failure;
@@ -150,25 +159,25 @@ export class CommitQueue {
     this.#cancelTimer = null;
   }
 
-  // -- The loop -----------------------------------------------------------------------------------------------------
+  // -- Commit loop --------------------------------------------------------------------------------------------------
 
   async #run(): Promise<void> {
-    // A turn later: those who write in this turn make one group.
+    // Yield first, so that writes issued in the same tick form one group.
     await Promise.resolve();
     while (this.#waiting.length > 0 || this.#exclusive.length > 0) {
-      const alone = this.#exclusive.shift();
-      if (alone !== undefined) await alone();
+      const task = this.#exclusive.shift();
+      if (task !== undefined) await task();
       if (this.#waiting.length === 0) continue;
-      let group: WaitingWrite[] = [];
+      let group: PendingWrite[] = [];
       try {
-        await this.#makeRoom();
+        await this.#waitForCapacity();
         group = this.#takeGroup();
         await this.#commitGroup(group);
         for (const { done } of group) done();
-        // Later writes wait for it. Without a wait no turn is given away: the writer's next put would find the loop
-        // still running, and so would each one after it.
-        const paid = this.#pace.pay(group.reduce((sum, { batch }) => sum + batch.sizeBytes, 0));
-        if (paid !== null) await paid;
+        // Throttling delays the subsequent writes. Do not yield unless there is a delay: the writer's next put would
+        // find the loop still running and be queued, and so would every put after it.
+        const delay = this.#throttle.delayAfter(group.reduce((sum, { batch }) => sum + batch.sizeBytes, 0));
+        if (delay !== null) await delay;
       } catch (thrown) {
         // The queued writes would fail too. Fail them now, so that they do not wait on a full disk.
         for (const { failed } of [...group, ...this.#takeAll()]) failed(thrown);
@@ -177,7 +186,7 @@ export class CommitQueue {
     this.#running = null;
   }
 
-  #takeGroup(): WaitingWrite[] {
+  #takeGroup(): PendingWrite[] {
     let count = 1;
     let bytes = this.#waiting[0]!.batch.sizeBytes;
     while (count < this.#waiting.length) {
@@ -190,39 +199,39 @@ export class CommitQueue {
     return group;
   }
 
-  #takeAll(): WaitingWrite[] {
+  #takeAll(): PendingWrite[] {
     const all = this.#waiting;
     this.#waiting = [];
     this.#waitingBytes = 0;
     return all;
   }
 
-  async #commitGroup(group: readonly WaitingWrite[]): Promise<void> {
+  async #commitGroup(group: readonly PendingWrite[]): Promise<void> {
     const state = this.#state;
-    const { log, gate } = state;
+    const { wal: log, gate } = state;
     const from = log.endPosition;
     const timestamp = state.location.clock.nowMs();
     const firstSequences = group.map(({ batch }) => this.#append(batch, timestamp));
     const { syncMode } = state.settings;
-    if (isWaitedFor(syncMode)) {
+    if (waitsForWal(syncMode)) {
       try {
         await (syncMode === "always" ? log.sync(from) : log.write(from));
       } catch (thrown) {
         throw log.failure === null ? gate.appendError(thrown) : gate.fail(thrown);
       }
-      if (syncMode === "always") this.#maybeStorePoint();
+      if (syncMode === "always") this.#maybeWriteSyncPoint();
     }
     for (const [at, { batch }] of group.entries()) this.#insert(batch, firstSequences[at]!, timestamp);
-    state.seenSequence = state.givenSequence;
-    if (!isWaitedFor(syncMode)) this.recordAppended();
+    state.visibleSequence = state.assignedSequence;
+    if (!waitsForWal(syncMode)) this.recordAppended();
   }
 
-  /** Into the log's buffer; returns the first sequence. */
+  /** Appends a batch to the WAL buffer and returns its first sequence number. */
   #append(batch: WriteBatch, timestamp: number): number {
     const state = this.#state;
-    const firstSequence = state.givenSequence + 1;
-    state.log.appendBatch(batch.bytes, batch.count, timestamp, firstSequence);
-    state.givenSequence += batch.count;
+    const firstSequence = state.assignedSequence + 1;
+    state.wal.appendBatch(batch.bytes, batch.count, timestamp, firstSequence);
+    state.assignedSequence += batch.count;
     return firstSequence;
   }
 
@@ -236,31 +245,31 @@ export class CommitQueue {
     });
   }
 
-  // -- Room ---------------------------------------------------------------------------------------------------------
+  // -- Write stalls -------------------------------------------------------------------------------------------------
 
-  async #makeRoom(): Promise<void> {
+  async #waitForCapacity(): Promise<void> {
     const state = this.#state;
-    await state.beginWrites();
+    await state.initializeWrites();
     while (true) {
-      const { gate, log, memtable, settings } = state;
+      const { gate, wal: log, memtable, settings } = state;
       if (gate.failure !== null) throw gate.failure;
       if (state.versions.current.levels[0]!.length >= LIMITS.lsmLevel0TablesMax) {
         if (this.#background.compactionError !== null) throw this.#background.compactionError;
         await this.#background.next();
-      } else if (memtable.isFull(state.givenSequence + 1)) {
+      } else if (memtable.isFull(state.assignedSequence + 1)) {
         if (state.immutables.length < LIMITS.lsmImmutableMemtablesMax) await this.#rotate();
         else if (this.#background.flushError !== null) throw this.#background.flushError;
         else await this.#background.next();
-      } else if (log.pendingBytes > LIMITS.lsmLogPendingBytesMax) await this.#orNotStored(() => log.write());
+      } else if (log.pendingBytes > LIMITS.lsmLogPendingBytesMax) await this.#runWalOperation(() => log.write());
       else if (
         settings.syncMode === "batch" && log.endPosition - log.syncedBytes > LIMITS.lsmUnsyncedBytesMax
-      ) await this.#orNotStored(() => log.sync());
+      ) await this.#runWalOperation(() => log.sync());
       else return;
     }
   }
 
-  async #orNotStored(work: () => Promise<void>): Promise<void> {
-    const { gate, log } = this.#state;
+  async #runWalOperation(work: () => Promise<void>): Promise<void> {
+    const { gate, wal: log } = this.#state;
     try {
       await work();
     } catch (thrown) {
@@ -268,43 +277,46 @@ export class CommitQueue {
     }
   }
 
-  /** The memtable is frozen and waits for its table; the next one has a log of its own. */
+  /** Makes the active memtable immutable, and creates a new memtable with a new WAL. */
   async #rotate(): Promise<void> {
     const state = this.#state;
-    const { memtable, log, location, gate, versions } = state;
-    // In every mode: before the next log takes a byte, this one is whole on the disk, so that damage in it is no torn end.
-    await this.#orNotStored(() => log.sync());
-    const number = versions.takeFileNumber();
+    const { memtable, wal: log, location, gate, versions } = state;
+    // In every sync mode, sync this WAL before the next one is written. Recovery can then treat any invalid record in
+    // an older WAL as corruption rather than a torn write.
+    await this.#runWalOperation(() => log.sync());
+    const number = versions.newFileNumber();
     const header = { number, previousSequence: memtable.lastSequence };
     let next;
     try {
-      next = await createWal({ ...location, path: state.logPath(number) }, header, gate.orFail);
+      next = await createWal({ ...location, path: state.walPath(number) }, header, gate.orFail);
     } catch (thrown) {
       throw gate.failure ?? gate.appendError(thrown);
     }
     memtable.freeze();
     state.immutables.push(memtable);
-    state.memtable = new Memtable(header, state.givenSequence, state.settings.memtableBytes, state.snapshots);
-    state.log = next;
+    state.memtable = new Memtable(header, state.assignedSequence, state.settings.memtableBytes, state.snapshots);
+    state.wal = next;
     this.#bufferedEnd = 0;
-    await state.storePoint();
+    await state.writeSyncPoint();
     await log.close();
-    this.#background.kick();
+    this.#background.maybeSchedule();
   }
 
-  // -- The log behind the writers -----------------------------------------------------------------------------------
+  // -- Background WAL writes and syncs ------------------------------------------------------------------------------
 
   #startTimer(): void {
     const { location, settings } = this.#state;
     this.#cancelTimer = location.clock.after(settings.syncIntervalMs, () => {
       this.#cancelTimer = null;
-      void this.#syncLog();
+      void this.#syncWal();
     });
   }
 
-  /** A write that fails here keeps its bytes: the next one takes them along, and writers wait once they are too many. */
-  async #writeLog(): Promise<void> {
-    const { log, gate } = this.#state;
+  /**
+   * If the write fails, its bytes stay buffered for the next attempt. Writers stall once the buffer exceeds its limit.
+   */
+  async #writeWal(): Promise<void> {
+    const { wal: log, gate } = this.#state;
     this.#isWriting = true;
     try {
       await log.write();
@@ -314,40 +326,42 @@ export class CommitQueue {
     this.#isWriting = false;
   }
 
-  async #syncLog(): Promise<void> {
-    const { log, gate, settings } = this.#state;
+  async #syncWal(): Promise<void> {
+    const { wal: log, gate, settings } = this.#state;
     try {
       if (settings.syncMode === "none") await log.write();
       else await log.sync();
-      this.#maybeStorePoint();
+      this.#maybeWriteSyncPoint();
     } catch (thrown) {
       if (log.failure !== null) gate.fail(thrown);
     }
-    const { pendingBytes, endPosition, syncedBytes } = this.#state.log;
+    const { pendingBytes, endPosition, syncedBytes } = this.#state.wal;
     const isDone = settings.syncMode === "none" ? pendingBytes === 0 : endPosition === syncedBytes;
     if (!isDone && gate.failure === null && !this.#state.isClosing && this.#cancelTimer === null) this.#startTimer();
   }
 
-  /** Advances the recovery point to what is synced. Idle partitions share one write. */
+  /** Advances the recovery point to the synced position. Idle partitions share one write. */
   async checkpoint(): Promise<void> {
-    const { beginning, log, gate, isClosing } = this.#state;
+    const { writeInitializer: beginning, wal: log, gate, isClosing } = this.#state;
     const position = `${log.number} ${log.syncedBytes}`;
     if (!beginning.isDone || isClosing || gate.failure !== null || position === this.#checkpointed) return;
     this.#checkpointed = position;
-    await this.#state.storePoint();
+    await this.#state.writeSyncPoint();
   }
 
-  /** The recovery point follows at most a second behind the syncs, while there are any. */
-  #maybeStorePoint(): void {
+  /** While syncs are happening, keeps the recovery point at most one second behind them. */
+  #maybeWriteSyncPoint(): void {
     const { clock } = this.#state.location;
-    if (!this.#state.beginning.isDone || clock.monotonicMs() - this.#pointMs < LIMITS.recoveryPointMsMax) return;
-    this.#pointMs = clock.monotonicMs();
-    // A failure has ended the writes already, and the next one is told.
-    this.#state.storePoint().catch(() => {});
+    if (
+      !this.#state.writeInitializer.isDone || clock.monotonicMs() - this.#lastSyncPointMs < LIMITS.recoveryPointMsMax
+    ) return;
+    this.#lastSyncPointMs = clock.monotonicMs();
+    // A failure has already made the store read-only, and the next write reports it.
+    this.#state.writeSyncPoint().catch(() => {});
   }
 }
 
-/** Whether a write is done only when its bytes have left the process. */
-function isWaitedFor(mode: SyncMode): boolean {
+/** Whether a write is acknowledged only after its bytes have reached the operating system. */
+function waitsForWal(mode: SyncMode): boolean {
   return mode === "always" || mode === "written";
 }

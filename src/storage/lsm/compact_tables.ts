@@ -1,6 +1,6 @@
 /**
- * Merges tables into the next level: of each key the newest entry stays, and older ones that a live snapshot
- * sees; a deletion goes when nothing older can hold its key. It works in slices of bytes and gives way between them.
+ * Merges tables into the next level. Keeps the newest entry of each key, and older entries that are visible to a live
+ * snapshot. Drops a tombstone if no deeper level can contain its key. Works in slices and yields between them.
  */
 import { LIMITS } from "../../base/limits.ts";
 import { compareBytes } from "../../bytes/compare_bytes.ts";
@@ -9,63 +9,65 @@ import type { LiveSnapshots } from "./live_snapshots.ts";
 import type { PlacedTable } from "./manifest_edit.ts";
 import type { Compaction } from "./pick_compaction.ts";
 import { TableCursor } from "./table_cursor.ts";
-import { firstReaching } from "./table_meta.ts";
+import { findTable } from "./table_meta.ts";
 import type { TableReader, TableSource } from "./table_reader.ts";
-import { entryBytes, type TablePlace, TableWriter } from "./table_writer.ts";
+import { entryBytes, type TableLocation, TableWriter } from "./table_writer.ts";
 import { finishTable } from "./flush.ts";
 
-export interface CompactionParts {
-  readonly place: TablePlace;
+export interface CompactionContext {
+  readonly place: TableLocation;
   readonly source: TableSource;
   readonly snapshots: LiveSnapshots;
   readonly orFail: (sync: () => Promise<void>) => Promise<void>;
   readonly tableBytes: number;
-  readonly takeFileNumber: () => number;
-  /** Lets other work have its turn, after so many bytes; false: the tree is closing. */
-  readonly giveWay: (bytes: number) => Promise<boolean>;
+  readonly newFileNumber: () => number;
+  /** Yields to the event loop after `bytes` were processed. Returns false if the store is closing. */
+  readonly yieldAfter: (bytes: number) => Promise<boolean>;
 }
 
-/** The new tables, synced and read back, or null when it was told to stop. After a failure no file is left. */
-export async function compactTables(compaction: Compaction, parts: CompactionParts): Promise<PlacedTable[] | null> {
-  const run = new CompactionRun(compaction, parts);
+/**
+ * Returns the output tables, synced and verified, or null if the compaction was aborted. Leaves no files on failure.
+ */
+export async function compactTables(compaction: Compaction, parts: CompactionContext): Promise<PlacedTable[] | null> {
+  const run = new CompactionJob(compaction, parts);
   let isDone = false;
   try {
     isDone = await run.run();
-    return isDone ? run.made : null;
+    return isDone ? run.outputs : null;
   } finally {
     if (!isDone) await run.abandon();
   }
 }
 
-class CompactionRun {
-  readonly made: PlacedTable[] = [];
+class CompactionJob {
+  readonly outputs: PlacedTable[] = [];
   readonly #compaction: Compaction;
-  readonly #parts: CompactionParts;
+  readonly #context: CompactionContext;
   readonly #writers: TableWriter[] = [];
   #writer: TableWriter | null = null;
   #key: Uint8Array | null = null;
-  /** The sequence of the entry of this key before the one here. */
-  #newer = Infinity;
+  /** The sequence number of the previous (newer) entry of the current key. */
+  #newerSequence = Infinity;
   #sliceBytes = 0;
 
-  constructor(compaction: Compaction, parts: CompactionParts) {
+  constructor(compaction: Compaction, parts: CompactionContext) {
     this.#compaction = compaction;
-    this.#parts = parts;
+    this.#context = parts;
   }
 
   async run(): Promise<boolean> {
     const { level, inputs, overlapping } = this.#compaction;
     const upper = level === 0 ? inputs.map((table) => [table]) : [inputs];
     const cursors = [...upper, overlapping].map((tables) => new TableCursor(tables, false));
-    for (const cursor of cursors) await cursor.seekUp(null);
+    for (const cursor of cursors) await cursor.seek(null);
     const merge = MergeCursor.over(cursors, "up");
-    for (let here = merge.here; here !== null; here = merge.here) {
-      await this.#take(here);
+    for (let current = merge.current; current !== null; current = merge.current) {
+      await this.#addEntry(current);
       if (this.#sliceBytes >= LIMITS.lsmSliceBytes) {
         const bytes = this.#sliceBytes;
         this.#sliceBytes = 0;
         await this.#writer?.flush();
-        if (!await this.#parts.giveWay(bytes)) return false;
+        if (!await this.#context.yieldAfter(bytes)) return false;
       }
       const moved = merge.step();
       if (moved !== undefined) await moved;
@@ -74,12 +76,12 @@ class CompactionRun {
     return true;
   }
 
-  /** Takes every file back. */
+  /** Deletes all output files. */
   async abandon(): Promise<void> {
     for (const writer of this.#writers) await writer.abandon();
   }
 
-  async #take(entry: EntryCursor): Promise<void> {
+  async #addEntry(entry: EntryCursor): Promise<void> {
     const key = entry.key!;
     const { sequence, timestamp } = entry;
     const isNewest = this.#key === null || compareBytes(this.#key, key) !== 0;
@@ -87,37 +89,39 @@ class CompactionRun {
     this.#sliceBytes += entryBytes(key, value);
     const isKept = isNewest
       ? value !== null || !this.#canDrop(key, sequence)
-      : this.#parts.snapshots.isSeenBetween(sequence, this.#newer);
-    this.#newer = sequence;
+      : this.#context.snapshots.hasSnapshotBetween(sequence, this.#newerSequence);
+    this.#newerSequence = sequence;
     if (isNewest) {
       this.#key = key;
-      // Between two keys only: all entries of one are in one table.
-      if (this.#writer !== null && this.#writer.sizeBytes >= this.#parts.tableBytes) await this.#finish();
+      // Switch tables only between keys, so that all entries of a key are in the same table.
+      if (this.#writer !== null && this.#writer.sizeBytes >= this.#context.tableBytes) await this.#finish();
     }
     if (!isKept) return;
     if (this.#writer === null) {
-      const { place, takeFileNumber } = this.#parts;
-      this.#writer = new TableWriter(place, takeFileNumber(), this.#compaction.level + 1);
+      const { place, newFileNumber } = this.#context;
+      this.#writer = new TableWriter(place, newFileNumber(), this.#compaction.level + 1);
       this.#writers.push(this.#writer);
     }
     this.#writer.add(key, value, timestamp, sequence);
   }
 
-  /** Whether a key's newest entry, a deletion, hides nothing: no deeper level has the key, and no snapshot is older. */
+  /**
+   * Whether a key's newest entry, a tombstone, is obsolete: no deeper level contains the key and no snapshot is older.
+   */
   #canDrop(key: Uint8Array, sequence: number): boolean {
-    if (this.#parts.snapshots.oldest(Infinity) < sequence) return false;
-    return this.#compaction.older.every((tables) => !mayHold(tables, key));
+    if (this.#context.snapshots.oldest(Infinity) < sequence) return false;
+    return this.#compaction.older.every((tables) => !mayContain(tables, key));
   }
 
   async #finish(): Promise<void> {
     if (this.#writer === null) return;
-    const meta = await finishTable(this.#writer, this.#parts.source, this.#parts.orFail);
+    const meta = await finishTable(this.#writer, this.#context.source, this.#context.orFail);
     this.#writer = null;
-    this.made.push({ level: this.#compaction.level + 1, meta });
+    this.outputs.push({ level: this.#compaction.level + 1, meta });
   }
 }
 
-function mayHold(tables: readonly TableReader[], key: Uint8Array): boolean {
-  const at = firstReaching(tables, key);
+function mayContain(tables: readonly TableReader[], key: Uint8Array): boolean {
+  const at = findTable(tables, key);
   return at < tables.length && compareBytes(tables[at]!.meta.minKey, key) <= 0;
 }

@@ -1,69 +1,70 @@
 import { compareBytes } from "../../bytes/compare_bytes.ts";
 import type { MaybePromise } from "../key_value_store.ts";
 
-/** Several cursors as one, in one direction. */
+/** Merges several cursors into one that iterates in a single direction. */
 export class MergeCursor {
   readonly #cursors: readonly EntryCursor[];
-  readonly #isDown: boolean;
-  #here: EntryCursor | null = null;
+  readonly #isReverse: boolean;
+  #current: EntryCursor | null = null;
 
-  private constructor(cursors: readonly EntryCursor[], isDown: boolean) {
+  private constructor(cursors: readonly EntryCursor[], isReverse: boolean) {
     this.#cursors = cursors;
-    this.#isDown = isDown;
+    this.#isReverse = isReverse;
     this.#choose();
   }
 
-  /** Over cursors that stand where they shall begin. */
+  /** Requires that the cursors are already positioned. */
   static over(cursors: readonly EntryCursor[], direction: "up" | "down"): MergeCursor {
     return new MergeCursor(cursors, direction === "down");
   }
 
-  /** The cursor with the entry that is next; null at the end. */
-  get here(): EntryCursor | null {
-    return this.#here;
+  /** The cursor that holds the current entry, or null at the end. */
+  get current(): EntryCursor | null {
+    return this.#current;
   }
 
-  /** Goes to the next entry. */
+  /** Advances to the next entry. */
   step(): MaybePromise<void> {
-    const moved = this.#isDown ? this.#here!.down() : this.#here!.up();
+    const moved = this.#isReverse ? this.#current!.prev() : this.#current!.next();
     if (moved !== undefined) return moved.then(() => this.#choose());
     this.#choose();
   }
 
-  /** There are few of them: as many as tables in level 0, and levels. */
+  /** A linear search is enough: there is only one cursor per level-0 table and per deeper level. */
   #choose(): void {
     let best: EntryCursor | null = null;
     for (const cursor of this.#cursors) {
       if (cursor.key === null) continue;
       if (best === null || this.#isBefore(cursor, best)) best = cursor;
     }
-    this.#here = best;
+    this.#current = best;
   }
 
   #isBefore(one: EntryCursor, other: EntryCursor): boolean {
     const order = compareBytes(one.key!, other.key!);
     if (order === 0) return one.sequence > other.sequence;
-    return this.#isDown ? order > 0 : order < 0;
+    return this.#isReverse ? order > 0 : order < 0;
   }
 }
 
 /**
- * A walk over the entries of one memtable, table or level, all versions of every key. Going up, keys ascend and of one key
- * the newest entry comes first; going down, keys descend and the entries of one key come together, in any order.
+ * An iterator over all versions of all keys in a memtable, table or level. Forward iteration returns keys in ascending
+ * order, newest version first. Reverse iteration returns keys in descending order; the versions of a key are adjacent
+ * but unordered.
  */
 
 export interface EntryCursor {
-  /** The key here, or null at the end. Must not be changed. */
+  /** The current key, or null at the end. The caller must not modify it. */
   readonly key: Uint8Array | null;
   readonly sequence: number;
   readonly timestamp: number;
-  /** A copy; null for a deletion. */
+  /** Returns a copy of the value, or null for a tombstone. */
   value(): Uint8Array | null;
-  /** Goes to the first entry at or after a key; null: to the first of all. */
-  seekUp(key: Uint8Array | null): MaybePromise<void>;
-  /** Goes to the last entry before a key; null: to the last of all. */
-  seekDown(key: Uint8Array | null): MaybePromise<void>;
-  /** Goes to the next entry up. */
-  up(): MaybePromise<void>;
-  down(): MaybePromise<void>;
+  /** Positions the cursor at the first entry at or after `key`, or at the very first entry if `key` is null. */
+  seek(key: Uint8Array | null): MaybePromise<void>;
+  /** Positions the cursor at the last entry before `key`, or at the very last entry if `key` is null. */
+  seekBefore(key: Uint8Array | null): MaybePromise<void>;
+  /** Advances to the next entry in ascending order. */
+  next(): MaybePromise<void>;
+  prev(): MaybePromise<void>;
 }

@@ -1,9 +1,9 @@
 /**
- * Names in the tree's directory. Numbers come from one row for logs and tables and are never used again; ten digits sort
- * as they count (the seed's `L0_10.sst` came before `L0_2.sst`), but nothing goes by the order of names.
+ * File names in an LSM store's directory. WALs and tables share one sequence of file numbers, which are never reused.
+ * Numbers are padded to ten digits so that names sort numerically, but no code depends on that order.
  */
 
-/** What a file is: a write-ahead log, or a table that was written for a level. Its level now is the manifest's to say. */
+/** A WAL or a table. A table's name contains the level it was written for; the manifest records its current level. */
 export type NumberedFile =
   | { readonly kind: "log"; readonly number: number }
   | { readonly kind: "table"; readonly number: number; readonly writtenLevel: number };
@@ -13,7 +13,7 @@ export const LOCK_FILE = "LOCK";
 export const TEMPORARY_SUFFIX = ".tmp";
 const NUMBERED_REGEXP = /^(?:wal|L(\d))_(\d{10,15})\.(log|sst)$/;
 
-export function logFileName(number: number): string {
+export function walFileName(number: number): string {
   return `wal_${digits(number)}.log`;
 }
 
@@ -21,7 +21,7 @@ export function tableFileName(writtenLevel: number, number: number): string {
   return `L${writtenLevel}_${digits(number)}.sst`;
 }
 
-/** What a name says, or null when it is neither a log's nor a table's. */
+/** Returns null if the name is not that of a WAL or table. */
 export function parseNumberedFile(name: string): NumberedFile | null {
   const match = NUMBERED_REGEXP.exec(name);
   if (match === null) return null;
@@ -29,8 +29,8 @@ export function parseNumberedFile(name: string): NumberedFile | null {
   const file: NumberedFile = match[1] === undefined
     ? { kind: "log", number }
     : { kind: "table", number, writtenLevel: Number(match[1]) };
-  const own = file.kind === "log" ? logFileName(number) : tableFileName(file.writtenLevel, number);
-  return own === name ? file : null;
+  const canonical = file.kind === "log" ? walFileName(number) : tableFileName(file.writtenLevel, number);
+  return canonical === name ? file : null;
 }
 
 function digits(number: number): string {

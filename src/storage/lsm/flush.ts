@@ -3,23 +3,24 @@ import type { LiveSnapshots } from "./live_snapshots.ts";
 import type { Memtable } from "./memtable.ts";
 import type { TableMeta } from "./table_meta.ts";
 import { TableReader, type TableSource } from "./table_reader.ts";
-import { type TablePlace, TableWriter } from "./table_writer.ts";
+import { type TableLocation, TableWriter } from "./table_writer.ts";
 
 type OrFail = (sync: () => Promise<void>) => Promise<void>;
 
 /**
- * Writes a frozen memtable as a table of level 0, syncs it, and reads it back: only what was read may take the log's
- * place. A version goes along when it is the newest, or a live snapshot sees it. After a failure no file is left.
+ * Writes an immutable memtable to a level-0 table, syncs it and reads it back, because only a verified table may
+ * replace the WAL. Keeps the newest version of each key, and older versions that are visible to a live snapshot. Leaves
+ * no file on failure.
  */
 export async function flushMemtable(
   memtable: Memtable,
   number: number,
   parts: {
-    readonly place: TablePlace;
+    readonly place: TableLocation;
     readonly source: TableSource;
     readonly snapshots: LiveSnapshots;
     readonly orFail: OrFail;
-    /** Told of what was written. */
+    /** Reports the number of bytes written. */
     readonly onWritten: (bytes: number) => void;
   },
 ): Promise<TableMeta> {
@@ -31,12 +32,12 @@ export async function flushMemtable(
       let newer = Infinity;
       for (let version = list.versionAt(node, Infinity); version !== 0; version = list.olderThan(version)) {
         const sequence = list.sequenceOf(version);
-        if (newer === Infinity || parts.snapshots.isSeenBetween(sequence, newer)) {
+        if (newer === Infinity || parts.snapshots.hasSnapshotBetween(sequence, newer)) {
           writer.add(key, list.valueOf(version), list.timestampOf(version), sequence);
         }
         newer = sequence;
       }
-      // The write is where other work gets its turn.
+      // Awaiting the write yields to the event loop.
       if (writer.pendingBytes < LIMITS.lsmSliceBytes) continue;
       parts.onWritten(writer.pendingBytes);
       await writer.flush();
@@ -48,7 +49,7 @@ export async function flushMemtable(
   }
 }
 
-/** Ends a table and reads it back. */
+/** Finishes a table and verifies it by reading it back. */
 export async function finishTable(writer: TableWriter, source: TableSource, orFail: OrFail): Promise<TableMeta> {
   const meta = await writer.finish(orFail);
   const reader = new TableReader(source, meta);

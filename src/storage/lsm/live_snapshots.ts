@@ -1,39 +1,39 @@
-/** The moments that somebody still reads at, as sequence numbers: which versions of a key must stay goes by them. */
+/** Tracks the sequence numbers of open snapshots, which determine the versions of a key that must be retained. */
 import { assert } from "../../base/assert.ts";
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { StoreSnapshot } from "../key_value_store.ts";
 
 export class LiveSnapshots {
-  /** Ascending; a number stands once for each who reads at it. */
+  /** Sorted in ascending order, with one element per open snapshot. */
   readonly #sequences: number[] = [];
 
   get count(): number {
     return this.#sequences.length;
   }
 
-  /** The oldest moment that is read at, or `latest` when no snapshot is older. */
+  /** Returns the sequence number of the oldest snapshot, or `latest` if there is none. */
   oldest(latest: number): number {
     return this.#sequences[0] ?? latest;
   }
 
-  /** A reader at `sequence`, which is at least as new as every one before. */
-  take(sequence: number): StoreSnapshot {
-    assert(sequence >= (this.#sequences.at(-1) ?? 0), "A snapshot is never older than those before it");
-    return this.#hold(sequence, this.#sequences.length);
+  /** Opens a snapshot at `sequence`, which must not be lower than that of any open snapshot. */
+  acquire(sequence: number): StoreSnapshot {
+    assert(sequence >= (this.#sequences.at(-1) ?? 0), "A new snapshot must not be older than an open one");
+    return this.#register(sequence, this.#sequences.length);
   }
 
-  /** One more reader at the moment of a snapshot that is not released. */
-  retake({ sequence }: StoreSnapshot): StoreSnapshot {
+  /** Opens another snapshot at the sequence number of an unreleased one. */
+  duplicate({ sequence }: StoreSnapshot): StoreSnapshot {
     const at = this.#sequences.lastIndexOf(sequence);
-    assert(at >= 0, "The snapshot is released, or is another store's");
-    return this.#hold(sequence, at);
+    assert(at >= 0, "The snapshot was released or belongs to another store");
+    return this.#register(sequence, at);
   }
 
-  #hold(sequence: number, at: number): StoreSnapshot {
+  #register(sequence: number, at: number): StoreSnapshot {
     const sequences = this.#sequences;
     if (sequences.length >= LIMITS.storeSnapshotsMax) {
-      throw new SentinelError("overloaded", `${sequences.length} snapshots and scans of the store are open already`);
+      throw new SentinelError("overloaded", `Too many open snapshots and scans: the limit is ${sequences.length}`);
     }
     sequences.splice(at, 0, sequence);
     let isReleased = false;
@@ -47,8 +47,8 @@ export class LiveSnapshots {
     };
   }
 
-  /** Whether somebody reads at a moment in [from, to): a version written at `from` and replaced at `to` is then seen. */
-  isSeenBetween(from: number, to: number): boolean {
+  /** Whether a snapshot exists in [from, to), and so can see a version written at `from` and overwritten at `to`. */
+  hasSnapshotBetween(from: number, to: number): boolean {
     const sequences = this.#sequences;
     if (sequences.length === 0) return false;
     let low = 0;

@@ -1,41 +1,44 @@
 /**
- * The LSM tree (Sentinel's design): writes go into a write-ahead log and a memtable, memtables become tables,
- * tables are merged level by level. Reads look from the newest to the oldest, and the first entry decides, deletions too.
+ * An LSM key-value store. Writes go to a write-ahead log (WAL) and a memtable, memtables are flushed to tables, and
+ * tables are compacted level by level. Reads search from newest to oldest, and the first entry found wins, even a
+ * tombstone.
  *
- * - What is in memory is answered without a promise: an `await` costs more than the lookup. The memtable is a skip
- *   list in an arena of 32-bit words, 37 bytes an entry beside key and value, no object for any; keys are compared as
- *   big-endian words. Readers go by sequence number: a scan delays no writer, and a version stays while a snapshot
- *   sees it.
- * - `syncMode` is when a write is done: `always` after its group's sync, and no reader sees it before; `written` when
- *   the operating system has it, and `sync()` makes it durable, one sync for all who ask; `batch` at once, synced
- *   within 100 ms and 16 MiB; `none` at once. In every mode a log is synced before the next one takes a byte. Hence
- *   damage in an older log is corruption; only the newest may have a torn end, above its recovery point.
- * - Every checksum begins with the tree's identity, the file's number and the place in it: a swapped file or a
- *   misdirected write does not pass. A log names the last sequence before it: a missing or shortened one shows.
- * - A table is synced, renamed, and read back before the manifest names it; in one turn the table is there and the
- *   memtable gone; then the log goes. The manifest's edits are synced one by one, so a bad one with a good one behind
- *   it is damage. A start writes the manifest anew, since what a kill left in the page cache need not be on the disk;
- *   where there is no room for that, it writes the old one's end again.
- * - A start owes two writes before the tree takes any: the clean mark goes, the first new log comes. A full disk
- *   postpones them (`begin_writes.ts`): the tree is read as it lies, writes are refused until one finds room, and a
- *   stop or a crash meanwhile leaves what the start found, clean mark and all.
- * - CRC-32 (IEEE) and the block's head as the seed draws them. Ours: a sequence in each entry, positions at the
- *   block's end for binary search (keys are not prefix-compressed: it costs every search and saves little beside
- *   batches), a Bloom filter of 1 %, footer length and format version. The seed's own files are version 0, read by an
- *   import.
- * - A range delete is a scan and deletions in bounded atomic steps from the first key on, not a range tombstone: those
- *   cost every read, and what needs it here, trims and deleted topics, is content with a prefix that is gone. Before
- *   it the tables that lie in the range as a whole go in one edit, unread (`discardRange`): a trim of 259 MiB takes
- *   0.2 s in place of 1.5 s, and the room is there at once. Keys that share a table with others are scanned and
- *   deleted, 4 MiB a step, so that no writer waits longer. A compaction filter would save the rest of the deletions,
- *   and would have to know every log's start, also of logs that are not open.
- * - Writers are slowed down before they would have to stop (`write_pace.ts`): from six tables of level 0 on, or with
- *   two memtables that wait, each write waits for its share of the room that is left, so that the work which makes
- *   room has ended when it is used up. How long that takes is reckoned from the levels' sizes and from the speed that
- *   was measured. Without it one writer in 5 GB waited for 24 s, a whole merge of levels; no wait is longer than a
- *   quarter of a second by the pace's own doing.
- * - Compaction gives way by asking the disk for something: the clock's timers do not keep a process alive, and a write
- *   that waits for room would end with it.
+ * - Reads that hit memory return synchronously, because an `await` costs more than the lookup. The memtable is a skip
+ *   list in an arena of 32-bit words, with 37 bytes of overhead per entry and no per-entry objects. Keys are compared
+ *   as big-endian words. Readers filter by sequence number, so a scan never blocks a writer, and a version is retained
+ *   while a snapshot can see it.
+ * - `syncMode` determines when a write is acknowledged. `always`: after its group is synced, and readers do not see it
+ *   earlier. `written`: once the operating system has it; `sync()` makes it durable, and concurrent callers share one
+ *   sync. `batch`: immediately, with a sync within 100 ms or 16 MiB. `none`: immediately. In every mode a WAL is synced
+ *   before the next one is written. An invalid record in an older WAL is therefore corruption. Only the newest WAL may
+ *   have a torn tail, above its recovery point.
+ * - Every checksum is seeded with the store's identity, the file number and the position, which detects swapped files
+ *   and misdirected writes. Each WAL header records the preceding sequence number, which detects a missing or truncated
+ *   WAL.
+ * - A table is synced, renamed and read back before it is added to the manifest. It replaces its memtable atomically,
+ *   and then the WAL is deleted. Manifest edits are synced individually, so an invalid edit followed by a valid one is
+ *   corruption. Recovery rewrites the manifest, because data left in the page cache by a killed process may not be on
+ *   disk. If the disk is too full for that, it rewrites the tail of the existing manifest in place.
+ * - Before accepting writes, the store must clear the clean-shutdown marker and create its first WAL. A full disk
+ *   defers both steps (`write_init.ts`). Until they succeed, the store serves reads and rejects writes, and a shutdown
+ *   or crash leaves the files as recovery found them, including the marker.
+ * - Blocks are checksummed with CRC-32 (IEEE). Format version 1 adds to version 0: a sequence number per entry, a
+ *   position array at the end of each block for binary search, a Bloom filter with a 1% false positive rate, and the
+ *   footer's length and format version. Keys are not prefix-compressed, which would slow every search and save little
+ *   next to record batches. Version 0 files are not supported.
+ * - `deleteRange` scans and deletes keys in bounded atomic steps, starting at the first key. Range tombstones would
+ *   slow every read, and the only users, log trims and topic deletion, can tolerate a partially deleted prefix. They
+ *   first call `discardRange`, which drops fully covered tables in one manifest edit without reading them: trimming 259
+ *   MiB takes 0.2 s instead of 1.5 s and frees the disk space immediately. The remaining keys are deleted 4 MiB per
+ *   step, which bounds the delay for writers. A compaction filter would avoid those tombstones, but would need the
+ *   start offset of every log, including logs that are not open.
+ * - Writers are throttled before they have to stall (`write_throttle.ts`). With six or more level-0 tables or two
+ *   immutable memtables, each write is delayed in proportion to its share of the remaining capacity, so that the
+ *   background work finishes before the capacity runs out. The duration of that work is estimated from the level sizes
+ *   and the measured throughput. Without throttling, one write in a 5 GB run stalled for 24 s, the length of an entire
+ *   compaction. The throttle itself delays a write by at most 250 ms.
+ * - Compaction yields with a disk call instead of a timer. Timers do not keep the process alive, so it could exit while
+ *   a stalled write is still waiting.
  */
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -54,14 +57,14 @@ import { checkKey, checkValue, WriteBatch } from "../write_batch.ts";
 import { BackgroundWork } from "./background_work.ts";
 import { CommitQueue } from "./commit_queue.ts";
 import type { EntryCursor } from "./cursor.ts";
-import { recoverLsm, type TreeReport } from "./recovery.ts";
+import { type LsmRecoveryReport, recoverLsm } from "./recovery.ts";
 import { SkipListCursor } from "./skip_list.ts";
 import { StoreScan } from "./store_scan.ts";
 import { TableCursor } from "./table_cursor.ts";
-import { firstReaching } from "./table_meta.ts";
+import { findTable } from "./table_meta.ts";
 import type { TableReader } from "./table_reader.ts";
-import { checkTreeSettings, DEFAULT_TREE_SETTINGS, type LsmOptions } from "./options.ts";
-import { LsmState, type TreeLocation } from "./state.ts";
+import { DEFAULT_LSM_OPTIONS, type LsmOptions, validateLsmOptions } from "./options.ts";
+import { type LsmLocation, LsmState } from "./state.ts";
 import { LsmScrubber } from "./scrubber.ts";
 import type { Version } from "./version.ts";
 
@@ -69,51 +72,51 @@ export class LsmStore implements KeyValueStore {
   readonly #state: LsmState;
   readonly #background: BackgroundWork;
   readonly #queue: CommitQueue;
-  readonly report: TreeReport;
-  /** Its tables and manifest; the logs are short-lived, and read as a whole by the next start. */
+  readonly report: LsmRecoveryReport;
+  /** Covers the tables and the manifest. WALs are short-lived, and the next recovery reads them in full. */
   readonly scrubbing: Scrubbing;
   #closing: Promise<void> | null = null;
 
-  private constructor(state: LsmState, report: TreeReport) {
+  private constructor(state: LsmState, report: LsmRecoveryReport) {
     this.#state = state;
     this.report = report;
     this.scrubbing = new LsmScrubber(state);
     this.#background = new BackgroundWork(state);
     this.#queue = new CommitQueue(state, this.#background);
     state.gate.onFailure = () => this.#background.progress.notifyAll();
-    this.#background.kick();
+    this.#background.maybeSchedule();
   }
 
-  /** Opens a tree, or makes one. Fails with a `storage_error` that names the file when it is damaged or in use. */
-  static async open(location: TreeLocation, settings: Partial<LsmOptions> = {}): Promise<LsmStore> {
-    const whole = { ...DEFAULT_TREE_SETTINGS, ...settings };
-    checkTreeSettings(whole);
-    const { recovered, report } = await recoverLsm(location, whole);
-    return new LsmStore(new LsmState(location, whole, recovered), report);
+  /** Opens or creates a store. Throws a `storage_error` that names the file if the store is corrupt or in use. */
+  static async open(location: LsmLocation, settings: Partial<LsmOptions> = {}): Promise<LsmStore> {
+    const merged = { ...DEFAULT_LSM_OPTIONS, ...settings };
+    validateLsmOptions(merged);
+    const { recovered, report } = await recoverLsm(location, merged);
+    return new LsmStore(new LsmState(location, merged, recovered), report);
   }
 
   get failure(): SentinelError | null {
     return this.#state.gate.failure;
   }
 
-  /** Why the last flush or compaction failed; null: none did. It is tried again. */
+  /** The error of the last flush or compaction, or null if both succeeded. Failed work is retried. */
   get backgroundError(): SentinelError | null {
     return this.#background.flushError ?? this.#background.compactionError;
   }
 
-  /** Takes over changed settings. Fails with `invalid_config` and changes nothing. */
+  /** Applies changed options. Throws `invalid_config` without changing anything if one is invalid. */
   configure(settings: Partial<LsmOptions>): void {
-    const whole = { ...this.#state.settings, ...settings };
-    checkTreeSettings(whole);
-    this.#state.settings = whole;
-    this.#state.cache.budgetBytes = whole.blockCacheBytes;
-    this.#background.kick();
+    const merged = { ...this.#state.settings, ...settings };
+    validateLsmOptions(merged);
+    this.#state.settings = merged;
+    this.#state.cache.budgetBytes = merged.blockCacheBytes;
+    this.#background.maybeSchedule();
   }
 
   // -- Reading ------------------------------------------------------------------------------------------------------
 
   get(key: Uint8Array, snapshot?: StoreSnapshot): MaybePromise<Uint8Array | null> {
-    this.#mustBeOpen();
+    this.#requireOpen();
     const sequence = snapshot?.sequence ?? Infinity;
     const { memtable, immutables } = this.#state;
     let version = memtable.list.find(key, sequence);
@@ -131,12 +134,12 @@ export class LsmStore implements KeyValueStore {
     const { levels } = versions.current;
     for (let level = 0; level < levels.length; level++) {
       const tables = levels[level]!;
-      const first = level === 0 ? 0 : firstReaching(tables, key);
+      const first = level === 0 ? 0 : findTable(tables, key);
       const end = level === 0 ? tables.length : Math.min(tables.length, first + 1);
       for (let at = first; at < end; at++) {
         const found = tables[at]!.get(key, sequence);
         if (found instanceof Promise) {
-          return this.#getLater(versions.pin(), { key: key.slice(), sequence, level, at, found });
+          return this.#getAsync(versions.pin(), { key: key.slice(), sequence, level, at, found });
         }
         if (found !== undefined) return found;
       }
@@ -144,8 +147,8 @@ export class LsmStore implements KeyValueStore {
     return null;
   }
 
-  /** Goes on where a block had to be read. */
-  async #getLater(
+  /** Continues a lookup asynchronously after a block cache miss. */
+  async #getAsync(
     version: Version,
     from: {
       readonly key: Uint8Array;
@@ -161,7 +164,7 @@ export class LsmStore implements KeyValueStore {
       if (first !== undefined) return first;
       for (let level = from.level; level < version.levels.length; level++) {
         for (const table of candidates(version.levels[level]!, level, key)) {
-          // Those before it have answered already.
+          // Skip the tables that were already searched.
           if (level === from.level && version.levels[level]!.indexOf(table) <= from.at) continue;
           const found = await table.get(key, sequence);
           if (found !== undefined) return found;
@@ -174,10 +177,10 @@ export class LsmStore implements KeyValueStore {
   }
 
   scan(options: ScanOptions = {}): Scan {
-    this.#mustBeOpen();
-    const { memtable, immutables, versions, snapshots, seenSequence } = this.#state;
+    this.#requireOpen();
+    const { memtable, immutables, versions, snapshots, visibleSequence: seenSequence } = this.#state;
     const { snapshot } = options;
-    const held = snapshot === undefined ? snapshots.take(seenSequence) : snapshots.retake(snapshot);
+    const scanSnapshot = snapshot === undefined ? snapshots.acquire(seenSequence) : snapshots.duplicate(snapshot);
     const version = versions.pin();
     const cursors: EntryCursor[] = [memtable, ...immutables].map(({ list }) => new SkipListCursor(list));
     for (const [level, tables] of version.levels.entries()) {
@@ -186,61 +189,61 @@ export class LsmStore implements KeyValueStore {
     }
     return new StoreScan({
       cursors,
-      sequence: held.sequence,
+      sequence: scanSnapshot.sequence,
       reverse: options.reverse ?? false,
       ...(options.from === undefined ? {} : { from: options.from.slice() }),
       ...(options.to === undefined ? {} : { to: options.to.slice() }),
-      fault: () => this.#closing === null ? null : this.#state.closedError(),
+      readError: () => this.#closing === null ? null : this.#state.closedError(),
       onClose: () => {
-        held.release();
+        scanSnapshot.release();
         versions.unpin(version);
       },
     });
   }
 
   snapshot(): StoreSnapshot {
-    this.#mustBeOpen();
-    return this.#state.snapshots.take(this.#state.seenSequence);
+    this.#requireOpen();
+    return this.#state.snapshots.acquire(this.#state.visibleSequence);
   }
 
   // -- Writing ------------------------------------------------------------------------------------------------------
 
   put(key: Uint8Array, value: Uint8Array): MaybePromise<void> {
-    this.#mustBeOpen();
+    this.#requireOpen();
     checkKey(key);
     checkValue(value);
-    if (!this.#queue.isClear) return this.#queue.enqueue(new WriteBatch().put(key, value));
+    if (!this.#queue.canCommitNow) return this.#queue.enqueue(new WriteBatch().put(key, value));
     const state = this.#state;
     const timestamp = state.location.clock.nowMs();
-    const sequence = ++state.givenSequence;
-    state.log.append(key, value, timestamp, sequence);
+    const sequence = ++state.assignedSequence;
+    state.wal.append(key, value, timestamp, sequence);
     state.memtable.put(key, value, timestamp, sequence);
-    state.seenSequence = sequence;
+    state.visibleSequence = sequence;
     this.#queue.recordAppended();
   }
 
   delete(key: Uint8Array): MaybePromise<void> {
-    this.#mustBeOpen();
+    this.#requireOpen();
     checkKey(key);
-    if (!this.#queue.isClear) return this.#queue.enqueue(new WriteBatch().delete(key));
+    if (!this.#queue.canCommitNow) return this.#queue.enqueue(new WriteBatch().delete(key));
     const state = this.#state;
     const timestamp = state.location.clock.nowMs();
-    const sequence = ++state.givenSequence;
-    state.log.append(key, null, timestamp, sequence);
+    const sequence = ++state.assignedSequence;
+    state.wal.append(key, null, timestamp, sequence);
     state.memtable.delete(key, timestamp, sequence);
-    state.seenSequence = sequence;
+    state.visibleSequence = sequence;
     this.#queue.recordAppended();
   }
 
   write(batch: WriteBatch): MaybePromise<void> {
-    this.#mustBeOpen();
+    this.#requireOpen();
     if (batch.count === 0) return;
-    if (!this.#queue.isClear) return this.#queue.enqueue(batch);
+    if (!this.#queue.canCommitNow) return this.#queue.enqueue(batch);
     this.#queue.commitNow(batch);
   }
 
   async deleteRange(range: KeyRange): Promise<number> {
-    this.#mustBeOpen();
+    this.#requireOpen();
     let count = 0;
     let from = range.from;
     while (true) {
@@ -253,15 +256,15 @@ export class LsmStore implements KeyValueStore {
     }
   }
 
-  /** Tables that lie in the range as a whole. */
+  /** Drops the tables that are entirely within the range. */
   async discardRange({ from, to }: KeyRange): Promise<number> {
-    this.#mustBeOpen();
+    this.#requireOpen();
     return await this.#background.dropTables(({ minKey, maxKey }) =>
       (from === undefined || compareBytes(minKey, from) >= 0) && (to === undefined || compareBytes(maxKey, to) < 0)
     );
   }
 
-  /** Deletes the first keys of a range in one batch, while other writes wait. `next`: where to go on. */
+  /** Deletes the first keys of a range in one batch, while other writes wait. `next` is the key to resume from. */
   async #deleteStep(range: KeyRange): Promise<{ readonly count: number; readonly next: Uint8Array | null }> {
     const batch = new WriteBatch();
     const scan = this.scan(range);
@@ -284,20 +287,20 @@ export class LsmStore implements KeyValueStore {
   }
 
   async sync(): Promise<void> {
-    this.#mustBeOpen();
+    this.#requireOpen();
     await this.#queue.sync();
   }
 
   async checkpoint(): Promise<void> {
-    this.#mustBeOpen();
+    this.#requireOpen();
     await this.#queue.checkpoint();
   }
 
-  // -- The rest -----------------------------------------------------------------------------------------------------
+  // -- Maintenance and shutdown -------------------------------------------------------------------------------------
 
-  /** Turns the memtable into a table and waits for it; fails as the flush does. For tools and tests. */
+  /** Flushes the memtable and waits for the table. Throws if the flush fails. For tools and tests. */
   async flush(): Promise<void> {
-    this.#mustBeOpen();
+    this.#requireOpen();
     await this.#queue.rotateNow();
     const { immutables, gate } = this.#state;
     while (immutables.length > 0) {
@@ -308,15 +311,15 @@ export class LsmStore implements KeyValueStore {
     await this.#state.versions.idle();
   }
 
-  /** Merges everything down to the last level that has a table. For tools and tests. */
+  /** Compacts all data into the last non-empty level. For tools and tests. */
   async compact(): Promise<void> {
-    this.#mustBeOpen();
+    this.#requireOpen();
     await this.#background.compactEverything();
     await this.#state.versions.idle();
   }
 
   stats(): StoreStats {
-    const { memtable, immutables, versions, cache, snapshots, seenSequence } = this.#state;
+    const { memtable, immutables, versions, cache, snapshots, visibleSequence: seenSequence } = this.#state;
     const levels = versions.current.levels.map((tables) => ({
       tables: tables.length,
       bytes: tables.reduce((sum, { meta }) => sum + meta.sizeBytes, 0),
@@ -341,7 +344,7 @@ export class LsmStore implements KeyValueStore {
     return this.#closing;
   }
 
-  /** Everything into tables; where that cannot be, the log is synced and the next start reads it. */
+  /** Flushes all memtables. If that fails, the WAL is still synced and the next recovery replays it. */
   async #close(): Promise<void> {
     const state = this.#state;
     const { gate } = state;
@@ -351,16 +354,16 @@ export class LsmStore implements KeyValueStore {
     await this.#background.stop();
     const failureBefore = gate.failure;
     try {
-      if (!state.beginning.isDone) await gate.orFail(() => state.beginning.restoreMark());
+      if (!state.writeInitializer.isDone) await gate.orFail(() => state.writeInitializer.restoreCleanMarker());
       else {
-        if (gate.failure === null) await gate.orFail(() => state.log.sync());
+        if (gate.failure === null) await gate.orFail(() => state.wal.sync());
         if (gate.failure === null) await this.#flushAtClose();
-        if (gate.failure === null) await state.storePoint({ clean: true });
+        if (gate.failure === null) await state.writeSyncPoint({ clean: true });
       }
     } catch {
-      // The gate has it: no clean mark, and the next start recovers.
+      // `gate` has recorded the error. The clean-shutdown marker is not written, so the next open runs crash recovery.
     }
-    await state.log.close();
+    await state.wal.close();
     await state.versions.idle();
     await state.files.closeAll();
     await state.manifest.close();
@@ -374,18 +377,18 @@ export class LsmStore implements KeyValueStore {
     try {
       await this.#background.flushEverything();
     } catch {
-      // A full disk: the logs hold what the memtables do.
+      // The disk is full. The WALs still contain everything that is in the memtables.
     }
   }
 
-  #mustBeOpen(): void {
+  #requireOpen(): void {
     if (this.#closing !== null) throw this.#state.closedError();
   }
 }
 
-/** The tables of a level that may hold a key. */
+/** Returns the tables of a level that may contain `key`. */
 function candidates(tables: readonly TableReader[], level: number, key: Uint8Array): readonly TableReader[] {
   if (level === 0) return tables;
-  const first = firstReaching(tables, key);
+  const first = findTable(tables, key);
   return tables.slice(first, first + 1);
 }

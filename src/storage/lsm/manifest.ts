@@ -1,7 +1,7 @@
 /**
- * Which tables are live, on which level, and from which log on a start must read: edits in an append-only file, folded
- * when it is loaded. A start writes the file anew, beside the old one and renamed over it: what a kill has left in the
- * page cache alone counts only after that.
+ * The manifest records the live tables, their levels, and the first WAL that recovery must replay. It is an append-only
+ * file of edits, which are applied in order on load. Recovery writes a new manifest and renames it over the old one,
+ * because edits that a killed process left in the page cache cannot be relied on until they are durable.
  */
 import { LIMITS } from "../../base/limits.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
@@ -15,13 +15,13 @@ import {
   decodeManifestHeader,
   encodeManifestEdit,
   encodeManifestHeader,
-  hasEditBehind,
+  hasEditAfter,
   MANIFEST_HEADER_BYTES,
   type ManifestEdit,
   type PlacedTable,
 } from "./manifest_edit.ts";
 
-/** What all edits together say. */
+/** The result of applying all edits. */
 export interface ManifestState {
   readonly flushedSequence: number;
   readonly lastSequence: number;
@@ -32,41 +32,42 @@ export interface ManifestState {
 
 export interface LoadedManifest extends ManifestState {
   readonly generation: number;
-  /** Up to the last good edit. */
+  /** The size up to the end of the last valid edit. */
   readonly sizeBytes: number;
-  /** Of those, what is known to be synced. */
+  /** The length of the prefix that is known to be synced. */
   readonly syncedBytes: number;
 }
 
-interface ManifestPlace {
+interface ManifestLocation {
   readonly disk: Disk;
   readonly directory: string;
   readonly identity: Uint8Array;
 }
 
 /**
- * Reads the manifest; null when there is none. `trusted`: bytes of a generation that are known to be synced. A bad edit is
- * a torn end only when it is the last one and lies behind them; anything else is corruption.
+ * Loads the manifest, or returns null if there is none. `trusted` specifies how many bytes of a generation are known to
+ * be synced. An invalid edit is a torn write only if it is the last edit and starts after those bytes. Otherwise it is
+ * corruption.
  */
 export async function loadManifest(
-  place: ManifestPlace,
+  location: ManifestLocation,
   trusted: { readonly generation: number; readonly bytes: number; readonly isEnd: boolean } | null,
 ): Promise<LoadedManifest | null> {
-  const path = `${place.directory}/${MANIFEST_FILE}`;
-  const status = await place.disk.status(path);
+  const path = `${location.directory}/${MANIFEST_FILE}`;
+  const status = await location.disk.status(path);
   if (status === null) return null;
-  const bytes = await readSmallFile(place.disk, path, LIMITS.lsmManifestBytesMax);
-  if (bytes === null) throw corruption(path, 0, `the manifest has ${status.sizeBytes} bytes`);
-  const generation = decodeManifestHeader(bytes, fileSeed(place.identity, "manifest", 0));
+  const bytes = await readSmallFile(location.disk, path, LIMITS.lsmManifestBytesMax);
+  if (bytes === null) throw corruption(path, 0, `the manifest is too large: ${status.sizeBytes} bytes`);
+  const generation = decodeManifestHeader(bytes, fileSeed(location.identity, "manifest", 0));
   if (typeof generation === "string") throw corruption(path, 0, generation);
   const trustedBytes = trusted !== null && trusted.generation === generation ? trusted.bytes : 0;
-  const seed = fileSeed(place.identity, "manifest", generation);
+  const seed = fileSeed(location.identity, "manifest", generation);
   let state: ManifestState | null = null;
   let at = MANIFEST_HEADER_BYTES;
   while (at < bytes.length) {
     const decoded = decodeManifestEdit(bytes, seed, at);
     if (typeof decoded === "string") {
-      if (state === null || at < trustedBytes || hasEditBehind(bytes, seed, at)) throw corruption(path, at, decoded);
+      if (state === null || at < trustedBytes || hasEditAfter(bytes, seed, at)) throw corruption(path, at, decoded);
       break;
     }
     const next = applyEdit(state, decoded.edit);
@@ -74,57 +75,59 @@ export async function loadManifest(
     state = next;
     at = decoded.end;
   }
-  if (state === null || at < trustedBytes) throw corruption(path, at, "the manifest ends too early");
+  if (state === null || at < trustedBytes) throw corruption(path, at, "the manifest is truncated");
   if (trustedBytes > 0 && trusted!.isEnd && at !== trustedBytes) {
-    throw corruption(path, trustedBytes, "there are bytes behind the end that the clean stop noted");
+    throw corruption(path, trustedBytes, "the manifest extends past the end recorded at clean shutdown");
   }
   return { ...state, generation, sizeBytes: at, syncedBytes: trustedBytes };
 }
 
-/** The state after an edit, or what is wrong with that. */
+/** Returns the state after an edit, or an error message if the edit is invalid. */
 function applyEdit(state: ManifestState | null, edit: ManifestEdit): ManifestState | string {
   const { flushedSequence, lastSequence, logNumber, nextFileNumber } = edit;
   const numbers = [flushedSequence, lastSequence, logNumber, nextFileNumber];
-  if (!numbers.every((number) => Number.isSafeInteger(number))) return "an edit has a number that is too large";
+  if (!numbers.every((number) => Number.isSafeInteger(number))) return "edit contains a number that is too large";
   if (
     state !== null && (flushedSequence < state.flushedSequence || lastSequence < state.lastSequence ||
       logNumber < state.logNumber || nextFileNumber < state.nextFileNumber)
-  ) return "an edit goes back";
+  ) return "edit decreases a sequence or file number";
   const tables = new Map((state?.tables ?? []).map((table) => [table.meta.number, table]));
   for (const number of edit.removed) {
-    if (!tables.delete(number)) return `an edit removes the table ${number}, which is not there`;
+    if (!tables.delete(number)) return `edit removes table ${number}, which does not exist`;
   }
   for (const table of edit.added) {
     const { number, sizeBytes } = table.meta;
-    if (tables.has(number)) return `an edit adds the table ${number}, which is there`;
-    if (number >= nextFileNumber || !Number.isSafeInteger(sizeBytes)) return `an edit adds the table ${number} wrongly`;
+    if (tables.has(number)) return `edit adds table ${number}, which already exists`;
+    if (number >= nextFileNumber || !Number.isSafeInteger(sizeBytes)) {
+      return `edit adds table ${number} with an invalid number or size`;
+    }
     tables.set(number, table);
   }
   return { flushedSequence, lastSequence, logNumber, nextFileNumber, tables: [...tables.values()] };
 }
 
-/** The open manifest. One call at a time. */
+/** The open manifest file. Calls must not overlap. */
 export class Manifest {
-  readonly #place: ManifestPlace;
+  readonly #location: ManifestLocation;
   #file: DiskFile | null = null;
   #seed = 0;
   generation: number;
-  /** Bytes that are good and synced. */
+  /** The number of valid, synced bytes. */
   sizeBytes = 0;
 
-  /** `generation`: the newest that may exist. */
-  constructor(place: ManifestPlace, generation: number) {
-    this.#place = place;
+  /** `generation` is the highest generation that may exist on disk. */
+  constructor(location: ManifestLocation, generation: number) {
+    this.#location = location;
     this.generation = generation;
   }
 
   get #path(): string {
-    return `${this.#place.directory}/${MANIFEST_FILE}`;
+    return `${this.#location.directory}/${MANIFEST_FILE}`;
   }
 
-  /** Writes the whole state as the next generation. Durable when it resolves; after a failure the old one counts. */
+  /** Durably writes the full state as the next generation. On failure, the previous generation stays in effect. */
   async rewrite(state: ManifestState, orFail: (sync: () => Promise<void>) => Promise<void>): Promise<void> {
-    const { disk, directory, identity } = this.#place;
+    const { disk, directory, identity } = this.#location;
     const generation = this.generation + 1;
     const seed = fileSeed(identity, "manifest", generation);
     const header = encodeManifestHeader(generation, fileSeed(identity, "manifest", 0));
@@ -140,7 +143,7 @@ export class Manifest {
       await orFail(() => disk.syncDirectory(directory));
     } catch (thrown) {
       await file.close();
-      // On a full disk its room is needed; what cannot be removed the next start does.
+      // Free the space in case the disk is full. If this fails, the next recovery cleans up the file.
       await disk.remove(temporary).catch(() => {});
       throw thrown;
     }
@@ -151,9 +154,9 @@ export class Manifest {
     this.sizeBytes = header.length + edit.length;
   }
 
-  /** Goes on with the file as it was loaded: for a disk that has no room for another one. Durable when it resolves. */
+  /** Reopens the loaded manifest for appending and makes it durable. Used when the disk is too full for a rewrite. */
   async resume(loaded: LoadedManifest, orFail: (sync: () => Promise<void>) => Promise<void>): Promise<void> {
-    const { disk, directory, identity } = this.#place;
+    const { disk, directory, identity } = this.#location;
     const file = this.#file = await disk.open(this.#path, "write");
     if (await file.sizeBytes() > loaded.sizeBytes) await file.truncate(loaded.sizeBytes);
     await rewriteRange(file, loaded.syncedBytes, loaded.sizeBytes);
@@ -164,7 +167,7 @@ export class Manifest {
     this.sizeBytes = loaded.sizeBytes;
   }
 
-  /** Adds an edit. Durable when it resolves. A write that fails is cut back. */
+  /** Durably appends an edit. If the write fails, the file is truncated to its previous size. */
   async append(edit: ManifestEdit, orFail: (sync: () => Promise<void>) => Promise<void>): Promise<void> {
     const file = this.#file!;
     const bytes = encodeManifestEdit(edit, this.#seed, this.sizeBytes);
@@ -181,25 +184,27 @@ export class Manifest {
     this.sizeBytes += bytes.length;
   }
 
-  /** Reads what is good and synced again. Fails where it is not what was written. */
-  async verify(pace: ScrubThrottle): Promise<void> {
-    const { disk, identity } = this.#place;
+  /** Rereads the synced part of the manifest, and throws if it is corrupt. */
+  async verify(throttle: ScrubThrottle): Promise<void> {
+    const { disk, identity } = this.#location;
     const { sizeBytes, generation } = this;
     const seed = this.#seed;
     const bytes = new Uint8Array(sizeBytes);
     const file = await disk.open(this.#path, "read");
     let count: number;
     try {
-      count = await throttledFile(file, pace).readAt(0, bytes);
+      count = await throttledFile(file, throttle).readAt(0, bytes);
     } finally {
       await file.close();
     }
     const found = decodeManifestHeader(bytes.subarray(0, count), fileSeed(identity, "manifest", 0));
     if (typeof found === "string") throw corruption(this.#path, 0, found);
-    // The next one has the name already, though the caller does not know yet.
+    // A concurrent rewrite has already renamed the next generation into place.
     if (found > generation) return;
-    if (found < generation) throw corruption(this.#path, 0, `it is generation ${found}, not ${generation}`);
-    if (count < sizeBytes) throw corruption(this.#path, count, "the manifest ends too early");
+    if (found < generation) {
+      throw corruption(this.#path, 0, `the manifest has generation ${found}, expected ${generation}`);
+    }
+    if (count < sizeBytes) throw corruption(this.#path, count, "the manifest is truncated");
     for (let at = MANIFEST_HEADER_BYTES; at < sizeBytes;) {
       const decoded = decodeManifestEdit(bytes, seed, at);
       if (typeof decoded === "string") throw corruption(this.#path, at, decoded);

@@ -2,24 +2,27 @@ import { SentinelError } from "../../base/errors.ts";
 import type { LiveSnapshots } from "./live_snapshots.ts";
 import { SkipList } from "./skip_list.ts";
 
-/** Sequences in a list are kept as 32-bit differences, less what one group may add; an unclean start leaves a gap in them. */
+/**
+ * The skip list stores sequence numbers as 32-bit deltas. This limit leaves headroom for one write group. Crash
+ * recovery leaves a gap in the sequence numbers, which counts toward the limit.
+ */
 const SEQUENCES_MAX = 2 ** 32 - 2 ** 22;
-/** Room for what the last entry takes beyond the bound: it is rotated after it. */
+/** Extra arena space for the last entry, which may exceed the size limit before the memtable is rotated. */
 const SPARE_BYTES = 64 * 1024;
 
-/** The newest writes: those of one write-ahead log, sorted. */
+/** The writes of one WAL, sorted in memory. */
 export class Memtable {
-  /** The log that holds the same writes. */
+  /** The number of the WAL that holds the same writes. */
   readonly logNumber: number;
   readonly list: SkipList;
-  /** The last sequence before the first that may be in it. */
+  /** The last sequence number that precedes this memtable. */
   readonly previousSequence: number;
   readonly #sequenceBase: number;
   readonly #bytesMax: number;
   #isFrozen = false;
   lastSequence: number;
 
-  /** `sequenceBase`: below every sequence that will be in it. */
+  /** `sequenceBase` must be lower than every sequence number that will be inserted. */
   constructor(
     log: { readonly number: number; readonly previousSequence: number },
     sequenceBase: number,
@@ -42,29 +45,31 @@ export class Memtable {
     return this.list.count === 0;
   }
 
-  /** Whether it takes no more writes: deletions count as others do. */
+  /** Whether the memtable must be rotated. Tombstones count toward its size like other entries. */
   isFull(nextSequence: number): boolean {
     return this.list.arenaBytes >= this.#bytesMax || nextSequence - this.#sequenceBase >= SEQUENCES_MAX;
   }
 
-  /** Later writes fail; reads go on. */
+  /** Makes the memtable immutable. It stays readable. */
   freeze(): void {
     this.#isFrozen = true;
   }
 
   put(key: Uint8Array, value: Uint8Array, timestamp: number, sequence: number): void {
-    this.#mustNotBeFrozen();
+    this.#requireMutable();
     this.list.put(key, value, timestamp, sequence);
     this.lastSequence = sequence;
   }
 
   delete(key: Uint8Array, timestamp: number, sequence: number): void {
-    this.#mustNotBeFrozen();
+    this.#requireMutable();
     this.list.delete(key, timestamp, sequence);
     this.lastSequence = sequence;
   }
 
-  /** Key and value as they lie in a record of the log; `valueBytes` −1 deletes. */
+  /**
+   * Inserts a key and value that are adjacent in `bytes`, as in a WAL record. A `valueBytes` of −1 means a tombstone.
+   */
   write(
     bytes: Uint8Array,
     keyAt: number,
@@ -73,12 +78,12 @@ export class Memtable {
     timestamp: number,
     sequence: number,
   ): void {
-    this.#mustNotBeFrozen();
+    this.#requireMutable();
     this.list.write(bytes, keyAt, keyBytes, valueBytes, timestamp, sequence);
     this.lastSequence = sequence;
   }
 
-  #mustNotBeFrozen(): void {
-    if (this.#isFrozen) throw new SentinelError("storage_error", "memtable is frozen");
+  #requireMutable(): void {
+    if (this.#isFrozen) throw new SentinelError("storage_error", "Cannot write to a frozen memtable");
   }
 }

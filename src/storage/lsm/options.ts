@@ -1,34 +1,40 @@
-/** What a tree obeys. All of it may be changed while the tree is open. */
+/** The options of an LSM store. All of them can be changed while the store is open. */
 import { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { LEVELS_MAX } from "./manifest_edit.ts";
 
 /**
- * When a write is done. `always`: when it is synced; one sync serves all who wait. `written`: when the operating
- * system has it, which a kill does not take; it is synced by `sync()`, when the log is full, or when the tree is closed:
- * for callers of whom some wait for a sync and some do not. `batch`: at once; it is synced within `syncIntervalMs` and a
- * sync's own time, and a power loss takes at most that, or 16 MiB. `none`: at once; it is written to the system within
- * `syncIntervalMs`, and synced when the log is full or the tree is closed.
+ * Determines when a write is acknowledged.
+ *
+ * - `always`: after it is synced. Concurrent writers share one sync.
+ * - `written`: once the operating system has it, so it survives a process crash. It is synced by `sync()`, on WAL
+ *   rotation and on close. Suits a mix of callers that need a sync and callers that do not.
+ * - `batch`: immediately. It is synced within `syncIntervalMs` plus the duration of a sync. A power loss loses at most
+ *   that interval, or 16 MiB.
+ * - `none`: immediately. It is written to the operating system within `syncIntervalMs`, and synced on WAL rotation and
+ *   on close.
  */
 export type SyncMode = "none" | "batch" | "written" | "always";
 
 export interface LsmOptions {
   readonly syncMode: SyncMode;
   readonly syncIntervalMs: number;
-  /** A memtable that has so many bytes in memory becomes a table. */
+  /** The memory usage at which a memtable is flushed. */
   readonly memtableBytes: number;
-  /** Tables on level 0 that start a compaction, levels, and how much larger each is than the one before. */
+  /**
+   * The number of level-0 tables that triggers a compaction, the number of levels, and the size ratio between levels.
+   */
   readonly level0Trigger: number;
   readonly levelsMax: number;
   readonly levelMultiplier: number;
-  /** Size of level 1. */
+  /** The target size of level 1. */
   readonly levelBytesBase: number;
-  /** A compaction's tables have about so many bytes. */
+  /** The target size of a compaction's output tables. */
   readonly tableBytes: number;
   readonly blockCacheBytes: number;
 }
 
-export const DEFAULT_TREE_SETTINGS: LsmOptions = {
+export const DEFAULT_LSM_OPTIONS: LsmOptions = {
   syncMode: "batch",
   syncIntervalMs: 100,
   memtableBytes: 67_108_864,
@@ -40,9 +46,9 @@ export const DEFAULT_TREE_SETTINGS: LsmOptions = {
   blockCacheBytes: 67_108_864,
 };
 
-/** Fails with `invalid_config` and names what may not be so. */
-export function checkTreeSettings(settings: LsmOptions): void {
-  const bounds: readonly (readonly [keyof LsmOptions, number, number])[] = [
+/** Throws an `invalid_config` error that names the first invalid option. */
+export function validateLsmOptions(settings: LsmOptions): void {
+  const ranges: readonly (readonly [keyof LsmOptions, number, number])[] = [
     ["syncIntervalMs", 1, 60_000],
     ["memtableBytes", LIMITS.lsmMemtableBytesMin, LIMITS.lsmMemtableBytesMax],
     ["level0Trigger", 2, LIMITS.lsmLevel0TablesMax],
@@ -52,7 +58,7 @@ export function checkTreeSettings(settings: LsmOptions): void {
     ["tableBytes", LIMITS.lsmMemtableBytesMin, 2 ** 40],
     ["blockCacheBytes", 0, 2 ** 40],
   ];
-  for (const [name, min, max] of bounds) {
+  for (const [name, min, max] of ranges) {
     const value = settings[name];
     if (typeof value === "number" && Number.isSafeInteger(value) && value >= min && value <= max) continue;
     throw new SentinelError("invalid_config", `${name} is ${value}; it must be an integer from ${min} to ${max}`);

@@ -1,4 +1,4 @@
-/** Which tables are to be merged next (LevelDB's rule of scores). */
+/** Picks the next tables to compact, using LevelDB's level scores. */
 import { LIMITS } from "../../base/limits.ts";
 import { compareBytes } from "../../bytes/compare_bytes.ts";
 import { isInRange } from "./table_meta.ts";
@@ -9,16 +9,16 @@ import type { Version } from "./version.ts";
 export interface Compaction {
   readonly level: number;
   readonly inputs: readonly TableReader[];
-  /** Tables of the next level that overlap them. */
+  /** The tables in the next level that overlap the inputs. */
   readonly overlapping: readonly TableReader[];
-  /** Levels below the next one: what may hold older entries of a key. */
+  /** The levels below the output level, which may contain older entries of a key. */
   readonly older: readonly (readonly TableReader[])[];
 }
 
-/** Where each level's last compaction ended: the next one begins behind it, so that all keys have their turn. */
+/** The largest key of each level's last compaction. The next one starts after it, to rotate through the key space. */
 export type CompactionPointers = Map<number, Uint8Array>;
 
-/** The level that is most above its size, or null when all are within. */
+/** Picks a compaction for the level with the highest score. Returns null if all levels are below their targets. */
 export function pickCompaction(
   version: Version,
   settings: LsmOptions,
@@ -27,7 +27,7 @@ export function pickCompaction(
   let best = -1;
   let bestScore = 1;
   for (const [level, tables] of version.levels.entries()) {
-    // A setting may have become smaller: what lies below the last level moves nowhere.
+    // `levelsMax` may have been lowered. Tables at or below the last level stay where they are.
     if (level + 1 >= settings.levelsMax) break;
     const score = level === 0
       ? tables.length / settings.level0Trigger
@@ -41,8 +41,8 @@ export function pickCompaction(
 }
 
 /**
- * Bytes that compaction reads until it has emptied level 0, going by the sizes of levels as `pickCompaction` does: deeper
- * levels that are more above their size come first.
+ * Estimates the bytes that compaction will read until level 0 is empty. As in `pickCompaction`, deeper levels with a
+ * higher score are compacted first.
  */
 export function bytesBeforeLevel0({ levels }: Pick<Version, "levels">, settings: LsmOptions): number {
   const { level0Trigger, levelBytesBase, levelMultiplier, levelsMax, tableBytes } = settings;
@@ -68,17 +68,17 @@ export function bytesBeforeLevel0({ levels }: Pick<Version, "levels">, settings:
   return work + bytes[0]! + bytes[1]!;
 }
 
-/** The merge of tables of a level into the next one. */
+/** Builds the compaction of `inputs` into the next level. */
 export function compactionOf(version: Version, level: number, inputs: readonly TableReader[]): Compaction {
   const overlapping: TableReader[] = [];
-  const [min, max] = boundsOf(inputs);
+  const [min, max] = keyRangeOf(inputs);
   for (const table of version.levels[level + 1]!) {
     if (isInRange(table.meta, min, null) && compareBytes(table.meta.minKey, max) <= 0) overlapping.push(table);
   }
   return { level, inputs, overlapping, older: version.levels.slice(level + 2) };
 }
 
-/** Level 0 goes as a whole: its tables overlap, and an older entry must not stay above a newer one. */
+/** Level 0 is compacted entirely, because its tables overlap and an older entry must not stay above a newer one. */
 function inputsOf(version: Version, level: number, pointers: CompactionPointers): readonly TableReader[] {
   const tables = version.levels[level]!;
   if (level === 0) return tables;
@@ -87,7 +87,7 @@ function inputsOf(version: Version, level: number, pointers: CompactionPointers)
   return [next ?? tables[0]!];
 }
 
-export function boundsOf(tables: readonly TableReader[]): readonly [min: Uint8Array, max: Uint8Array] {
+export function keyRangeOf(tables: readonly TableReader[]): readonly [min: Uint8Array, max: Uint8Array] {
   let min = tables[0]!.meta.minKey;
   let max = tables[0]!.meta.maxKey;
   for (const { meta } of tables) {

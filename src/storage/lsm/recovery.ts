@@ -1,12 +1,11 @@
 /**
- * Opening a tree. The manifest says which tables are live and from which log on to read; the logs hold the rest. The rules
- * are:
+ * Opens and recovers an LSM store. The manifest lists the live tables and the first WAL to replay. The rules are:
  *
- * - Every log but the newest was synced before the next took a byte: anything wrong in it is corruption.
- * - The newest is cut at its first bad record above the recovery point; below it, or after a clean stop, that is
- *   corruption. What is kept above it is written again and synced before it counts.
- * - A log that is missing or too short shows in the next one's header, which has the last sequence before it.
- * - The manifest is written anew before anything relies on it; then what nobody needs is removed.
+ * - Every WAL except the newest was synced before the next one was written, so any invalid record in it is corruption.
+ * - The newest WAL is truncated at its first invalid record above the recovery point. An invalid record below that
+ *   point, or after a clean shutdown, is corruption. Valid records above the point are rewritten and synced before use.
+ * - A missing or truncated WAL is detected from the next WAL's header, which records the preceding sequence number.
+ * - The manifest is rewritten before anything relies on it. Then obsolete files are deleted.
  */
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { corruption } from "../corruption.ts";
@@ -14,54 +13,55 @@ import { rewriteRange } from "../file_io.ts";
 import { isFull } from "../write_errors.ts";
 import { BlockCache } from "./block_cache.ts";
 import { fileSeed } from "./checksum_seed.ts";
-import { lockTree, makeTreeDirectory, mustBeUnused } from "./directory.ts";
+import { createLsmDirectory, lockLsmDirectory, requireEmptyDirectory } from "./directory.ts";
 import {
-  logFileName,
   MANIFEST_FILE,
   type NumberedFile,
   parseNumberedFile,
   tableFileName,
   TEMPORARY_SUFFIX,
+  walFileName,
 } from "./file_names.ts";
 import { LiveSnapshots } from "./live_snapshots.ts";
 import { type LoadedManifest, loadManifest, Manifest, type ManifestState } from "./manifest.ts";
 import { Memtable } from "./memtable.ts";
 import type { LsmOptions } from "./options.ts";
-import { BackgroundError, type RecoveredTree, type TreeLocation } from "./state.ts";
+import { BackgroundError, type LsmLocation, type RecoveredLsm } from "./state.ts";
 import { type SyncPoint, SyncPointFile } from "./sync_point.ts";
 import { TableCache } from "./table_cache.ts";
-import { noTableCounts } from "./table_reader.ts";
-import { inLevels, levelsFaultOf } from "./version.ts";
+import { emptyTableCounts } from "./table_reader.ts";
+import { groupByLevel, validateLevels } from "./version.ts";
 import { VersionSet } from "./version_set.ts";
-import { forEachOperation, LOG_HEADER_BYTES, type LogHeader } from "./wal_format.ts";
-import { type LogEnd, readLogHeader, scanLog } from "./wal_reader.ts";
+import { forEachOperation, WAL_HEADER_BYTES, type WalHeader } from "./wal_format.ts";
+import { readWalHeader, scanWal, type WalEnd } from "./wal_reader.ts";
 import { createWal, WalWriter } from "./wal_writer.ts";
-import { unmadeLog, WriteInitializer } from "./write_init.ts";
+import { placeholderWal, WriteInitializer } from "./write_init.ts";
 
-/** What a start did. */
-export interface TreeReport {
+/** A summary of what recovery did. */
+export interface LsmRecoveryReport {
   readonly tables: number;
-  /** Records that were read from logs. */
+  /** The number of WAL records replayed. */
   readonly records: number;
-  /** Bytes behind the last good record that were cut off; 0 after a clean stop. */
+  /** The bytes truncated after the last valid record. Always 0 after a clean shutdown. */
   readonly truncatedBytes: number;
-  /** Bytes above the recovery point that were kept, and written and synced again. */
+  /** The valid bytes above the recovery point, which were rewritten and synced. */
   readonly rewrittenBytes: number;
-  /** Files that were no longer needed. */
+  /** The number of obsolete files deleted. */
   readonly orphans: number;
 }
 
 /**
- * After an unclean start so many sequences are left out: more than one memtable can have lost, so that none is ever given
- * twice. The manifest keeps what was given, so that this holds from start to start.
+ * The number of sequence numbers skipped after an unclean shutdown. It exceeds what one memtable can have lost, so no
+ * number is ever assigned twice. The manifest records the new last sequence, so this also holds across repeated
+ * crashes.
  */
-const UNCLEAN_GAP = 2 ** 25;
+const CRASH_SEQUENCE_GAP = 2 ** 25;
 export async function recoverLsm(
-  location: TreeLocation,
+  location: LsmLocation,
   settings: LsmOptions,
-): Promise<{ readonly recovered: RecoveredTree; readonly report: TreeReport }> {
-  await makeTreeDirectory(location);
-  const lock = await lockTree(location);
+): Promise<{ readonly recovered: RecoveredLsm; readonly report: LsmRecoveryReport }> {
+  await createLsmDirectory(location);
+  const lock = await lockLsmDirectory(location);
   const recovery = new LsmRecovery(location, settings);
   try {
     return await recovery.run(lock);
@@ -72,16 +72,16 @@ export async function recoverLsm(
   }
 }
 
-/** A log that a start reads. */
-interface LiveLog {
+/** A WAL that recovery replays. */
+interface LiveWal {
   readonly number: number;
   readonly path: string;
   readonly file: DiskFile;
-  readonly header: LogHeader;
+  readonly header: WalHeader;
 }
 
 class LsmRecovery {
-  readonly #location: TreeLocation;
+  readonly #location: LsmLocation;
   readonly #settings: LsmOptions;
   readonly #gate: BackgroundError;
   readonly #snapshots = new LiveSnapshots();
@@ -96,48 +96,49 @@ class LsmRecovery {
   #records = 0;
   #truncatedBytes = 0;
   #rewrittenBytes = 0;
-  #mustBeWhole = false;
-  #log: WalWriter | null = null;
+  #mustBeComplete = false;
+  #wal: WalWriter | null = null;
 
-  constructor(location: TreeLocation, settings: LsmOptions) {
+  constructor(location: LsmLocation, settings: LsmOptions) {
     this.#location = location;
     this.#settings = settings;
     this.#gate = new BackgroundError(location.directory);
   }
 
   async run(
-    lock: RecoveredTree["lock"],
-  ): Promise<{ readonly recovered: RecoveredTree; readonly report: TreeReport }> {
+    lock: RecoveredLsm["lock"],
+  ): Promise<{ readonly recovered: RecoveredLsm; readonly report: LsmRecoveryReport }> {
     const { disk, directory, identity } = this.#location;
     await this.#list();
     const isNew = !this.#names.includes(MANIFEST_FILE);
-    if (isNew) mustBeUnused(directory, this.#names);
-    // A new tree's manifest comes first: with any other file a directory without it counts as damaged.
-    else await this.#openPoint();
+    if (isNew) requireEmptyDirectory(directory, this.#names);
+    // A new store writes its manifest first, because a directory with other files but no manifest is considered
+    // corrupt.
+    else await this.#openSyncPoint();
     const loaded = await this.#load(isNew);
     await this.#checkTables(loaded);
-    const logs = await this.#openLogs(loaded);
+    const logs = await this.#openWals(loaded);
     for (const [at, log] of logs.entries()) await this.#replay(log, at === logs.length - 1, logs[at - 1], loaded);
     const lastSequence = this.#lastSequence(loaded);
     const state = { ...loaded, lastSequence, nextFileNumber: this.#nextFileNumber(loaded) };
     const manifest = this.#manifest = new Manifest(this.#location, loaded.generation);
     await this.#storeManifest(manifest, loaded, state);
-    if (isNew) await this.#openPoint();
+    if (isNew) await this.#openSyncPoint();
     const cache = new BlockCache(this.#settings.blockCacheBytes);
     const files = new TableCache(disk);
     const versions = new VersionSet(
       {
         disk,
-        source: { directory, identity, files, cache, counts: noTableCounts() },
+        source: { directory, identity, files, cache, counts: emptyTableCounts() },
         manifest,
         orFail: this.#gate.orFail,
       },
       state,
     );
     const orphans = await removeOrphans(this.#location, this.#names, state);
-    const newest = this.#newestLog(logs.at(-1), versions, state);
-    const beginning = await this.#begin(manifest, logs.at(-1)?.number ?? 0, newest);
-    const log = this.#log!;
+    const newest = this.#setUpActiveWal(logs.at(-1), versions, state);
+    const beginning = await this.#initializeWrites(manifest, logs.at(-1)?.number ?? 0, newest);
+    const log = this.#wal!;
     const memtable = this.#memtables.pop()!;
     for (const older of this.#memtables) older.freeze();
     const parts = {
@@ -164,19 +165,19 @@ class LsmRecovery {
     };
   }
 
-  /** Closes what is open, after a failure. */
+  /** Closes all open files after a failed recovery. */
   async close(): Promise<void> {
     for (const file of this.#openFiles) await file.close();
-    await this.#log?.close();
+    await this.#wal?.close();
     await this.#manifest?.close();
     await this.#pointFile?.close();
   }
 
-  async #openPoint(): Promise<void> {
+  async #openSyncPoint(): Promise<void> {
     const { disk, directory, identity } = this.#location;
     this.#pointFile = await SyncPointFile.open(disk, directory, identity);
     this.#point = this.#pointFile.found;
-    // It may have been made just now, and what is told to it must not go with its name.
+    // The file may have just been created. Sync its directory entry, so that later writes to it cannot be lost.
     if (this.#point === null) await disk.syncDirectory(directory);
   }
 
@@ -212,19 +213,23 @@ class LsmRecovery {
     for (const { meta } of loaded.tables) {
       const path = `${directory}/${tableFileName(meta.writtenLevel, meta.number)}`;
       const status = await disk.status(path);
-      if (status === null) throw corruption(path, 0, "the file is missing, and the manifest names it");
+      if (status === null) throw corruption(path, 0, "the file is listed in the manifest but is missing");
       if (status.sizeBytes !== meta.sizeBytes) {
-        throw corruption(path, 0, `the file has ${status.sizeBytes} bytes, the manifest says ${meta.sizeBytes}`);
+        throw corruption(
+          path,
+          0,
+          `the file has ${status.sizeBytes} bytes, but the manifest specifies ${meta.sizeBytes}`,
+        );
       }
     }
-    const fault = levelsFaultOf(inLevels(loaded.tables.map(({ level, meta }) => ({ level, table: { meta } }))));
-    if (fault !== null) throw corruption(`${directory}/${MANIFEST_FILE}`, 0, fault);
+    const error = validateLevels(groupByLevel(loaded.tables.map(({ level, meta }) => ({ level, table: { meta } }))));
+    if (error !== null) throw corruption(`${directory}/${MANIFEST_FILE}`, 0, error);
   }
 
-  // -- Logs ---------------------------------------------------------------------------------------------------------
+  // -- WAL replay ---------------------------------------------------------------------------------------------------
 
-  /** The logs from the manifest's on, in order, open. */
-  async #openLogs(loaded: LoadedManifest): Promise<LiveLog[]> {
+  /** Opens the WALs in order, starting at the manifest's log number. */
+  async #openWals(loaded: LoadedManifest): Promise<LiveWal[]> {
     const { disk, directory } = this.#location;
     const numbers = [...this.#numbered.values()].filter(({ kind, number }) =>
       kind === "log" && number >= loaded.logNumber
@@ -232,50 +237,56 @@ class LsmRecovery {
       .map(({ number }) => number).sort((left, right) => left - right);
     const point = this.#point;
     if (point !== null && point.logNumber >= loaded.logNumber && !numbers.includes(point.logNumber)) {
-      throw corruption(`${directory}/${logFileName(point.logNumber)}`, 0, "the log of the recovery point is missing");
+      throw corruption(`${directory}/${walFileName(point.logNumber)}`, 0, "the WAL of the recovery point is missing");
     }
-    const logs: LiveLog[] = [];
+    const logs: LiveWal[] = [];
     for (const number of numbers) {
-      const path = `${directory}/${logFileName(number)}`;
+      const path = `${directory}/${walFileName(number)}`;
       const file = await disk.open(path, "write");
       this.#openFiles.add(file);
-      const header = await readLogHeader(file, fileSeed(this.#location.identity, "log", number), number);
+      const header = await readWalHeader(file, fileSeed(this.#location.identity, "log", number), number);
       if (typeof header !== "string") {
         logs.push({ number, path, file, header });
         continue;
       }
-      // A crash while the newest log was made leaves it half; nothing was ever written behind its header.
-      const isHalfMade = number === numbers.at(-1) && point !== null && point.logNumber < number && !point.clean;
-      if (!isHalfMade) throw corruption(path, 0, header);
-      // Unless the header is corrupt and the recovery point had not reached this log yet.
-      if (await file.sizeBytes() > LOG_HEADER_BYTES) await this.#location.guard?.onSuspectedLoss();
+      // A crash while creating the newest WAL leaves an incomplete header. No records were written to that file.
+      const isPartiallyCreated = number === numbers.at(-1) && point !== null && point.logNumber < number &&
+        !point.clean;
+      if (!isPartiallyCreated) throw corruption(path, 0, header);
+      // If data follows, the header may instead be corrupt, in a WAL that the recovery point had not reached yet.
+      if (await file.sizeBytes() > WAL_HEADER_BYTES) await this.#location.guard?.onSuspectedLoss();
       this.#openFiles.delete(file);
       await file.close();
       await disk.remove(path);
-      // Before another log is made: this one must not come back between two others.
+      // Make the deletion durable before creating another WAL, so that this file cannot reappear between two valid
+      // ones.
       await disk.syncDirectory(directory);
-      this.#mustBeWhole = true;
+      this.#mustBeComplete = true;
     }
     if (point !== null && point.clean && (numbers.at(-1) ?? 0) > point.logNumber) {
-      throw corruption(logs.at(-1)!.path, 0, `a log is newer than the clean stop noted, ${point.logNumber}`);
+      throw corruption(
+        logs.at(-1)!.path,
+        0,
+        `the WAL is newer than WAL ${point.logNumber}, the last at clean shutdown`,
+      );
     }
     return logs;
   }
 
-  /** Reads a log into a memtable of its own. */
-  async #replay(log: LiveLog, isNewest: boolean, before: LiveLog | undefined, loaded: LoadedManifest): Promise<void> {
+  /** Replays a WAL into a new memtable. */
+  async #replay(log: LiveWal, isNewest: boolean, before: LiveWal | undefined, loaded: LoadedManifest): Promise<void> {
     const { path, file, header, number } = log;
     const expected = before === undefined ? loaded.flushedSequence : this.#memtables.at(-1)!.lastSequence;
     if (header.previousSequence !== expected) {
-      // A log that is cut between two records, or is gone, shows only here: its name is told too.
-      const name = before === undefined ? "the tables" : before.path.slice(before.path.lastIndexOf("/") + 1);
-      const detail =
-        `the log goes on from sequence ${header.previousSequence}, and ${name} before it ends with ${expected}`;
+      // This is the only check that detects a missing WAL or one truncated at a record boundary, so name the
+      // predecessor too.
+      const name = before === undefined ? "the last flush" : before.path.slice(before.path.lastIndexOf("/") + 1);
+      const detail = `the WAL continues from sequence ${header.previousSequence}, but ${name} ends at ${expected}`;
       throw corruption(path, 0, detail);
     }
     const memtable = new Memtable(header, header.previousSequence, this.#settings.memtableBytes, this.#snapshots);
     const seed = fileSeed(this.#location.identity, "log", number);
-    const end = await scanLog(file, seed, header.previousSequence, (record, bytes, from, to) => {
+    const end = await scanWal(file, seed, header.previousSequence, (record, bytes, from, to) => {
       let sequence = record.firstSequence;
       this.#records += 1;
       forEachOperation(bytes, from, to, (keyAt, keyBytes, valueBytes) => {
@@ -284,41 +295,41 @@ class LsmRecovery {
       });
     });
     this.#memtables.push(memtable);
-    if (isNewest) await this.#cutNewest(log, end);
+    if (isNewest) await this.#recoverTail(log, end);
     else {
-      if (end.fault !== null) throw corruption(path, end.position, end.fault);
+      if (end.error !== null) throw corruption(path, end.position, end.error);
       this.#openFiles.delete(file);
       await file.close();
     }
   }
 
-  async #cutNewest({ path, file, number }: LiveLog, end: LogEnd): Promise<void> {
+  async #recoverTail({ path, file, number }: LiveWal, end: WalEnd): Promise<void> {
     const point = this.#point;
     const isKnown = point !== null && point.logNumber === number;
-    const trustedBytes = isKnown ? point.logBytes : LOG_HEADER_BYTES;
-    const isComplete = this.#mustBeWhole || (point !== null && point.clean);
-    if (end.position < trustedBytes || (isComplete && end.fault !== null)) {
-      throw corruption(path, end.position, end.fault ?? `the log ends below its recovery point ${trustedBytes}`);
+    const trustedBytes = isKnown ? point.logBytes : WAL_HEADER_BYTES;
+    const isComplete = this.#mustBeComplete || (point !== null && point.clean);
+    if (end.position < trustedBytes || (isComplete && end.error !== null)) {
+      throw corruption(path, end.position, end.error ?? `the WAL ends before its recovery point ${trustedBytes}`);
     }
     if (point !== null && point.clean && end.position !== trustedBytes) {
-      throw corruption(path, trustedBytes, "there are records behind the end that the clean stop noted");
+      throw corruption(path, trustedBytes, "the WAL has records past the end recorded at clean shutdown");
     }
     this.#newestBytes = end.position;
     if (point !== null && point.clean) return;
-    if (end.fault !== null || point === null) await this.#location.guard?.onSuspectedLoss();
-    if (end.fault !== null) {
+    if (end.error !== null || point === null) await this.#location.guard?.onSuspectedLoss();
+    if (end.error !== null) {
       this.#truncatedBytes = await file.sizeBytes() - end.position;
       await file.truncate(end.position);
     }
-    // What the page cache shows after a kill or a failed sync need not be on the disk.
+    // After a kill or a failed sync, data that is readable from the page cache may not be on disk.
     await rewriteRange(file, trustedBytes, end.position);
     await file.sync();
     this.#rewrittenBytes = end.position - trustedBytes;
   }
 
-  /** The log that takes the next writes, in `#log`, and its memtable. Where there is none, what makes one is returned. */
-  #newestLog(
-    newest: LiveLog | undefined,
+  /** Sets up the active WAL (`#wal`) and its memtable. If no WAL exists, returns a function that creates one. */
+  #setUpActiveWal(
+    newest: LiveWal | undefined,
     versions: VersionSet,
     state: { readonly flushedSequence: number; readonly lastSequence: number },
   ): (() => Promise<WalWriter>) | null {
@@ -329,19 +340,22 @@ class LsmRecovery {
         this.#memtables[this.#memtables.length - 1] = this.#emptyMemtable(newest.header, state.lastSequence);
       }
       const seed = fileSeed(identity, "log", number);
-      this.#log = new WalWriter({ number, path, file, seed, sizeBytes: this.#newestBytes });
+      this.#wal = new WalWriter({ number, path, file, seed, sizeBytes: this.#newestBytes });
       return null;
     }
-    const number = versions.takeFileNumber();
+    const number = versions.newFileNumber();
     const header = { number, previousSequence: state.flushedSequence };
     this.#memtables.push(this.#emptyMemtable(header, state.lastSequence));
-    const path = `${directory}/${logFileName(number)}`;
-    this.#log = unmadeLog({ number, path });
+    const path = `${directory}/${walFileName(number)}`;
+    this.#wal = placeholderWal({ number, path });
     return () => createWal({ ...this.#location, path }, header, this.#gate.orFail);
   }
 
-  /** Takes the clean mark back, then makes the log. A full disk is read as it is, and this is done when there is room. */
-  async #begin(
+  /**
+   * Clears the clean-shutdown marker, then creates the WAL. On a full disk, both are deferred and the store is
+   * readable.
+   */
+  async #initializeWrites(
     manifest: Manifest,
     logNumber: number,
     newWal: (() => Promise<WalWriter>) | null,
@@ -355,7 +369,7 @@ class LsmRecovery {
       clean: false,
     });
     const beginning = new WriteInitializer({ pointFile: this.#pointFile!, point, newWal });
-    beginning.onLog = (log) => void (this.#log = log);
+    beginning.onWalCreated = (log) => void (this.#wal = log);
     try {
       await beginning.run();
     } catch (thrown) {
@@ -364,30 +378,30 @@ class LsmRecovery {
     return beginning;
   }
 
-  #emptyMemtable(header: LogHeader, lastSequence: number): Memtable {
+  #emptyMemtable(header: WalHeader, lastSequence: number): Memtable {
     return new Memtable(header, lastSequence, this.#settings.memtableBytes, this.#snapshots);
   }
 
-  // -- Numbers and files --------------------------------------------------------------------------------------------
+  // -- Sequence numbers and files -----------------------------------------------------------------------------------
 
   #lastSequence(loaded: LoadedManifest): number {
     let last = Math.max(loaded.lastSequence, loaded.flushedSequence);
     for (const { lastSequence } of this.#memtables) last = Math.max(last, lastSequence);
     const isFresh = loaded.generation === 0 || this.#point?.clean === true;
-    return isFresh ? last : last + UNCLEAN_GAP;
+    return isFresh ? last : last + CRASH_SEQUENCE_GAP;
   }
 
   #nextFileNumber(loaded: LoadedManifest): number {
     let next = loaded.nextFileNumber;
     for (const name of this.#names) {
-      const whole = name.endsWith(TEMPORARY_SUFFIX) ? name.slice(0, -TEMPORARY_SUFFIX.length) : name;
-      const file = parseNumberedFile(whole);
+      const finalName = name.endsWith(TEMPORARY_SUFFIX) ? name.slice(0, -TEMPORARY_SUFFIX.length) : name;
+      const file = parseNumberedFile(finalName);
       if (file !== null) next = Math.max(next, file.number + 1);
     }
     return next;
   }
 
-  /** Anew; where there is no room for that, the old one again, so that a full disk can be read. */
+  /** Rewrites the manifest. If the disk is full, reuses the existing one, so that the store can still be read. */
   async #storeManifest(manifest: Manifest, loaded: LoadedManifest, state: ManifestState): Promise<void> {
     try {
       await manifest.rewrite(state, this.#gate.orFail);
@@ -399,11 +413,11 @@ class LsmRecovery {
 }
 
 /**
- * Removes the tables and logs among `names` that the manifest does not need, and files that were made only half.
- * Returns how many.
+ * Deletes temporary files, and the tables and WALs in `names` that the manifest no longer needs. Returns the number of
+ * deleted files.
  */
 async function removeOrphans(
-  place: { readonly disk: Disk; readonly directory: string },
+  location: { readonly disk: Disk; readonly directory: string },
   names: readonly string[],
   state: Pick<ManifestState, "logNumber" | "tables">,
 ): Promise<number> {
@@ -417,7 +431,7 @@ async function removeOrphans(
       ? file.number < state.logNumber
       : !live.has(name);
     if (!isOrphan) continue;
-    await place.disk.remove(`${place.directory}/${name}`);
+    await location.disk.remove(`${location.directory}/${name}`);
     orphans += 1;
   }
   return orphans;

@@ -1,7 +1,7 @@
 /**
- * Scrubs an open tree: every byte of the live tables, and the manifest. A table never changes, and its version is pinned
- * while it is read, so that compaction takes nothing away under it. Blocks that are in the cache were right when they were
- * read; what is read from the disk again is checked again, so that damage is never served.
+ * Scrubs an open LSM store: every byte of the live tables and the manifest. Tables are immutable, and the version is
+ * pinned during the read so that compaction cannot delete the file. Cached blocks were verified when they were read,
+ * and every read from disk is verified again, so corrupt data is never served.
  */
 import { isPlatformError, PlatformError, SentinelError } from "../../base/errors.ts";
 import { corruptionOf } from "../corruption.ts";
@@ -9,17 +9,17 @@ import { type CorruptRange, type Scrubbing, type ScrubThrottle, type ScrubUnit, 
 import { BlockCache } from "./block_cache.ts";
 import { MANIFEST_FILE } from "./file_names.ts";
 import { TableCache } from "./table_cache.ts";
-import { noTableCounts, TableReader } from "./table_reader.ts";
+import { emptyTableCounts, TableReader } from "./table_reader.ts";
 import type { LsmState } from "./state.ts";
 import type { Version } from "./version.ts";
 
-/** Caches no block: a scrub must read from the disk. */
+/** Disables the block cache, because a scrub must read from disk. */
 const NO_CACHE_BYTES = 0;
 
 export class LsmScrubber implements Scrubbing {
   readonly #state: LsmState;
-  /** By path. */
-  readonly #damage = new Map<string, CorruptRange>();
+  /** Keyed by path. */
+  readonly #corruptions = new Map<string, CorruptRange>();
 
   constructor(state: LsmState) {
     this.#state = state;
@@ -31,8 +31,8 @@ export class LsmScrubber implements Scrubbing {
 
   get corruption(): readonly CorruptRange[] {
     const live = new Set([this.#manifestPath, ...tablesOf(this.#state.versions.current).map(({ path }) => path)]);
-    for (const path of [...this.#damage.keys()]) if (!live.has(path)) this.#damage.delete(path);
-    return [...this.#damage.values()];
+    for (const path of [...this.#corruptions.keys()]) if (!live.has(path)) this.#corruptions.delete(path);
+    return [...this.#corruptions.values()];
   }
 
   units(): ScrubUnit[] {
@@ -40,12 +40,12 @@ export class LsmScrubber implements Scrubbing {
     const units = tablesOf(versions.current).map((table): ScrubUnit => ({
       path: table.path,
       sizeBytes: table.meta.sizeBytes,
-      scrub: (pace) => this.#noted(table.path, this.#scrubTable(table, pace)),
+      scrub: (throttle) => this.#recordResult(table.path, this.#scrubTable(table, throttle)),
     }));
     units.push({
       path: this.#manifestPath,
       sizeBytes: manifest.sizeBytes,
-      scrub: (pace) => this.#noted(this.#manifestPath, this.#scrubManifest(pace)),
+      scrub: (throttle) => this.#recordResult(this.#manifestPath, this.#scrubManifest(throttle)),
     });
     return units.sort((left, right) => (left.path < right.path ? -1 : left.path > right.path ? 1 : 0));
   }
@@ -54,47 +54,47 @@ export class LsmScrubber implements Scrubbing {
     return `${this.#state.location.directory}/${MANIFEST_FILE}`;
   }
 
-  async #noted(
+  async #recordResult(
     path: string,
     scrubbing: Promise<CorruptRange | null | undefined>,
   ): Promise<readonly CorruptRange[] | null> {
     const found = await scrubbing;
     if (found === undefined) return null;
-    if (found === null) this.#damage.delete(path);
-    else this.#damage.set(path, found);
+    if (found === null) this.#corruptions.delete(path);
+    else this.#corruptions.set(path, found);
     return found === null ? [] : [found];
   }
 
-  /** What is wrong; null: nothing; undefined: it is no longer a table of the tree. */
-  async #scrubTable(table: TableReader, pace: ScrubThrottle): Promise<CorruptRange | null | undefined> {
+  /** Returns the corruption found, null if the table is intact, or undefined if it is no longer live. */
+  async #scrubTable(table: TableReader, throttle: ScrubThrottle): Promise<CorruptRange | null | undefined> {
     const { versions, location } = this.#state;
     const version = versions.pin();
     const files = new TableCache(location.disk, 1);
-    const paced = {
+    const throttledFiles = {
       readAt: (path: string, position: number, into: Uint8Array) =>
-        throttledFile({ readAt: (at, piece) => files.readAt(path, at, piece) }, pace).readAt(position, into),
+        throttledFile({ readAt: (at, piece) => files.readAt(path, at, piece) }, throttle).readAt(position, into),
       close: (path: string) => files.close(path),
     };
     try {
-      if (!version.holds(table)) return undefined;
+      if (!version.contains(table)) return undefined;
       const source = {
         ...versions.source,
-        files: paced,
+        files: throttledFiles,
         cache: new BlockCache(NO_CACHE_BYTES),
-        counts: noTableCounts(),
+        counts: emptyTableCounts(),
       };
-      return await this.#found(table.path, () => new TableReader(source, table.meta).verify());
+      return await this.#runCheck(table.path, () => new TableReader(source, table.meta).verify());
     } finally {
       await files.closeAll();
       versions.unpin(version);
     }
   }
 
-  async #scrubManifest(pace: ScrubThrottle): Promise<CorruptRange | null | undefined> {
-    return await this.#found(this.#manifestPath, () => this.#state.manifest.verify(pace));
+  async #scrubManifest(throttle: ScrubThrottle): Promise<CorruptRange | null | undefined> {
+    return await this.#runCheck(this.#manifestPath, () => this.#state.manifest.verify(throttle));
   }
 
-  async #found(path: string, verify: () => Promise<void>): Promise<CorruptRange | null | undefined> {
+  async #runCheck(path: string, verify: () => Promise<void>): Promise<CorruptRange | null | undefined> {
     try {
       await verify();
       return null;
@@ -104,7 +104,7 @@ export class LsmScrubber implements Scrubbing {
       if (!(thrown instanceof PlatformError)) throw thrown;
       const isLost = isPlatformError(thrown, "io") || isPlatformError(thrown, "not_found");
       if (!isLost) return undefined;
-      return { path, position: 0, detail: `it cannot be read: ${thrown.message}`, isRepaired: false };
+      return { path, position: 0, detail: `cannot read the file: ${thrown.message}`, isRepaired: false };
     }
   }
 }

@@ -1,17 +1,17 @@
 /**
- * The sorted map of a memtable: a skip list in an arena of 32-bit words, without an object for any entry.
- * One writer, any number of readers in between; an iterator never holds up the writer, since nothing that was linked is
- * ever moved or taken away.
+ * The sorted map of a memtable: a skip list in an arena of 32-bit words, with no per-entry objects. It supports one
+ * writer interleaved with any number of readers. Iterators never block the writer, because linked nodes are never moved
+ * or removed.
  *
- * A position in the arena is an index of words; 0 is none. Keys are kept as big-endian words with the top bit turned
- * over, so that two keys compare as signed words, four bytes at a time, and then by length: zeros fill the last word.
+ * An arena position is a word index, and 0 means null. Keys are stored as big-endian words with the top bit flipped and
+ * the last word zero-padded. Two keys can thus be compared as signed words, four bytes at a time, and then by length.
  *
- *   node       … next of level 1, next of level 0 | keyBytes, newest version, key words …      (the position is keyBytes')
- *   version    sequence (from the list's base), timestamp high, timestamp low, valueBytes (−1: deleted), older version,
- *              value bytes …
+ *   node       … next at level 1, next at level 0 | keyBytes, newest version, key words …   (addressed at keyBytes)
+ *   version    sequence (relative to the base), timestamp high, timestamp low, valueBytes (−1: tombstone),
+ *              older version, value bytes …
  *
- * A key has one node, and a version for each write that somebody may still see: a write drops the version before it
- * unless a live snapshot sees that.
+ * Each key has one node with a chain of versions. A write unlinks the previous version unless a live snapshot can see
+ * it.
  */
 import { assert } from "../../base/assert.ts";
 import type { EntryCursor } from "./cursor.ts";
@@ -20,7 +20,7 @@ import type { LiveSnapshots } from "./live_snapshots.ts";
 /** Levels are 0 … 15. */
 export const LEVELS_MAX = 16;
 
-/** Over a skip list. It starts before the first entry and delays no writer. */
+/** A cursor over a skip list. It starts before the first entry and never blocks the writer. */
 export class SkipListCursor implements EntryCursor {
   readonly #list: SkipList;
   #node = 0;
@@ -43,20 +43,20 @@ export class SkipListCursor implements EntryCursor {
     return this.#list.valueOf(this.#version);
   }
 
-  seekUp(key: Uint8Array | null): void {
-    this.#goTo(key === null ? this.#list.first() : this.#list.seek(key));
+  seek(key: Uint8Array | null): void {
+    this.#moveTo(key === null ? this.#list.first() : this.#list.seek(key));
   }
 
-  seekDown(key: Uint8Array | null): void {
-    this.#goTo(key === null ? this.#list.last() : this.#list.seekBefore(key));
+  seekBefore(key: Uint8Array | null): void {
+    this.#moveTo(key === null ? this.#list.last() : this.#list.seekBefore(key));
   }
 
-  up(): void {
-    if (!this.#hasOlder()) this.#goTo(this.#list.next(this.#node));
+  next(): void {
+    if (!this.#hasOlder()) this.#moveTo(this.#list.next(this.#node));
   }
 
-  down(): void {
-    if (!this.#hasOlder()) this.#goTo(this.#list.seekBefore(this.key!));
+  prev(): void {
+    if (!this.#hasOlder()) this.#moveTo(this.#list.seekBefore(this.key!));
   }
 
   #hasOlder(): boolean {
@@ -65,7 +65,7 @@ export class SkipListCursor implements EntryCursor {
     return older !== 0;
   }
 
-  #goTo(node: number): void {
+  #moveTo(node: number): void {
     this.#node = node;
     this.key = node === 0 ? null : this.#list.keyOf(node);
     this.#version = node === 0 ? 0 : this.#list.versionAt(node, Number.MAX_SAFE_INTEGER);
@@ -80,14 +80,14 @@ const VERSION_TIME_LOW = 2;
 const VERSION_VALUE_BYTES = 3;
 const VERSION_OLDER = 4;
 const VERSION_WORDS = 5;
-/** The node before the first: its tower stands before it. */
+/** The sentinel head node. Its tower of next pointers precedes it in the arena. */
 const HEAD = LEVELS_MAX + 1;
 const FIRST_FREE = HEAD + NODE_WORDS;
 const TOP_BIT = 0x8000_0000;
 const TWO_POW_32 = 4_294_967_296;
-/** Accounted beside key and value of an entry. */
+/** The overhead accounted per entry, in addition to its key and value. */
 const ACCOUNTED_ENTRY_BYTES = 17;
-/** Below it a loop copies quicker than a call of the runtime. */
+/** Up to this size, copying in a loop is faster than calling `set`. */
 const LOOP_COPY_BYTES_MAX = 48;
 
 export class SkipList {
@@ -97,19 +97,19 @@ export class SkipList {
   #count = 0;
   #accountedBytes = 0;
   #top = 0;
-  /** Sequences are kept as differences to it. */
+  /** Sequence numbers are stored relative to this base. */
   readonly #sequenceBase: number;
   readonly #levels = new XorShift();
   readonly #snapshots: LiveSnapshots | null;
-  /** The key that is looked for, as words. */
+  /** The search key, encoded as words. */
   #key = new Int32Array(64);
   #keyBytes = 0;
-  /** For each level, the last node before the key. */
+  /** The predecessor of the search key at each level. */
   readonly #path = new Int32Array(LEVELS_MAX).fill(HEAD);
-  /** For each level, the last node of all: a key above every other needs no search. */
+  /** The last node at each level. Appending a key larger than all others needs no search. */
   readonly #tail = new Int32Array(LEVELS_MAX).fill(HEAD);
 
-  /** `arenaBytes`: what is expected; the arena doubles beyond it. */
+  /** `arenaBytes` is the initial arena size. The arena doubles when it is full. */
   constructor(arenaBytes: number, sequenceBase = 0, snapshots: LiveSnapshots | null = null) {
     const words = Math.max(FIRST_FREE + 64, Math.ceil(arenaBytes / 4));
     this.#words = new Int32Array(words);
@@ -118,24 +118,24 @@ export class SkipList {
     this.#snapshots = snapshots;
   }
 
-  /** Distinct keys, deleted ones included. */
+  /** The number of distinct keys, including deleted ones. */
   get count(): number {
     return this.#count;
   }
 
-  /** Keys, values and 17 bytes an entry. */
+  /** The size of all keys and values, plus 17 bytes per entry. */
   get accountedBytes(): number {
     return this.#accountedBytes;
   }
 
-  /** Bytes of the arena that are used. */
+  /** The number of arena bytes in use. */
   get arenaBytes(): number {
     return this.#free * 4;
   }
 
   // -- Writing ------------------------------------------------------------------------------------------------------
 
-  /** Returns by how much the accounted size changes. The bytes are copied. Later writes have larger sequences. */
+  /** Copies the entry into the list and returns the change in accounted size. Sequence numbers must increase. */
   put(key: Uint8Array, value: Uint8Array, timestamp: number, sequence: number): number {
     this.#loadKey(key, 0, key.length);
     return this.#write(value, 0, value.length, timestamp, sequence);
@@ -146,7 +146,7 @@ export class SkipList {
     return this.#write(key, 0, -1, timestamp, sequence);
   }
 
-  /** The same for a key and a value that lie one behind the other; `valueBytes` −1 deletes. */
+  /** Like `put`, for a key and value that are adjacent in `bytes`. A `valueBytes` of −1 means a tombstone. */
   write(
     bytes: Uint8Array,
     keyAt: number,
@@ -173,10 +173,11 @@ export class SkipList {
       change = this.#keyBytes + storedBytes + ACCOUNTED_ENTRY_BYTES;
     } else {
       const before = this.#words[node + NODE_VERSION]!;
-      assert(sequence > this.sequenceOf(before), "A later write has a larger sequence");
-      const isSeen = this.#snapshots !== null && this.#snapshots.isSeenBetween(this.sequenceOf(before), sequence);
-      const older = isSeen ? before : this.#words[before + VERSION_OLDER]!;
-      // One store makes the new version the newest: a reader finds the old one or the new one, whole.
+      assert(sequence > this.sequenceOf(before), "Sequence numbers of a key must increase");
+      const isVisible = this.#snapshots !== null &&
+        this.#snapshots.hasSnapshotBetween(this.sequenceOf(before), sequence);
+      const older = isVisible ? before : this.#words[before + VERSION_OLDER]!;
+      // A single store publishes the new version, so a reader sees either the old or the new version in full.
       this.#words[node + NODE_VERSION] = this.#addVersion(bytes, valueAt, valueBytes, timestamp, sequence, older);
       change = storedBytes - Math.max(0, this.#words[before + VERSION_VALUE_BYTES]!);
     }
@@ -184,7 +185,7 @@ export class SkipList {
     return change;
   }
 
-  /** A node for the key, with its level drawn, not yet linked; `#nodeLevel` has its level. */
+  /** Allocates an unlinked node for the search key, with a random level that is left in `#nodeLevel`. */
   #addNode(keyWords: number): number {
     const level = this.#levels.level();
     const words = this.#words;
@@ -239,7 +240,7 @@ export class SkipList {
     return version;
   }
 
-  /** Makes room before anything is linked. Positions stay what they are. */
+  /** Grows the arena before anything is linked. Existing positions stay valid. */
   #reserve(words: number): void {
     const needed = this.#free + words;
     if (needed <= this.#words.length) return;
@@ -249,9 +250,9 @@ export class SkipList {
     this.#bytes = new Uint8Array(larger.buffer);
   }
 
-  // -- Looking ------------------------------------------------------------------------------------------------------
+  // -- Lookups ------------------------------------------------------------------------------------------------------
 
-  /** The version of a key that a reader at `sequence` sees, deletions too, or 0. */
+  /** Returns the version of `key` that is visible at `sequence`, which may be a tombstone, or 0. */
   find(key: Uint8Array, sequence: number): number {
     this.#loadKey(key, 0, key.length);
     const words = this.#words;
@@ -271,13 +272,13 @@ export class SkipList {
     return 0;
   }
 
-  /** Null for an unknown key; `value` null for a deleted one, whose timestamp is told. */
+  /** Returns null for an unknown key. For a deleted key, `value` is null and `timestamp` is the time of deletion. */
   get(key: Uint8Array, sequence = Number.MAX_SAFE_INTEGER): { value: Uint8Array | null; timestamp: number } | null {
     const version = this.find(key, sequence);
     return version === 0 ? null : { value: this.valueOf(version), timestamp: this.timestampOf(version) };
   }
 
-  /** The first node, or 0. */
+  /** Returns the first node, or 0. */
   first(): number {
     return this.#words[HEAD - 1]!;
   }
@@ -286,25 +287,25 @@ export class SkipList {
     return this.#tail[0]! === HEAD ? 0 : this.#tail[0]!;
   }
 
-  /** The node behind this one, or 0. */
+  /** Returns the next node, or 0. */
   next(node: number): number {
     return this.#words[node - 1]!;
   }
 
-  /** The first node at or after a key, or 0. */
+  /** Returns the first node at or after `key`, or 0. */
   seek(key: Uint8Array): number {
     this.#loadKey(key, 0, key.length);
     return this.#words[this.#lastBefore() - 1]!;
   }
 
-  /** The last node before a key, or 0. */
+  /** Returns the last node before `key`, or 0. */
   seekBefore(key: Uint8Array): number {
     this.#loadKey(key, 0, key.length);
     const node = this.#lastBefore();
     return node === HEAD ? 0 : node;
   }
 
-  /** A copy. */
+  /** Returns a copy of the node's key. */
   keyOf(node: number): Uint8Array {
     const words = this.#words;
     const keyBytes = words[node]!;
@@ -316,14 +317,14 @@ export class SkipList {
     return key;
   }
 
-  /** The newest version of a node that a reader at `sequence` sees, or 0. */
+  /** Returns the newest version of a node that is visible at `sequence`, or 0. */
   versionAt(node: number, sequence: number): number {
     let version = this.#words[node + NODE_VERSION]!;
     while (version !== 0 && this.sequenceOf(version) > sequence) version = this.#words[version + VERSION_OLDER]!;
     return version;
   }
 
-  /** The version before this one, or 0. */
+  /** Returns the next older version, or 0. */
   olderThan(version: number): number {
     return this.#words[version + VERSION_OLDER]!;
   }
@@ -336,7 +337,7 @@ export class SkipList {
     return this.#words[version + VERSION_TIME_HIGH]! * TWO_POW_32 + (this.#words[version + VERSION_TIME_LOW]! >>> 0);
   }
 
-  /** A copy of the value, or null for a deletion. */
+  /** Returns a copy of the value, or null for a tombstone. */
   valueOf(version: number): Uint8Array | null {
     const valueBytes = this.#words[version + VERSION_VALUE_BYTES]!;
     if (valueBytes < 0) return null;
@@ -344,27 +345,27 @@ export class SkipList {
     return this.#bytes.slice(from, from + valueBytes);
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals ----------------------------------------------------------------------------------------------------
 
   #loadKey(bytes: Uint8Array, from: number, keyBytes: number): void {
     const wordCount = (keyBytes + 3) >>> 2;
     if (wordCount > this.#key.length) this.#key = new Int32Array(2 * wordCount);
     const key = this.#key;
-    const whole = keyBytes >>> 2;
+    const fullWords = keyBytes >>> 2;
     let at = from;
-    for (let word = 0; word < whole; word++, at += 4) {
+    for (let word = 0; word < fullWords; word++, at += 4) {
       key[word] = ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) ^ TOP_BIT;
     }
-    if (whole < wordCount) {
+    if (fullWords < wordCount) {
       let bits = 0;
       const end = from + keyBytes;
       for (let shift = 24; at < end; at++, shift -= 8) bits |= bytes[at]! << shift;
-      key[whole] = bits ^ TOP_BIT;
+      key[fullWords] = bits ^ TOP_BIT;
     }
     this.#keyBytes = keyBytes;
   }
 
-  /** Below 0: the node's key is before the key that is looked for. */
+  /** Returns a negative number if the node's key sorts before the search key. */
   #compare(node: number): number {
     const words = this.#words;
     const key = this.#key;
@@ -372,14 +373,14 @@ export class SkipList {
     const keyBytes = this.#keyBytes;
     const common = ((nodeBytes < keyBytes ? nodeBytes : keyBytes) + 3) >>> 2;
     for (let word = 0; word < common; word++) {
-      const mine = words[node + NODE_KEY + word]!;
-      const theirs = key[word]!;
-      if (mine !== theirs) return mine < theirs ? -1 : 1;
+      const nodeWord = words[node + NODE_KEY + word]!;
+      const keyWord = key[word]!;
+      if (nodeWord !== keyWord) return nodeWord < keyWord ? -1 : 1;
     }
     return nodeBytes - keyBytes;
   }
 
-  /** Fills the path; the key's node, or 0. */
+  /** Returns the node of the search key. If there is none, returns 0 and leaves the insertion point in `#path`. */
   #findForWrite(): number {
     const last = this.#tail[0]!;
     if (last !== HEAD) {
@@ -394,7 +395,7 @@ export class SkipList {
     return next !== 0 && this.#compare(next) === 0 ? next : 0;
   }
 
-  /** The last node before the key; the path to it is kept. */
+  /** Returns the last node before the search key, and records the search path in `#path`. */
   #lastBefore(): number {
     const words = this.#words;
     const path = this.#path;
@@ -414,11 +415,11 @@ export class SkipList {
 }
 
 /**
- * XorShift64 (Marsaglia: left 13, right 7, left 17) in two 32-bit halves: a step takes 22 ns so, and 337 ns as a BigInt.
- * It chooses the levels of a skip list's nodes. Always the same from one seed: no chance of the platform.
+ * XorShift64 (Marsaglia: left 13, right 7, left 17) on two 32-bit halves, which takes 22 ns per step compared with 337
+ * ns for a BigInt. It picks the levels of skip list nodes. It is deterministic and uses no platform randomness.
  */
 
-/** floor(65535 / 4): one node in four goes up, compared against the state's low 16 bits. */
+/** floor(65535 / 4), compared with the low 16 bits of the state: one node in four is promoted. */
 const PROMOTION_BELOW = 16_383;
 
 export class XorShift {
@@ -448,7 +449,7 @@ export class XorShift {
     this.#low = low;
   }
 
-  /** The next node's level: one step, and one more for each promotion. */
+  /** Returns the level of the next node. Takes one step, plus one for each promotion. */
   level(): number {
     let level = 0;
     this.step();

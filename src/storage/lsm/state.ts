@@ -1,4 +1,4 @@
-/** What the parts of an open tree share. */
+/** The state shared by the components of an open LSM store. */
 import { AssertionError } from "../../base/assert.ts";
 import { SentinelError } from "../../base/errors.ts";
 import type { RecoveryGuard } from "../recovery_guard.ts";
@@ -7,7 +7,7 @@ import type { Disk, DiskLock } from "../../platform/disk.ts";
 import { deferIfDiskFull, type WriteInitializer } from "./write_init.ts";
 import { isFull } from "../write_errors.ts";
 import type { BlockCache } from "./block_cache.ts";
-import { logFileName } from "./file_names.ts";
+import { walFileName } from "./file_names.ts";
 import type { LiveSnapshots } from "./live_snapshots.ts";
 import type { WalWriter } from "./wal_writer.ts";
 import type { Manifest } from "./manifest.ts";
@@ -17,20 +17,20 @@ import type { TableCache } from "./table_cache.ts";
 import type { LsmOptions } from "./options.ts";
 import type { VersionSet } from "./version_set.ts";
 
-export interface TreeLocation {
+export interface LsmLocation {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly directory: string;
-  /** Names this tree and no other: every checksum in its files begins with it. */
+  /** The unique id of this store. It seeds every checksum in the store's files. */
   readonly identity: Uint8Array;
-  /** A flush or a compaction has begun to fail: told once, it is tried again until it works. */
+  /** Called once when flushes or compactions start failing. They are retried until they succeed. */
   readonly onBackgroundError?: (error: SentinelError) => void;
   /** Absent for a store that holds no replicated partition. */
   readonly guard?: RecoveryGuard | undefined;
 }
 
-/** What a start hands over. */
-export interface RecoveredTree {
+/** The components that recovery passes to the open store. */
+export interface RecoveredLsm {
   readonly lock: DiskLock;
   readonly pointFile: SyncPointFile;
   readonly manifest: Manifest;
@@ -40,29 +40,29 @@ export interface RecoveredTree {
   readonly snapshots: LiveSnapshots;
   readonly memtable: Memtable;
   readonly immutables: Memtable[];
-  readonly log: WalWriter;
-  readonly beginning: WriteInitializer;
-  /** The last sequence that was or may have been given. */
+  readonly wal: WalWriter;
+  readonly writeInitializer: WriteInitializer;
+  /** The highest sequence number that may have been assigned. */
   readonly lastSequence: number;
   readonly gate: BackgroundError;
 }
 
-/** Keeps the first failure that ends the tree's writes. */
+/** Records the first fatal error, which makes the store read-only. */
 export class BackgroundError {
   readonly #directory: string;
   failure: SentinelError | null = null;
-  /** Told once. */
+  /** Called once, for the first fatal error. */
   onFailure: ((error: SentinelError) => void) | null = null;
 
   constructor(directory: string) {
     this.#directory = directory;
   }
 
-  /** The tree takes no more writes until a restart. */
+  /** Makes the store reject all writes until a restart. */
   fail(thrown: unknown): SentinelError {
     const error = thrown instanceof SentinelError ? thrown : new SentinelError(
       "storage_error",
-      `The tree ${this.#directory} takes no more writes until a restart: ${messageOf(thrown)}`,
+      `The LSM store ${this.#directory} has failed and rejects writes until a restart: ${messageOf(thrown)}`,
       { cause: thrown },
     );
     if (this.failure === null) {
@@ -72,7 +72,7 @@ export class BackgroundError {
     return error;
   }
 
-  /** Runs a sync: its failure is final, since nothing is known of what it should have made durable. */
+  /** Runs a sync. A failure is fatal, because it leaves the state of the unsynced data unknown. */
   readonly orFail = async (sync: () => Promise<void>): Promise<void> => {
     try {
       await sync();
@@ -84,15 +84,15 @@ export class BackgroundError {
   /** The error for a write that was not stored and may be retried. */
   appendError(thrown: unknown): SentinelError {
     if (thrown instanceof AssertionError || thrown instanceof SentinelError) throw thrown;
-    return new SentinelError("storage_error", `The tree ${this.#directory} could not store it: ${messageOf(thrown)}`, {
+    return new SentinelError("storage_error", `Cannot write to LSM store ${this.#directory}: ${messageOf(thrown)}`, {
       cause: thrown,
     });
   }
 }
 
-/** An open tree. Each field says which code changes it. */
+/** The state of an open LSM store. The comments name the component that modifies each field. */
 export class LsmState {
-  readonly location: TreeLocation;
+  readonly location: LsmLocation;
   readonly lock: DiskLock;
   readonly pointFile: SyncPointFile;
   readonly manifest: Manifest;
@@ -101,21 +101,21 @@ export class LsmState {
   readonly cache: BlockCache;
   readonly snapshots: LiveSnapshots;
   readonly gate: BackgroundError;
-  /** Before it is done nothing on the disk changes, and `log` need not be there. */
-  readonly beginning: WriteInitializer;
-  /** Frozen memtables, oldest first: `CommitQueue` adds, `BackgroundWork` takes. */
+  /** Until initialization is done, nothing on disk changes and the WAL file may not exist. */
+  readonly writeInitializer: WriteInitializer;
+  /** Immutable memtables, oldest first. `CommitQueue` adds them and `BackgroundWork` removes them. */
   readonly immutables: Memtable[];
   settings: LsmOptions;
-  /** The newest writes, and their log: `CommitQueue`. */
+  /** The active memtable and its WAL. `CommitQueue` replaces them. */
   memtable: Memtable;
-  log: WalWriter;
-  /** The last sequence that was given. */
-  givenSequence: number;
-  /** The last sequence that readers see; below `givenSequence` while a group waits for its sync. */
-  seenSequence: number;
+  wal: WalWriter;
+  /** The last sequence number assigned to a write. */
+  assignedSequence: number;
+  /** The last sequence number visible to readers. Lower than `assignedSequence` while a group waits for its sync. */
+  visibleSequence: number;
   isClosing = false;
 
-  constructor(location: TreeLocation, settings: LsmOptions, recovered: RecoveredTree) {
+  constructor(location: LsmLocation, settings: LsmOptions, recovered: RecoveredLsm) {
     this.location = location;
     this.settings = settings;
     this.lock = recovered.lock;
@@ -128,45 +128,45 @@ export class LsmState {
     this.gate = recovered.gate;
     this.memtable = recovered.memtable;
     this.immutables = recovered.immutables;
-    this.log = recovered.log;
-    this.beginning = recovered.beginning;
-    this.beginning.onLog = (log) => void (this.log = log);
-    this.givenSequence = this.seenSequence = recovered.lastSequence;
+    this.wal = recovered.wal;
+    this.writeInitializer = recovered.writeInitializer;
+    this.writeInitializer.onWalCreated = (wal) => void (this.wal = wal);
+    this.assignedSequence = this.visibleSequence = recovered.lastSequence;
   }
 
-  /** What the start could not do on a full disk. Fails when there is still no room. */
-  async beginWrites(): Promise<void> {
-    if (this.beginning.isDone) return;
+  /** Runs the write initialization that recovery deferred on a full disk. Throws if the disk is still full. */
+  async initializeWrites(): Promise<void> {
+    if (this.writeInitializer.isDone) return;
     try {
-      await this.beginning.run();
+      await this.writeInitializer.run();
     } catch (thrown) {
       throw isFull(thrown) ? this.gate.appendError(thrown) : this.gate.fail(thrown);
     }
   }
 
-  /** Makes durable what is known to be synced now. A failure is final, but for want of room. */
-  async storePoint(options: { readonly clean?: boolean } = {}): Promise<void> {
+  /** Durably records the currently synced positions. Any failure other than a full disk is fatal. */
+  async writeSyncPoint(options: { readonly clean?: boolean } = {}): Promise<void> {
     await this.gate.orFail(() =>
       deferIfDiskFull(() => this.pointFile.write(() => this.#point(options.clean ?? false)))
     );
   }
 
   #point(clean: boolean): SyncPoint {
-    const { log, manifest } = this;
+    const { wal, manifest } = this;
     return {
-      logNumber: log.number,
-      logBytes: log.syncedBytes,
+      logNumber: wal.number,
+      logBytes: wal.syncedBytes,
       manifestGeneration: manifest.generation,
       manifestBytes: manifest.sizeBytes,
       clean,
     };
   }
 
-  logPath(number: number): string {
-    return `${this.location.directory}/${logFileName(number)}`;
+  walPath(number: number): string {
+    return `${this.location.directory}/${walFileName(number)}`;
   }
 
-  /** Removes an obsolete file. If that fails, the next start removes it. */
+  /** Deletes an obsolete file. If that fails, the next recovery deletes it. */
   async removeQuietly(path: string): Promise<void> {
     try {
       await this.location.disk.remove(path);
@@ -176,7 +176,7 @@ export class LsmState {
   }
 
   closedError(): SentinelError {
-    return new SentinelError("storage_error", `The tree ${this.location.directory} is closed`);
+    return new SentinelError("storage_error", `The LSM store ${this.location.directory} is closed`);
   }
 }
 

@@ -1,7 +1,7 @@
 /**
- * What the tree knows to be synced: so many bytes of the newest log and of the manifest. It is kept in the
- * form of a partition log's recovery point, two slots written in turn; a log's number stands where a segment's base offset
- * does, and the manifest's generation and bytes in the place of offsets.
+ * The recovery point of an LSM store: the synced sizes of the newest WAL and of the manifest. It reuses the file format
+ * of a partition log's recovery point, with two alternating slots. The WAL number is stored in the segment base offset
+ * field, and the manifest's generation and size in the offset fields.
  */
 import type { Disk } from "../../platform/disk.ts";
 import { type RecoveryPoint, RecoveryPointFile } from "../recovery_point.ts";
@@ -12,11 +12,11 @@ export interface SyncPoint {
   readonly logBytes: number;
   readonly manifestGeneration: number;
   readonly manifestBytes: number;
-  /** The tree was closed here, and nothing was written since. */
+  /** Whether the store was closed cleanly at this point, with no writes since. */
   readonly clean: boolean;
 }
 
-export function storePointOf(point: RecoveryPoint): SyncPoint {
+export function syncPointOf(point: RecoveryPoint): SyncPoint {
   return {
     logNumber: point.segmentBaseOffset,
     logBytes: point.position,
@@ -29,7 +29,7 @@ export function storePointOf(point: RecoveryPoint): SyncPoint {
 export class SyncPointFile {
   readonly #file: RecoveryPointFile;
   readonly #mutex = new Mutex();
-  /** What the file held when it was opened; null: nothing that can be used. */
+  /** The point that the file contained when it was opened, or null if it had no valid one. */
   readonly found: SyncPoint | null;
 
   private constructor(file: RecoveryPointFile, found: SyncPoint | null) {
@@ -39,13 +39,13 @@ export class SyncPointFile {
 
   static async open(disk: Disk, directory: string, identity: Uint8Array): Promise<SyncPointFile> {
     const { file, point } = await RecoveryPointFile.open(disk, directory, identity);
-    return new SyncPointFile(file, point === null ? null : storePointOf(point));
+    return new SyncPointFile(file, point === null ? null : syncPointOf(point));
   }
 
-  /** Durable when it resolves. `make` is called when its turn has come: the newest moment goes last. */
-  async write(make: () => SyncPoint, slots: "next" | "both" = "next"): Promise<void> {
+  /** Durably writes a point. `getPoint` is called under the lock, so an older point never overwrites a newer one. */
+  async write(getPoint: () => SyncPoint, slots: "next" | "both" = "next"): Promise<void> {
     await this.#mutex.run(async () => {
-      const { logNumber, logBytes, manifestGeneration, manifestBytes, clean } = make();
+      const { logNumber, logBytes, manifestGeneration, manifestBytes, clean } = getPoint();
       const point = {
         segmentBaseOffset: logNumber,
         position: logBytes,

@@ -1,11 +1,11 @@
-/** The open files of tables: at most so many at once, opened when they are read, the longest unused closed first. */
+/** An LRU cache of open table files. Files are opened on first read, and their number is limited. */
 import { PlatformError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 
 interface OpenTable {
   readonly file: Promise<DiskFile>;
-  /** Reads that run. */
+  /** The number of reads in flight. */
   users: number;
 }
 
@@ -13,7 +13,7 @@ export class TableCache {
   readonly #disk: Disk;
   readonly #openMax: number;
   #isClosed = false;
-  /** By path; the longest unused first. */
+  /** Keyed by path, least recently used first. */
   readonly #open = new Map<string, OpenTable>();
 
   constructor(disk: Disk, openMax: number = LIMITS.lsmOpenTablesMax) {
@@ -21,7 +21,7 @@ export class TableCache {
     this.#openMax = openMax;
   }
 
-  /** Reads as `DiskFile.readAt` does. */
+  /** Has the same contract as `DiskFile.readAt`. */
   async readAt(path: string, position: number, into: Uint8Array): Promise<number> {
     if (this.#isClosed) throw new PlatformError("closed", "read", path);
     const table = this.#use(path);
@@ -38,7 +38,7 @@ export class TableCache {
     if (table !== undefined) await closeQuietly(table);
   }
 
-  /** Later reads fail. */
+  /** Closes all files. Subsequent reads fail. */
   async closeAll(): Promise<void> {
     this.#isClosed = true;
     for (const path of [...this.#open.keys()]) await this.close(path);
@@ -49,7 +49,7 @@ export class TableCache {
     if (table === undefined) {
       const file = this.#disk.open(path, "read");
       table = { file, users: 0 };
-      // The next read tries again; this one's caller hears of it.
+      // Evict a failed open so that the next read retries it. The current caller receives the error.
       file.catch(() => {
         if (this.#open.get(path)?.file === file) this.#open.delete(path);
       });
@@ -71,11 +71,11 @@ export class TableCache {
   }
 }
 
-/** A file that was only read loses nothing when its close fails. */
+/** Ignores errors, because a failed close of a read-only file loses no data. */
 async function closeQuietly(table: OpenTable): Promise<void> {
   try {
     await (await table.file).close();
   } catch {
-    // It was never open, or is as good as closed.
+    // The file was never opened, or its close failed.
   }
 }

@@ -1,13 +1,14 @@
 /**
- * The end of a table file.
+ * The footer of a table file.
  *
- * Layout (little-endian; what stands behind maxKey is new in format version 1):
+ * Layout (little-endian; the fields after maxKey are new in format version 1):
  *
  *   indexPosition i64, indexBytes i64, entryCount u64, minKeyBytes u32, minKey, maxKeyBytes u32, maxKey,
- *   filterPosition i64, filterBytes i64, lastSequence u64, footerBytes u32 (of the whole footer), formatVersion u32,
- *   CRC-32 u32 (over the footer before it, with the file's seed at the footer's position), magic u32 0x53535442
+ *   filterPosition i64, filterBytes i64, lastSequence u64, footerBytes u32 (of the entire footer), formatVersion u32,
+ *   CRC-32 u32 (over the preceding footer bytes, seeded by file and footer position), magic u32 0x53535442
  *
- * Version 0, the seed's, ends with CRC-32 and magic behind maxKey: without a length it can only be searched for.
+ * In format version 0, the CRC-32 and magic directly follow maxKey. That footer has no length, so it must be searched
+ * for.
  */
 import { LIMITS } from "../../base/limits.ts";
 import { crc32Of } from "../../bytes/crc32.ts";
@@ -17,10 +18,10 @@ import { readUint64, writeUint64 } from "./int64_le.ts";
 export const TABLE_MAGIC = 0x53535442;
 const FORMAT_VERSION = 1;
 const FIXED_BEFORE_KEYS = 24;
-/** From the end of maxKey. */
+/** The size of the fields after maxKey. */
 const FIXED_AFTER_KEYS = 40;
 const FOOTER_FIXED_BYTES = FIXED_BEFORE_KEYS + 8 + FIXED_AFTER_KEYS;
-/** footerBytes, formatVersion, CRC, magic: what is read first. */
+/** The size of the trailer that is read first: footerBytes, formatVersion, CRC and magic. */
 export const FOOTER_END_BYTES = 16;
 
 export interface TableFooter {
@@ -34,7 +35,7 @@ export interface TableFooter {
   readonly lastSequence: number;
 }
 
-/** `position`: where it begins in the file. */
+/** `position` is the file position at which the footer will be written. */
 export function encodeTableFooter(footer: TableFooter, seed: number, position: number): Uint8Array {
   const { minKey, maxKey } = footer;
   const bytes = new Uint8Array(FOOTER_FIXED_BYTES + minKey.length + maxKey.length);
@@ -57,35 +58,35 @@ export function encodeTableFooter(footer: TableFooter, seed: number, position: n
   return bytes;
 }
 
-/** How long the footer is, from the file's last `FOOTER_END_BYTES`, or what is wrong. */
+/** Returns the footer's length given the file's last `FOOTER_END_BYTES`, or an error message. */
 export function footerBytesOf(end: Uint8Array, fileBytes: number): number | string {
-  if (end.length !== FOOTER_END_BYTES) return "the file has no room for a footer";
+  if (end.length !== FOOTER_END_BYTES) return "the file is too short for a footer";
   const view = new DataView(end.buffer, end.byteOffset, FOOTER_END_BYTES);
-  if (view.getUint32(12, true) !== TABLE_MAGIC) return "the file does not end with the magic of a table";
+  if (view.getUint32(12, true) !== TABLE_MAGIC) return "bad table magic number";
   const version = view.getUint32(4, true);
   if (version !== FORMAT_VERSION) {
-    return `the table has format version ${version}; this program reads ${FORMAT_VERSION}`;
+    return `unsupported table format version ${version}, expected ${FORMAT_VERSION}`;
   }
   const footerBytes = view.getUint32(0, true);
   const footerBytesMax = Math.min(fileBytes, FOOTER_FIXED_BYTES + 2 * LIMITS.storeKeyBytesMax);
   if (footerBytes < FOOTER_FIXED_BYTES || footerBytes > footerBytesMax) {
-    return `the footer says ${footerBytes} bytes; ${FOOTER_FIXED_BYTES} to ${footerBytesMax} are possible`;
+    return `invalid footer length ${footerBytes}, expected ${FOOTER_FIXED_BYTES} to ${footerBytesMax}`;
   }
   return footerBytes;
 }
 
-/** The footer that begins at `position`, or what is wrong. */
+/** Decodes the footer that was read from `position`. Returns an error message if it is invalid. */
 export function decodeTableFooter(bytes: Uint8Array, seed: number, position: number): TableFooter | string {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  if (bytes.length < FOOTER_FIXED_BYTES) return "the footer is cut off";
+  if (bytes.length < FOOTER_FIXED_BYTES) return "footer is truncated";
   if (crc32Of(bytes, 0, bytes.length - 8, seedAt(seed, position)) !== view.getUint32(bytes.length - 8, true)) {
-    return "the footer's checksum is wrong";
+    return "footer checksum mismatch";
   }
   const minKeyBytes = view.getUint32(24, true);
-  if (minKeyBytes > bytes.length - FOOTER_FIXED_BYTES) return "the footer's first key does not fit into it";
+  if (minKeyBytes > bytes.length - FOOTER_FIXED_BYTES) return "footer has an invalid length for its smallest key";
   const maxKeyBytes = view.getUint32(28 + minKeyBytes, true);
   if (minKeyBytes + maxKeyBytes !== bytes.length - FOOTER_FIXED_BYTES) {
-    return "the footer's last key does not fit into it";
+    return "footer has an invalid length for its largest key";
   }
   const at = 32 + minKeyBytes + maxKeyBytes;
   const footer: TableFooter = {
@@ -100,7 +101,7 @@ export function decodeTableFooter(bytes: Uint8Array, seed: number, position: num
   };
   const isWithin = (from: number, size: number): boolean => size >= 8 && from + size <= position;
   if (!isWithin(footer.indexPosition, footer.indexBytes) || !isWithin(footer.filterPosition, footer.filterBytes)) {
-    return "the footer's index or filter does not lie before it";
+    return "footer has an invalid index or filter block handle";
   }
   return footer;
 }

@@ -1,9 +1,9 @@
-/** What the manifest knows of a table: enough to look for a key in the right ones, and to tell another file from it. */
+/** The manifest's metadata for a table: enough to select the tables for a key and to detect a swapped file. */
 import { compareBytes } from "../../bytes/compare_bytes.ts";
 
 export interface TableMeta {
   readonly number: number;
-  /** The level that it was written for; a part of its name. */
+  /** The level that the table was written for, which is part of its file name. */
   readonly writtenLevel: number;
   readonly sizeBytes: number;
   readonly entryCount: number;
@@ -13,14 +13,16 @@ export interface TableMeta {
   readonly maxKey: Uint8Array;
 }
 
-/** Whether a table may hold keys in [from, to); null: no bound. */
+/** Whether a table may contain keys in [from, to). Null means unbounded. */
 export function isInRange(table: TableMeta, from: Uint8Array | null, to: Uint8Array | null): boolean {
   if (from !== null && compareBytes(table.maxKey, from) < 0) return false;
   return to === null || compareBytes(table.minKey, to) < 0;
 }
 
-/** The first table of a sorted level whose last key is at or after `key`; the count for none. */
-export function firstReaching(tables: readonly { readonly meta: TableMeta }[], key: Uint8Array): number {
+/**
+ * Returns the index of the first table in a sorted level whose largest key is at or after `key`, or `tables.length`.
+ */
+export function findTable(tables: readonly { readonly meta: TableMeta }[], key: Uint8Array): number {
   let low = 0;
   let high = tables.length;
   while (low < high) {

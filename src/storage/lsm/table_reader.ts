@@ -1,14 +1,14 @@
 /**
- * Reads one table: footer, filter and index once, data blocks as they are asked for, all by positional reads
- * and through the block cache. Every length is held against the file's size before anything is allocated, every block
- * against its checksum; damage is a `storage_error` that names the file (T6).
+ * Reads one table with positional reads through the block cache. The footer, filter and index are loaded once, and data
+ * blocks on demand. Every length is validated against the file size before allocating, and every block against its
+ * checksum. Corruption raises a `storage_error` that names the file.
  */
 import type { SentinelError } from "../../base/errors.ts";
 import { LIMITS } from "../../base/limits.ts";
 import { compareBytes } from "../../bytes/compare_bytes.ts";
 import type { MaybePromise } from "../key_value_store.ts";
 import { corruption } from "../corruption.ts";
-import { type Block, BLOCK_HEADER_BYTES, decodeBlock, openBlock } from "./block.ts";
+import { type Block, BLOCK_HEADER_BYTES, decodeBlock, verifyBlock } from "./block.ts";
 import type { BlockCache, TableBlocks } from "./block_cache.ts";
 import { type BloomFilter, decodeBloomFilter, filterHash } from "./bloom_filter.ts";
 import { tableFileName } from "./file_names.ts";
@@ -18,8 +18,8 @@ import type { TableCache } from "./table_cache.ts";
 import { decodeTableFooter, FOOTER_END_BYTES, footerBytesOf, type TableFooter } from "./table_footer.ts";
 import type { TableMeta } from "./table_meta.ts";
 
-/** The positions of the data blocks; kept while the table is in use. */
-interface BlockPlace {
+/** The position and size of a block in the table file. */
+interface BlockHandle {
   readonly position: number;
   readonly sizeBytes: number;
 }
@@ -32,7 +32,7 @@ export interface TableSource {
   readonly counts: TableCounts;
 }
 
-/** What reads of tables have cost; see `StoreStats`. */
+/** Table read statistics. See `StoreStats`. */
 export interface TableCounts {
   blocksRead: number;
   tablesProbed: number;
@@ -40,7 +40,7 @@ export interface TableCounts {
   filterFalsePositives: number;
 }
 
-export function noTableCounts(): TableCounts {
+export function emptyTableCounts(): TableCounts {
   return { blocksRead: 0, tablesProbed: 0, filterRejections: 0, filterFalsePositives: 0 };
 }
 
@@ -62,29 +62,31 @@ export class TableReader {
     this.#counts = source.counts;
   }
 
-  /** The newest value that a reader at `sequence` sees; null: deleted; undefined: this table knows nothing of the key. */
+  /**
+   * Returns the newest value visible at `sequence`, null for a tombstone, or undefined if the table has no such entry.
+   */
   get(key: Uint8Array, sequence: number): MaybePromise<Uint8Array | null | undefined> {
     if (compareBytes(key, this.meta.minKey) < 0 || compareBytes(key, this.meta.maxKey) > 0) return undefined;
     this.#counts.tablesProbed += 1;
     const footer = this.#footer;
-    if (footer === null) return this.#getLater(key, sequence);
+    if (footer === null) return this.#getAsync(key, sequence);
     const filter = this.#blocks.get(footer.filterPosition) as BloomFilter | null;
-    if (filter === null) return this.#getLater(key, sequence);
-    if (!filter.mayHold(filterHash(key))) return this.#rejected();
+    if (filter === null) return this.#getAsync(key, sequence);
+    if (!filter.mayContain(filterHash(key))) return this.#rejected();
     const index = this.#blocks.get(footer.indexPosition) as Block | null;
-    if (index === null) return this.#getLater(key, sequence);
-    const row = index.lastAtOrBefore(key);
-    if (row < 0) return this.#sentInVain();
-    const block = this.#blocks.get(this.#placeAt(index, row).position) as Block | null;
-    return block === null ? this.#getLater(key, sequence) : this.#valueIn(block, key, sequence);
+    if (index === null) return this.#getAsync(key, sequence);
+    const blockNumber = index.lastAtOrBefore(key);
+    if (blockNumber < 0) return this.#falsePositive();
+    const block = this.#blocks.get(this.#handleAt(index, blockNumber).position) as Block | null;
+    return block === null ? this.#getAsync(key, sequence) : this.#valueIn(block, key, sequence);
   }
 
-  async #getLater(key: Uint8Array, sequence: number): Promise<Uint8Array | null | undefined> {
-    if (!(await this.#filter()).mayHold(filterHash(key))) return this.#rejected();
+  async #getAsync(key: Uint8Array, sequence: number): Promise<Uint8Array | null | undefined> {
+    if (!(await this.#filter()).mayContain(filterHash(key))) return this.#rejected();
     const index = await this.index();
-    const row = index.lastAtOrBefore(key);
-    if (row < 0) return this.#sentInVain();
-    return this.#valueIn(await this.blockAt(index, row), key, sequence);
+    const blockNumber = index.lastAtOrBefore(key);
+    if (blockNumber < 0) return this.#falsePositive();
+    return this.#valueIn(await this.blockAt(index, blockNumber), key, sequence);
   }
 
   #rejected(): undefined {
@@ -92,74 +94,74 @@ export class TableReader {
     return undefined;
   }
 
-  #sentInVain(): undefined {
+  #falsePositive(): undefined {
     this.#counts.filterFalsePositives += 1;
     return undefined;
   }
 
   #valueIn(block: Block, key: Uint8Array, sequence: number): Uint8Array | null | undefined {
     const entry = block.find(key, sequence);
-    return entry < 0 ? this.#sentInVain() : block.valueAt(entry);
+    return entry < 0 ? this.#falsePositive() : block.valueAt(entry);
   }
 
-  /** The index: row n is data block n, by its first key. */
+  /** Returns the index block. Entry n holds the first key and the handle of data block n. */
   index(): MaybePromise<Block> {
     const cached = this.#footer === null ? null : this.#blocks.get(this.#footer.indexPosition);
     return cached === null ? this.#loadIndex() : cached as Block;
   }
 
-  blockAt(index: Block, row: number): MaybePromise<Block> {
-    const place = this.#placeAt(index, row);
-    const cached = this.#blocks.get(place.position);
+  blockAt(index: Block, blockNumber: number): MaybePromise<Block> {
+    const handle = this.#handleAt(index, blockNumber);
+    const cached = this.#blocks.get(handle.position);
     if (cached !== null) return cached as Block;
-    return this.#loadBlocks(index, row, 1, true).then((blocks) => blocks[0]!);
+    return this.#loadBlocks(index, blockNumber, 1, true).then((blocks) => blocks[0]!);
   }
 
-  /** The block if it is in memory. */
-  cachedBlockAt(index: Block, row: number): Block | null {
-    return this.#blocks.get(this.#placeAt(index, row).position) as Block | null;
+  /** Returns the block if it is cached, otherwise null. */
+  cachedBlockAt(index: Block, blockNumber: number): Block | null {
+    return this.#blocks.get(this.#handleAt(index, blockNumber).position) as Block | null;
   }
 
   /**
-   * Blocks from `row` on, read at once, that take `bytesMax` together, at least one. `keep`: put them into the cache, as a
-   * reader wants; a compaction reads each block once.
+   * Reads consecutive blocks from `blockNumber` in one call: up to `bytesMax` in total, but at least one. `fillCache`
+   * adds them to the block cache. Compaction does not set it, because it reads each block only once.
    */
-  async blocksFrom(index: Block, row: number, bytesMax: number, keep: boolean): Promise<Block[]> {
-    let bytes = this.#placeAt(index, row).sizeBytes;
+  async blocksFrom(index: Block, blockNumber: number, bytesMax: number, fillCache: boolean): Promise<Block[]> {
+    let bytes = this.#handleAt(index, blockNumber).sizeBytes;
     let count = 1;
-    while (row + count < index.count) {
-      bytes += this.#placeAt(index, row + count).sizeBytes;
+    while (blockNumber + count < index.count) {
+      bytes += this.#handleAt(index, blockNumber + count).sizeBytes;
       if (bytes > bytesMax) break;
       count += 1;
     }
-    return await this.#loadBlocks(index, row, count, keep);
+    return await this.#loadBlocks(index, blockNumber, count, fillCache);
   }
 
-  /** Reads every block from the disk, to check that it equals what was written. Fails where it is not. */
+  /** Reads every block from disk, and throws if the table is corrupt. */
   async verify(): Promise<void> {
     this.#footer = null;
     const index = await this.#loadIndex();
     await this.#filter();
     let entries = 0;
-    for (let row = 0; row < index.count;) {
-      const blocks = await this.blocksFrom(index, row, LIMITS.lsmSliceBytes, false);
+    for (let blockNumber = 0; blockNumber < index.count;) {
+      const blocks = await this.blocksFrom(index, blockNumber, LIMITS.lsmSliceBytes, false);
       for (const block of blocks) entries += block.count;
-      row += blocks.length;
+      blockNumber += blocks.length;
     }
     const { entryCount } = this.meta;
-    if (entries !== entryCount) throw this.#damage(0, `the table has ${entries} entries, ${entryCount} were written`);
+    if (entries !== entryCount) throw this.#corruption(0, `the table has ${entries} entries, expected ${entryCount}`);
   }
 
-  /** Gives up cache and file. */
+  /** Evicts the table's blocks from the cache and closes its file. */
   async release(): Promise<void> {
     this.#blocks.clear();
     await this.#files.close(this.path);
   }
 
-  // -- Inside -------------------------------------------------------------------------------------------------------
+  // -- Internals ----------------------------------------------------------------------------------------------------
 
-  #placeAt(index: Block, row: number): BlockPlace {
-    const value = index.valueViewAt(row)!;
+  #handleAt(index: Block, blockNumber: number): BlockHandle {
+    const value = index.valueViewAt(blockNumber)!;
     const view = new DataView(value.buffer, value.byteOffset, value.length);
     return { position: readUint64(view, 0), sizeBytes: readUint64(view, 8) };
   }
@@ -169,16 +171,18 @@ export class TableReader {
     const { sizeBytes, footerCrc } = this.meta;
     const end = new Uint8Array(FOOTER_END_BYTES);
     const count = await this.#files.readAt(this.path, Math.max(0, sizeBytes - FOOTER_END_BYTES), end);
-    if (count !== FOOTER_END_BYTES) throw this.#damage(0, `the file is shorter than the manifest's ${sizeBytes} bytes`);
+    if (count !== FOOTER_END_BYTES) {
+      throw this.#corruption(0, `the file is shorter than the ${sizeBytes} bytes in the manifest`);
+    }
     const footerBytes = footerBytesOf(end, sizeBytes);
-    if (typeof footerBytes === "string") throw this.#damage(sizeBytes - FOOTER_END_BYTES, footerBytes);
+    if (typeof footerBytes === "string") throw this.#corruption(sizeBytes - FOOTER_END_BYTES, footerBytes);
     const position = sizeBytes - footerBytes;
     const bytes = new Uint8Array(footerBytes);
-    await this.#fill(position, bytes);
+    await this.#readFully(position, bytes);
     const footer = decodeTableFooter(bytes, this.#seed, position);
-    if (typeof footer === "string") throw this.#damage(position, footer);
+    if (typeof footer === "string") throw this.#corruption(position, footer);
     if (new DataView(bytes.buffer).getUint32(footerBytes - 8, true) !== footerCrc) {
-      throw this.#damage(position, "the footer is not the one that the manifest knows");
+      throw this.#corruption(position, "the footer checksum does not match the manifest");
     }
     this.#footer = footer;
     return footer;
@@ -187,24 +191,24 @@ export class TableReader {
   async #loadIndex(): Promise<Block> {
     const footer = await this.#loadFooter();
     const { indexPosition, indexBytes, filterPosition } = footer;
-    const opened = await this.#open(indexPosition, indexBytes);
-    const index = decodeBlock(opened);
-    if (typeof index === "string") throw this.#damage(indexPosition, index);
-    if (index.count === 0) throw this.#damage(indexPosition, "the index is empty");
-    // Every place is checked once, so that no later read has to.
+    const contents = await this.#readBlock(indexPosition, indexBytes);
+    const index = decodeBlock(contents);
+    if (typeof index === "string") throw this.#corruption(indexPosition, index);
+    if (index.count === 0) throw this.#corruption(indexPosition, "index block is empty");
+    // Validate every block handle once, so that later reads do not have to.
     let position = 0;
-    for (let row = 0; row < index.count; row++) {
-      if (index.valueViewAt(row)?.length !== 16) {
-        throw this.#damage(indexPosition, `row ${row} of the index is no place`);
+    for (let blockNumber = 0; blockNumber < index.count; blockNumber++) {
+      if (index.valueViewAt(blockNumber)?.length !== 16) {
+        throw this.#corruption(indexPosition, `index entry ${blockNumber} is not a block handle`);
       }
-      const place = this.#placeAt(index, row);
-      if (place.position !== position || place.sizeBytes <= BLOCK_HEADER_BYTES) {
-        throw this.#damage(indexPosition, `row ${row} of the index does not follow the row before it`);
+      const handle = this.#handleAt(index, blockNumber);
+      if (handle.position !== position || handle.sizeBytes <= BLOCK_HEADER_BYTES) {
+        throw this.#corruption(indexPosition, `index entry ${blockNumber} is not contiguous with the previous block`);
       }
-      position += place.sizeBytes;
+      position += handle.sizeBytes;
     }
     if (position !== filterPosition) {
-      throw this.#damage(indexPosition, "the index does not end where the filter begins");
+      throw this.#corruption(indexPosition, "the data blocks do not end where the filter block starts");
     }
     this.#blocks.put(indexPosition, index);
     return index;
@@ -214,48 +218,50 @@ export class TableReader {
     const { filterPosition, filterBytes } = await this.#loadFooter();
     const cached = this.#blocks.get(filterPosition);
     if (cached !== null) return cached as BloomFilter;
-    const filter = decodeBloomFilter(await this.#open(filterPosition, filterBytes));
-    if (filter === null) throw this.#damage(filterPosition, "the filter is none");
+    const filter = decodeBloomFilter(await this.#readBlock(filterPosition, filterBytes));
+    if (filter === null) throw this.#corruption(filterPosition, "invalid filter block");
     this.#blocks.put(filterPosition, filter);
     return filter;
   }
 
-  async #loadBlocks(index: Block, row: number, count: number, keep: boolean): Promise<Block[]> {
-    const first = this.#placeAt(index, row);
-    const last = this.#placeAt(index, row + count - 1);
+  async #loadBlocks(index: Block, blockNumber: number, count: number, fillCache: boolean): Promise<Block[]> {
+    const first = this.#handleAt(index, blockNumber);
+    const last = this.#handleAt(index, blockNumber + count - 1);
     const bytes = new Uint8Array(last.position + last.sizeBytes - first.position);
-    await this.#fill(first.position, bytes);
-    if (keep) this.#counts.blocksRead += count;
+    await this.#readFully(first.position, bytes);
+    if (fillCache) this.#counts.blocksRead += count;
     const blocks: Block[] = [];
-    for (let at = row; at < row + count; at++) {
-      const { position, sizeBytes } = this.#placeAt(index, at);
+    for (let at = blockNumber; at < blockNumber + count; at++) {
+      const { position, sizeBytes } = this.#handleAt(index, at);
       const from = position - first.position;
-      // A block of several keeps no more than itself alive.
-      const own = count === 1 || !keep ? bytes.subarray(from, from + sizeBytes) : bytes.slice(from, from + sizeBytes);
-      const opened = openBlock(own, seedAt(this.#seed, position));
-      const block = typeof opened === "string" ? opened : decodeBlock(opened);
-      if (typeof block === "string") throw this.#damage(position, block);
-      if (block.count === 0) throw this.#damage(position, "the block is empty");
-      if (keep) this.#blocks.put(position, block);
+      // Copy a block that will be cached, so that it does not keep the entire read buffer alive.
+      const blockBytes = count === 1 || !fillCache
+        ? bytes.subarray(from, from + sizeBytes)
+        : bytes.slice(from, from + sizeBytes);
+      const contents = verifyBlock(blockBytes, seedAt(this.#seed, position));
+      const block = typeof contents === "string" ? contents : decodeBlock(contents);
+      if (typeof block === "string") throw this.#corruption(position, block);
+      if (block.count === 0) throw this.#corruption(position, "data block is empty");
+      if (fillCache) this.#blocks.put(position, block);
       blocks.push(block);
     }
     return blocks;
   }
 
-  async #open(position: number, sizeBytes: number): Promise<Uint8Array> {
+  async #readBlock(position: number, sizeBytes: number): Promise<Uint8Array> {
     const bytes = new Uint8Array(sizeBytes);
-    await this.#fill(position, bytes);
-    const opened = openBlock(bytes, seedAt(this.#seed, position));
-    if (typeof opened === "string") throw this.#damage(position, opened);
-    return opened;
+    await this.#readFully(position, bytes);
+    const contents = verifyBlock(bytes, seedAt(this.#seed, position));
+    if (typeof contents === "string") throw this.#corruption(position, contents);
+    return contents;
   }
 
-  async #fill(position: number, into: Uint8Array): Promise<void> {
+  async #readFully(position: number, into: Uint8Array): Promise<void> {
     const count = await this.#files.readAt(this.path, position, into);
-    if (count !== into.length) throw this.#damage(position + count, "the file ends too early");
+    if (count !== into.length) throw this.#corruption(position + count, "the file is truncated");
   }
 
-  #damage(position: number, detail: string): SentinelError {
+  #corruption(position: number, detail: string): SentinelError {
     return corruption(this.path, position, detail);
   }
 }

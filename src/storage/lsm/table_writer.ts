@@ -1,10 +1,10 @@
 /**
- * Writes one table: data blocks as they fill, then filter, index and footer. Nothing reads the file
- * before it is whole, synced, renamed and named by the manifest.
+ * Writes one table: data blocks as they fill up, then the filter, index and footer. The file serves no reads until it
+ * is complete, synced, renamed and listed in the manifest.
  *
- * Layout of the file: data blocks, filter block, index block, footer (`table_footer.ts`). The index is a block whose keys
- * are the data blocks' first keys and whose values are position u64 and bytes u64 (checksum and length included). The
- * filter is checksum and length as a block has them, then `bloom_filter.ts`'s form.
+ * File layout: data blocks, filter block, index block, footer (`table_footer.ts`). The index block maps the first key
+ * of each data block to its handle: position u64 and size u64, including the block header. The filter block has the
+ * same header (checksum and length), followed by the format in `bloom_filter.ts`.
  */
 import { assert } from "../../base/assert.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -18,23 +18,23 @@ import { writeUint64 } from "./int64_le.ts";
 import { encodeTableFooter } from "./table_footer.ts";
 import type { TableMeta } from "./table_meta.ts";
 
-export interface TablePlace {
+export interface TableLocation {
   readonly disk: Disk;
   readonly directory: string;
   readonly identity: Uint8Array;
 }
 
 export class TableWriter {
-  readonly #place: TablePlace;
+  readonly #location: TableLocation;
   readonly #number: number;
   readonly #level: number;
   readonly #seed: number;
   readonly #data = new BlockBuilder();
   readonly #index = new BlockBuilder();
-  /** Finished blocks that are not written. */
+  /** Finished blocks that have not been written yet. */
   #pending: Uint8Array[] = [];
   #pendingBytes = 0;
-  /** Bytes before the block that is being filled. */
+  /** The file position of the block being built. */
   #position = 0;
   #writtenBytes = 0;
   #file: DiskFile | null = null;
@@ -47,8 +47,8 @@ export class TableWriter {
   #lastKey: Uint8Array = new Uint8Array(0);
   #lastKeySequence = 0;
 
-  constructor(place: TablePlace, number: number, level: number) {
-    this.#place = place;
+  constructor(place: TableLocation, number: number, level: number) {
+    this.#location = place;
     this.#number = number;
     this.#level = level;
     this.#seed = fileSeed(place.identity, "table", number);
@@ -58,29 +58,29 @@ export class TableWriter {
     return this.#entryCount;
   }
 
-  /** About how large the file is. */
+  /** The approximate file size. */
   get sizeBytes(): number {
     return this.#position + this.#data.sizeBytes;
   }
 
-  /** Bytes that wait for `flush`. */
+  /** The bytes that the next `flush` will write. */
   get pendingBytes(): number {
     return this.#pendingBytes;
   }
 
   /**
-   * The next entry: keys ascending, of one key the newest first (anything else is refused). `key` and `value`
-   * are copied, but `key` must not change before the next call.
+   * Adds an entry. Entries must be sorted by key, then newest first. `key` and `value` are copied, but the caller must
+   * not modify `key` before the next call.
    */
   add(key: Uint8Array, value: Uint8Array | null, timestamp: number, sequence: number): void {
     const isFirst = this.#minKey === null;
     const order = isFirst ? -1 : compareBytes(this.#lastKey, key);
     assert(
       order < 0 || (order === 0 && sequence < this.#lastKeySequence),
-      () => `A table's entries must be sorted: entry ${this.#entryCount} is not behind the one before it`,
+      () => `Table entries must be sorted: entry ${this.#entryCount} is out of order`,
     );
     if (order !== 0) {
-      // Only before a new key: all entries of one key are in one block.
+      // Switch blocks only between keys, so that all entries of a key are in the same block.
       if (this.#data.sizeBytes >= LIMITS.lsmBlockBytes) this.#finishBlock();
       if (this.#data.count === 0) this.#blockKey = key.slice();
       this.#addHash(filterHash(key));
@@ -93,9 +93,9 @@ export class TableWriter {
     this.#entryCount += 1;
   }
 
-  /** Writes the blocks that are finished. */
+  /** Writes the finished blocks to the file. */
   async flush(): Promise<void> {
-    const { disk } = this.#place;
+    const { disk } = this.#location;
     if (this.#file === null) {
       this.#file = await disk.open(this.#temporaryPath, "write");
       await this.#file.truncate(0);
@@ -109,11 +109,11 @@ export class TableWriter {
   }
 
   /**
-   * Ends, writes and syncs the file, and gives it its name, which is durable with the directory. `onSync` runs the sync:
-   * its failure means more than that of a write.
+   * Completes and syncs the file, renames it to its final name and syncs the directory. `onSync` wraps each sync,
+   * because a failed sync is fatal while a failed write is not.
    */
   async finish(onSync: (sync: () => Promise<void>) => Promise<void>): Promise<TableMeta> {
-    assert(this.#entryCount > 0, "A table has an entry");
+    assert(this.#entryCount > 0, "A table must have at least one entry");
     this.#finishBlock();
     const filterPosition = this.#position;
     const filter = encodeBloomFilter(this.#hashes, this.#hashCount);
@@ -140,7 +140,7 @@ export class TableWriter {
     const file = this.#file!;
     await onSync(() => file.sync());
     await this.#close();
-    const { disk, directory } = this.#place;
+    const { disk, directory } = this.#location;
     const path = `${directory}/${tableFileName(this.#level, this.#number)}`;
     await disk.rename(this.#temporaryPath, path);
     await onSync(() => disk.syncDirectory(directory));
@@ -149,11 +149,11 @@ export class TableWriter {
   }
 
   /**
-   * Takes back what was written; the file may have either name. Never fails: a leftover file is removed by the next
-   * start.
+   * Deletes the file, under its temporary or final name. Never throws, because the next recovery deletes any leftover
+   * file.
    */
   async abandon(): Promise<void> {
-    const { disk, directory } = this.#place;
+    const { disk, directory } = this.#location;
     await this.#close().catch(() => {});
     for (const path of [this.#temporaryPath, `${directory}/${tableFileName(this.#level, this.#number)}`]) {
       await disk.remove(path).catch(() => {});
@@ -161,7 +161,7 @@ export class TableWriter {
   }
 
   get #temporaryPath(): string {
-    return `${this.#place.directory}/${tableFileName(this.#level, this.#number)}${TEMPORARY_SUFFIX}`;
+    return `${this.#location.directory}/${tableFileName(this.#level, this.#number)}${TEMPORARY_SUFFIX}`;
   }
 
   async #close(): Promise<void> {
@@ -198,7 +198,7 @@ export class TableWriter {
   }
 }
 
-/** What an entry adds to a table, about. */
+/** Returns the approximate size of an entry in a table. */
 export function entryBytes(key: Uint8Array, value: Uint8Array | null): number {
   return ENTRY_HEADER_BYTES + 4 + key.length + (value?.length ?? 0);
 }

@@ -1,14 +1,14 @@
 import type { Clock } from "../../platform/clock.ts";
 
-/** Of the newest measurement in what is known of the speed. */
-const NEWEST_PART = 0.3;
-/** What took less says nothing of a speed. */
+/** The weight of the newest sample in the moving average. */
+const SAMPLE_WEIGHT = 0.3;
+/** Shorter runs are too noisy to be used as samples. */
 const MEASURED_MS_MIN = 20;
 
-/** How fast one kind of work in the background goes, and how long what is under way will still take. */
+/** Measures the throughput of one kind of background work and estimates its remaining time. */
 export class ThroughputEstimator {
   readonly #clock: Clock;
-  /** Null: nothing was measured yet. */
+  /** Null until the first sample. */
   #bytesPerMs: number | null = null;
   #startMs = 0;
   #totalBytes = 0;
@@ -19,32 +19,34 @@ export class ThroughputEstimator {
     this.#clock = clock;
   }
 
-  /** Work on about so many bytes begins. */
-  begin(totalBytes: number): void {
+  /** Starts measuring a job of approximately `totalBytes`. */
+  start(totalBytes: number): void {
     this.#startMs = this.#clock.monotonicMs();
     this.#totalBytes = totalBytes;
     this.#doneBytes = 0;
     this.isRunning = true;
   }
 
-  note(bytes: number): void {
+  recordProgress(bytes: number): void {
     this.#doneBytes += bytes;
   }
 
   end(): void {
     const speed = this.#speedNow();
     if (speed !== null) {
-      this.#bytesPerMs = this.#bytesPerMs === null ? speed : (1 - NEWEST_PART) * this.#bytesPerMs + NEWEST_PART * speed;
+      this.#bytesPerMs = this.#bytesPerMs === null
+        ? speed
+        : (1 - SAMPLE_WEIGHT) * this.#bytesPerMs + SAMPLE_WEIGHT * speed;
     }
     this.isRunning = false;
   }
 
-  /** Until the running work and `moreBytes` more are done; null when unknown. */
-  leftMs(moreBytes: number): number | null {
+  /** Estimates the time to finish the running job plus `moreBytes`. Returns null if the throughput is unknown. */
+  remainingMs(moreBytes: number): number | null {
     const bytesPerMs = this.#bytesPerMs ?? this.#speedNow();
     if (bytesPerMs === null) return null;
-    const leftBytes = this.isRunning ? Math.max(0, this.#totalBytes - this.#doneBytes) : 0;
-    return (leftBytes + moreBytes) / bytesPerMs;
+    const remainingBytes = this.isRunning ? Math.max(0, this.#totalBytes - this.#doneBytes) : 0;
+    return (remainingBytes + moreBytes) / bytesPerMs;
   }
 
   #speedNow(): number | null {

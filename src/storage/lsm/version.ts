@@ -1,6 +1,6 @@
 /**
- * The live tables at one moment, and those who read them. A reader pins the version that it began with: its files stay
- * until it lets go, whatever compaction does meanwhile.
+ * An immutable set of live tables. A reader pins the version that it starts with, which keeps compaction from deleting
+ * the version's files until the reader unpins it.
  */
 import { assert } from "../../base/assert.ts";
 import { compareBytes } from "../../bytes/compare_bytes.ts";
@@ -9,9 +9,11 @@ import { LEVELS_MAX } from "./manifest_edit.ts";
 import type { TableReader } from "./table_reader.ts";
 
 export class Version {
-  /** Level 0 newest first, whose tables may overlap; the others by key, without overlap. */
+  /**
+   * Level 0 is sorted newest first, and its tables may overlap. The other levels are sorted by key and do not overlap.
+   */
   readonly levels: readonly (readonly TableReader[])[];
-  /** The number of its readers. */
+  /** The number of readers that have pinned this version. */
   pins = 0;
 
   constructor(levels: readonly (readonly TableReader[])[]) {
@@ -27,31 +29,31 @@ export class Version {
     return this.levels.flatMap((tables, level) => tables.map(({ meta }) => ({ level, meta })));
   }
 
-  holds(table: TableReader): boolean {
+  contains(table: TableReader): boolean {
     return this.levels.some((tables) => tables.includes(table));
   }
 
   assertInvariants(): void {
-    const fault = levelsFaultOf(this.levels);
-    assert(fault === null, fault ?? "");
+    const error = validateLevels(this.levels);
+    assert(error === null, error ?? "");
   }
 }
 
-/** What is wrong with the order of tables, or null. */
-export function levelsFaultOf(levels: readonly (readonly Pick<TableReader, "meta">[])[]): string | null {
+/** Returns an error message if the tables of a level are out of order, otherwise null. */
+export function validateLevels(levels: readonly (readonly Pick<TableReader, "meta">[])[]): string | null {
   for (const [level, tables] of levels.entries()) {
     for (let at = 1; at < tables.length; at++) {
       const before = tables[at - 1]!.meta;
       const { number, minKey } = tables[at]!.meta;
       const isInOrder = level === 0 ? before.number > number : compareBytes(before.maxKey, minKey) < 0;
-      if (!isInOrder) return `the tables ${before.number} and ${number} of level ${level} are not in order`;
+      if (!isInOrder) return `tables ${before.number} and ${number} of level ${level} are out of order`;
     }
   }
   return null;
 }
 
-/** Tables of each level in the order of a version. */
-export function inLevels<Table extends Pick<TableReader, "meta">>(
+/** Groups tables by level, in the order that `Version` requires. */
+export function groupByLevel<Table extends Pick<TableReader, "meta">>(
   placed: readonly { readonly level: number; readonly table: Table }[],
 ): Table[][] {
   const levels: Table[][] = Array.from({ length: LEVELS_MAX }, () => []);

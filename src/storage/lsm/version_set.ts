@@ -1,6 +1,6 @@
 /**
- * The current version and those that somebody still reads; changes it edit by edit, each durable in the manifest before
- * it is seen, and removes the files of obsolete tables.
+ * Tracks the current version and the pinned older ones. Applies edits one at a time, making each durable in the
+ * manifest before it becomes visible, and deletes the files of obsolete tables.
  */
 import type { Disk } from "../../platform/disk.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -9,9 +9,9 @@ import { Mutex } from "../../base/async.ts";
 import type { Manifest, ManifestState } from "./manifest.ts";
 import type { ManifestEdit, PlacedTable } from "./manifest_edit.ts";
 import { TableReader, type TableSource } from "./table_reader.ts";
-import { inLevels, Version } from "./version.ts";
+import { groupByLevel, Version } from "./version.ts";
 
-/** What an edit changes; the rest stays. */
+/** The changes of one edit. Omitted fields keep their values. */
 export interface Change {
   readonly removed: readonly TableReader[];
   readonly added: readonly PlacedTable[];
@@ -25,7 +25,7 @@ export class VersionSet {
   readonly #manifest: Manifest;
   readonly #mutex = new Mutex();
   readonly #orFail: (sync: () => Promise<void>) => Promise<void>;
-  /** Versions that are read, and the current one. */
+  /** The current version and all pinned versions. */
   readonly #live = new Set<Version>();
   readonly #obsolete = new Set<TableReader>();
   #removing: Promise<void> = Promise.resolve();
@@ -48,18 +48,21 @@ export class VersionSet {
     const { tables, ...numbers } = state;
     this.#numbers = numbers;
     const placed = tables.map(({ level, meta }) => ({ level, table: new TableReader(parts.source, meta) }));
-    this.current = new Version(inLevels(placed));
+    this.current = new Version(groupByLevel(placed));
     this.#live.add(this.current);
   }
 
-  /** A number that no file ever had. It is durable with the next edit; until then a start finds the file itself. */
-  takeFileNumber(): number {
+  /**
+   * Allocates an unused file number. The next edit persists the counter. Until then, recovery derives it from file
+   * names.
+   */
+  newFileNumber(): number {
     const number = this.#numbers.nextFileNumber;
     this.#numbers = { ...this.#numbers, nextFileNumber: number + 1 };
     return number;
   }
 
-  /** The version of now, whose files stay until `unpin`. */
+  /** Returns the current version and keeps its files until `unpin`. */
   pin(): Version {
     this.current.pins += 1;
     return this.current;
@@ -67,14 +70,14 @@ export class VersionSet {
 
   unpin(version: Version): void {
     version.pins -= 1;
-    this.#forget(version);
+    this.#releaseIfUnused(version);
   }
 
   /**
-   * Makes a change durable, then seen: `onSeen` runs in the same turn, so that no reader finds what it replaces gone and
-   * the new tables not there. `lastSequence`: of all writes so far.
+   * Makes a change durable, then visible. `onInstalled` runs in the same tick, so that readers always find either the
+   * new tables or the data they replace. `lastSequence` is the last sequence number assigned so far.
    */
-  async commit(change: Change, lastSequence: number, onSeen: () => void = () => {}): Promise<void> {
+  async commit(change: Change, lastSequence: number, onInstalled: () => void = () => {}): Promise<void> {
     await this.#mutex.run(async () => {
       const edit: ManifestEdit = {
         flushedSequence: change.flushedSequence ?? this.#numbers.flushedSequence,
@@ -85,7 +88,10 @@ export class VersionSet {
         added: change.added,
       };
       if (this.current.tableCount + edit.added.length > LIMITS.lsmTablesMax) {
-        throw new SentinelError("storage_error", `The tree has ${LIMITS.lsmTablesMax} tables; it takes no more`);
+        throw new SentinelError(
+          "storage_error",
+          `The LSM store has reached its limit of ${LIMITS.lsmTablesMax} tables`,
+        );
       }
       await this.#manifest.append(edit, this.#orFail);
       this.#numbers = {
@@ -94,18 +100,18 @@ export class VersionSet {
         logNumber: edit.logNumber,
         nextFileNumber: this.#numbers.nextFileNumber,
       };
-      this.#show(change);
-      onSeen();
+      this.#install(change);
+      onInstalled();
       if (this.#manifest.sizeBytes > LIMITS.lsmManifestRewriteBytes) await this.#maybeRewrite();
     });
   }
 
-  /** Resolves when the files of all that is not needed are removed. */
+  /** Resolves when the pending deletions of obsolete files have finished. */
   async idle(): Promise<void> {
     await this.#removing;
   }
 
-  /** A manifest that stays long costs the next start's time, nothing else. */
+  /** Ignores a non-fatal failure, because a long manifest only slows down the next recovery. */
   async #maybeRewrite(): Promise<void> {
     try {
       await this.#manifest.rewrite({ ...this.#numbers, tables: this.current.placedTables() }, this.#orFail);
@@ -114,7 +120,7 @@ export class VersionSet {
     }
   }
 
-  #show({ removed, added }: Change): void {
+  #install({ removed, added }: Change): void {
     const before = this.current;
     const moved = new Map(removed.map((table) => [table.meta.number, table]));
     const placed = before.levels.flatMap((tables, level) =>
@@ -125,28 +131,27 @@ export class VersionSet {
       moved.delete(meta.number);
       placed.push({ level, table: known ?? new TableReader(this.source, meta) });
     }
-    this.current = new Version(inLevels(placed));
+    this.current = new Version(groupByLevel(placed));
     this.#live.add(this.current);
     for (const table of moved.values()) this.#obsolete.add(table);
-    this.#forget(before);
+    this.#releaseIfUnused(before);
   }
 
-  #forget(version: Version): void {
+  #releaseIfUnused(version: Version): void {
     if (version.pins > 0 || version === this.current || !this.#live.delete(version)) return;
     for (const table of this.#obsolete) {
-      if ([...this.#live].some((other) => other.holds(table))) continue;
+      if ([...this.#live].some((other) => other.contains(table))) continue;
       this.#obsolete.delete(table);
       this.#removing = this.#removing.then(() => this.#remove(table));
     }
   }
 
-  /** A file that cannot be removed now is an orphan that the next start removes. */
   async #remove(table: TableReader): Promise<void> {
     try {
       await table.release();
       await this.#disk.remove(table.path);
     } catch {
-      // See above.
+      // The file is now an orphan, which the next recovery deletes.
     }
   }
 }

@@ -1,32 +1,30 @@
 /**
- * The write-ahead log's file header and records.
+ * The file header and record format of the write-ahead log.
  *
  * Layout of the header, 40 bytes (little-endian):
  *
  *   0  magic u32 0x4c415753 ("SWAL")
  *   4  formatVersion u32      1
  *   8  fileNumber u64
- *  16  previousSequence u64   the last sequence of everything before this file: a log that is cut or missing shows here
+ *  16  previousSequence u64   the last sequence number before this file; detects a truncated or missing WAL
  *  24  reserved               zero
  *  36  crc u32                CRC-32 over bytes 0 … 35, with the file's seed
  *
  * Layout of a record (little-endian):
  *
- *   0  crc u32                CRC-32 over the rest of the header and the operations, with the file's seed at this position
+ *   0  crc u32                CRC-32 over the rest of the record, seeded by file and position
  *   4  operationsBytes u32
- *   8  firstSequence u64      that of the first operation; the others follow it
- *  16  timestamp u64          milliseconds since 1970, of all of them
+ *   8  firstSequence u64      of the first operation; the others are numbered consecutively
+ *  16  timestamp u64          milliseconds since 1970, shared by all operations
  *  24  count u32
  *  28  operations             as in `write_batch.ts`
- *
- * Version 0, the seed's, is `version_zero.ts`.
  */
 import { LIMITS } from "../../base/limits.ts";
 import { crc32Of } from "../../bytes/crc32.ts";
 import { OPERATION_HEADER_BYTES } from "../write_batch.ts";
 import { readUint64, writeUint64 } from "./int64_le.ts";
 
-export const LOG_HEADER_BYTES = 40;
+export const WAL_HEADER_BYTES = 40;
 export const RECORD_HEADER_BYTES = 28;
 export const RECORD_BYTES_MAX: number = RECORD_HEADER_BYTES + LIMITS.storeBatchBytesMax;
 const MAGIC = 0x4c415753;
@@ -38,13 +36,13 @@ const TIMESTAMP_AT = 16;
 const COUNT_AT = 24;
 const CRC_BYTES = 4;
 
-export interface LogHeader {
+export interface WalHeader {
   readonly number: number;
   readonly previousSequence: number;
 }
 
-export function encodeLogHeader(header: LogHeader, seed: number): Uint8Array {
-  const bytes = new Uint8Array(LOG_HEADER_BYTES);
+export function encodeWalHeader(header: WalHeader, seed: number): Uint8Array {
+  const bytes = new Uint8Array(WAL_HEADER_BYTES);
   const view = new DataView(bytes.buffer);
   view.setUint32(0, MAGIC, true);
   view.setUint32(4, FORMAT_VERSION, true);
@@ -54,20 +52,19 @@ export function encodeLogHeader(header: LogHeader, seed: number): Uint8Array {
   return bytes;
 }
 
-/** The header, or what is wrong with it. */
-export function decodeLogHeader(bytes: Uint8Array, seed: number): LogHeader | string {
-  if (bytes.length < LOG_HEADER_BYTES) return "the header is cut off";
-  const view = new DataView(bytes.buffer, bytes.byteOffset, LOG_HEADER_BYTES);
-  if (view.getUint32(0, true) !== MAGIC) return "the file does not begin with the magic of a log";
+/** Returns the header, or an error message if it is invalid. */
+export function decodeWalHeader(bytes: Uint8Array, seed: number): WalHeader | string {
+  if (bytes.length < WAL_HEADER_BYTES) return "header is truncated";
+  const view = new DataView(bytes.buffer, bytes.byteOffset, WAL_HEADER_BYTES);
+  if (view.getUint32(0, true) !== MAGIC) return "bad WAL magic number";
   if (view.getUint32(HEADER_CRC_AT, true) !== crc32Of(bytes, 0, HEADER_CRC_AT, seed)) {
-    return "the header's checksum is wrong";
+    return "header checksum mismatch";
   }
   const version = view.getUint32(4, true);
-  if (version !== FORMAT_VERSION) return `the log has format version ${version}; this program reads ${FORMAT_VERSION}`;
+  if (version !== FORMAT_VERSION) return `unsupported WAL format version ${version}, expected ${FORMAT_VERSION}`;
   return { number: readUint64(view, 8), previousSequence: readUint64(view, 16) };
 }
 
-/** What a record says of its operations. */
 export interface RecordHeader {
   readonly operationsBytes: number;
   readonly firstSequence: number;
@@ -75,7 +72,9 @@ export interface RecordHeader {
   readonly count: number;
 }
 
-/** Completes a record whose operations stand behind its header at `at`; `recordSeed`: the file's at its position. */
+/**
+ * Writes the header at `at` for operations that already follow it. `recordSeed` is the seed at the record's position.
+ */
 export function encodeRecordHeader(
   into: Uint8Array,
   view: DataView,
@@ -91,7 +90,7 @@ export function encodeRecordHeader(
   view.setUint32(at, crc32Of(into, at + CRC_BYTES, end, recordSeed), true);
 }
 
-/** The header alone, as it stands: nothing of it is checked but its length. */
+/** Decodes a record header without validating its fields. */
 export function decodeRecordHeader(bytes: Uint8Array, at: number): RecordHeader {
   const view = new DataView(bytes.buffer, bytes.byteOffset + at, RECORD_HEADER_BYTES);
   return {
@@ -102,21 +101,21 @@ export function decodeRecordHeader(bytes: Uint8Array, at: number): RecordHeader 
   };
 }
 
-/** What is wrong with the record in `bytes[at, end)`, or null; `recordSeed`: the file's at its position. */
-export function recordFaultOf(bytes: Uint8Array, at: number, end: number, recordSeed: number): string | null {
+/** Returns an error message if the record in `bytes[at, end)` is invalid. `recordSeed` is the seed at its position. */
+export function validateRecord(bytes: Uint8Array, at: number, end: number, recordSeed: number): string | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (view.getUint32(at, true) !== crc32Of(bytes, at + CRC_BYTES, end, recordSeed)) {
-    return "the record's checksum is wrong";
+    return "record checksum mismatch";
   }
   const { count } = decodeRecordHeader(bytes, at);
   let found = 0;
   const isComplete = forEachOperation(bytes, at + RECORD_HEADER_BYTES, end, () => void found++);
-  if (!isComplete) return "the record's operations do not end with it";
-  if (found !== count || count === 0) return `the record has ${found} operations and says ${count}`;
+  if (!isComplete) return "record contains a malformed operation";
+  if (found !== count || count === 0) return `record has ${found} operations, but its header specifies ${count}`;
   return null;
 }
 
-/** Visits the operations in `bytes[from, end)`; false when they do not end there, after those that do. */
+/** Visits the operations in `bytes[from, end)`. Stops and returns false at the first malformed one. */
 export function forEachOperation(
   bytes: Uint8Array,
   from: number,

@@ -1,19 +1,19 @@
 /**
- * One write-ahead log file that takes records: a buffer, one write and one sync at a time. A sync that runs when more is
- * written does not cover that; the next one does, for all who wait (group commit).
+ * Appends buffered records to one WAL file, with at most one write and one sync in flight. Data written during a sync
+ * is covered by the next sync, which all waiters share (group commit).
  *
- * A failed *write* is cut back to the last good byte; what was in it stays in the buffer and is written again at the same
- * place when there is room, or is taken back. A failed *sync* is final: `failure` stays.
+ * After a failed *write*, the file is truncated to its last valid byte. The records either stay buffered and are
+ * retried at the same position, or are rolled back. A failed *sync* is fatal and sets `failure` permanently.
  */
 import { assert } from "../../base/assert.ts";
 import { Mutex } from "../../base/async.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { OPERATION_HEADER_BYTES } from "../write_batch.ts";
 import { fileSeed, seedAt } from "./checksum_seed.ts";
-import { encodeLogHeader, encodeRecordHeader, LOG_HEADER_BYTES, RECORD_HEADER_BYTES } from "./wal_format.ts";
+import { encodeRecordHeader, encodeWalHeader, RECORD_HEADER_BYTES, WAL_HEADER_BYTES } from "./wal_format.ts";
 
-const FIRST_BYTES = 64 * 1024;
-/** A buffer that one large record has made is not kept. */
+const INITIAL_BUFFER_BYTES = 64 * 1024;
+/** A buffer that a large record has grown beyond this size is not reused. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024;
 
 export class WalWriter {
@@ -22,21 +22,21 @@ export class WalWriter {
   readonly #file: DiskFile;
   readonly #seed: number;
   readonly #mutex = new Mutex();
-  #buffer = new Uint8Array(FIRST_BYTES);
+  #buffer = new Uint8Array(INITIAL_BUFFER_BYTES);
   #view = new DataView(this.#buffer.buffer);
-  #spare = new Uint8Array(FIRST_BYTES);
-  /** Bytes of the buffer that are used, behind `#position`. */
+  #spare = new Uint8Array(INITIAL_BUFFER_BYTES);
+  /** The number of buffered bytes. */
   #used = 0;
-  /** Bytes of the file that are known to be good. */
+  /** The number of bytes successfully written to the file. */
   #position: number;
-  /** Bytes that a running write takes from `#position` on. */
+  /** The size of the in-flight write, which starts at `#position`. */
   #writing = 0;
   #syncedBytes: number;
   #syncing: Promise<void> | null = null;
-  /** The error of a sync that failed, or of a cut that did: nothing is known of the file any more. */
+  /** The error of a failed sync or truncation, after which the state of the file is unknown. */
   failure: unknown = null;
 
-  /** `sizeBytes`: what the file has, all of it good and synced. */
+  /** `sizeBytes` is the current file size. All of those bytes must be valid and synced. */
   constructor(opened: { number: number; path: string; file: DiskFile; seed: number; sizeBytes: number }) {
     this.number = opened.number;
     this.path = opened.path;
@@ -46,12 +46,12 @@ export class WalWriter {
     this.#syncedBytes = opened.sizeBytes;
   }
 
-  /** Where the next record goes. */
+  /** The position of the next record. */
   get endPosition(): number {
     return this.#position + this.#writing + this.#used;
   }
 
-  /** Bytes that are not written. */
+  /** The bytes that are appended but not yet written. */
   get pendingBytes(): number {
     return this.#writing + this.#used;
   }
@@ -64,9 +64,9 @@ export class WalWriter {
     return this.#syncedBytes;
   }
 
-  // -- Appending: into the buffer, at once --------------------------------------------------------------------------
+  // -- Appending to the buffer --------------------------------------------------------------------------------------
 
-  /** One operation; `value` null deletes. */
+  /** Appends a single operation. A null `value` is a deletion. */
   append(key: Uint8Array, value: Uint8Array | null, timestamp: number, sequence: number): void {
     const operationsBytes = OPERATION_HEADER_BYTES + key.length + (value === null ? 0 : value.length);
     const at = this.#reserve(RECORD_HEADER_BYTES + operationsBytes);
@@ -81,7 +81,7 @@ export class WalWriter {
     this.#seal(at, operationsBytes, timestamp, sequence, 1);
   }
 
-  /** A batch's operations. */
+  /** Appends the operations of a batch as one record. */
   appendBatch(operations: Uint8Array, count: number, timestamp: number, firstSequence: number): void {
     const at = this.#reserve(RECORD_HEADER_BYTES + operations.length);
     this.#buffer.set(operations, at + RECORD_HEADER_BYTES);
@@ -112,10 +112,10 @@ export class WalWriter {
   // -- Writing and syncing ------------------------------------------------------------------------------------------
 
   /**
-   * Done when all that is appended now is written. `withdrawFrom`: when that fails, the records from this position on are
-   * taken back; those before it stay and are written with the next.
+   * Writes all records appended so far. If the write fails, the records from position `rollBackFrom` onward are
+   * discarded. Earlier records stay buffered for the next write.
    */
-  write(withdrawFrom: number | null = null): Promise<void> {
+  write(rollBackFrom: number | null = null): Promise<void> {
     const end = this.endPosition;
     return this.#mutex.run(async () => {
       if (this.failure !== null) throw this.failure;
@@ -123,20 +123,20 @@ export class WalWriter {
       try {
         await this.#writeBuffer();
       } catch (thrown) {
-        if (withdrawFrom !== null) this.#withdrawFrom(withdrawFrom);
+        if (rollBackFrom !== null) this.#rollBackFrom(rollBackFrom);
         throw thrown;
       }
     });
   }
 
-  /** Done when all that is appended now is durable. */
-  async sync(withdrawFrom: number | null = null): Promise<void> {
+  /** Makes all records appended so far durable. */
+  async sync(rollBackFrom: number | null = null): Promise<void> {
     const end = this.endPosition;
-    await this.write(withdrawFrom);
+    await this.write(rollBackFrom);
     await this.#syncUpTo(end);
   }
 
-  /** Done when all that is written now is durable; buffered bytes are not included. */
+  /** Makes the bytes written so far durable. Buffered bytes are not included. */
   syncWritten(): Promise<void> {
     return this.#syncUpTo(this.#position);
   }
@@ -150,8 +150,8 @@ export class WalWriter {
     if (this.failure !== null) throw this.failure;
   }
 
-  #withdrawFrom(position: number): void {
-    assert(this.#writing === 0 && position >= this.#position, "Only what is not written can be taken back");
+  #rollBackFrom(position: number): void {
+    assert(this.#writing === 0 && position >= this.#position, "Cannot roll back records that are already written");
     this.#used = Math.min(this.#used, position - this.#position);
   }
 
@@ -176,27 +176,27 @@ export class WalWriter {
       await this.#file.writeAt(this.#position, [buffer.subarray(0, bytes)]);
     } catch (thrown) {
       this.#putBack(buffer, bytes);
-      await this.#cutBack();
+      await this.#truncateFailedWrite();
       throw thrown;
     }
     this.#position += bytes;
     this.#writing = 0;
-    this.#spare = buffer.length <= KEPT_BYTES_MAX ? buffer : new Uint8Array(FIRST_BYTES);
+    this.#spare = buffer.length <= KEPT_BYTES_MAX ? buffer : new Uint8Array(INITIAL_BUFFER_BYTES);
   }
 
-  /** What a write did not take stands before what came meanwhile, again. */
+  /** Returns the bytes of a failed write to the buffer, ahead of the records that were appended meanwhile. */
   #putBack(buffer: Uint8Array<ArrayBuffer>, bytes: number): void {
-    const whole = new Uint8Array(Math.max(FIRST_BYTES, bytes + this.#used));
-    whole.set(buffer.subarray(0, bytes));
-    whole.set(this.#buffer.subarray(0, this.#used), bytes);
+    const combined = new Uint8Array(Math.max(INITIAL_BUFFER_BYTES, bytes + this.#used));
+    combined.set(buffer.subarray(0, bytes));
+    combined.set(this.#buffer.subarray(0, this.#used), bytes);
     this.#spare = buffer;
-    this.#setBuffer(whole);
+    this.#setBuffer(combined);
     this.#used += bytes;
     this.#writing = 0;
   }
 
-  /** The file ends with its last good byte, also after a power loss: a refused write must not come back. */
-  async #cutBack(): Promise<void> {
+  /** Durably truncates the file to its last valid byte, so that a rejected write cannot reappear after a power loss. */
+  async #truncateFailedWrite(): Promise<void> {
     try {
       await this.#file.truncate(this.#position);
       await this.#file.sync();
@@ -216,19 +216,19 @@ export class WalWriter {
 }
 
 /**
- * Makes a new log. Durable, its name too, when it resolves; a file that is made only half is taken back, since the next
- * start would take it for the newest log.
+ * Creates a WAL and syncs the file and its directory. On failure, deletes the partial file, because the next recovery
+ * would mistake it for the newest WAL.
  */
 export async function createWal(
-  place: { readonly disk: Disk; readonly directory: string; readonly identity: Uint8Array; readonly path: string },
+  location: { readonly disk: Disk; readonly directory: string; readonly identity: Uint8Array; readonly path: string },
   log: { readonly number: number; readonly previousSequence: number },
   orFail: (sync: () => Promise<void>) => Promise<void>,
 ): Promise<WalWriter> {
-  const { disk, directory, identity, path } = place;
+  const { disk, directory, identity, path } = location;
   const seed = fileSeed(identity, "log", log.number);
   const file = await disk.open(path, "create");
   try {
-    await file.writeAt(0, [encodeLogHeader(log, seed)]);
+    await file.writeAt(0, [encodeWalHeader(log, seed)]);
     await orFail(() => file.sync());
     await orFail(() => disk.syncDirectory(directory));
   } catch (thrown) {
@@ -239,5 +239,5 @@ export async function createWal(
     });
     throw thrown;
   }
-  return new WalWriter({ number: log.number, path, file, seed, sizeBytes: LOG_HEADER_BYTES });
+  return new WalWriter({ number: log.number, path, file, seed, sizeBytes: WAL_HEADER_BYTES });
 }

@@ -1,64 +1,66 @@
 /**
- * Two steps before the first write: clear the clean-shutdown mark, then create the first log. They are done at
- * the start; on a full disk later, with the first write, flush or compaction that finds room. Until then the tree is read
- * as it lies, nothing in it changes, and a crash or a stop leaves what the start has found.
+ * The two steps that precede the first write: clear the clean-shutdown marker, then create the first WAL. Recovery
+ * normally runs them. On a full disk they are deferred to the first write, flush or compaction that finds free space.
+ * Until then the store is readable but unmodified, and a crash or shutdown leaves the files as recovery found them.
  */
 import { AssertionError } from "../../base/assert.ts";
 import type { DiskFile } from "../../platform/disk.ts";
 import { isFull } from "../write_errors.ts";
 import { Mutex } from "../../base/async.ts";
-import { LOG_HEADER_BYTES } from "./wal_format.ts";
+import { WAL_HEADER_BYTES } from "./wal_format.ts";
 import { WalWriter } from "./wal_writer.ts";
 import type { SyncPoint, SyncPointFile } from "./sync_point.ts";
 
-interface Beginning {
+interface WriteInitOptions {
   readonly pointFile: SyncPointFile;
-  /** What is known to be synced now, as a tree that takes writes has it. */
+  /** Returns the current sync point, without the clean-shutdown marker. */
   readonly point: () => SyncPoint;
-  /** Makes the log that takes the first write, durably; null: there is one. */
+  /** Durably creates the WAL for the first write. Null if a WAL already exists. */
   readonly newWal: (() => Promise<WalWriter>) | null;
 }
 
 export class WriteInitializer {
-  readonly #beginning: Beginning;
+  readonly #options: WriteInitOptions;
   readonly #mutex = new Mutex();
   readonly #wasClean: boolean;
-  #isMarkGone = false;
+  #isMarkerCleared = false;
   isDone = false;
-  /** Told of the log that was made. */
-  onLog: (log: WalWriter) => void = () => {};
+  /** Called with the newly created WAL. */
+  onWalCreated: (log: WalWriter) => void = () => {};
 
-  constructor(beginning: Beginning) {
-    this.#beginning = beginning;
-    this.#wasClean = beginning.pointFile.found?.clean === true;
+  constructor(options: WriteInitOptions) {
+    this.#options = options;
+    this.#wasClean = options.pointFile.found?.clean === true;
   }
 
-  /** Done when the tree may take writes. Fails as the disk does; with a full one it may be tried again. */
+  /** Resolves when the store can accept writes. Throws on disk errors, and may be retried if the disk was full. */
   run(): Promise<void> {
     return this.#mutex.run(async () => {
       if (this.isDone) return;
-      const { pointFile, point, newWal } = this.#beginning;
-      if (!this.#isMarkGone) await pointFile.write(point, "both");
-      this.#isMarkGone = true;
+      const { pointFile, point, newWal } = this.#options;
+      if (!this.#isMarkerCleared) await pointFile.write(point, "both");
+      this.#isMarkerCleared = true;
       if (newWal !== null) {
         const log = await newWal();
-        this.onLog(log);
-        const first = (): SyncPoint => ({ ...point(), logNumber: log.number, logBytes: LOG_HEADER_BYTES });
+        this.onWalCreated(log);
+        const first = (): SyncPoint => ({ ...point(), logNumber: log.number, logBytes: WAL_HEADER_BYTES });
         await deferIfDiskFull(() => pointFile.write(first));
       }
       this.isDone = true;
     });
   }
 
-  /** For a stop before it was done: nothing was written since the last one, so its clean mark holds. */
-  async restoreMark(): Promise<void> {
-    const { pointFile, point } = this.#beginning;
-    if (!this.#wasClean || !this.#isMarkGone) return;
+  /**
+   * Restores the clean-shutdown marker when the store closes uninitialized. Nothing was written, so it is still valid.
+   */
+  async restoreCleanMarker(): Promise<void> {
+    const { pointFile, point } = this.#options;
+    if (!this.#wasClean || !this.#isMarkerCleared) return;
     await deferIfDiskFull(() => pointFile.write(() => ({ ...point(), clean: true })));
   }
 }
 
-/** A recovery point that a full disk does not take lies lower than it could; the next start reads and writes more. */
+/** Ignores a full disk. The recovery point then lags, which only makes the next recovery read and rewrite more. */
 export async function deferIfDiskFull(write: () => Promise<void>): Promise<void> {
   try {
     await write();
@@ -67,17 +69,17 @@ export async function deferIfDiskFull(write: () => Promise<void>): Promise<void>
   }
 }
 
-/** Stands where the log will be; nothing is ever written to it. */
-export function unmadeLog(log: { readonly number: number; readonly path: string }): WalWriter {
-  return new WalWriter({ ...log, file: NO_FILE, seed: 0, sizeBytes: LOG_HEADER_BYTES });
+/** Returns a placeholder for a WAL that has not been created yet. It is never written to. */
+export function placeholderWal(log: { readonly number: number; readonly path: string }): WalWriter {
+  return new WalWriter({ ...log, file: NO_FILE, seed: 0, sizeBytes: WAL_HEADER_BYTES });
 }
 
-const refuse = (): Promise<never> => Promise.reject(new AssertionError("The log is not made"));
+const fail = (): Promise<never> => Promise.reject(new AssertionError("The WAL has not been created yet"));
 const NO_FILE: DiskFile = {
-  readAt: refuse,
-  writeAt: refuse,
-  sync: refuse,
-  truncate: refuse,
-  sizeBytes: refuse,
+  readAt: fail,
+  writeAt: fail,
+  sync: fail,
+  truncate: fail,
+  sizeBytes: fail,
   close: () => Promise.resolve(),
 };

@@ -1,9 +1,10 @@
 /**
- * How segments in a store are compacted: batch by batch. What stays of a batch is put under the same key, what vanishes is
- * deleted, in atomic writes of some megabytes that go between those of appends; the records of the segments, and that
- * compaction has been there, are part of the same write. So a crash leaves each batch as it was or as it is to be, and
- * both are right: the next pass meets what this one has done as it meets any compacted batch. Only when all of a group is
- * done do its segments become one, and only with the last group is it noted up to where the log is clean.
+ * Log compaction for a partition in an LSM store, one batch at a time. The retained records of a batch are rewritten
+ * under the same key, and fully removed batches are deleted. The changes are applied in atomic writes of a few
+ * megabytes, interleaved with appends. Each write also updates the segment metadata and `rewrittenEnd`. A crash
+ * therefore leaves each batch either in its original or its compacted form, and the next pass handles both. The
+ * segments of a group are merged only after the entire group is done, and the compacted offset is recorded only with
+ * the last group.
  */
 import { assert } from "../../base/assert.ts";
 import type { Offset, TimestampMs } from "../../base/ids.ts";
@@ -15,8 +16,8 @@ import type { OpenLog } from "../log_storage.ts";
 import type { LogSettings } from "../partition_log.ts";
 import type { WriteBatch } from "../write_batch.ts";
 import type { LsmLogStorage } from "./lsm_log_storage.ts";
-import { encodeTimeEntry, type StoredTime } from "./time_index.ts";
-import { emptySegment, encodeTreeSegment, grown, type VirtualSegment } from "./virtual_segments.ts";
+import { encodeTimeEntry, type TimeIndexEntry } from "./time_index.ts";
+import { emptySegment, encodeVirtualSegment, type VirtualSegment, withBatch } from "./virtual_segments.ts";
 
 export class LsmLogCompaction implements CompactableLog<VirtualSegment> {
   readonly log: OpenLog;
@@ -51,49 +52,50 @@ export class LsmLogCompaction implements CompactableLog<VirtualSegment> {
     return { first: firstTimestamp, newest: maxTimestamp };
   }
 
-  /** A start could not learn the producers from batches that are about to go. */
+  /** Snapshots producer state first, because recovery cannot rebuild it from batches that compaction removes. */
   prepare(endOffset: Offset): Promise<void> {
     return this.log.checkpointAt(endOffset);
   }
 
-  /** In pieces: a walk over the store keeps what it sees from being removed. */
+  /** Scans in chunks, because an open scan pins the tables that it reads. */
   async scan(
     { baseOffset, endOffset }: VirtualSegment,
-    pace: CompactionThrottle,
+    throttle: CompactionThrottle,
     onBatch: (batch: RecordBatch) => Promise<void>,
   ): Promise<void> {
     const { stored, startOffset } = this.#storage;
     for (let next = Math.max(baseOffset, startOffset); next < endOffset;) {
-      pace.check();
-      const piece: RecordBatch[] = [];
+      throttle.check();
+      const chunk: RecordBatch[] = [];
       let bytes = 0;
       await stored.forEach(next, endOffset, (batch) => {
-        piece.push(batch);
+        chunk.push(batch);
         bytes += batch.sizeBytes;
         return bytes < LIMITS.compactionSliceBytes;
       });
-      const last = piece.at(-1);
-      // A pass that was stopped may have left nothing up to the segment's end: only a group's last batch stays for sure.
+      const last = chunk.at(-1);
+      // An aborted pass may have removed all remaining batches of this segment. Only a group's last batch is always
+      // retained.
       if (last === undefined) return;
-      for (const batch of piece) await onBatch(batch);
-      // Walking records is the work, and is counted where it is done.
-      const pause = pace.spend(LIMITS.compactionSliceBytes / 8);
+      for (const batch of chunk) await onBatch(batch);
+      // Most of the cost is in iterating over records, which is charged separately.
+      const pause = throttle.spend(LIMITS.compactionSliceBytes / 8);
       if (pause !== null) await pause;
       next = last.endOffset;
     }
   }
 
-  async rewrite(group: readonly VirtualSegment[], pace: CompactionThrottle): Promise<GroupRewriter> {
+  async rewrite(group: readonly VirtualSegment[], throttle: CompactionThrottle): Promise<GroupRewriter> {
     return new LsmSegmentRewriter(this.#storage, group, {
-      apply: (change, onWritten) => this.#change(pace, change, onWritten),
+      apply: (change, onWritten) => this.#change(throttle, change, onWritten),
       sync: () => this.#sync(),
     });
   }
 
-  async storeCompactedOffset(compactedOffset: Offset, pace: CompactionThrottle): Promise<void> {
+  async storeCompactedOffset(compactedOffset: Offset, throttle: CompactionThrottle): Promise<void> {
     const storage = this.#storage;
     await this.#change(
-      pace,
+      throttle,
       (write) => void write.put(storage.keys.state, storage.encode({ compactedOffset })),
       () => storage.compactedOffset = compactedOffset,
     );
@@ -102,16 +104,16 @@ export class LsmLogCompaction implements CompactableLog<VirtualSegment> {
 
   async settle(): Promise<void> {}
 
-  /** A store without room has changed nothing; when the store has failed, the log has. */
+  /** Applies one atomic change. A full disk leaves the log unchanged. If the store has failed, the log fails too. */
   async #change(
-    pace: CompactionThrottle,
+    throttle: CompactionThrottle,
     change: (write: WriteBatch) => Promise<void> | void,
     onWritten: () => void,
   ): Promise<void> {
-    const { store } = this.#storage.place;
+    const { store } = this.#storage.location;
     try {
       await this.#storage.change((write) => {
-        pace.check();
+        throttle.check();
         return change(write);
       }, onWritten);
     } catch (thrown) {
@@ -119,7 +121,9 @@ export class LsmLogCompaction implements CompactableLog<VirtualSegment> {
     }
   }
 
-  /** A range that is reported as compacted stays compacted. After a failed sync the disk's content is unknown. */
+  /**
+   * Makes reported compaction progress durable. A failed sync fails the log, because the state on disk is then unknown.
+   */
   async #sync(): Promise<void> {
     try {
       await this.#storage.sync();
@@ -129,32 +133,32 @@ export class LsmLogCompaction implements CompactableLog<VirtualSegment> {
   }
 }
 
-/** Entries by time of a compacted segment: they are written together with its record. */
+/** The maximum number of time index entries for a compacted segment. They share one write with its metadata. */
 const TIME_ENTRIES_MAX = 4_096;
-/** Batches that one write changes. */
+/** The maximum number of batches changed by one write. */
 const CHANGES_MAX = 10_000;
 
-/** How a pass changes the log in the store. */
+/** The interface through which a compaction pass modifies the log. */
 export interface LogChanges {
-  /** One atomic write between those of appends. The change counts in memory once it is written. */
+  /** Applies one atomic write, serialized with appends. `onWritten` then updates the in-memory state. */
   apply(change: (write: WriteBatch) => Promise<void> | void, onWritten: () => void): Promise<void>;
-  /** Everything that was applied is durable when it resolves. */
+  /** Makes all applied changes durable. */
   sync(): Promise<void>;
 }
 
-/** Writes neighbours among a log's segments anew, in their places, and makes one segment of them. */
+/** Rewrites a group of adjacent segments in place and merges them into one segment. */
 class LsmSegmentRewriter implements GroupRewriter {
   readonly #storage: LsmLogStorage;
   readonly #log: LogChanges;
-  /** As the log has them now: their sizes shrink with each write. */
+  /** The current metadata of the source segments, whose sizes shrink with each write. */
   #sources: readonly VirtualSegment[];
   readonly #endOffset: Offset;
   #rewritten: VirtualSegment;
-  readonly #times: StoredTime[] = [];
+  readonly #times: TimeIndexEntry[] = [];
   readonly #timesIntervalBytes: number;
-  #bytesAboveTime = 0;
-  /** What is to be put in place: a batch, or null under the last offset of one that goes. */
-  #changes: { readonly lastOffset: Offset; readonly kept: RecordBatch | null; readonly goneBytes: number }[] = [];
+  #bytesSinceTimeEntry = 0;
+  /** Pending changes, by the batch's last offset. `kept` is the rewritten batch, or null to delete it. */
+  #changes: { readonly lastOffset: Offset; readonly kept: RecordBatch | null; readonly removedBytes: number }[] = [];
   #changeBytes = 0;
 
   constructor(storage: LsmLogStorage, group: readonly VirtualSegment[], log: LogChanges) {
@@ -168,11 +172,14 @@ class LsmSegmentRewriter implements GroupRewriter {
   }
 
   async put(batch: RecordBatch, kept: RecordBatch | null): Promise<void> {
-    if (kept !== null) this.#take(kept);
+    if (kept !== null) this.#addRetained(kept);
     if (kept === batch) return;
     const { lastOffset } = batch;
-    assert(kept === null || kept.lastOffset === lastOffset, () => `the batch that ends at ${lastOffset} has moved`);
-    this.#changes.push({ lastOffset, kept, goneBytes: batch.sizeBytes - (kept?.sizeBytes ?? 0) });
+    assert(
+      kept === null || kept.lastOffset === lastOffset,
+      () => `Compaction changed the last offset ${lastOffset} of a batch`,
+    );
+    this.#changes.push({ lastOffset, kept, removedBytes: batch.sizeBytes - (kept?.sizeBytes ?? 0) });
     this.#changeBytes += kept?.sizeBytes ?? 0;
     const isFull = this.#changeBytes >= LIMITS.logWriteBytesMax || this.#changes.length >= CHANGES_MAX;
     if (isFull) await this.#writeChanges();
@@ -180,30 +187,31 @@ class LsmSegmentRewriter implements GroupRewriter {
 
   async finish(): Promise<number> {
     await this.#writeChanges();
-    // Its record says where it ends, whatever is left at its end.
+    // The segment keeps the group's end offset, even if its last records were removed.
     this.#rewritten = { ...this.#rewritten, endOffset: this.#endOffset };
     return this.#rewritten.sizeBytes;
   }
 
-  /** The sources' records make place for one. */
+  /** Replaces the metadata of the source segments with that of the merged segment. */
   async swapIn(compactedOffset: Offset): Promise<void> {
     const storage = this.#storage;
-    const { keys, place: { store } } = storage;
+    const { keys, location: { store } } = storage;
     const { baseOffset } = this.#rewritten;
     const rewrittenEnd = Math.max(storage.rewrittenEnd, this.#endOffset);
     await this.#log.apply(async (write) => {
-      // Without any of them a search only reads more: each entry stands for itself.
+      // This deletion need not be atomic. Time index entries are independent, so missing ones only make a lookup read
+      // more.
       await store.deleteRange(keys.times(baseOffset, this.#endOffset));
       for (const { timestamp, lastOffset } of this.#times) {
         write.put(keys.time(baseOffset, timestamp), encodeTimeEntry(lastOffset));
       }
       for (const source of this.#sources.slice(1)) write.delete(keys.segment(source.baseOffset));
-      write.put(keys.segment(baseOffset), encodeTreeSegment(this.#rewritten));
+      write.put(keys.segment(baseOffset), encodeVirtualSegment(this.#rewritten));
       write.put(keys.state, storage.encode({ compactedOffset, rewrittenEnd }));
     }, () => {
       storage.compactedOffset = compactedOffset;
       storage.rewrittenEnd = storage.stored.gapsEnd = rewrittenEnd;
-      storage.parts.replace(this.#sources, [this.#rewritten]);
+      storage.virtualSegments.replace(this.#sources, [this.#rewritten]);
     });
     await this.#log.sync();
   }
@@ -212,14 +220,14 @@ class LsmSegmentRewriter implements GroupRewriter {
     this.#changes = [];
   }
 
-  /** A batch of the segment that is being made. */
-  #take(batch: RecordBatch): void {
-    this.#rewritten = grown(this.#rewritten, batch);
+  /** Adds a retained batch to the merged segment's metadata and time index. */
+  #addRetained(batch: RecordBatch): void {
+    this.#rewritten = withBatch(this.#rewritten, batch);
     const { maxTimestamp } = this.#rewritten;
     const last: TimestampMs = this.#times.at(-1)?.timestamp ?? -1;
-    const isDue = this.#bytesAboveTime > this.#timesIntervalBytes && maxTimestamp > last;
+    const isDue = this.#bytesSinceTimeEntry > this.#timesIntervalBytes && maxTimestamp > last;
     if (isDue) this.#times.push({ timestamp: maxTimestamp, lastOffset: batch.lastOffset });
-    this.#bytesAboveTime = batch.sizeBytes + (isDue ? 0 : this.#bytesAboveTime);
+    this.#bytesSinceTimeEntry = batch.sizeBytes + (isDue ? 0 : this.#bytesSinceTimeEntry);
   }
 
   async #writeChanges(): Promise<void> {
@@ -232,7 +240,7 @@ class LsmSegmentRewriter implements GroupRewriter {
     const sources = this.#sources;
     const shrunk = shrunkBy(sources, changes);
     const rewrittenEnd = Math.max(storage.rewrittenEnd, this.#endOffset);
-    // A reader may meet the gaps before this write has told that it is done.
+    // Set this first, because a reader may see the gaps before the write's promise resolves.
     stored.gapsEnd = rewrittenEnd;
     const put = (write: WriteBatch): void => {
       for (const { lastOffset, kept } of changes) {
@@ -240,14 +248,14 @@ class LsmSegmentRewriter implements GroupRewriter {
         else write.put(keys.batch(lastOffset), kept.bytes);
       }
       for (const [at, segment] of shrunk.entries()) {
-        if (segment !== sources[at]) write.put(keys.segment(segment.baseOffset), encodeTreeSegment(segment));
+        if (segment !== sources[at]) write.put(keys.segment(segment.baseOffset), encodeVirtualSegment(segment));
       }
       write.put(keys.state, storage.encode({ rewrittenEnd }));
     };
     try {
       await this.#log.apply(put, () => {
         storage.rewrittenEnd = rewrittenEnd;
-        storage.parts.replace(sources, shrunk);
+        storage.virtualSegments.replace(sources, shrunk);
         this.#sources = shrunk;
       });
     } catch (thrown) {
@@ -257,17 +265,17 @@ class LsmSegmentRewriter implements GroupRewriter {
   }
 }
 
-/** The segments' records when these changes, which come in the order of their offsets, are in place. */
+/** Returns the segments with their sizes reduced by `changes`, which must be sorted by offset. */
 function shrunkBy(
   segments: readonly VirtualSegment[],
-  changes: readonly { readonly lastOffset: Offset; readonly goneBytes: number }[],
+  changes: readonly { readonly lastOffset: Offset; readonly removedBytes: number }[],
 ): VirtualSegment[] {
   let at = 0;
   return segments.map((segment) => {
-    let goneBytes = 0;
+    let removedBytes = 0;
     for (; at < changes.length && changes[at]!.lastOffset < segment.endOffset; at += 1) {
-      goneBytes += changes[at]!.goneBytes;
+      removedBytes += changes[at]!.removedBytes;
     }
-    return goneBytes === 0 ? segment : { ...segment, sizeBytes: segment.sizeBytes - goneBytes };
+    return removedBytes === 0 ? segment : { ...segment, sizeBytes: segment.sizeBytes - removedBytes };
   });
 }

@@ -1,15 +1,15 @@
 /**
- * A partition's batches in a key-value store. One store serves all partitions of a node, so that one write-ahead log and
- * one sync serve them all.
+ * Stores a partition's batches in a key-value store. All partitions of a node share one store, and therefore one WAL
+ * and one sync.
  *
- * - Each batch is a value under topic id, partition and last offset. The log's state (`partition_state.ts`) goes into the
- *   same atomic write, so the bounds are always those of the batches. The store loses no write before a later one: a cut
- *   needs no sync.
- * - New bounds are written before what lies outside of them is removed. What a crash leaves there goes when the log is
- *   opened.
- * - It has segments, too, as records of 32 bytes. Both engines roll by the same rule, so retention and compaction are
- *   decided alike, from times and sizes that no batch is read for.
- * - A snapshot of the producers follows every segment's worth of bytes: a start reads what is above it.
+ * - Each batch is a value keyed by topic id, partition and last offset. The partition state (`partition_state.ts`) is
+ *   part of the same atomic write, so the log's bounds always match its batches. The store persists writes in order, so
+ *   a truncation needs no sync.
+ * - New bounds are written before the data outside them is deleted. If a crash interrupts the deletion, opening the log
+ *   completes it.
+ * - The log has virtual segments, each a 32-byte metadata record. Both storage engines roll by the same rule, so
+ *   retention and compaction make the same decisions, from timestamps and sizes and without reading batches.
+ * - A producer snapshot is written after each segment's worth of bytes. Recovery replays the batches after it.
  */
 import { SentinelError } from "../../base/errors.ts";
 import type { Offset, PartitionId, TimestampMs } from "../../base/ids.ts";
@@ -34,29 +34,29 @@ import { LsmProducerSnapshots } from "./producer_snapshots.ts";
 import { LsmTimeIndex } from "./time_index.ts";
 import { LsmLogCompaction } from "./compaction.ts";
 import {
-  decodeTreeSegment,
+  decodeVirtualSegment,
   emptySegment,
-  encodeTreeSegment,
-  grown,
+  encodeVirtualSegment,
   SegmentGrowth,
   type VirtualSegment,
   VirtualSegments,
+  withBatch,
 } from "./virtual_segments.ts";
 
-/** Records of an old tree's segments go into the store in steps of so many operations. */
+/** The number of operations per write when rebuilding the segments of a log in the old format. */
 const REBUILD_STEP_OPERATIONS = 1_000;
 
-export interface TreeLogPlace {
+export interface LsmLogLocation {
   readonly store: KeyValueStore;
   readonly clock: Clock;
-  /** What errors and logs call it: `orders-0`. */
+  /** The name used in errors and log messages, such as `orders-0`. */
   readonly name: string;
-  /** The 16 bytes of the incarnation's id. */
+  /** The 16-byte topic id. */
   readonly topicId: Uint8Array;
   readonly partition: PartitionId;
 }
 
-export interface TreeLogBudgets {
+export interface LsmLogBudgets {
   readonly tail: TailCacheBudget;
   readonly producers: ProducerBudget;
 }
@@ -71,66 +71,70 @@ const NEW_LOG: PartitionState = {
   epochs: new LeaderEpochs(),
 };
 
-/** Opens a partition's log, a new one when the store has nothing of it. Fails with `storage_error` when it is damaged. */
+/**
+ * Opens a partition's log, or an empty log if the store has no state for it. Throws `storage_error` if it is corrupt.
+ */
 export async function openLsmLog(
-  place: TreeLogPlace,
+  location: LsmLogLocation,
   settings: LogSettings,
-  budgets: TreeLogBudgets,
+  budgets: LsmLogBudgets,
 ): Promise<PartitionLog> {
-  const bytes = await place.store.get(new PartitionKeys(place.topicId, place.partition).state);
+  const bytes = await location.store.get(new PartitionKeys(location.topicId, location.partition).state);
   const stored = bytes === null ? { ...NEW_LOG, isOld: false } : decodePartitionState(bytes);
-  if (stored === null) throw new SentinelError("storage_error", `The state of ${place.name} in the store is damaged`);
+  if (stored === null) {
+    throw new SentinelError("storage_error", `The partition state of ${location.name} in the LSM store is corrupt`);
+  }
   const producers = new ProducerStates(budgets.producers);
-  const storage = new LsmLogStorage(place, settings, producers, stored);
+  const storage = new LsmLogStorage(location, settings, producers, stored);
   const committedOffset = await storage.recover(stored.isOld);
   const epochs = stored.epochs.copy();
   const { endOffset } = stored;
   return await PartitionLog.open(
-    { storage, clock: place.clock, epochs, producers, endOffset, committedOffset },
+    { storage, clock: location.clock, epochs, producers, endOffset, committedOffset },
     new TailCache(budgets.tail),
   );
 }
 
 export class LsmLogStorage implements LogStorage {
   readonly name: string;
-  readonly place: TreeLogPlace;
+  readonly location: LsmLogLocation;
   readonly keys: PartitionKeys;
   readonly stored: StoredBatches;
   readonly times: LsmTimeIndex;
-  readonly parts: VirtualSegments;
+  readonly virtualSegments: VirtualSegments;
   settings: LogSettings;
-  /** Compacted up to this offset. */
+  /** The log is compacted up to this offset. */
   compactedOffset: Offset;
-  /** Below it compaction has written: nothing is cut there. */
+  /** Compaction has rewritten batches below this offset, so the log is never truncated below it. */
   rewrittenEnd: Offset;
   startOffset: Offset;
   #endOffset: Offset;
-  /** Of what is in the store. */
+  /** The leader epochs of the stored batches. */
   #epochs: LeaderEpochs;
-  /** Below it nothing is left of what was trimmed. */
+  /** All trimmed batches below this offset have been deleted. */
   #removedTo: Offset;
-  /** Nothing is left of segments that begin below it. */
+  /** The metadata of all segments with a lower base offset has been deleted. */
   #removedBase: Offset = 0;
   readonly #producers: ProducerStates;
   readonly #snapshots: LsmProducerSnapshots;
-  /** Bytes above the producers' snapshot: a start reads them. */
-  #bytesAboveSnapshot = 0;
-  /** A reset has not yet removed all keys of the log before it. */
+  /** The bytes appended since the last producer snapshot, which recovery must replay. */
+  #bytesSinceSnapshot = 0;
+  /** Whether a reset still has to delete keys of the previous log. */
   #hasOldLog = false;
-  #hasCutRest = false;
+  #hasTruncatedData = false;
   #failure: SentinelError | null = null;
-  /** One change of the state at a time: appends, cuts, trims and compaction. */
+  /** Serializes state changes: appends, truncations, trims and compaction. */
   readonly #mutex = new Mutex();
 
-  constructor(place: TreeLogPlace, settings: LogSettings, producers: ProducerStates, state: PartitionState) {
-    this.place = place;
-    this.name = place.name;
+  constructor(location: LsmLogLocation, settings: LogSettings, producers: ProducerStates, state: PartitionState) {
+    this.location = location;
+    this.name = location.name;
     this.settings = settings;
-    this.keys = new PartitionKeys(place.topicId, place.partition);
-    this.stored = new StoredBatches(place.store, this.keys, place.name);
+    this.keys = new PartitionKeys(location.topicId, location.partition);
+    this.stored = new StoredBatches(location.store, this.keys, location.name);
     this.stored.gapsEnd = state.rewrittenEnd;
-    this.times = new LsmTimeIndex(place.store, this.keys, place.name);
-    this.parts = new VirtualSegments([], state.active);
+    this.times = new LsmTimeIndex(location.store, this.keys, location.name);
+    this.virtualSegments = new VirtualSegments([], state.active);
     this.startOffset = state.startOffset;
     this.compactedOffset = state.compactedOffset;
     this.rewrittenEnd = state.rewrittenEnd;
@@ -138,18 +142,18 @@ export class LsmLogStorage implements LogStorage {
     this.#epochs = state.epochs;
     this.#removedTo = state.removedTo;
     this.#producers = producers;
-    this.#snapshots = new LsmProducerSnapshots(place.store, this.keys, place.name);
+    this.#snapshots = new LsmProducerSnapshots(location.store, this.keys, location.name);
   }
 
   get segments(): readonly VirtualSegment[] {
-    return this.parts.all;
+    return this.virtualSegments.all;
   }
 
   get failure(): SentinelError | null {
-    return this.#failure ?? this.place.store.failure;
+    return this.#failure ?? this.location.store.failure;
   }
 
-  /** The log's state to store, including the pending change. */
+  /** Encodes the partition state with the pending `changes` applied. */
   encode(changes: Partial<PartitionState> = {}): Uint8Array {
     return encodePartitionState({
       startOffset: this.startOffset,
@@ -157,7 +161,7 @@ export class LsmLogStorage implements LogStorage {
       compactedOffset: this.compactedOffset,
       rewrittenEnd: this.rewrittenEnd,
       removedTo: this.#removedTo,
-      active: this.parts.active,
+      active: this.virtualSegments.active,
       epochs: this.#epochs,
       ...changes,
     });
@@ -168,7 +172,7 @@ export class LsmLogStorage implements LogStorage {
   write(batches: readonly RecordBatch[]): Promise<number> {
     return this.#mutex.run(async () => {
       const write = new WriteBatch(batches[0]!.sizeBytes);
-      const growth = new SegmentGrowth(this.parts, this.settings, this.keys);
+      const growth = new SegmentGrowth(this.virtualSegments, this.settings, this.keys);
       const epochs = this.#epochs.copy();
       let count = 0;
       let bytes = 0;
@@ -182,122 +186,123 @@ export class LsmLogStorage implements LogStorage {
       }
       const { endOffset } = growth.active;
       write.put(this.keys.state, this.encode({ endOffset, active: growth.active, epochs }));
-      await this.place.store.write(write);
+      await this.location.store.write(write);
       this.#endOffset = endOffset;
       this.#epochs = epochs;
-      this.parts.adopt(growth);
-      this.#bytesAboveSnapshot += bytes;
+      this.virtualSegments.adopt(growth);
+      this.#bytesSinceSnapshot += bytes;
       return count;
     });
   }
 
   async sync(): Promise<void> {
-    await this.place.store.sync();
+    await this.location.store.sync();
   }
 
-  // -- Cutting and trimming -------------------------------------------------------------------------------------------
+  // -- Truncating and trimming --------------------------------------------------------------------------------------
 
   async truncateTo(endOffset: Offset): Promise<void> {
     await this.#mutex.run(async () => {
-      if (this.#hasCutRest) await this.#removeCutRest();
-      // A write that failed has left nothing.
+      if (this.#hasTruncatedData) await this.#removeTruncated();
+      // A failed write is atomic and leaves nothing to truncate.
       if (endOffset === this.#endOffset) return;
-      const { place: { store }, keys } = this;
-      const active = await this.#cutSegment(endOffset);
+      const { location: { store }, keys } = this;
+      const active = await this.#truncatedSegment(endOffset);
       const last = await this.times.lastBelow(active.baseOffset, endOffset);
       const epochs = this.#epochs.below(endOffset);
       await store.write(new WriteBatch().put(keys.state, this.encode({ endOffset, active, epochs })));
       this.#endOffset = endOffset;
       this.#epochs = epochs;
-      this.parts.truncateTo(active, last?.timestamp ?? -1);
-      await this.#removeCutRest();
+      this.virtualSegments.truncateTo(active, last?.timestamp ?? -1);
+      await this.#removeTruncated();
     });
   }
 
-  /** Removes what lies behind the end. A full disk may refuse it: the log then takes no records, and cuts again. */
-  async #removeCutRest(): Promise<void> {
-    const { place: { store }, keys, parts: { active } } = this;
-    this.#hasCutRest = true;
+  /** Deletes the data past the end offset. If the disk is full, the log rejects appends and retries the truncation. */
+  async #removeTruncated(): Promise<void> {
+    const { location: { store }, keys, virtualSegments: { active } } = this;
+    this.#hasTruncatedData = true;
     await store.deleteRange(keys.batches(this.#endOffset));
     await store.deleteRange(keys.segments(active.baseOffset));
     await this.times.truncateFrom(active.baseOffset, this.#endOffset);
-    this.#hasCutRest = false;
+    this.#hasTruncatedData = false;
   }
 
-  /** What a cut at `boundary` leaves of the segment that holds it. */
-  async #cutSegment(boundary: Offset): Promise<VirtualSegment> {
-    const segment = this.parts.of(boundary);
+  /** Returns the metadata of the segment that contains `boundary`, as it will be after truncating there. */
+  async #truncatedSegment(boundary: Offset): Promise<VirtualSegment> {
+    const segment = this.virtualSegments.of(boundary);
     if (boundary === segment.baseOffset) return emptySegment(boundary);
-    let goneBytes = 0;
+    let removedBytes = 0;
     await this.stored.forEach(boundary, segment.endOffset, (batch) => {
-      goneBytes += batch.sizeBytes;
+      removedBytes += batch.sizeBytes;
       return true;
     });
     const last = await this.times.lastBelow(segment.baseOffset, boundary);
-    let cut: VirtualSegment = { ...segment, maxTimestamp: last?.timestamp ?? -1 };
+    let truncated: VirtualSegment = { ...segment, maxTimestamp: last?.timestamp ?? -1 };
     const from = Math.max(this.startOffset, segment.baseOffset, (last?.lastOffset ?? -1) + 1);
     if (from < boundary) {
       await this.stored.forEach(from, boundary, (batch) => {
-        cut = grown(cut, batch);
+        truncated = withBatch(truncated, batch);
         return true;
       });
     }
-    const sizeBytes = segment.sizeBytes - goneBytes;
+    const sizeBytes = segment.sizeBytes - removedBytes;
     return sizeBytes === 0
       ? { ...emptySegment(segment.baseOffset), endOffset: boundary }
-      : { ...cut, endOffset: boundary, sizeBytes };
+      : { ...truncated, endOffset: boundary, sizeBytes };
   }
 
   async trimTo(startOffset: Offset, checkpointOffset: Offset): Promise<void> {
-    // What goes could not be read for the producers' sake any more.
+    // Snapshot producer state first, because it cannot be rebuilt from trimmed batches.
     const producers = this.#snapshots.newest < startOffset ? this.#producers.statesAt(checkpointOffset) : null;
     await this.#mutex.run(async () => {
       if (producers !== null) await this.#storeProducers(checkpointOffset, producers);
-      const { place: { store }, keys, parts } = this;
+      const { location: { store }, keys, virtualSegments } = this;
       const first = await this.#trimmedSegment(startOffset);
       const epochs = this.#epochs.copy();
       epochs.trimBefore(first.baseOffset);
-      const isActive = first.baseOffset === parts.active.baseOffset;
+      const isActive = first.baseOffset === virtualSegments.active.baseOffset;
       const changes = { startOffset, epochs, ...(isActive ? { active: first } : {}) };
       const write = new WriteBatch().put(keys.state, this.encode(changes));
-      if (!isActive) write.put(keys.segment(first.baseOffset), encodeTreeSegment(first));
+      if (!isActive) write.put(keys.segment(first.baseOffset), encodeVirtualSegment(first));
       await store.write(write);
       await this.#orFail(async () => await store.sync());
       this.startOffset = startOffset;
       this.#epochs = epochs;
-      parts.trimTo(first);
+      virtualSegments.trimTo(first);
       await this.#removeTrimmed();
     });
   }
 
-  /** The segment that holds `offset`, without the batches that end at or before it. */
+  /** Returns the metadata of the segment that contains `offset`, without the batches that end at or before it. */
   async #trimmedSegment(offset: Offset): Promise<VirtualSegment> {
-    const segment = this.parts.of(offset);
+    const segment = this.virtualSegments.of(offset);
     const from = Math.max(this.startOffset, segment.baseOffset);
-    let goneBytes = 0;
+    let removedBytes = 0;
     if (from < offset) {
       await this.stored.forEach(from, offset, (batch) => {
         if (batch.endOffset > offset) return false;
-        goneBytes += batch.sizeBytes;
+        removedBytes += batch.sizeBytes;
         return true;
       });
     }
-    return { ...segment, sizeBytes: segment.sizeBytes - goneBytes };
+    return { ...segment, sizeBytes: segment.sizeBytes - removedBytes };
   }
 
-  /** If the disk is full, trimmed data is removed at the next trim or start. */
+  /** If the disk is full, the trimmed data is deleted by the next trim or recovery. */
   async #removeTrimmed(): Promise<void> {
-    const { place: { store }, keys, parts, startOffset } = this;
+    const { location: { store }, keys, virtualSegments, startOffset } = this;
     try {
       if (this.#removedTo !== startOffset) {
         const trimmed = keys.batches(this.#removedTo, startOffset);
-        // Most of it lies in tables of its own: to read a gigabyte in order to delete it would be the work of many appends.
+        // Drop fully covered tables first. They hold most of the data, and reading it just to delete it would be
+        // expensive.
         await store.discardRange(trimmed);
         await store.deleteRange(trimmed);
         this.#removedTo = startOffset;
         await store.put(keys.state, this.encode());
       }
-      const { baseOffset } = parts.sealed[0] ?? parts.active;
+      const { baseOffset } = virtualSegments.sealed[0] ?? virtualSegments.active;
       if (this.#removedBase === baseOffset) return;
       await store.deleteRange(keys.segments(this.#removedBase, baseOffset));
       await store.deleteRange(keys.times(this.#removedBase, baseOffset));
@@ -307,12 +312,12 @@ export class LsmLogStorage implements LogStorage {
     }
   }
 
-  // -- Beginning anew -------------------------------------------------------------------------------------------------
+  // -- Resetting ----------------------------------------------------------------------------------------------------
 
   async resetTo(snapshot: LogSnapshot): Promise<void> {
     await this.#mutex.run(async () => {
       if (this.#hasOldLog) await this.#removeOldLog();
-      const { place: { store }, keys, parts } = this;
+      const { location: { store }, keys, virtualSegments } = this;
       const { startOffset, producers } = snapshot;
       const active = emptySegment(startOffset);
       const removedTo = Math.min(this.#removedTo, startOffset);
@@ -325,8 +330,8 @@ export class LsmLogStorage implements LogStorage {
         epochs: LeaderEpochs.before(snapshot),
       };
       const write = new WriteBatch().put(keys.state, encodePartitionState(state));
-      // A start removes all others by itself. This one would seem to reach into the new log.
-      write.delete(keys.segment(parts.of(startOffset).baseOffset));
+      // Recovery deletes the other stale segments, but this one would appear to extend into the new log.
+      write.delete(keys.segment(virtualSegments.of(startOffset).baseOffset));
       this.#snapshots.restart(write, startOffset, producers);
       await store.write(write);
       this.#adopt(state);
@@ -334,11 +339,12 @@ export class LsmLogStorage implements LogStorage {
     });
   }
 
-  /** A full disk may refuse it. The log then takes no records, and tries the reset again. */
+  /** Deletes the keys of the previous log. If the disk is full, the log rejects appends and retries the reset. */
   async #removeOldLog(): Promise<void> {
-    const { place: { store }, keys } = this;
+    const { location: { store }, keys } = this;
     this.#hasOldLog = true;
-    // Tables go at once and for good. A power loss must not bring back the old bounds without them.
+    // Dropping tables is immediately durable. Sync first, so that a power loss cannot restore the old bounds without
+    // their data.
     await this.#orFail(async () => await store.sync());
     await store.discardRange(keys.batches(0));
     for (const range of [keys.batches(0), keys.segments(0), keys.times(0)]) await store.deleteRange(range);
@@ -352,33 +358,33 @@ export class LsmLogStorage implements LogStorage {
     this.#epochs = epochs;
     this.#removedTo = removedTo;
     this.#removedBase = 0;
-    this.parts.restart(active);
+    this.virtualSegments.restart(active);
     this.#snapshots.restarted(startOffset);
-    this.#bytesAboveSnapshot = 0;
+    this.#bytesSinceSnapshot = 0;
   }
 
   // -- Producers ------------------------------------------------------------------------------------------------------
 
   async checkpoint(endOffset: Offset, neededOffset = -1): Promise<void> {
-    const { settings: { segmentBytes }, place: { store } } = this;
-    const isDue = this.#bytesAboveSnapshot >= Math.min(segmentBytes, LIMITS.producerSnapshotBytesMax);
+    const { settings: { segmentBytes }, location: { store } } = this;
+    const isDue = this.#bytesSinceSnapshot >= Math.min(segmentBytes, LIMITS.producerSnapshotBytesMax);
     if (!isDue && this.#snapshots.newest >= neededOffset) return;
     const producers = this.#producers.statesAt(endOffset);
     try {
       await this.#mutex.run(() => this.#storeProducers(endOffset, producers));
     } catch (thrown) {
-      // Where there was no room for it, the next one tries again.
+      // If the disk was full, the next checkpoint retries.
       if (neededOffset >= 0 || store.failure !== null || !(thrown instanceof SentinelError)) throw thrown;
     }
   }
 
   async checkpointIdle(): Promise<void> {
-    await this.place.store.checkpoint?.();
+    await this.location.store.checkpoint?.();
   }
 
   async #storeProducers(offset: Offset, states: readonly ProducerState[]): Promise<void> {
     await this.#snapshots.store(offset, states);
-    this.#bytesAboveSnapshot = 0;
+    this.#bytesSinceSnapshot = 0;
   }
 
   // -- Reading ------------------------------------------------------------------------------------------------------
@@ -395,7 +401,7 @@ export class LsmLogStorage implements LogStorage {
     return found;
   }
 
-  /** Goes by segments, whose newest times are known, and inside one by the index. */
+  /** Selects segments by their maximum timestamp, then uses the time index within a segment. */
   async batchForTimestamp(timestamp: TimestampMs, fromOffset: Offset, upTo: Offset): Promise<RecordBatch | null> {
     for (const segment of this.segments) {
       if (segment.maxTimestamp < timestamp || segment.endOffset <= fromOffset) continue;
@@ -422,29 +428,29 @@ export class LsmLogStorage implements LogStorage {
     return new LogCompactor(new LsmLogCompaction(this, log));
   }
 
-  /** The tree's files are scrubbed as a whole. */
+  /** Returns null, because the shared LSM store is scrubbed as a unit. */
   scrubbing(): null {
     return null;
   }
 
-  // -- Changes by others, and the end -----------------------------------------------------------------------------------
+  // -- Compaction writes and closing --------------------------------------------------------------------------------
 
-  /** One atomic write between those of appends; what it changes counts in memory once it is written. */
+  /** Applies one atomic write, serialized with appends. `onWritten` then updates the in-memory state. */
   change(fill: (write: WriteBatch) => Promise<void> | void, onWritten: () => void): Promise<void> {
     return this.#mutex.run(async () => {
       const write = new WriteBatch();
       await fill(write);
-      await this.place.store.write(write);
+      await this.location.store.write(write);
       onWritten();
     });
   }
 
-  /** The store stays open: it is others' too. */
+  /** Leaves the store open, because other partitions share it. */
   async close(checkpointOffset: Offset | null): Promise<void> {
     if (checkpointOffset === null) return;
     const producers = this.#producers.statesAt(checkpointOffset);
-    if (this.#bytesAboveSnapshot > 0) await this.#mutex.run(() => this.#storeProducers(checkpointOffset, producers));
-    await this.place.store.sync();
+    if (this.#bytesSinceSnapshot > 0) await this.#mutex.run(() => this.#storeProducers(checkpointOffset, producers));
+    await this.location.store.sync();
   }
 
   async #orFail(work: () => Promise<void>): Promise<void> {
@@ -458,34 +464,34 @@ export class LsmLogStorage implements LogStorage {
   // -- Opening --------------------------------------------------------------------------------------------------------
 
   /**
-   * Removes what is outside the bounds, and fills in segments and producers. Returns up to where the log is committed.
-   * `isOld`: the store knows nothing but bounds and epochs.
+   * Deletes data outside the log's bounds, and loads the segments and producer state. Returns the offset up to which
+   * the log is known to be committed. `isOld` means that the stored state has only the bounds and leader epochs.
    */
   async recover(isOld: boolean): Promise<Offset> {
-    const { place: { store }, keys, parts } = this;
+    const { location: { store }, keys, virtualSegments } = this;
     await store.deleteRange(keys.batches(this.#endOffset));
     if (isOld) await this.#rebuildSegments();
-    else parts.sealed = await this.#loadSegments();
+    else virtualSegments.sealed = await this.#loadSegments();
     await this.#removeTrimmed();
-    await store.deleteRange(keys.segments(parts.active.baseOffset));
-    const last = await this.times.truncateFrom(parts.active.baseOffset, this.#endOffset);
-    parts.timed = { timestamp: last?.timestamp ?? -1, bytesAbove: 0 };
+    await store.deleteRange(keys.segments(virtualSegments.active.baseOffset));
+    const last = await this.times.truncateFrom(virtualSegments.active.baseOffset, this.#endOffset);
+    virtualSegments.timeIndexProgress = { timestamp: last?.timestamp ?? -1, bytesSinceEntry: 0 };
     return await this.#restoreProducers();
   }
 
-  /** The sealed segments that are not trimmed. */
+  /** Loads the sealed segments that have not been trimmed. */
   async #loadSegments(): Promise<VirtualSegment[]> {
-    const { place, keys, parts: { active }, startOffset } = this;
+    const { location, keys, virtualSegments: { active }, startOffset } = this;
     const found: VirtualSegment[] = [];
-    const damage = (): SentinelError =>
-      new SentinelError("storage_error", `The segments of ${this.name} in the store are damaged`);
-    const scan = place.store.scan(keys.segments(0, active.baseOffset));
+    const corruptionError = (): SentinelError =>
+      new SentinelError("storage_error", `The segment metadata of ${this.name} in the LSM store is corrupt`);
+    const scan = location.store.scan(keys.segments(0, active.baseOffset));
     try {
       for (let pair = await scan.next(); pair !== null; pair = await scan.next()) {
-        const segment = decodeTreeSegment(PartitionKeys.numbersOf(pair.key)[0] ?? -1, pair.value);
-        if (segment === null) throw damage();
+        const segment = decodeVirtualSegment(PartitionKeys.numbersOf(pair.key)[0] ?? -1, pair.value);
+        if (segment === null) throw corruptionError();
         if (segment.endOffset <= startOffset) continue;
-        if (found.length > 0 && found.at(-1)!.endOffset !== segment.baseOffset) throw damage();
+        if (found.length > 0 && found.at(-1)!.endOffset !== segment.baseOffset) throw corruptionError();
         found.push(segment);
       }
     } finally {
@@ -493,18 +499,18 @@ export class LsmLogStorage implements LogStorage {
     }
     const isComplete = (found[0] ?? active).baseOffset <= startOffset &&
       (found.at(-1)?.endOffset ?? active.baseOffset) === active.baseOffset;
-    if (!isComplete) throw damage();
+    if (!isComplete) throw corruptionError();
     return found;
   }
 
-  /** A tree from a version without segments: they are built from its batches, with the current settings. */
+  /** Builds the segments of a log written by a version without them, from its batches and the current settings. */
   async #rebuildSegments(): Promise<void> {
-    const { place: { store }, keys, parts, startOffset } = this;
+    const { location: { store }, keys, virtualSegments, startOffset } = this;
     const endOffset = this.#endOffset;
     await store.deleteRange(keys.segments(0));
     await store.deleteRange(keys.times(0));
     let write = new WriteBatch();
-    const growth = new SegmentGrowth(parts, this.settings, keys);
+    const growth = new SegmentGrowth(virtualSegments, this.settings, keys);
     if (startOffset < endOffset) {
       await this.stored.forEach(startOffset, endOffset, (batch) => {
         if (growth.active.sizeBytes === 0) growth.active = emptySegment(batch.baseOffset);
@@ -516,25 +522,26 @@ export class LsmLogStorage implements LogStorage {
       });
     } else growth.active = emptySegment(endOffset);
     await store.write(write.put(keys.state, this.encode({ active: growth.active })));
-    parts.adopt(growth);
+    virtualSegments.adopt(growth);
   }
 
   /**
-   * From the newest snapshot and what lies above it. Returns up to where the store says that the log is committed: a snapshot
-   * speaks of nothing else, and only committed batches lose their records.
+   * Restores producer state from the newest snapshot and the batches after it. Returns the offset up to which the log
+   * is known to be committed: snapshots cover only committed batches, and only committed batches are emptied by
+   * compaction.
    */
   async #restoreProducers(): Promise<Offset> {
-    const nowMs = this.place.clock.monotonicMs();
+    const nowMs = this.location.clock.monotonicMs();
     const snapshot = await this.#snapshots.restore(this.#endOffset);
     this.#producers.restore(snapshot?.states ?? [], nowMs);
     const from = Math.max(this.startOffset, snapshot?.offset ?? 0);
     if (from >= this.#endOffset) return from;
     let committedOffset = from;
     await this.stored.forEach(from, this.#endOffset, (batch) => {
-      // Records above the snapshot may still be taken back.
+      // Batches after the snapshot may still be truncated.
       if (batch.baseOffset >= from) this.#producers.append(batch, nowMs);
       if (batch.baseOffset < from || batch.recordCount === 0) committedOffset = batch.endOffset;
-      this.#bytesAboveSnapshot += batch.sizeBytes;
+      this.#bytesSinceSnapshot += batch.sizeBytes;
       return true;
     });
     return committedOffset;

@@ -1,23 +1,23 @@
 /**
- * Where a partition's log lies in a key-value store: one range of keys for each incarnation of each partition, so that one
- * store serves all partitions of a node, and a deleted topic's successor finds nothing of it.
+ * The key layout of a partition's log in a key-value store. Each topic id and partition has its own key range, so one
+ * store can hold all partitions of a node, and a recreated topic never sees the data of a deleted one.
  *
- * Layout of a key (big-endian, so that keys sort as offsets and times do):
+ * Layout of a key (big-endian, so that keys sort by offset and timestamp):
  *
  *   topicId 16 bytes, partition u32, kind u8, then
- *     producers   the snapshot's offset u64; none: an old tree's only one
- *     batch       lastOffset u64
- *     segment     baseOffset u64
- *     time        the segment's baseOffset u64, timestamp u64
- *     keyIndexEntry   what the index of keys calls the key
+ *     producers       the snapshot's offset u64; absent in the old format, which had a single snapshot
+ *     batch           lastOffset u64
+ *     segment         baseOffset u64
+ *     time            the segment's baseOffset u64, timestamp u64
+ *     keyIndexEntry   the key index's encoding of the record key
  *
- * A batch's last offset, not the first: the batch that holds an offset is then the first at or after it.
+ * Batches are keyed by last offset, so the batch that contains an offset is the first one at or after that offset.
  */
 import type { Offset, PartitionId, TimestampMs } from "../../base/ids.ts";
 import { int64At, putInt64 } from "../../bytes/big_endian.ts";
 import type { KeyRange } from "../key_value_store.ts";
 
-/** Numbers that reach the disk. */
+/** These values are part of the on-disk format. */
 const KINDS = { state: 1, producers: 2, batch: 3, segment: 4, time: 5, keyIndexState: 64, keyIndexEntry: 65 } as const;
 export const TOPIC_ID_BYTES = 16;
 const KIND_AT = TOPIC_ID_BYTES + 4;
@@ -26,7 +26,7 @@ const PREFIX_BYTES = KIND_AT + 1;
 export class PartitionKeys {
   readonly #prefix: Uint8Array;
 
-  /** `topicId`: the 16 bytes of the incarnation's id. */
+  /** `topicId` is the 16-byte topic id. */
   constructor(topicId: Uint8Array, partition: PartitionId) {
     this.#prefix = new Uint8Array(PREFIX_BYTES);
     this.#prefix.set(topicId.subarray(0, TOPIC_ID_BYTES));
@@ -37,7 +37,7 @@ export class PartitionKeys {
     return this.#key(KINDS.state);
   }
 
-  /** The snapshot of the producers below `offset`. */
+  /** The key of the producer snapshot that covers the batches below `offset`. */
   producers(offset: Offset): Uint8Array {
     return this.#key(KINDS.producers, offset);
   }
@@ -50,7 +50,7 @@ export class PartitionKeys {
     return this.#key(KINDS.batch, lastOffset);
   }
 
-  /** The batches that end at or after `from` and before `to`; without `to`, all behind. */
+  /** The range of batches whose last offset is in [from, to). Unbounded if `to` is omitted. */
   batches(from: Offset, to?: Offset): KeyRange {
     return { from: this.batch(from), to: to === undefined ? this.#key(KINDS.batch + 1) : this.batch(to) };
   }
@@ -59,7 +59,7 @@ export class PartitionKeys {
     return this.#key(KINDS.segment, baseOffset);
   }
 
-  /** The segments that begin at or after `from` and before `to`; without `to`, all behind. */
+  /** The range of segments whose base offset is in [from, to). Unbounded if `to` is omitted. */
   segments(from: Offset, to?: Offset): KeyRange {
     return { from: this.segment(from), to: to === undefined ? this.#key(KINDS.segment + 1) : this.segment(to) };
   }
@@ -68,17 +68,19 @@ export class PartitionKeys {
     return this.#key(KINDS.time, segmentBaseOffset, timestamp);
   }
 
-  /** The time entries of the segments that begin at or after `from` and before `to`; without `to`, all behind. */
+  /**
+   * The range of time index entries of the segments whose base offset is in [from, to). Unbounded if `to` is omitted.
+   */
   times(from: Offset, to?: Offset): KeyRange {
     return { from: this.time(from, 0), to: to === undefined ? this.#key(KINDS.time + 1) : this.time(to, 0) };
   }
 
-  /** How far the index of keys has come. Sorts before the entries, so that it is the first to go. */
+  /** The key for the key index's progress. It sorts before the entries, so that a range delete removes it first. */
   get keyIndexState(): Uint8Array {
     return this.#key(KINDS.keyIndexState);
   }
 
-  /** `name`: what the index calls the record's key. */
+  /** `name` is the key index's encoding of the record key. */
   keyIndexEntry(name: Uint8Array): Uint8Array {
     const key = new Uint8Array(PREFIX_BYTES + name.length);
     key.set(this.#key(KINDS.keyIndexEntry));
@@ -90,17 +92,17 @@ export class PartitionKeys {
     return { from: this.#key(KINDS.keyIndexEntry), to: this.#key(KINDS.keyIndexEntry + 1) };
   }
 
-  /** The index of keys as a whole. */
+  /** The range of the entire key index: its state and its entries. */
   get keyIndex(): KeyRange {
     return { from: this.#key(KINDS.keyIndexState), to: this.#key(KINDS.keyIndexEntry + 1) };
   }
 
-  /** Everything of the partition. */
+  /** The range of all keys of the partition. */
   get all(): KeyRange {
     return { from: this.#key(0), to: this.#key(255) };
   }
 
-  /** The numbers behind a key's kind. */
+  /** Decodes the numbers that follow the kind byte of a key. */
   static numbersOf(key: Uint8Array): number[] {
     const count = Math.floor((key.length - PREFIX_BYTES) / 8);
     return Array.from({ length: count }, (_, at) => int64At(key, PREFIX_BYTES + 8 * at));

@@ -1,26 +1,27 @@
 /**
- * What a partition's log in a store knows of itself, written in one batch with what it describes.
+ * The stored state of a partition's log. It is written atomically with the data that it describes.
  *
  * Layout (big-endian):
  *
  *    0  version u8 2
  *    1  startOffset i64
- *    9  endOffset i64         also the active segment's
+ *    9  endOffset i64         also the end offset of the active segment
  *   17  compactedOffset i64
  *   25  rewrittenEnd i64
  *   33  removedTo i64
- *   41  baseOffset i64 of the active segment, then its record (`tree_segment.ts`)
- *   81  `leader-epoch-checkpoint`'s text
+ *   41  baseOffset i64 of the active segment, then its metadata (`virtual_segments.ts`)
+ *   81  the leader epochs, in the text format of `leader-epoch-checkpoint`
  *
- * Version 1 has startOffset, endOffset, sizeBytes and the epochs: of a log without segments, index by time or compaction.
+ * Version 1 has only startOffset, endOffset, sizeBytes and the epochs. Such a log has no segments, time index or
+ * compaction.
  */
 import type { Offset } from "../../base/ids.ts";
 import { int64At, putInt64 } from "../../bytes/big_endian.ts";
 import { decodeLeaderEpochs, encodeLeaderEpochs, type LeaderEpochs } from "../leader_epochs.ts";
 import {
-  decodeTreeSegment,
+  decodeVirtualSegment,
   emptySegment,
-  encodeTreeSegment,
+  encodeVirtualSegment,
   SEGMENT_RECORD_BYTES,
   type VirtualSegment,
 } from "./virtual_segments.ts";
@@ -34,18 +35,18 @@ export interface PartitionState {
   readonly startOffset: Offset;
   /** Batches above it are leftovers of a truncation. */
   readonly endOffset: Offset;
-  /** Compacted up to this offset. */
+  /** The log is compacted up to this offset. */
   readonly compactedOffset: Offset;
-  /** Below it compaction may have left gaps; nothing is cut there. */
+  /** Compaction may have left gaps below this offset, so the log is never truncated below it. */
   readonly rewrittenEnd: Offset;
-  /** Nothing is left of the batches below it, which are trimmed. A start need not look there, where it may be long. */
+  /** All trimmed batches below this offset have been deleted. Recovery skips that range, which may be slow to scan. */
   readonly removedTo: Offset;
   readonly active: VirtualSegment;
   readonly epochs: LeaderEpochs;
 }
 
 export interface StoredState extends PartitionState {
-  /** Of an older version: nothing but bounds and epochs is known. */
+  /** Whether the state has format version 1, which contains only the bounds and leader epochs. */
   readonly isOld: boolean;
 }
 
@@ -56,12 +57,12 @@ export function encodePartitionState(state: PartitionState): Uint8Array {
   const { startOffset, endOffset, compactedOffset, rewrittenEnd, removedTo, active } = state;
   const offsets = [startOffset, endOffset, compactedOffset, rewrittenEnd, removedTo, active.baseOffset];
   for (const [at, offset] of offsets.entries()) putInt64(bytes, 1 + 8 * at, offset);
-  bytes.set(encodeTreeSegment(active), SEGMENT_AT + 8);
+  bytes.set(encodeVirtualSegment(active), SEGMENT_AT + 8);
   bytes.set(epochs, FIXED_BYTES);
   return bytes;
 }
 
-/** Null: these are no such bytes. */
+/** Returns null if the bytes are not a valid state. */
 export function decodePartitionState(bytes: Uint8Array): StoredState | null {
   if (bytes[0] === 1) return decodeVersion1(bytes);
   if (bytes.length < FIXED_BYTES || bytes[0] !== VERSION) return null;
@@ -74,7 +75,7 @@ export function decodePartitionState(bytes: Uint8Array): StoredState | null {
     number,
     number,
   ];
-  const active = decodeTreeSegment(baseOffset, bytes.subarray(SEGMENT_AT + 8, FIXED_BYTES));
+  const active = decodeVirtualSegment(baseOffset, bytes.subarray(SEGMENT_AT + 8, FIXED_BYTES));
   const epochs = decodeLeaderEpochs(bytes.subarray(FIXED_BYTES));
   if (active === null || epochs === null || !offsets.every((offset) => offset >= 0 && Number.isSafeInteger(offset))) {
     return null;

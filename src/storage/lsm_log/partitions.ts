@@ -1,6 +1,6 @@
 /**
- * Whole partitions in a store: making and finding them, which of them there are, and removing them. A partition is there
- * when its state is: an empty log is not the same as none.
+ * Creates, lists, copies and deletes entire partitions in a store. A partition exists if its state key exists, which
+ * distinguishes an empty log from a missing one.
  */
 import type { PartitionId } from "../../base/ids.ts";
 import { LIMITS } from "../../base/limits.ts";
@@ -12,16 +12,16 @@ import { PartitionKeys, TOPIC_ID_BYTES } from "./partition_keys.ts";
 import { encodePartitionState } from "./partition_state.ts";
 import { emptySegment } from "./virtual_segments.ts";
 
-/** What the first bytes of a key name. */
+/** The partition that a key prefix identifies. */
 export interface StoredPartition {
   readonly topicId: Uint8Array;
   readonly partition: PartitionId;
 }
 
-const PLACE_BYTES = TOPIC_ID_BYTES + 4;
+const PARTITION_PREFIX_BYTES = TOPIC_ID_BYTES + 4;
 
-/** An empty log where nothing is. Durable after the store's `sync()`. */
-export async function makePartition(store: KeyValueStore, { topicId, partition }: StoredPartition): Promise<void> {
+/** Creates an empty log for a partition that does not exist yet. It is durable after the store's next `sync()`. */
+export async function createPartition(store: KeyValueStore, { topicId, partition }: StoredPartition): Promise<void> {
   const keys = new PartitionKeys(topicId, partition);
   const active = emptySegment(0);
   const epochs = new LeaderEpochs();
@@ -38,7 +38,7 @@ export async function hasBatches(store: KeyValueStore, { topicId, partition }: S
   return await firstKey(store, new PartitionKeys(topicId, partition).batches(0)) !== null;
 }
 
-/** Removes everything of partitions `from` and up, to before `to`; returns how many keys went. Durable when it resolves. */
+/** Durably deletes all data of the partitions in [from, to). Returns the number of individually deleted keys. */
 export async function removePartitions(
   store: KeyValueStore,
   topicId: Uint8Array,
@@ -55,8 +55,8 @@ export async function removePartitions(
 }
 
 /**
- * Copies everything of a partition to another store. Returns false if some of it is corrupt; nothing of it is left in
- * `to` then. `onStep` is called between writes, and may throw to abort.
+ * Copies a partition to another store. If it is corrupt, deletes the partial copy and returns false. `onStep` is called
+ * between writes, and may throw to abort.
  */
 export async function copyPartition(
   from: KeyValueStore,
@@ -85,17 +85,17 @@ export async function copyPartition(
   }
 }
 
-/** Every partition of which the store has anything, one look into the store each. */
+/** Lists every partition that has any key in the store, with one seek per partition. */
 export async function* storedPartitions(store: KeyValueStore): AsyncGenerator<StoredPartition> {
   let from: Uint8Array | null = new Uint8Array(0);
   while (from !== null) {
     const key: Uint8Array | null = await firstKey(store, { from });
     if (key === null) return;
-    const place = new Uint8Array(PLACE_BYTES);
-    place.set(key.subarray(0, PLACE_BYTES));
-    const partition = new DataView(place.buffer).getUint32(TOPIC_ID_BYTES);
-    yield { topicId: place.subarray(0, TOPIC_ID_BYTES), partition };
-    from = following(place);
+    const prefix = new Uint8Array(PARTITION_PREFIX_BYTES);
+    prefix.set(key.subarray(0, PARTITION_PREFIX_BYTES));
+    const partition = new DataView(prefix.buffer).getUint32(TOPIC_ID_BYTES);
+    yield { topicId: prefix.subarray(0, TOPIC_ID_BYTES), partition };
+    from = prefixSuccessor(prefix);
   }
 }
 
@@ -111,8 +111,8 @@ async function firstKey(
   }
 }
 
-/** The smallest bytes above all that begin with these; null: there are none. */
-function following(prefix: Uint8Array): Uint8Array | null {
+/** Returns the smallest key greater than all keys with this prefix, or null if there is none. */
+function prefixSuccessor(prefix: Uint8Array): Uint8Array | null {
   const next = prefix.slice();
   for (let at = next.length - 1; at >= 0; at -= 1) {
     next[at] = (next[at]! + 1) & 0xff;

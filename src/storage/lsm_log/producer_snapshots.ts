@@ -1,8 +1,8 @@
 /**
- * The producer snapshots of one partition in a store: the newest ones, each of the producers below its offset, so that a
- * start and a truncation have little to read. They are written behind what they speak of, and a store loses no write
- * before a later one: a snapshot is never ahead of the log but by a truncation, and then it goes before anything is
- * appended. One that stayed would be believed once the log has grown past it with other batches.
+ * The most recent producer snapshots of one partition in a store. Each covers the batches below its offset, which
+ * limits what recovery and truncation must replay. A snapshot is written after the batches that it covers, and the
+ * store persists writes in order, so only a truncation can leave a snapshot ahead of the log. Such a snapshot is
+ * deleted before the next append. Otherwise it would be trusted once the log had grown past it with different batches.
  */
 import { SentinelError } from "../../base/errors.ts";
 import type { Offset } from "../../base/ids.ts";
@@ -12,14 +12,14 @@ import type { ProducerState } from "../producer_states.ts";
 import { WriteBatch } from "../write_batch.ts";
 import { PartitionKeys } from "./partition_keys.ts";
 
-/** A truncation is short as a rule: the one before the newest is below it. */
+/** Truncations are usually short, so the second newest snapshot is usually below the new end offset. */
 const SNAPSHOTS_MAX = 2;
 
 export class LsmProducerSnapshots {
   readonly #store: KeyValueStore;
   readonly #keys: PartitionKeys;
   readonly #name: string;
-  /** Of the snapshots that are there, the newest first. */
+  /** The offsets of the stored snapshots, newest first. */
   #offsets: Offset[] = [];
 
   constructor(store: KeyValueStore, keys: PartitionKeys, name: string) {
@@ -28,7 +28,7 @@ export class LsmProducerSnapshots {
     this.#name = name;
   }
 
-  /** Offset of the newest one, −1: there is none. */
+  /** The offset of the newest snapshot, or −1 if there is none. */
   get newest(): Offset {
     return this.#offsets[0] ?? -1;
   }
@@ -41,7 +41,7 @@ export class LsmProducerSnapshots {
     this.#offsets = kept;
   }
 
-  /** Puts into `write` the only snapshot of a log that begins anew at `offset`; counts once `restarted` was called. */
+  /** Adds operations to `write` that replace all snapshots with one at `offset`. Call `restarted` after the write. */
   restart(write: WriteBatch, offset: Offset, states: readonly ProducerState[]): void {
     for (const old of this.#offsets) write.delete(this.#keys.producers(old));
     write.put(this.#keys.producers(offset), encodeProducerSnapshot(states));
@@ -51,11 +51,11 @@ export class LsmProducerSnapshots {
     this.#offsets = [offset];
   }
 
-  /** The newest one at or below `endOffset`; those above it go, and those of an older form. */
+  /** Loads the newest snapshot at or below `endOffset`. Deletes snapshots above it and snapshots in the old format. */
   async restore(
     endOffset: Offset,
   ): Promise<{ readonly offset: Offset; readonly states: readonly ProducerState[] } | null> {
-    const unwanted = new WriteBatch();
+    const deletions = new WriteBatch();
     let found: { readonly offset: Offset; readonly states: readonly ProducerState[] } | null = null;
     this.#offsets = [];
     const scan = this.#store.scan({ ...this.#keys.allProducers, reverse: true });
@@ -63,7 +63,7 @@ export class LsmProducerSnapshots {
       for (let pair = await scan.next(); pair !== null; pair = await scan.next()) {
         const [offset] = PartitionKeys.numbersOf(pair.key);
         if (offset === undefined || offset > endOffset || this.#offsets.length === SNAPSHOTS_MAX) {
-          unwanted.delete(pair.key);
+          deletions.delete(pair.key);
           continue;
         }
         this.#offsets.push(offset);
@@ -72,14 +72,14 @@ export class LsmProducerSnapshots {
     } finally {
       scan.close();
     }
-    if (unwanted.count > 0) await this.#store.write(unwanted);
+    if (deletions.count > 0) await this.#store.write(deletions);
     return found;
   }
 
   #decode(bytes: Uint8Array, offset: Offset): readonly ProducerState[] {
     const states = decodeProducerSnapshot(bytes, offset);
     if (states === null) {
-      throw new SentinelError("storage_error", `The producers of ${this.#name} in the store are damaged`);
+      throw new SentinelError("storage_error", `A producer snapshot of ${this.#name} in the LSM store is corrupt`);
     }
     return states;
   }

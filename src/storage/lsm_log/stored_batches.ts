@@ -5,12 +5,12 @@ import { isBatchParseError, parseRecordBatch, type RecordBatch } from "../../rec
 import type { KeyValueStore } from "../key_value_store.ts";
 import type { PartitionKeys } from "./partition_keys.ts";
 
-/** The batches of one partition as they lie in the store. */
+/** Reads the batches of one partition from the store. */
 export class StoredBatches {
   readonly #store: KeyValueStore;
   readonly #keys: PartitionKeys;
   readonly #name: string;
-  /** Compaction may have left gaps below it; anywhere else a gap is damage. */
+  /** Compaction may have left gaps below this offset. A gap anywhere else is corruption. */
   gapsEnd: Offset = 0;
 
   constructor(store: KeyValueStore, keys: PartitionKeys, name: string) {
@@ -20,9 +20,9 @@ export class StoredBatches {
   }
 
   /**
-   * Calls `visit` for each batch from the one that holds `from` on that begins before `to`, until it says false. Where
-   * compaction has left a gap, the batch behind it comes. The visit sees the state at the time of the call. Fails with
-   * `storage_error` where a value is no batch, or not the one that follows.
+   * Calls `visit` for each batch that starts before `to`, beginning with the batch that contains `from`, until `visit`
+   * returns false. Skips gaps left by compaction, and reads from a snapshot taken at the time of the call. Throws
+   * `storage_error` if a value is not a valid batch or has an unexpected offset.
    */
   async forEach(
     from: Offset,
@@ -30,23 +30,25 @@ export class StoredBatches {
     visit: (batch: RecordBatch) => boolean | Promise<boolean>,
   ): Promise<void> {
     const scan = this.#store.scan(this.#keys.batches(from));
-    let due: Offset | null = null;
+    let expected: Offset | null = null;
     try {
       while (true) {
-        const answer = scan.next();
-        const pair = answer instanceof Promise ? await answer : answer;
+        const result = scan.next();
+        const pair = result instanceof Promise ? await result : result;
         if (pair === null) {
-          if ((due ?? from) < to) throw this.#damage(`nothing at offset ${due ?? from}`);
+          if ((expected ?? from) < to) throw this.#corruption(`no batch at offset ${expected ?? from}`);
           return;
         }
         const batch = this.#parse(pair.value);
-        const isInPlace = due === null
+        const isExpected = expected === null
           ? batch.baseOffset <= from && batch.lastOffset >= from
-          : batch.baseOffset === due;
-        const isBehindGap = batch.baseOffset > (due ?? from) && batch.baseOffset < this.gapsEnd;
-        if (!isInPlace && !isBehindGap) throw this.#damage(`offset ${batch.baseOffset} where ${due ?? from} is due`);
+          : batch.baseOffset === expected;
+        const isAfterGap = batch.baseOffset > (expected ?? from) && batch.baseOffset < this.gapsEnd;
+        if (!isExpected && !isAfterGap) {
+          throw this.#corruption(`found offset ${batch.baseOffset}, expected ${expected ?? from}`);
+        }
         if (batch.baseOffset >= to) return;
-        due = batch.endOffset;
+        expected = batch.endOffset;
         const visited = visit(batch);
         if (!(visited instanceof Promise ? await visited : visited)) return;
       }
@@ -56,13 +58,13 @@ export class StoredBatches {
   }
 
   #parse(bytes: Uint8Array): RecordBatch {
-    // The store's own checksum covers all of it, with its place; the batch's would say the same again.
+    // Skip the batch CRC, because the store's checksum already covers these bytes and their position.
     const batch = parseRecordBatch(bytes, 0, { verifyCrc: false, batchBytesMax: LIMITS.batchBytesMax });
-    if (isBatchParseError(batch) || batch.sizeBytes !== bytes.length) throw this.#damage("a value is no record batch");
+    if (isBatchParseError(batch) || batch.sizeBytes !== bytes.length) throw this.#corruption("invalid record batch");
     return batch;
   }
 
-  #damage(detail: string): SentinelError {
-    return new SentinelError("storage_error", `The log ${this.#name} in the store is damaged: ${detail}`);
+  #corruption(detail: string): SentinelError {
+    return new SentinelError("storage_error", `The log ${this.#name} in the LSM store is corrupt: ${detail}`);
   }
 }

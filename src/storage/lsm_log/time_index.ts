@@ -1,9 +1,9 @@
 /**
- * The index by time of one partition in a store. An entry says of a segment: no batch up to and with the one that ends at
- * `lastOffset` has a larger timestamp than this one. So each holds for itself, whatever other entries there are, and
- * compaction, which takes records away, makes none of them wrong.
+ * The time index of one partition in a store. An entry states that no batch of its segment up to and including
+ * `lastOffset` has a larger timestamp. Each entry is therefore valid independently of the others, and stays valid when
+ * compaction removes records.
  *
- * Within a segment both times and offsets rise from entry to entry. Layout of a value (big-endian): lastOffset i64.
+ * Within a segment, both timestamps and offsets increase. Layout of a value (big-endian): lastOffset i64.
  */
 import type { Offset, TimestampMs } from "../../base/ids.ts";
 import { SentinelError } from "../../base/errors.ts";
@@ -13,7 +13,7 @@ import { PartitionKeys } from "./partition_keys.ts";
 
 const ENTRY_BYTES = 8;
 
-export interface StoredTime {
+export interface TimeIndexEntry {
   readonly timestamp: TimestampMs;
   readonly lastOffset: Offset;
 }
@@ -29,19 +29,21 @@ export class LsmTimeIndex {
     this.#name = name;
   }
 
-  /** Below which offset of a segment no batch reaches `timestamp`, as far as the index knows; null: it knows nothing. */
+  /**
+   * Returns an offset below which all batches of the segment are older than `timestamp`, or null if no entry applies.
+   */
   async offsetBefore(segmentBaseOffset: Offset, timestamp: TimestampMs): Promise<Offset | null> {
     const entry = await this.#lastOf(segmentBaseOffset, timestamp, () => true);
     return entry === null ? null : entry.lastOffset + 1;
   }
 
-  /** The last entry of a segment that speaks of offsets below `offset` only. */
-  lastBelow(segmentBaseOffset: Offset, offset: Offset): Promise<StoredTime | null> {
+  /** Returns the segment's last entry that covers only offsets below `offset`. */
+  lastBelow(segmentBaseOffset: Offset, offset: Offset): Promise<TimeIndexEntry | null> {
     return this.#lastOf(segmentBaseOffset, Number.MAX_SAFE_INTEGER, ({ lastOffset }) => lastOffset < offset);
   }
 
-  /** Removes what is said of offsets at or above `offset`, in a segment and in all behind it. Returns the entry before. */
-  async truncateFrom(segmentBaseOffset: Offset, offset: Offset): Promise<StoredTime | null> {
+  /** Deletes the entries at or above `offset`, in this segment and all later ones. Returns the last remaining entry. */
+  async truncateFrom(segmentBaseOffset: Offset, offset: Offset): Promise<TimeIndexEntry | null> {
     const last = await this.lastBelow(segmentBaseOffset, offset);
     const { to } = this.#keys.times(segmentBaseOffset);
     const from = this.#keys.time(segmentBaseOffset, last === null ? 0 : last.timestamp + 1);
@@ -49,34 +51,34 @@ export class LsmTimeIndex {
     return last;
   }
 
-  /** The last entry of a segment with a time before `timestamp` that is wanted. */
+  /** Returns the segment's last matching entry that is older than `timestamp`. */
   async #lastOf(
     segmentBaseOffset: Offset,
     timestamp: TimestampMs,
-    isWanted: (entry: StoredTime) => boolean,
-  ): Promise<StoredTime | null> {
+    matches: (entry: TimeIndexEntry) => boolean,
+  ): Promise<TimeIndexEntry | null> {
     if (!(timestamp > 0)) return null;
     const before = Math.min(Number.MAX_SAFE_INTEGER, Math.ceil(timestamp));
     const { from } = this.#keys.times(segmentBaseOffset);
     const scan = this.#store.scan({ from: from!, to: this.#keys.time(segmentBaseOffset, before), reverse: true });
     try {
       while (true) {
-        const answer = scan.next();
-        const pair = answer instanceof Promise ? await answer : answer;
+        const result = scan.next();
+        const pair = result instanceof Promise ? await result : result;
         if (pair === null) return null;
         const entry = this.#decode(pair.key, pair.value);
-        if (isWanted(entry)) return entry;
+        if (matches(entry)) return entry;
       }
     } finally {
       scan.close();
     }
   }
 
-  #decode(key: Uint8Array, value: Uint8Array): StoredTime {
+  #decode(key: Uint8Array, value: Uint8Array): TimeIndexEntry {
     const [, timestamp] = PartitionKeys.numbersOf(key);
     const lastOffset = decodeTimeEntry(value);
     if (timestamp === undefined || lastOffset === null) {
-      throw new SentinelError("storage_error", `The index by time of ${this.#name} in the store is damaged`);
+      throw new SentinelError("storage_error", `The time index of ${this.#name} in the LSM store is corrupt`);
     }
     return { timestamp, lastOffset };
   }
@@ -88,7 +90,7 @@ export function encodeTimeEntry(lastOffset: Offset): Uint8Array {
   return bytes;
 }
 
-/** Null: these bytes are no entry. */
+/** Returns null if the bytes are not a valid entry. */
 export function decodeTimeEntry(bytes: Uint8Array): Offset | null {
   if (bytes.length !== ENTRY_BYTES) return null;
   const lastOffset = int64At(bytes, 0);

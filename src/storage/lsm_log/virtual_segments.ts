@@ -1,4 +1,4 @@
-/** The segments of one open log in a store, and how they grow with what is appended. */
+/** Tracks the virtual segments of an open log in a store, and rolls them as batches are appended. */
 import { assert } from "../../base/assert.ts";
 import type { Offset, TimestampMs } from "../../base/ids.ts";
 import { int64At, putInt64 } from "../../bytes/big_endian.ts";
@@ -9,23 +9,23 @@ import type { WriteBatch } from "../write_batch.ts";
 import type { PartitionKeys } from "./partition_keys.ts";
 import { encodeTimeEntry } from "./time_index.ts";
 
-/** How far the active segment's index by time is. */
-export interface TimedPoint {
-  /** The last entry's, −1: there is none. */
+/** The progress of the active segment's time index. */
+export interface TimeIndexProgress {
+  /** The timestamp of the last entry, or −1 if there is none. */
   readonly timestamp: TimestampMs;
-  /** Bytes that were appended since then. */
-  readonly bytesAbove: number;
+  /** The bytes appended since the last entry. */
+  readonly bytesSinceEntry: number;
 }
 
 /**
- * Invariant: each one's base offset is the end offset of the one before it, and the active one ends at `writtenOffset`.
- * Lists are replaced, never changed: a reader sees a consistent state.
+ * Invariant: each segment starts at the end offset of the previous one, and the active segment ends at `writtenOffset`.
+ * The arrays are replaced rather than mutated, so readers see a consistent state.
  */
 export class VirtualSegments {
   sealed: readonly VirtualSegment[];
-  /** Takes what is appended; compaction and retention never touch it. */
+  /** The segment that receives appends. Compaction and retention never modify it. */
   active: VirtualSegment;
-  timed: TimedPoint = { timestamp: -1, bytesAbove: 0 };
+  timeIndexProgress: TimeIndexProgress = { timestamp: -1, bytesSinceEntry: 0 };
 
   constructor(sealed: readonly VirtualSegment[], active: VirtualSegment) {
     this.sealed = sealed;
@@ -40,7 +40,7 @@ export class VirtualSegments {
     return this.sealed.reduce((sum, { sizeBytes }) => sum + sizeBytes, this.active.sizeBytes);
   }
 
-  /** The segment that holds `offset`, or would. */
+  /** Returns the segment that contains `offset`, or would contain it. */
   of(offset: Offset): VirtualSegment {
     if (offset >= this.active.baseOffset || this.sealed.length === 0) return this.active;
     let low = 0;
@@ -53,84 +53,87 @@ export class VirtualSegments {
     return this.sealed[low]!;
   }
 
-  /** Takes over what has been written. */
-  adopt({ sealed, active, timed }: SegmentGrowth): void {
+  /** Applies the segment changes of a successful write. */
+  adopt({ sealed, active, timeIndexProgress }: SegmentGrowth): void {
     if (sealed.length > 0) this.sealed = [...this.sealed, ...sealed];
     this.active = active;
-    this.timed = timed;
+    this.timeIndexProgress = timeIndexProgress;
   }
 
-  /** Puts others in the place of sealed neighbours. */
-  replace(sources: readonly VirtualSegment[], others: readonly VirtualSegment[]): void {
+  /** Replaces a run of adjacent sealed segments. */
+  replace(sources: readonly VirtualSegment[], replacements: readonly VirtualSegment[]): void {
     const at = this.sealed.indexOf(sources[0]!);
-    assert(at >= 0 && this.sealed[at + sources.length - 1] === sources.at(-1), "What is replaced is not in the log");
-    this.sealed = [...this.sealed.slice(0, at), ...others, ...this.sealed.slice(at + sources.length)];
+    assert(
+      at >= 0 && this.sealed[at + sources.length - 1] === sources.at(-1),
+      "The segments to replace are not in the log",
+    );
+    this.sealed = [...this.sealed.slice(0, at), ...replacements, ...this.sealed.slice(at + sources.length)];
   }
 
-  /** Ends with `active`, which is what a truncation leaves of one of them. */
+  /** Makes the truncated segment `active` the last one. */
   truncateTo(active: VirtualSegment, timestamp: TimestampMs): void {
     this.sealed = this.sealed.filter(({ baseOffset }) => baseOffset < active.baseOffset);
     this.active = active;
-    this.timed = { timestamp, bytesAbove: 0 };
+    this.timeIndexProgress = { timestamp, bytesSinceEntry: 0 };
   }
 
-  /** Of a log that begins anew. */
+  /** Discards all segments after a log reset. */
   restart(active: VirtualSegment): void {
     this.sealed = [];
     this.active = active;
-    this.timed = { timestamp: -1, bytesAbove: 0 };
+    this.timeIndexProgress = { timestamp: -1, bytesSinceEntry: 0 };
   }
 
-  /** Begins with `first`, which is what a trim leaves of one of them. */
+  /** Makes the trimmed segment `first` the first one. */
   trimTo(first: VirtualSegment): void {
-    const behind = this.sealed.filter(({ baseOffset }) => baseOffset > first.baseOffset);
+    const later = this.sealed.filter(({ baseOffset }) => baseOffset > first.baseOffset);
     if (first.baseOffset === this.active.baseOffset) this.active = first;
-    else behind.unshift(first);
-    this.sealed = behind;
+    else later.unshift(first);
+    this.sealed = later;
   }
 }
 
-/** What batches that come next make of a log's segments; nothing of it counts before it is written. */
+/** The pending segment changes of an append. They take effect only after the write succeeds. */
 export class SegmentGrowth {
-  /** Those that are full now. */
+  /** The segments that this append has sealed. */
   readonly sealed: VirtualSegment[] = [];
   active: VirtualSegment;
-  timed: TimedPoint;
+  timeIndexProgress: TimeIndexProgress;
   readonly #settings: LogSettings;
   readonly #keys: PartitionKeys;
 
-  constructor({ active, timed }: VirtualSegments, settings: LogSettings, keys: PartitionKeys) {
+  constructor({ active, timeIndexProgress }: VirtualSegments, settings: LogSettings, keys: PartitionKeys) {
     this.active = active;
-    this.timed = timed;
+    this.timeIndexProgress = timeIndexProgress;
     this.#settings = settings;
     this.#keys = keys;
   }
 
-  /** Takes the next batch, and puts into `write` what it makes new: a sealed segment's record, an entry by time. */
+  /** Accounts for the next batch. Adds the metadata of a newly sealed segment and any time index entry to `write`. */
   add(batch: RecordBatch, write: WriteBatch): void {
     if (shouldRoll(batch, this.active, this.#settings)) {
       this.sealed.push(this.active);
-      write.put(this.#keys.segment(this.active.baseOffset), encodeTreeSegment(this.active));
+      write.put(this.#keys.segment(this.active.baseOffset), encodeVirtualSegment(this.active));
       this.active = emptySegment(batch.baseOffset);
-      this.timed = { timestamp: -1, bytesAbove: 0 };
+      this.timeIndexProgress = { timestamp: -1, bytesSinceEntry: 0 };
     }
-    this.active = grown(this.active, batch);
+    this.active = withBatch(this.active, batch);
     const { baseOffset, maxTimestamp } = this.active;
-    const { timestamp, bytesAbove } = this.timed;
-    // Kafka's rule: bytes before the batch count, so that a segment's first batch has no entry.
-    if (bytesAbove > this.#settings.indexIntervalBytes && maxTimestamp > timestamp) {
+    const { timestamp, bytesSinceEntry } = this.timeIndexProgress;
+    // As in Kafka, only the bytes before the batch count, so a segment's first batch gets no entry.
+    if (bytesSinceEntry > this.#settings.indexIntervalBytes && maxTimestamp > timestamp) {
       write.put(this.#keys.time(baseOffset, maxTimestamp), encodeTimeEntry(batch.lastOffset));
-      this.timed = { timestamp: maxTimestamp, bytesAbove: batch.sizeBytes };
-    } else this.timed = { timestamp, bytesAbove: bytesAbove + batch.sizeBytes };
+      this.timeIndexProgress = { timestamp: maxTimestamp, bytesSinceEntry: batch.sizeBytes };
+    } else this.timeIndexProgress = { timestamp, bytesSinceEntry: bytesSinceEntry + batch.sizeBytes };
   }
 }
 
 /**
- * A stretch of a log in a store that is as long as a segment's file would be. It has no file and is only a record: by
- * segments it is decided what retention removes and what compaction takes, in both engines alike, and their times are
- * known without reading a batch. The active segment's record is part of the partition's state.
+ * A virtual segment is the range of a log that would be one segment file in the file-based engine. It exists only as a
+ * metadata record. Both engines thus apply retention and compaction to the same units, and know their timestamps
+ * without reading batches. The active segment's metadata is part of the partition state.
  *
- * Layout (big-endian) under the segment's base offset: endOffset i64, sizeBytes i64, firstTimestamp i64, maxTimestamp i64.
+ * Layout (big-endian), keyed by base offset: endOffset i64, sizeBytes i64, firstTimestamp i64, maxTimestamp i64.
  */
 
 export const SEGMENT_RECORD_BYTES = 32;
@@ -139,11 +142,11 @@ export interface VirtualSegment {
   readonly baseOffset: Offset;
   /** The next segment's base offset. */
   readonly endOffset: Offset;
-  /** Of its batches that are not trimmed. */
+  /** The total size of the batches that have not been trimmed. */
   readonly sizeBytes: number;
-  /** The largest timestamp of the first batch, −1: none. */
+  /** The maximum timestamp of the first batch, or −1 if there is none. */
   readonly firstTimestamp: TimestampMs;
-  /** The largest of the batches that have records, −1: none. */
+  /** The maximum timestamp of all batches that have records, or −1 if there is none. */
   readonly maxTimestamp: TimestampMs;
 }
 
@@ -151,27 +154,29 @@ export function emptySegment(baseOffset: Offset): VirtualSegment {
   return { baseOffset, endOffset: baseOffset, sizeBytes: 0, firstTimestamp: -1, maxTimestamp: -1 };
 }
 
-/** The segment with one more batch at its end. */
-export function grown(segment: VirtualSegment, batch: RecordBatch): VirtualSegment {
+/** Returns the segment's metadata after appending `batch`. */
+export function withBatch(segment: VirtualSegment, batch: RecordBatch): VirtualSegment {
   return {
     baseOffset: segment.baseOffset,
     endOffset: batch.endOffset,
     sizeBytes: segment.sizeBytes + batch.sizeBytes,
-    firstTimestamp: segment.sizeBytes === 0 ? timeOf(batch.maxTimestamp) : segment.firstTimestamp,
+    firstTimestamp: segment.sizeBytes === 0 ? clampTimestamp(batch.maxTimestamp) : segment.firstTimestamp,
     maxTimestamp: batch.hasVisibleRecords ? newer(segment.maxTimestamp, batch.maxTimestamp) : segment.maxTimestamp,
   };
 }
 
-/** Times come from clients: an inexact number counts as the largest exact one. */
-function timeOf(timestamp: TimestampMs): TimestampMs {
+/** Clamps a client-supplied timestamp to the range from −1 to the largest safe integer. */
+function clampTimestamp(timestamp: TimestampMs): TimestampMs {
   return Math.max(-1, Math.min(Number.MAX_SAFE_INTEGER, timestamp));
 }
 
 function newer(one: TimestampMs, other: TimestampMs): TimestampMs {
-  return Math.max(one, timeOf(other));
+  return Math.max(one, clampTimestamp(other));
 }
 
-export function encodeTreeSegment({ endOffset, sizeBytes, firstTimestamp, maxTimestamp }: VirtualSegment): Uint8Array {
+export function encodeVirtualSegment(
+  { endOffset, sizeBytes, firstTimestamp, maxTimestamp }: VirtualSegment,
+): Uint8Array {
   const bytes = new Uint8Array(SEGMENT_RECORD_BYTES);
   for (const [at, number] of [endOffset, sizeBytes, firstTimestamp, maxTimestamp].entries()) {
     putInt64(bytes, 8 * at, number);
@@ -179,8 +184,8 @@ export function encodeTreeSegment({ endOffset, sizeBytes, firstTimestamp, maxTim
   return bytes;
 }
 
-/** Null: these bytes are no such record. */
-export function decodeTreeSegment(baseOffset: Offset, bytes: Uint8Array): VirtualSegment | null {
+/** Returns null if the bytes are not valid segment metadata. */
+export function decodeVirtualSegment(baseOffset: Offset, bytes: Uint8Array): VirtualSegment | null {
   if (bytes.length !== SEGMENT_RECORD_BYTES) return null;
   const [endOffset, sizeBytes, firstTimestamp, maxTimestamp] = [0, 8, 16, 24].map((at) => int64At(bytes, at)) as [
     number,
