@@ -1,6 +1,6 @@
 /**
- * Builds everything that a version consists of into `dist/release`: the program for each platform, the npm package, their
- * checksums, and notes that say what was run here and what was not.
+ * Builds all release artifacts into `dist/release`: the binary for each platform, the npm package, checksums, and
+ * release notes that state which binaries were not tested.
  */
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -13,7 +13,7 @@ import { BUN, BUN_PACKAGE, ROOT } from "./paths.mjs";
 const FOLDER = join(ROOT, "dist/release");
 const BUN_CACHE = join(ROOT, "node_modules/.cache/bun-for-release");
 
-/** Our names, which are Node's and those of `bun build --target`, with the npm package that has Bun for the platform. */
+/** Maps each platform name (as in Node.js and `bun build --target`) to the npm package that contains Bun for it. */
 const PLATFORMS = {
   "linux-x64": "bun-linux-x64",
   "linux-arm64": "bun-linux-aarch64",
@@ -32,16 +32,16 @@ export function release() {
   for (const platform of Object.keys(PLATFORMS)) {
     const file = `sentinel-${version}-${platform}.tar.gz`;
     const isTested = buildProgram(platform, file);
-    console.log(`${file}: ${isTested ? "tested" : "untested: it cannot run here"}`);
+    console.log(`${file}: ${isTested ? "tested" : "untested (cross-compiled)"}`);
     files.push({ file, isTested });
   }
   const tarball = buildPackage();
   renameSync(tarball, join(FOLDER, basename(tarball)));
-  console.log(`${basename(tarball)}: npm run test:interop -- package tests it`);
+  console.log(`${basename(tarball)}: test it with npm run test:interop -- package`);
   const changelog = readFileSync(join(ROOT, "CHANGELOG.md"), "utf8");
   writeFileSync(join(FOLDER, "NOTES.md"), releaseNotes(changelog, version, files));
   writeFileSync(join(FOLDER, "SHA256SUMS"), checksums());
-  console.log("dist/release: also NOTES.md and SHA256SUMS");
+  console.log("Wrote NOTES.md and SHA256SUMS to dist/release");
   return 0;
 }
 
@@ -50,12 +50,12 @@ function run(command, args, options = {}) {
   if (status !== 0) throw new Error(`${command} ${args[0]} failed: ${error?.message ?? `${stdout}${stderr}`}`);
 }
 
-/** Packs the program for a platform; returns whether it could be tested, which it then has passed. */
+/** Builds and archives the binary for a platform. Returns whether it was tested, and throws if the tests fail. */
 function buildProgram(platform, file) {
   const staging = join(FOLDER, platform);
   const program = join(staging, "sentinel");
   const isOwn = platform === `${process.platform}-${process.arch}`;
-  // Bytecode is the engine's own format: only what was run with it is shipped with it.
+  // Bytecode is specific to the engine, so enable it only for the binary that is tested on this host.
   const flags = isOwn ? [BYTECODE] : [`--target=bun-${platform}`, `--compile-executable-path=${bunFor(platform)}`];
   const failure = compileInto(program, ...flags);
   if (failure !== null) throw new Error(`${platform}: ${failure}`);
@@ -69,7 +69,9 @@ function buildProgram(platform, file) {
   return isOwn;
 }
 
-/** Bun for another platform, from npm, in the version that compiles: `bun build` would fetch it from elsewhere. */
+/**
+ * Downloads the same Bun version for another platform from npm. `bun build` would otherwise download it from elsewhere.
+ */
 function bunFor(platform) {
   const { version } = JSON.parse(readFileSync(join(BUN_PACKAGE, "package.json"), "utf8"));
   const name = PLATFORMS[platform];
@@ -84,23 +86,26 @@ function bunFor(platform) {
   return program;
 }
 
-/** What the changelog says about this version, and what each file is. */
+/** Returns this version's changelog entry followed by a list of the release files. */
 export function releaseNotes(changelog, version, files) {
-  const entry = changelog.split(/^## /m).find((part) => part.startsWith(`${version}\n`));
+  const entry = changelog.split(/^## /m).find((part) => part.split(/\s/)[0] === version);
   if (entry === undefined) throw new Error(`CHANGELOG.md has no entry "## ${version}"`);
   const rows = files.map(({ file, isTested }) => {
-    const remarks = isTested ? [] : ["untested, it was built on another platform"];
+    const remarks = isTested ? [] : ["untested (cross-compiled)"];
     if (file.includes("musl")) remarks.push("needs libstdc++ (`apk add libstdc++`)");
-    // Bun leaves its own signature in the program for Intel, which no longer fits. The one for Apple's processors fits.
+    // On Intel Macs, the binary keeps Bun's original signature, which is no longer valid. The Apple silicon signature
+    // is valid.
     if (file.includes("darwin-x64")) {
-      remarks.push("sign it before the first start (`codesign --force --sign - sentinel`)");
+      remarks.push("sign it before the first run (`codesign --force --sign - sentinel`)");
     }
     return `- \`${file}\`${remarks.length === 0 ? "" : `: ${remarks.join("; ")}`}`;
   });
-  return `# Sentinel ${entry.trim()}\n\n### Files\n\n${rows.join("\n")}\n\n\`sha256sum -c SHA256SUMS\` checks them.\n`;
+  return `# Sentinel ${entry.trim()}\n\n### Files\n\n${
+    rows.join("\n")
+  }\n\nVerify them with \`sha256sum -c SHA256SUMS\`.\n`;
 }
 
-/** In the format of `sha256sum`. */
+/** Returns the checksums of the release files in the format of `sha256sum`. */
 function checksums() {
   return readdirSync(FOLDER).sort().map((file) => {
     const digest = createHash("sha256").update(readFileSync(join(FOLDER, file))).digest("hex");

@@ -2,65 +2,65 @@ import { deepEqual, equal } from "node:assert/strict";
 import { test } from "node:test";
 import { readSourceFiles } from "./source_files.ts";
 import {
+  checkSizes,
   FILE_LINES_MAX,
   findOneWayCodecs,
+  findStyleViolations,
   findUnrunTests,
-  findUntidy,
   FUNCTION_LINES_MAX,
   functionsOf,
-  holdAgainst,
   lineCount,
 } from "./conventions.ts";
 
-/** Files that are one concept, and longer. */
+/** Files that may exceed the limit because they hold a single concept. */
 const LONG_FILES: Readonly<Record<string, number>> = {};
-/** Functions (`path:name of the first line`) above the limit. This list may only shrink. */
+/** Functions that may exceed the limit, as `path: first line`. This list may only shrink. */
 const LONG_FUNCTIONS: Readonly<Record<string, number>> = {};
 
 const program = async () => [...await readSourceFiles("src"), ...await readSourceFiles("adapters")];
 
-test("no file of src/ and adapters/ is longer than it may be", async () => {
+test("files in src/ and adapters/ stay within the line limit", async () => {
   const sizes = new Map((await program()).map(({ path, text }) => [path, lineCount(text)]));
-  equal(holdAgainst(sizes, FILE_LINES_MAX, LONG_FILES).join("\n"), "");
+  equal(checkSizes(sizes, FILE_LINES_MAX, LONG_FILES).join("\n"), "");
 });
 
-test("no function of src/ and adapters/ is longer than a screen", async () => {
+test("functions in src/ and adapters/ stay within the line limit", async () => {
   const sizes = new Map<string, number>();
   for (const { path, text } of await program()) {
     const lines = text.split("\n");
     for (const { line, lines: size } of functionsOf(text)) sizes.set(`${path}: ${lines[line - 1]!.trim()}`, size);
   }
-  equal(holdAgainst(sizes, FUNCTION_LINES_MAX, LONG_FUNCTIONS).join("\n"), "");
+  equal(checkSizes(sizes, FUNCTION_LINES_MAX, LONG_FUNCTIONS).join("\n"), "");
 });
 
-test("names, columns and characters are in order everywhere", async () => {
+test("source files follow the naming and formatting conventions", async () => {
   const folders = ["src", "adapters", "test", "bench", "tools", "dashboard"];
   const files = (await Promise.all(folders.map((folder) => readSourceFiles(folder, [".ts", ".tsx", ".mjs"])))).flat();
-  equal(files.flatMap(findUntidy).join("\n"), "");
+  equal(files.flatMap(findStyleViolations).join("\n"), "");
 });
 
-test("no two classes of src/ and adapters/ have one name", async () => {
+test("class names are unique in src/ and adapters/", async () => {
   const names = (await program()).flatMap(({ text }) =>
     text.match(/(?<=^(?:export )?(?:abstract )?class )\w+/gm) ?? []
   );
   deepEqual(names.filter((name, at) => names.indexOf(name) !== at), []);
 });
 
-test("every format that storage can write, it can read", async () => {
+test("every storage encoder has a decoder in the same file", async () => {
   equal((await readSourceFiles("src/storage")).flatMap(findOneWayCodecs).join("\n"), "");
 });
 
-test("no test is skipped or runs alone, and only known faults are marked todo", async () => {
+test("no test is marked skip or only, and only known bugs are marked todo", async () => {
   const files = (await readSourceFiles("test")).filter(({ path }) => !path.startsWith("test/architecture/"));
   equal(files.flatMap(findUnrunTests).join("\n"), "");
 });
 
-test("no test has a time limit of its own, which a busy machine would reach: HANG_MS_MAX is for all", async () => {
+test("tests use HANG_MS_MAX instead of their own timeouts, which a busy machine could exceed", async () => {
   const files = (await readSourceFiles("test")).filter(({ path }) => !path.startsWith("test/architecture/"));
   deepEqual(files.filter(({ text }) => /\btimeout: \d/.test(text)).map(({ path }) => path), []);
 });
 
-test("findUnrunTests() lets todo marks stand in the folder of known faults, and nothing else", () => {
+test("findUnrunTests() allows todo only in test/known_bugs/", () => {
   const text = 'test("a", { todo: true }, run);\ntest.todo("b", run);\ntest("c", { skip: true }, run);\n';
   deepEqual(findUnrunTests({ path: "test/broker/a.test.ts", text }), [
     'test/broker/a.test.ts:1 has a test marked "todo"',
@@ -72,7 +72,7 @@ test("findUnrunTests() lets todo marks stand in the folder of known faults, and 
   ]);
 });
 
-test("functionsOf() measures each form of function", () => {
+test("functionsOf() measures every kind of function", () => {
   const text = [
     "export async function one(a: number): Promise<void> {", // 1
     "  if (a > 1) {",
@@ -106,26 +106,28 @@ test("functionsOf() measures each form of function", () => {
   deepEqual(found, [[1, 5], [6, 3], [11, 6], [17, 5]]);
 });
 
-test("holdAgainst() lets exceptions shrink only", () => {
+test("checkSizes() reports oversized entries and outdated exceptions", () => {
   const sizes = new Map([["small", 3], ["listed", 12], ["shrunk", 11], ["new", 13]]);
-  deepEqual(holdAgainst(sizes, 10, { listed: 12, shrunk: 15, small: 20, gone: 11 }), [
-    "new has 13 lines; 10 are allowed",
+  deepEqual(checkSizes(sizes, 10, { listed: 12, shrunk: 15, small: 20, gone: 11 }), [
+    "new has 13 lines; the limit is 10",
     "shrunk has 11 lines; lower its exception of 15",
-    "small needs no exception any more",
-    "gone needs no exception any more",
+    "small no longer needs an exception",
+    "gone no longer needs an exception",
   ]);
 });
 
-test("findUntidy() and findOneWayCodecs() find planted faults", () => {
+test("findStyleViolations() and findOneWayCodecs() report injected violations", () => {
   const text = `\tconst a = 1;\n${"x".repeat(141)}\n// ${"TO" + "DO"}: later\n`;
-  deepEqual(findUntidy({ path: "src/a/byte_utils.ts", text }), [
-    "src/a/byte_utils.ts is named after no concept",
+  deepEqual(findStyleViolations({ path: "src/a/byte_utils.ts", text }), [
+    "src/a/byte_utils.ts has a generic name",
     "src/a/byte_utils.ts:1 has a tab",
     "src/a/byte_utils.ts:2 has 141 columns",
-    "src/a/byte_utils.ts:3 is unfinished",
+    "src/a/byte_utils.ts:3 marks unfinished work",
   ]);
-  deepEqual(findUntidy({ path: "src/a/ByteReader.ts", text: "" }), ["src/a/ByteReader.ts is not in snake_case"]);
-  deepEqual(findUntidy({ path: "src/a/commonplace.ts", text: "" }), []);
+  deepEqual(findStyleViolations({ path: "src/a/ByteReader.ts", text: "" }), [
+    "src/a/ByteReader.ts is not in snake_case",
+  ]);
+  deepEqual(findStyleViolations({ path: "src/a/commonplace.ts", text: "" }), []);
   const codec = "export function encodeIndex() {}\nexport function encodeSlot() {}\nexport function decodeSlot() {}\n";
   deepEqual(findOneWayCodecs({ path: "x.ts", text: codec }), ["x.ts: encodeIndex has no decodeIndex"]);
 });

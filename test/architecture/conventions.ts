@@ -1,14 +1,14 @@
 import type { SourceFile } from "./source_files.ts";
 
-/** Above it a file must answer a question: is it one concept? A whole algorithm that is read from top to bottom is. */
+/** A longer file needs an exception, which is justified only if it holds a single concept such as one algorithm. */
 export const FILE_LINES_MAX = 1_000;
 export const FUNCTION_LINES_MAX = 70;
 export const LINE_COLUMNS_MAX = 140;
 
 const BANNED_NAME = /(?:^|_)(?:utils?|helpers?|common|misc)(?:_|\.|$)/;
-/** Put together here, so that this file does not hold what it looks for. */
+/** Built from parts so that this file does not match its own pattern. */
 const UNFINISHED = new RegExp(`\\b(?:${["TO" + "DO", "FIX" + "ME", "XX" + "X"].join("|")})\\b|@ts-${"ignore"}`);
-/** Documents that are not in the repository: a comment must say the rule itself, or link a KIP, an RFC or a paper. */
+/** References to documents outside the repository. State the rule instead, or cite a KIP, an RFC or a paper. */
 const CITED = /\bfacts [A-Z]?\d|\bseed-[A-Z]\d|\bprotocol notes\b|\breliability §|\bdesign (?:D\d|§)/i;
 const CONTROL = /^(?:if|for|while|switch|catch|do|else|try|return|throw|await|new|super|with)\b/;
 const MODIFIERS = String.raw`(?:(?:export|default|public|private|protected|static|override|async|get|set)\s+)*`;
@@ -18,25 +18,25 @@ export function lineCount(text: string): number {
   return text.split("\n").length - (text.endsWith("\n") ? 1 : 0);
 }
 
-/** Faults in names and characters, as `path:line what`. */
-export function findUntidy({ path, text }: SourceFile): string[] {
+/** Checks a file's name and lines. Returns violations as `path:line problem`. */
+export function findStyleViolations({ path, text }: SourceFile): string[] {
   const found: string[] = [];
   const name = path.slice(path.lastIndexOf("/") + 1);
-  if (BANNED_NAME.test(name)) found.push(`${path} is named after no concept`);
+  if (BANNED_NAME.test(name)) found.push(`${path} has a generic name`);
   if (!/^[a-z0-9_]+(?:\.[a-z0-9_]+)*$/.test(name)) found.push(`${path} is not in snake_case`);
   text.split("\n").forEach((line, index) => {
     if (line.includes("\t")) found.push(`${path}:${index + 1} has a tab`);
     if (line.length > LINE_COLUMNS_MAX) found.push(`${path}:${index + 1} has ${line.length} columns`);
-    if (CITED.test(line)) found.push(`${path}:${index + 1} cites a document that is not here`);
-    if (UNFINISHED.test(line)) found.push(`${path}:${index + 1} is unfinished`);
+    if (CITED.test(line)) found.push(`${path}:${index + 1} cites a document outside the repository`);
+    if (UNFINISHED.test(line)) found.push(`${path}:${index + 1} marks unfinished work`);
   });
   return found;
 }
 
-/** Tests of faults that are known and not mended yet: the only ones that may be marked `todo`. */
+/** Only tests of unfixed bugs may be marked `todo`. */
 const KNOWN_BUGS = "test/known_bugs/";
 
-/** Tests that are skipped, that run alone, or that are marked `todo` outside of the folder for it. */
+/** Finds tests marked `skip` or `only`, and tests marked `todo` outside `test/known_bugs/`. */
 export function findUnrunTests({ path, text }: SourceFile): string[] {
   const marks = path.startsWith(KNOWN_BUGS) ? "skip|only|skipIf|failing" : "skip|only|skipIf|failing|todo";
   const mark = new RegExp(String.raw`\b(?:test|it|describe|suite)\.(${marks})\b|\{ (${marks}): `);
@@ -52,8 +52,8 @@ export interface FunctionSize {
 }
 
 /**
- * The functions of a file with their lines, from the first of the head to the closing brace. It goes by the formatter's
- * layout: a function ends at the first line that has its own indent and starts with a brace.
+ * Returns the position and length of each function in a file. Relies on the formatter's layout: a function ends at the
+ * first closing brace that has the same indentation as its signature.
  */
 export function functionsOf(text: string): FunctionSize[] {
   const lines = text.split("\n");
@@ -62,13 +62,13 @@ export function functionsOf(text: string): FunctionSize[] {
     const code = line.trimStart();
     const indent = line.slice(0, line.length - code.length);
     if (!opensFunction(code)) return;
-    // A head over several lines: `): Type {` closes it at the same indent; an interface's method ends without a body.
+    // A multi-line signature ends with `): Type {` at the same indentation. Interface methods have no body.
     let at = index;
     if (!code.endsWith("{")) {
-      at = lines.findIndex((later, place) => place > index && later.startsWith(`${indent})`));
+      at = lines.findIndex((later, position) => position > index && later.startsWith(`${indent})`));
       if (at < 0 || !lines[at]!.endsWith("{")) return;
     }
-    const end = lines.findIndex((later, place) => place > at && later.startsWith(`${indent}}`));
+    const end = lines.findIndex((later, position) => position > at && later.startsWith(`${indent}}`));
     if (end >= 0) found.push({ line: index + 1, lines: end - index + 1 });
   });
   return found;
@@ -82,7 +82,7 @@ function opensFunction(code: string): boolean {
   return code.endsWith("(") || /\)(?::\s*[^=]+)?\s*\{$/.test(code);
 }
 
-/** Exported `encodeX` in a storage file without an exported `decodeX` beside it. */
+/** Finds each exported `encodeX` that has no exported `decodeX` in the same file. */
 export function findOneWayCodecs({ path, text }: SourceFile): string[] {
   const exported = new Set(
     [...text.matchAll(/^export (?:async )?(?:function|const) (\w+)/gm)].map((match) => match[1]!),
@@ -92,23 +92,23 @@ export function findOneWayCodecs({ path, text }: SourceFile): string[] {
 }
 
 /**
- * Holds measured sizes against a limit and a list of exceptions that may only shrink: an entry that is larger than what
- * is measured must be lowered, one that is not needed must go.
+ * Compares sizes with a limit and its exceptions. Also reports exceptions that are larger than necessary or no longer
+ * needed, so that the list can only shrink.
  */
-export function holdAgainst(
+export function checkSizes(
   sizes: ReadonlyMap<string, number>,
   limit: number,
   exceptions: Readonly<Record<string, number>>,
 ): string[] {
-  const wrong: string[] = [];
+  const violations: string[] = [];
   for (const [name, size] of sizes) {
     const allowed = exceptions[name] ?? limit;
-    if (size > allowed) wrong.push(`${name} has ${size} lines; ${allowed} are allowed`);
+    if (size > allowed) violations.push(`${name} has ${size} lines; the limit is ${allowed}`);
   }
   for (const [name, allowed] of Object.entries(exceptions)) {
     const size = sizes.get(name) ?? 0;
-    if (size <= limit) wrong.push(`${name} needs no exception any more`);
-    else if (size < allowed) wrong.push(`${name} has ${size} lines; lower its exception of ${allowed}`);
+    if (size <= limit) violations.push(`${name} no longer needs an exception`);
+    else if (size < allowed) violations.push(`${name} has ${size} lines; lower its exception of ${allowed}`);
   }
-  return wrong;
+  return violations;
 }

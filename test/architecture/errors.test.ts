@@ -3,10 +3,10 @@ import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 import { ERRORS } from "../../src/base/errors.ts";
 
-/** Code to [HTTP status, Kafka error, retryable], as the first version that had the code answered it. */
+/** Maps each code to its HTTP status, Kafka error and retryability at the time it was introduced. */
 type Snapshot = Record<string, [httpStatus: number, kafkaError: number | null, retryable: boolean]>;
 
-test("ERRORS is append-only: clients switch on its codes and numbers", async () => {
+test("ERRORS is append-only, because clients depend on its codes and numbers", async () => {
   const text = await readFile(new URL("./errors_snapshot.json", import.meta.url), "utf8");
   const snapshot = JSON.parse(text) as Snapshot;
   const current: Snapshot = Object.fromEntries(

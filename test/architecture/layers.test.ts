@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { findCycle, findImportCycles, findWrongImports, importsOf, MAY_IMPORT, MAY_IMPORT_PACKAGES } from "./layers.ts";
 import { readSourceFiles } from "./source_files.ts";
 
-test("every import in src/ is one that the layer table allows", async () => {
+test("imports in src/ follow the layer table", async () => {
   const files = await readSourceFiles("src");
   ok(files.length > 0);
   equal(findWrongImports(files).join("\n"), "");
@@ -25,7 +25,7 @@ test("findImportCycles() reports value imports and ignores type imports", () => 
   deepEqual(withBackEdge(`import type { A } from "./a.ts";`), []);
 });
 
-test("findCycle() names the layers of a planted cycle", () => {
+test("findCycle() returns the layers in a cycle", () => {
   deepEqual(findCycle({ a: [], b: ["a", "c"], c: ["d"], d: ["b"] }), ["b", "c", "d"]);
 });
 
@@ -52,7 +52,7 @@ test("importsOf() finds every form of import", () => {
   deepEqual(importsOf(text).sort(), names.map((name) => `./${name}.ts`));
 });
 
-test("findWrongImports() finds planted faults", () => {
+test("findWrongImports() reports forbidden imports and accepts allowed ones", () => {
   const wrong = (path: string, target: string) => findWrongImports([{ path, text: `import { a } from "${target}";` }]);
   for (
     const [path, target] of [

@@ -1,8 +1,8 @@
 import type { SourceFile } from "./source_files.ts";
 
 /**
- * What each folder of src/ may import besides itself and base/: the architecture, in one table. Folders inside another
- * come before it, so that they match first.
+ * The folders that each folder of src/ may import, in addition to itself and base/. A nested folder is listed before
+ * its parent so that it matches first.
  *
  * Imports only point down:
  *
@@ -159,7 +159,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** Packages, by their first name: "hono" lets "hono/streaming" in too. What is not here is for adapters. */
+/** The packages that each folder may import, including subpaths. Only adapters may import other packages. */
 export const MAY_IMPORT_PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "base": ["zod"],
   "sasl": ["@noble/hashes"],
@@ -176,18 +176,18 @@ export const MAY_IMPORT_PACKAGES: Readonly<Record<string, readonly string[]>> = 
 };
 
 const IMPORTS = [
-  /^[ \t]*(?:import|export)\b[^"'`;()]*?\bfrom\s*["']([^"']+)["']/gm, // with names, over several lines too
-  /^[ \t]*import\s*["']([^"']+)["']/gm, // for its effects
-  /\b(?:import|require)\s*\(\s*["'`]([^"'`]+)["'`]/g, // while it runs, or as a type
+  /^[ \t]*(?:import|export)\b[^"'`;()]*?\bfrom\s*["']([^"']+)["']/gm, // named imports and re-exports
+  /^[ \t]*import\s*["']([^"']+)["']/gm, // side-effect imports
+  /\b(?:import|require)\s*\(\s*["'`]([^"'`]+)["'`]/g, // dynamic and type imports
 ];
 
-/** Every module that a file names in an import, an export or an `import()`. */
+/** Returns every module that a file imports or re-exports. */
 export function importsOf(text: string): string[] {
   const code = text.replace(/\/\*[\s\S]*?\*\//g, "").replace(/^\s*\/\/.*$/gm, "");
   return IMPORTS.flatMap((pattern) => [...code.matchAll(pattern)].map((match) => match[1]!));
 }
 
-/** The row of the table that a path below src/ falls under, or null. */
+/** Returns the layer of a path relative to src/, or null. */
 function layerOf(path: string): string | null {
   return Object.keys(MAY_IMPORT).find((layer) => path.startsWith(`${layer}/`)) ?? null;
 }
@@ -212,7 +212,7 @@ export function findWrongImports(files: readonly SourceFile[]): string[] {
   );
 }
 
-/** Layers that can never be built because each waits for another of them. */
+/** Returns the layers that are part of a dependency cycle or depend on one. */
 export function findCycle(table: Readonly<Record<string, readonly string[]>>): string[] {
   const built = new Set<string>();
   let layers = Object.keys(table);

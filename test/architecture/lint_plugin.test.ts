@@ -15,7 +15,7 @@ interface Diagnostic {
   readonly filename: string;
 }
 
-/** Lints files in a directory of their own with the plugin alone; returns `path:line rule`, sorted. */
+/** Lints the files in a temporary directory with only the plugin's rules. Returns sorted `path:line rule` entries. */
 function lint(files: Readonly<Record<string, string>>): string[] {
   const root = realpathSync(mkdtempSync(join(tmpdir(), "sentinel-lint-")));
   try {
@@ -39,8 +39,8 @@ function lint(files: Readonly<Record<string, string>>): string[] {
   }
 }
 
-/** One planted fault a line: the rule that must find it, then the line. */
-const FAULTS: readonly (readonly [rule: string, line: string])[] = [
+/** Lines that violate a rule, with the rule that must report each. */
+const VIOLATIONS: readonly (readonly [rule: string, line: string])[] = [
   ["no-runtime-import", `import { readFile } from "node:fs";`],
   ["no-runtime-import", `import { readFileSync } from "fs";`],
   ["no-runtime-import", `import { serve } from "bun";`],
@@ -76,14 +76,14 @@ const FAULTS: readonly (readonly [rule: string, line: string])[] = [
   ["no-enum", `enum Color { Red }`],
 ];
 
-test("lint plugin finds each planted fault in src/, and only there", () => {
-  const text = FAULTS.map(([, line]) => line).join("\n");
+test("lint plugin reports each violation in src/, and none elsewhere", () => {
+  const text = VIOLATIONS.map(([, line]) => line).join("\n");
   const found = lint({ "src/broker/x.ts": text, "adapters/bun/x.ts": text, "adapters/src/x.ts": text });
-  const expected = FAULTS.map(([rule], index) => `src/broker/x.ts:${index + 1} core/${rule}`).sort();
+  const expected = VIOLATIONS.map(([rule], index) => `src/broker/x.ts:${index + 1} core/${rule}`).sort();
   deepEqual(found, expected);
 });
 
-test("lint plugin lets names through that are not the runtime's", () => {
+test("lint plugin allows local names that match runtime globals", () => {
   const text = [
     `const at = new Date(5);`,
     `const utc = Date.UTC(2020, 1);`,
@@ -102,7 +102,7 @@ test("lint plugin lets names through that are not the runtime's", () => {
   deepEqual(lint({ "src/broker/x.ts": text, "src/broker/own.ts": own }), []);
 });
 
-test("lint plugin lets only the command line import node:util", () => {
+test("lint plugin allows node:util only in src/cli/", () => {
   const text = `import { parseArgs } from "node:util";\nimport { readFile } from "node:fs/promises";`;
   deepEqual(lint({ "src/cli/arguments.ts": text, "src/http/app.ts": text }), [
     "src/cli/arguments.ts:2 core/no-runtime-import",

@@ -21,29 +21,33 @@ test("countBun() and countDeno() read the last summary", () => {
   deepEqual(countDeno("ok | 7 passed | 0 failed | 2 ignored (1s)"), { passed: 7, failed: 0 });
 });
 
-test("countNode() reads the last summary, and counts what was cut off as failed", () => {
+test("countNode() reads the last summary, and counts cancelled tests as failed", () => {
   const summary = "ℹ tests 9\nℹ suites 0\nℹ pass 5\nℹ fail 1\nℹ cancelled 2\nℹ skipped 0\n";
   deepEqual(countNode(`ℹ pass 1\n✔ a test\n${summary}ℹ duration_ms 56.9\n`), { passed: 5, failed: 3 });
   deepEqual(countNode("no summary"), { passed: 0, failed: 0 });
 });
 
-test("releaseNotes() has the version's changes alone, and names what was not tested", () => {
-  const entries = ["0.2.0\n\nNewer.\n", "0.1.0\n\nThe first.\n\n### Features\n\n- One\n", "0.0.1\n\nOlder.\n"];
+test("releaseNotes() includes only the version's changes, and marks untested files", () => {
+  const entries = [
+    "0.2.0\n\nNewer.\n",
+    "0.1.0 - 2026-01-02\n\nThe first.\n\n### Added\n\n- One\n",
+    "0.0.1\n\nOlder.\n",
+  ];
   const changelog = ["# Changelog\n", ...entries].join("\n## ");
   const files = [{ file: "a.tar.gz", isTested: true }, { file: "b-musl.tar.gz", isTested: false }];
   const notes = releaseNotes(changelog, "0.1.0", files);
-  match(notes, /^# Sentinel 0\.1\.0\n\nThe first\.\n\n### Features\n\n- One\n\n### Files\n/);
+  match(notes, /^# Sentinel 0\.1\.0 - 2026-01-02\n\nThe first\.\n\n### Added\n\n- One\n\n### Files\n/);
   match(notes, /\n- `a\.tar\.gz`\n- `b-musl\.tar\.gz`: untested, .*; needs libstdc/);
   doesNotMatch(notes, /Newer|Older/);
   throws(() => releaseNotes(changelog, "0.3.0", files), /CHANGELOG\.md has no entry/);
 });
 
-test("countSuite() takes only a last line of numbers", () => {
+test("countSuite() fails a suite whose last line is not a summary", () => {
   deepEqual(countSuite("1 passed, 0 failed\n2 passed, 3 failed\n"), { passed: 2, failed: 3 });
   deepEqual(countSuite("2 passed, 0 failed\ncrashed"), { passed: 0, failed: 1 });
 });
 
-test("outcome() never calls a step good that ended badly or ran nothing", () => {
+test("outcome() fails a step that exits with an error or runs no tests", () => {
   const tests = (passed: number, failed: number) => ({ count: () => ({ passed, failed }) });
   deepEqual(outcome({}, 0, ""), { passed: 1, failed: 0 });
   deepEqual(outcome({}, 1, ""), { passed: 0, failed: 1 });
@@ -53,7 +57,7 @@ test("outcome() never calls a step good that ended badly or ran nothing", () => 
   deepEqual(outcome(tests(0, 0), 0, ""), { passed: 0, failed: 1 });
 });
 
-test("runStep() keeps the output and tells of a program that is missing or was killed", async () => {
+test("runStep() captures output, and fails for a missing or killed program", async () => {
   const script = (text: string) => ({ name: "x", command: "/bin/sh", args: ["-c", text] });
   const good = await runStep(script("echo out; echo err >&2"));
   deepEqual([good.passed, good.failed, good.output.split("\n").sort()], [1, 0, ["", "err", "out"]]);
@@ -63,7 +67,7 @@ test("runStep() keeps the output and tells of a program that is missing or was k
   deepEqual([missing.passed, missing.failed], [0, 1]);
 });
 
-test("a program that writes nothing is killed, and one that writes may take its time", async () => {
+test("runStep() kills a silent program, but not a slow one that writes output", async () => {
   const script = (text: string) => ({ name: "x", command: "/bin/sh", args: ["-c", text], silentMsMax: 1_000 });
   const silent = await runStep(script("exec sleep 600"));
   deepEqual([silent.failed, silent.output], [1, "Killed: it wrote nothing for 1 s\n"]);
@@ -82,7 +86,7 @@ test("progressOf() counts the passed tests of each runtime, and shows the last l
   equal(progressOf(""), "");
 });
 
-test("slowestFiles() adds up the times of a file's tests as Bun and Deno print them", () => {
+test("slowestFiles() sums test durations per file from Bun and Deno output", () => {
   const bun =
     "\ntest/a.test.ts:\n(pass) a [1500.00ms]\n(pass) b [500.00ms]\n\ntest/b.test.ts:\n(pass) c [3000.00ms]\nRan 3 tests. [5.10s]\n";
   const deno = "running 2 tests from ./test/a.test.ts\na ... ok (1m2s)\nb (why) ... ok (5s)\n\nok | 2 passed (1m3s)\n";
@@ -94,7 +98,7 @@ test("slowestFiles() adds up the times of a file's tests as Bun and Deno print t
   ]);
 });
 
-test("each test runs once on each runtime, and tests that wait run beside the others", () => {
+test("testSteps() runs each test once per runtime, with waiting tests in separate steps", () => {
   interface Step {
     readonly name: string;
     readonly args: readonly string[];
@@ -118,13 +122,13 @@ test("each test runs once on each runtime, and tests that wait run beside the ot
   ]]]);
 });
 
-test("the deep tests run the files that have sizes", () => {
+test("sizedTests() returns the files that use test sizes", () => {
   const files = sizedTests();
   equal(files.includes("test/crash/crash.test.ts"), true);
   equal(files.includes("test/architecture/runner.test.ts"), false);
 });
 
-test("the step of known faults fails only for a fault that is mended", async () => {
+test("the known bugs step fails only when a test passes", async () => {
   await using directory = await makeTemporaryDirectory();
   const run = async (body: string) => {
     const text = `import { test } from "node:test";\ntest("a fault", { todo: true }, () => { ${body} });\n`;
@@ -134,12 +138,12 @@ test("the step of known faults fails only for a fault that is mended", async () 
   };
   deepEqual(knownFaultSteps(directory.path), []);
   equal((await run('throw new Error("wrong")')).failed, 0);
-  const mended = await run("");
-  equal(mended.failed, 1);
-  match(mended.output, /marked as todo but passes/);
+  const fixed = await run("");
+  equal(fixed.failed, 1);
+  match(fixed.output, /marked as todo but passes/);
 });
 
-test("the table of Kafka clients counts what held out of what was made, and a dash where nothing can be", () => {
+test("clientTable() shows passed and total checks, or a dash if none apply", () => {
   const checks = [
     { result: "ok", capability: "codecs", text: "gzip" },
     { result: "failed", capability: "codecs", text: "lz4" },

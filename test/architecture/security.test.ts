@@ -1,4 +1,4 @@
-/** What the source itself shows of docs/security.md, and that the tests are there which that page names. */
+/** Verifies the claims of docs/security.md that can be checked in the source, and that the tests it names exist. */
 import { deepEqual, equal, match, ok } from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
@@ -9,13 +9,13 @@ async function readJson(name: string) {
   return JSON.parse(await readFile(new URL(`../../${name}`, import.meta.url), "utf8"));
 }
 
-test("each package is fixed by its checksum, and none needs a script to be installed", async () => {
+test("the lockfile pins every package by version and checksum", async () => {
   const { packages } = await readJson("package-lock.json");
   const entries = Object.entries(packages as Record<string, Record<string, unknown>>).filter(([path]) => path !== "");
   ok(entries.length > 10);
   for (const [path, { version, integrity }] of entries) {
     match(String(version), /^\d/, path);
-    // Those for other hosts than Linux x64, which not every mirror carries.
+    // Not every mirror carries the Deno binaries for platforms other than Linux x64, so they have no checksum.
     if (!path.startsWith("node_modules/@deno/")) match(String(integrity), /^sha512-/, path);
   }
 });
@@ -27,15 +27,15 @@ test("DESIGN.md gives a reason for every runtime dependency", async () => {
   for (const name of names) match(design, new RegExp(`^\\| [^|]*${name}\\b`, "im"), name);
 });
 
-/** The two ways out that `platform/` has. */
+/** The two ways in which `platform/` opens an outbound connection. */
 const OUTGOING = /\bnetwork\.connect\(|\boutbound\.\w+\(/;
 
-test("the broker calls other nodes and what its operator names, and no address that a client brings", async () => {
+test("outbound connections are opened only by code that uses operator-configured addresses", async () => {
   const files = (await readSourceFiles("src", [".ts"])).filter(({ text }) => OUTGOING.test(text));
   deepEqual(files.map(({ path }) => path), [
     // The command line and its client.
     "src/cli/http_probe.ts",
-    // Only for its public key
+    // Only derives the public key.
     "src/cli/secret_command.ts",
     "src/client/native/native_client.ts",
     // `--metadata-push`
@@ -45,14 +45,14 @@ test("the broker calls other nodes and what its operator names, and no address t
   ]);
 });
 
-test("under Deno the broker may not start programs", () => {
+test("the broker's Deno permissions exclude subprocesses", () => {
   equal(DENO_PERMISSIONS.find((flag) => /^(?:-A|--allow-(?:all|run))/.test(flag)), undefined);
 });
 
-/** In a regular expression: a group with a repetition inside that is repeated. Some texts take it years. */
+/** Matches a regular expression with nested quantifiers, which can cause catastrophic backtracking. */
 const NESTED = /\/.*\([^()/]*[^\\/(][+*][^()/]*\)[+*].*\/[a-z]*[.,;)]/;
 
-test("no regular expression repeats without end what repeats without end", async () => {
+test("regular expressions have no nested quantifiers", async () => {
   match("if (/^(?:a+b?)+$/.test(text))", NESTED);
   const files = [...await readSourceFiles("src", [".ts"]), ...await readSourceFiles("adapters", [".ts"])];
   const found = files.flatMap(({ path, text }) =>

@@ -3,12 +3,12 @@ import { readdir, readFile } from "node:fs/promises";
 const ROOT = new URL("../../", import.meta.url);
 
 export interface SourceFile {
-  /** From the project's root, with `/`. */
+  /** Relative to the repository root, with forward slashes. */
   readonly path: string;
   readonly text: string;
 }
 
-/** All files with one of the endings in a folder of the project and below it, sorted by path. */
+/** Reads all files under `folder` that have one of the endings, sorted by path. */
 export async function readSourceFiles(folder: string, endings: readonly string[] = [".ts"]): Promise<SourceFile[]> {
   const names = await readdir(new URL(`${folder}/`, ROOT), { recursive: true });
   const paths = names.map((name) => `${folder}/${name.replaceAll("\\", "/")}`)

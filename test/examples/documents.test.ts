@@ -1,10 +1,10 @@
-/** The examples of the documents, against a broker of their own each. */
+/** Verifies the code examples in the documentation, each against its own broker. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { startBroker } from "../client/http/client_fixture.ts";
 import { examplesOf, loadExample, runExample } from "./run_example.ts";
 
-test("the examples of docs/client.md print what they say", async () => {
+test("docs/client.md examples print the output shown in their comments", async () => {
   const examples = await examplesOf("docs/client.md");
   assert.equal(examples.length, 7);
   for (const example of examples) {
@@ -13,7 +13,7 @@ test("the examples of docs/client.md print what they say", async () => {
   }
 });
 
-test("the README's edge functions store a click and answer it, as they stand there", async () => {
+test("README edge function examples produce and consume a record", async () => {
   await using broker = await startBroker();
   const [produce, consume] = await Promise.all(
     (await examplesOf("README.md", "From an edge function")).map(async (code) => {

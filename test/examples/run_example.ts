@@ -1,4 +1,4 @@
-/** Runs examples out of documents as they stand there; only the package's name and the broker's address are put in. */
+/** Runs code examples from Markdown files, replacing only the package name and the broker address. */
 import assert from "node:assert/strict";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -11,25 +11,25 @@ const ENTRIES: Readonly<Record<string, string>> = {
   "@sentinel-log/broker": "adapters/web/client.ts",
   "@sentinel-log/broker/cbor": "adapters/web/cbor_client.ts",
 };
-/** The address in all documents. */
+/** The broker address that all documentation uses. */
 const ADDRESS = "http://localhost:8080";
 
-/** The TypeScript examples of a document, or of one part of it. */
+/** Returns the TypeScript code blocks of a document, or of the section under `heading`. */
 export async function examplesOf(path: string, heading?: string): Promise<string[]> {
   const text = await readFile(new URL(path, ROOT), "utf8");
-  const part = heading === undefined
+  const section = heading === undefined
     ? text
     : text.split(/^(?=## )/m).find((found) => found.startsWith(`## ${heading}\n`));
-  assert.ok(part !== undefined, `${path} has no part ${heading}`);
-  return [...part.matchAll(/^```ts\n([^]*?)^```$/gm)].map((match) => match[1]!);
+  assert.ok(section !== undefined, `${path} has no section ${heading}`);
+  return [...section.matchAll(/^```ts\n([^]*?)^```$/gm)].map((match) => match[1]!);
 }
 
-/** Loads the example as a module and returns it. */
+/** Imports the example as a module and returns its exports. */
 export async function loadExample(code: string, brokerUrl: string): Promise<Record<string, unknown>> {
   const folder = await mkdtemp(join(tmpdir(), "sentinel-example-"));
   const file = join(folder, "example.ts");
   const text = code.replaceAll(ADDRESS, brokerUrl).replace(/from "(@sentinel-log[^"]*)"/g, (_, name: string) => {
-    assert.ok(name in ENTRIES, `There is no entry ${name}`);
+    assert.ok(name in ENTRIES, `Unknown package entry point ${name}`);
     return `from ${JSON.stringify(pathToFileURL(fileURLToPath(new URL(ENTRIES[name]!, ROOT))).href)}`;
   });
   try {
@@ -40,9 +40,9 @@ export async function loadExample(code: string, brokerUrl: string): Promise<Reco
   }
 }
 
-/** Runs an example that prints, and holds what it prints against the comments: `console.log(x); // what it prints`. */
+/** Runs an example and compares its output with its comments: `console.log(x); // expected output`. */
 export async function runExample(code: string, brokerUrl: string): Promise<void> {
-  const wanted = [...code.matchAll(/console\.log\(.*\); \/\/ (.*)$/gm)].map((match) => match[1]!);
+  const expected = [...code.matchAll(/console\.log\(.*\); \/\/ (.*)$/gm)].map((match) => match[1]!);
   const printed: string[] = [];
   const { log } = console;
   console.log = (...values: unknown[]) => {
@@ -54,5 +54,5 @@ export async function runExample(code: string, brokerUrl: string): Promise<void>
     console.log = log;
   }
   const plain = (lines: readonly string[]): string[] => lines.map((line) => line.replaceAll("'", '"'));
-  assert.deepEqual(plain(printed), plain(wanted));
+  assert.deepEqual(plain(printed), plain(expected));
 }

@@ -1,7 +1,7 @@
 /**
- * The README's "Reach it from the internet", line by line as it stands there. Broker and caller have a network namespace each,
- * with one cable between them and none to this machine. The README takes a name in the DNS and a certificate for granted:
- * here they are a line in `/etc/hosts` and an authority of our own.
+ * Runs the commands of "Exposing a broker to the internet" in docs/authentication.md. The broker and the client each
+ * have their own network namespace, linked only to each other. An `/etc/hosts` entry and a private CA stand in for DNS
+ * and a public certificate.
  */
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -15,8 +15,18 @@ import { check, runChecks } from "./counted_checks.mjs";
 import { install } from "./suite.mjs";
 
 const RUN_MS_MAX = 120_000;
-/** All processes in there end with the first. */
-const APART = ["--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-ec"];
+/** Flags for `unshare` that create isolated namespaces, in which all processes are killed when the first one exits. */
+const UNSHARE_FLAGS = [
+  "--map-root-user",
+  "--net",
+  "--mount",
+  "--pid",
+  "--fork",
+  "--kill-child",
+  "--mount-proc",
+  "sh",
+  "-ec",
+];
 const NETWORK = `
 printf '127.0.0.1 localhost\\n192.0.2.1 log.example\\n' > hosts
 mount --bind hosts /etc/hosts
@@ -36,10 +46,11 @@ ip netns exec caller sh -e caller.sh > answers
 cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ > processes
 `;
 
-function followReadme(runtime, cwd) {
+function followGuide(runtime, cwd) {
   const read = (name) => readFileSync(join(cwd, name), "utf8");
-  const section = readFileSync(join(ROOT, "README.md"), "utf8").split("## Reach it from the internet")[1];
-  const [broker, caller] = /```sh\n(.*?)```/s.exec(section)[1].split("\n\n");
+  const page = readFileSync(join(ROOT, "docs/authentication.md"), "utf8");
+  const section = page.split("## Exposing a broker to the internet")[1];
+  const [broker, caller] = [...section.matchAll(/```sh\n(.*?)```/gs)].map((match) => match[1]);
   const sentinel = `sentinel() { "${commandLine(runtime).join('" "')}" "$@"; }`;
   writeFileSync(join(cwd, "broker.sh"), `${sentinel}\n${broker}`);
   writeFileSync(join(cwd, "caller.sh"), `${sentinel}\ncurl() { command curl "$@"; echo; }\n${caller}`);
@@ -53,25 +64,25 @@ function followReadme(runtime, cwd) {
     NODE_EXTRA_CA_CERTS: ca,
     DENO_CERT: ca,
   };
-  // Whether this machine allows it.
-  install("unshare", [...APART, NETWORK], { cwd, env });
+  // Throws `CannotRun` if the host does not allow this setup.
+  install("unshare", [...UNSHARE_FLAGS, NETWORK], { cwd, env });
   const options = { cwd, env, encoding: "utf8", timeout: RUN_MS_MAX, killSignal: "SIGKILL" };
-  const { status, stderr } = spawnSync("unshare", [...APART, NETWORK + SESSION], options);
+  const { status, stderr } = spawnSync("unshare", [...UNSHARE_FLAGS, NETWORK + SESSION], options);
   equal(status, 0, stderr);
-  const [refused, stored] = read("answers").trim().split(/\n+/).map((line) => JSON.parse(line));
-  equal(refused.status, 401);
+  const [rejected, stored] = read("answers").trim().split(/\n+/).map((line) => JSON.parse(line));
+  equal(rejected.status, 401);
   deepEqual(stored.acks, [{ partition: 0, first: 0, count: 1 }]);
-  const shown = read("processes") + read("broker.log") + read("answers");
-  ok(shown.includes("--secret-file"));
-  for (const name of ["secret", "token"]) ok(!shown.includes(read(name).trim()), `the ${name} can be seen`);
+  const visible = read("processes") + read("broker.log") + read("answers");
+  ok(visible.includes("--secret-file"));
+  for (const name of ["secret", "token"]) ok(!visible.includes(read(name).trim()), `the ${name} is leaked`);
 }
 
 await runChecks(async () => {
   for (const runtime of ["bun", "deno"]) {
     const directory = mkdtempSync(join(tmpdir(), "sentinel-internet-"));
     await check(
-      `${runtime}: refused, then stored; no secret in the log or the list of processes`,
-      () => followReadme(runtime, directory),
+      `${runtime}: an unauthenticated write is rejected, an authenticated one is stored, and no secret is leaked`,
+      () => followGuide(runtime, directory),
     );
     rmSync(directory, { recursive: true, force: true });
   }

@@ -1,23 +1,23 @@
-/** `npm run mutants -- [--mutant PART_OF_NAME] [--seeds N]`: plants each mutant and says what finds it, and how soon. */
+/** `npm run mutants -- [--mutant PART_OF_NAME] [--seeds N]`: injects each mutant and reports what detects it. */
 import process from "node:process";
 import { parseArgs } from "node:util";
 import { RUNS } from "../crash/runs.ts";
 import { MUTANTS } from "./mutants.ts";
 import type { Mutant } from "./mutant.ts";
-import { findMutant } from "./plant.ts";
+import { findMutant } from "./run_mutant.ts";
 
-/** Each mutant is found within 500 seeds. */
+/** Each mutant must be detected within this many seeds. */
 const SEEDS_MAX = "500";
 const CONTROL_SEEDS = 2;
 
 const { values } = parseArgs({
   options: { mutant: { type: "string", default: "" }, seeds: { type: "string", default: SEEDS_MAX } },
 });
-/** The tree without a mutant: what is found there is a bug, and would be taken for a finding below. */
+/** A run without a mutant. A real bug would otherwise make every mutant look detected. */
 const control: Mutant = { name: "none", edits: [], scenarios: RUNS.map(({ name }) => name) };
 const bug = values.mutant === "" ? await findMutant(control, CONTROL_SEEDS) : null;
 if (bug !== null) {
-  console.log(`The tree itself has a violation, seed ${bug.seeds} of ${bug.scenario}: ${bug.text}`);
+  console.log(`The unmodified source has a violation in seed ${bug.seeds} of ${bug.scenario}: ${bug.text}`);
   process.exit(1);
 }
 const chosen = MUTANTS.filter(({ name }) => name.includes(values.mutant));

@@ -1,8 +1,8 @@
-/** A bug that is planted, and who must find it. */
+/** One text replacement of a mutant, which is a deliberate bug that the tests must detect. */
 
 export interface MutantEdit {
   readonly path: string;
-  /** Stands in the file exactly once. */
+  /** Must occur exactly once in the file. */
   readonly before: string;
   readonly after: string;
 }
@@ -10,13 +10,13 @@ export interface MutantEdit {
 export interface Mutant {
   readonly name: string;
   readonly edits: readonly MutantEdit[];
-  /** Scenarios of the crash harness, tried in this order; or one file or folder of tests, by its path. */
+  /** Crash scenarios to try in order, or the path of one test file or folder. */
   readonly scenarios: readonly string[];
-  /** Its one scenario is one of the simulation. */
+  /** Whether `scenarios` holds a single simulator scenario instead. */
   readonly isSimulated?: boolean;
 }
 
-/** `scenarios`: names, with spaces between them. */
+/** Declares a mutant. `scenarios` is a space-separated list of names. */
 export function mutant(
   name: string,
   scenarios: string,

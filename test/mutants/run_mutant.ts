@@ -1,4 +1,4 @@
-/** Plants a mutant in a copy of the tree, and lets the crash harness, the simulation or tests look for it. */
+/** Applies a mutant to a copy of the repository, and runs the crash harness, the simulator or tests to detect it. */
 import { spawn } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,35 +10,35 @@ import type { Mutant } from "./mutant.ts";
 
 const HARNESS = ["test/crash", "test/storage/log_fixture.ts", "test/manual_clock.ts"];
 const COPIED = ["src", "adapters", ...HARNESS, "package.json", "deno.json", "bunfig.toml"];
-/** Images at a crash point: many points seen soon tell more than one point seen whole. */
+/** Disk images per crash point. Sampling many points finds a mutant sooner than exhausting one. */
 const IMAGES_AT_POINT = 4;
 
 /** How a mutant was found. */
 export interface Finding {
   readonly scenario: string;
-  /** Seeds of the scenario that were run, this one included. */
+  /** The number of seeds that ran, including the one that failed. */
   readonly seeds: number;
-  /** Images that were checked with the last seed. */
+  /** The number of disk images that were checked for the last seed. */
   readonly images: number;
   /** The first violation. */
   readonly text: string;
 }
 
-/** The texts of the files that a mutant changes. Fails when one of its edits does not apply exactly once. */
+/** Returns the mutated contents by path. Throws if an edit does not match exactly once. */
 export function mutatedFiles(mutant: Mutant): Map<string, string> {
   const files = new Map<string, string>();
   for (const { path, before, after } of mutant.edits) {
     const text = files.get(path) ?? readFileSync(join(ROOT, path), "utf8");
-    const places = text.split(before).length - 1;
-    if (places !== 1) {
-      throw new Error(`The mutant "${mutant.name}" applies ${places} times to ${path}, not once: ${before}`);
+    const occurrences = text.split(before).length - 1;
+    if (occurrences !== 1) {
+      throw new Error(`The mutant "${mutant.name}" applies ${occurrences} times to ${path}, not once: ${before}`);
     }
     files.set(path, text.replace(before, () => after));
   }
   return files;
 }
 
-/** Looks for a mutant with up to `seedsMax` seeds of each of its scenarios; null: it survived. */
+/** Runs up to `seedsMax` seeds of each of the mutant's scenarios. Returns null if the mutant survives. */
 export async function findMutant(mutant: Mutant, seedsMax: number): Promise<Finding | null> {
   const directory = mkdtempSync(join(tmpdir(), "sentinel-mutant-"));
   try {
@@ -60,8 +60,8 @@ export async function findMutant(mutant: Mutant, seedsMax: number): Promise<Find
         if (code === 0) continue;
         const lines = output.trimEnd().split("\n");
         const images = /^\{.*"images":(\d+)/.exec(lines.at(-1)!)?.[1];
-        // A harness that does not come to its end has found nothing.
-        if (images === undefined) throw new Error(`The harness broke over the mutant "${mutant.name}": ${output}`);
+        // A crash of the harness itself does not count as a detection.
+        if (images === undefined) throw new Error(`The harness crashed on the mutant "${mutant.name}": ${output}`);
         const text = lines.find((line) => line.startsWith(`${scenario}: `)) ?? "";
         return { scenario, seeds, images: Number(images), text };
       }
@@ -77,7 +77,7 @@ async function simulate(directory: string, scenario: string, seedsMax: number): 
   const { code, output } = await runProgram(directory, "test/simulation/main.ts", options);
   if (code === 0) return null;
   const [, seed, text] = /^seed (\d+): (.*)/m.exec(output) ?? [];
-  if (text === undefined) throw new Error(`The simulation broke: ${output}`);
+  if (text === undefined) throw new Error(`The simulator crashed: ${output}`);
   return { scenario, seeds: Number(seed), images: 0, text };
 }
 
@@ -86,7 +86,7 @@ async function failedTest(directory: string, tests: string): Promise<Finding | n
   const { code, output } = await runCommand(directory, BUN, args);
   if (code === 0) return null;
   const text = /^\(fail\) (.*)/m.exec(output)?.[1];
-  if (text === undefined) throw new Error(`The tests broke: ${output}`);
+  if (text === undefined) throw new Error(`The test runner crashed: ${output}`);
   return { scenario: tests, seeds: 1, images: 0, text };
 }
 
