@@ -99,7 +99,7 @@ const logTools: LogTools = {
     });
     const { partitions, segments, batches, records } = summary;
     const bytes = summary.bytes + (lsm?.bytes ?? 0);
-    const corruptions = summary.corruptions + (lsm?.damaged ?? 0);
+    const corruptions = summary.corruptions + (lsm?.corruptions ?? 0);
     const lsmSummary = lsm === null ? "" : `${lsm.tables} LSM tables, ${lsm.logs} WAL files, `;
     return {
       isIntact: corruptions === 0,

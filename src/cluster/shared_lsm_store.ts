@@ -1,20 +1,21 @@
 /**
- * The node's tree: one key-value store in the data directory for everything that asks for one, so that one write-ahead log
- * and one sync serve it all. A node that needs none has no such directory and keeps nothing in memory.
+ * The node's shared LSM store: one key-value store for all users on the node, so that they share one WAL and one sync.
+ * A node that does not need it has no store directory and uses no memory for it.
  *
- * Every key in it begins as `PartitionKeys` says, with a topic's id and a partition: what belongs to no topic is swept away
- * by that.
+ * Every key starts with a topic id and a partition (see `PartitionKeys`). Cleanup uses that prefix to delete data that
+ * belongs to no topic.
  *
- * - A node has one tree, in `<data>/tree/` (`cluster/node_tree.ts`), bound to the directory's id: opened at the start
- *   where it is, made when something first asks for it, closed behind all logs. It runs in mode `written`: a caller
- *   that promises a sync asks for one. Corruption takes only the partitions in the store offline. In a cluster
- *   it is then replaced, and the replicas that it lost are rebuilt.
- * - A topic's engine is chosen when it is made and part of what it is, like its id: the metadata keep it beside the
- *   settings, so that another default changes nothing, and a change of it is refused. A partition in the tree has no
- *   directory; its state there says that it is there, and one that is missing is offline, not empty. The metadata
- *   record that deletes a topic comes first, then one range of keys goes; what a crash leaves is found at the start by
- *   one look at each partition in the tree, and no metadata snapshot forgets a deleted topic before. Records of a
- *   topic that the metadata never knew stay and are told, as directories are. Internal topics are segments always.
+ * - The store is in `<data>/tree/` and is bound to the data directory's id. It is opened at startup if it exists,
+ *   created on first use, and closed after all logs. It runs in sync mode `written`, so a caller that promises
+ *   durability must request a sync. Corruption takes only the partitions in the store offline. In a cluster the store
+ *   is then replaced, and the lost replicas are rebuilt.
+ * - A topic's engine is fixed at creation, like its id. The metadata stores it alongside the topic config, so changing
+ *   the default does not affect existing topics, and altering it is rejected. Internal topics always use segments.
+ * - An LSM partition has no directory. It exists if the store has its state entry; a missing partition is offline, not
+ *   empty.
+ * - Deleting a topic first commits the metadata record, then deletes one key range. Startup finds what a crash left
+ *   behind with one seek per partition, and metadata snapshots keep the deleted topic until then. Records of a topic
+ *   that the metadata never knew are kept and reported, like stray directories.
  */
 import { SentinelError } from "../base/errors.ts";
 import { parseUuid } from "../base/ids.ts";
@@ -24,17 +25,17 @@ import type { Disk } from "../platform/disk.ts";
 import { isCorruption } from "../storage/corruption.ts";
 import { readIdentity } from "../storage/data_directory.ts";
 import type { KeyValueStore } from "../storage/key_value_store.ts";
-import { lockTree } from "../storage/lsm/directory.ts";
+import { lockLsmDirectory } from "../storage/lsm/directory.ts";
 import { LsmStore } from "../storage/lsm/lsm_store.ts";
 import type { LsmOptions } from "../storage/lsm/options.ts";
-import { type TreeSummary, verifyLsm } from "../storage/lsm/verify.ts";
+import { type LsmVerifySummary, verifyLsm } from "../storage/lsm/verify.ts";
 import type { RecoveryGuard } from "../storage/recovery_guard.ts";
 import type { Scrubbing, VerifyOptions } from "../storage/scrub.ts";
 
 export const LSM_DIRECTORY = "tree";
 const SALVAGE_SUFFIX = ".salvage";
 
-/** A caller that must wait for the disk asks for a sync; the others do not wait. */
+/** Writes do not wait for the disk. A caller that needs durability requests a sync. */
 function settings(memtableBytes: number): Partial<LsmOptions> {
   return {
     syncMode: "written",
@@ -47,19 +48,19 @@ function settings(memtableBytes: number): Partial<LsmOptions> {
 export interface SharedLsmStoreOptions {
   readonly disk: Disk;
   readonly clock: Clock;
-  /** The data directory, and the id that it has. */
+  /** The data directory and its id. */
   readonly path: string;
   readonly directoryId: string;
-  /** Default `sharedLsmMemtableBytes`; less only in tests. */
+  /** Default: `sharedLsmMemtableBytes`. Only tests use a smaller value. */
   readonly memtableBytes?: number;
-  /** Told when what the tree does in the background has begun to fail. */
+  /** Called when the store's background work starts failing. */
   readonly onError?: (error: SentinelError) => void;
 }
 
 export class SharedLsmStore {
   /** Called when a read, a compaction or the scrubber finds a corrupt table. A cluster node then runs `salvage`. */
   onCorruption: () => void = () => {};
-  /** How often the store was replaced. Whatever was read from an earlier one is stale. */
+  /** How often the store was replaced. Data read from an earlier generation is stale. */
   generation = 0;
   readonly #options: SharedLsmStoreOptions;
   readonly #directory: string;
@@ -74,7 +75,10 @@ export class SharedLsmStore {
     this.#directory = `${options.path}/${LSM_DIRECTORY}`;
   }
 
-  /** Opens the tree if there is one. Its error is kept in `failure`: everything else on the node goes on. */
+  /**
+   * Opens the store if it exists. An error is recorded in `failure` instead of being thrown, so the rest of the node
+   * keeps working.
+   */
   async openExisting(guard?: RecoveryGuard): Promise<void> {
     if (await this.#options.disk.status(this.#directory) === null) return;
     try {
@@ -84,25 +88,27 @@ export class SharedLsmStore {
     }
   }
 
-  /** The store, when it is open. */
+  /** The store, or null if it is not open. */
   get existing(): KeyValueStore | null {
     return this.#store;
   }
 
-  /** Its cold files; null: it is not open. */
+  /** Scrubs the store's cold files. Null if the store is not open. */
   get scrubbing(): Scrubbing | null {
     return this.#store?.scrubbing ?? null;
   }
 
-  /** Why the tree that is there could not be opened, or takes no more writes until a restart; null: neither. */
+  /**
+   * The error that prevented opening the store, or for which it rejects writes until a restart. Null if there is none.
+   */
   get failure(): SentinelError | null {
     return this.#failure ?? this.#store?.failure ?? null;
   }
 
-  /** The store; made now where there is none. Fails with why it cannot be opened. */
+  /** Returns the store, creating it if necessary. Fails if it cannot be opened. */
   async store(): Promise<KeyValueStore> {
     if (this.#failure !== null) throw this.#failure;
-    if (this.#isClosed) throw new SentinelError("storage_error", `The tree ${this.#directory} is closed`);
+    if (this.#isClosed) throw new SentinelError("storage_error", `The LSM store ${this.#directory} is closed`);
     if (this.#store !== null) return this.#store;
     try {
       return await this.#open();
@@ -178,10 +184,10 @@ export class SharedLsmStore {
     }
   }
 
-  /** To be called when everything that uses it is closed. Idempotent. */
+  /** Call this after all users of the store are closed. Idempotent. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    // One that fails has told its caller.
+    // A failed open has already reported its error to its caller.
     await this.#opening?.catch(() => {});
     await this.#store?.close();
   }
@@ -195,7 +201,7 @@ export class SharedLsmStore {
     try {
       return this.#store = await this.#openAt(this.#directory, guard);
     } catch (thrown) {
-      // On a disk that is full now there may be room the next time.
+      // Allow a retry: a full disk may have free space next time.
       this.#opening = null;
       throw thrown;
     }
@@ -216,18 +222,21 @@ function failureOf(thrown: unknown, directory: string): SentinelError {
   if (thrown instanceof Error && thrown.name === "AssertionError") throw thrown;
   if (thrown instanceof SentinelError) return thrown;
   const reason = thrown instanceof Error ? thrown.message : String(thrown);
-  return new SentinelError("storage_error", `The tree ${directory} cannot be opened: ${reason}`, { cause: thrown });
+  return new SentinelError("storage_error", `The LSM store ${directory} cannot be opened: ${reason}`, {
+    cause: thrown,
+  });
 }
 
 /**
- * Checks the tree of a data directory that no broker has open; null: it has none. Fails with `storage_error` when a broker
- * has it, or when the directory does not say whose it is, since a tree's checksums begin with that.
+ * Verifies the LSM store of a data directory offline. Returns null if there is no store. Fails with `storage_error` if
+ * a broker has it open. A missing directory id is reported as corruption, because the store's checksums are seeded with
+ * it.
  */
 export async function verifySharedLsmStore(
   disk: Disk,
   dataPath: string,
   options: VerifyOptions,
-): Promise<TreeSummary | null> {
+): Promise<LsmVerifySummary | null> {
   const directory = `${dataPath}/${LSM_DIRECTORY}`;
   if ((await disk.status(directory))?.kind !== "directory") return null;
   const identity = parseUuid((await readIdentity(disk, dataPath))?.directoryId ?? "");
@@ -237,11 +246,11 @@ export async function verifySharedLsmStore(
       severity: "corruption",
       path,
       position: 0,
-      detail: "the file is missing, and there is a tree",
+      detail: "the file is missing, so the LSM store cannot be verified",
     });
-    return { tables: 0, logs: 0, bytes: 0, damaged: 1 };
+    return { tables: 0, logs: 0, bytes: 0, corruptions: 1 };
   }
-  const lock = await lockTree({ disk, directory });
+  const lock = await lockLsmDirectory({ disk, directory });
   try {
     return await verifyLsm({ disk, directory, identity }, options);
   } finally {

@@ -1,7 +1,7 @@
 /** Conformance suite for `PartitionLog`. Each engine's test supplies a factory for empty logs that can be reopened. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setImmediate as nextPartition } from "node:timers/promises";
+import { setImmediate as nextTick } from "node:timers/promises";
 import { type ErrorCode, SentinelError } from "../../src/base/errors.ts";
 import type { PartitionLog } from "../../src/storage/partition_log.ts";
 import { batchOf, NOW_MS, readAll, store, textOf } from "../storage/log_fixture.ts";
@@ -243,7 +243,7 @@ export function describePartitionLog(name: string, open: () => Promise<LogUnderT
           next = batch.endOffset;
         }
         // Yield to the event loop so that disk I/O can complete.
-        await nextPartition();
+        await nextTick();
       }
     };
     const reading = reader();

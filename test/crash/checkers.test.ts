@@ -74,7 +74,7 @@ test("checkObserved(): detects reordered records (I22)", () => {
 });
 
 test("checkObserved(): detects a record that was never sent, was rejected or is duplicated (I23)", () => {
-  assert.match(violationsOf(withThird("stranger")), /was never sent/);
+  assert.match(violationsOf(withThird("unknown")), /was never sent/);
   assert.match(violationsOf(withThird("bad")), /was rejected/);
   assert.match(violationsOf(withThird("r1")), /is duplicated/);
 });
@@ -90,7 +90,7 @@ test("checkObserved(): detects a response that contradicts the records, and an o
 });
 
 test("checkObserved(): detects a topic that is missing, unexpected, or has the wrong id or config", () => {
-  for (const topic of [{ topicId: "other" }, { config: {} }, { name: "stranger" }]) {
+  for (const topic of [{ topicId: "other" }, { config: {} }, { name: "unknown" }]) {
     assert.match(violationsOf({}, topic), /topics: /);
   }
 });

@@ -1,4 +1,7 @@
-/** Inputs that once failed: `corpus/<target>/<what>`, the bytes as they were. Each is checked again by every test run. */
+/**
+ * The regression corpus: inputs that once failed, stored verbatim as `corpus/<target>/<name>`. Every test run replays
+ * them.
+ */
 import { mkdir, readdir, readFile, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -23,8 +26,8 @@ export async function readCorpus(): Promise<CorpusInput[]> {
   return inputs;
 }
 
-/** Keeps an input that failed; where. */
-export async function keepInput(failure: FuzzFailure): Promise<string> {
+/** Saves a failing input to the corpus and returns its path. */
+export async function saveInput(failure: FuzzFailure): Promise<string> {
   const path = join(CORPUS, failure.target, `seed_${failure.seed}_input_${failure.index}.bin`);
   await mkdir(dirname(path), { recursive: true });
   await writeFile(path, failure.input);

@@ -1,7 +1,10 @@
-/** What inputs met: counts by row (an API in a version) and column (how it ended). */
+/** Input counts by row (an API and version) and column (the outcome). */
 export type Coverage = Map<string, Map<string, number>>;
 
-/** Rows of the same name make one line in a report; the part before the last space names a group of rows. */
+/**
+ * Increments a count. Each row name is one line of the report, and the part before its last space names a group of
+ * rows.
+ */
 export function countIn(coverage: Coverage, row: string, column: string): void {
   let columns = coverage.get(row);
   if (columns === undefined) coverage.set(row, columns = new Map());
@@ -17,8 +20,8 @@ export function addCoverage(into: Coverage, more: Coverage): void {
   }
 }
 
-/** A line a row, its columns in the order of their first use; the last line is the sum of all. */
-export function showCoverage(coverage: Coverage): string[] {
+/** Formats one line per row, with the columns in order of first use, followed by a line of totals. */
+export function formatCoverage(coverage: Coverage): string[] {
   const columns = [...new Set([...coverage.values()].flatMap((row) => [...row.keys()]))];
   const rows = [...coverage].sort(([left], [right]) => left.localeCompare(right, "en", { numeric: true }));
   const sum = new Map(

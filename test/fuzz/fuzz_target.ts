@@ -1,25 +1,25 @@
-/** What is fuzzed: a parser, with bytes that are nearly right for it and the property that must hold for any bytes. */
+/** A fuzz target is a parser, a generator of almost valid inputs, and a property that must hold for any input. */
 import type { SeededRandom } from "../seeded_random.ts";
 import type { Coverage } from "./coverage.ts";
 
-/** One parser, open. Inputs are always bytes, so that one that failed can lie in the corpus as a file. */
+/** An open instance of a target. Inputs are always bytes, so that a failing one can be saved as a corpus file. */
 export interface FuzzSubject {
-  /** What inputs met since it was opened; a run's report has the sum. */
+  /** The coverage of the inputs since the subject was opened. A run's report sums it over all subjects. */
   readonly coverage?: Coverage;
-  /** The next input; it depends on nothing but `random` and what was checked before since it was opened. */
-  make(random: SeededRandom): Uint8Array;
-  /** Throws when the property does not hold. A documented refusal is no failure. */
+  /** Generates the next input. It depends only on `random` and on the inputs checked since the subject was opened. */
+  generate(random: SeededRandom): Uint8Array;
+  /** Throws if the property does not hold. Rejecting the input with a documented error is not a failure. */
   check(input: Uint8Array): void | Promise<void>;
   close?(): Promise<void>;
 }
 
 export interface FuzzTarget {
   readonly name: string;
-  /** How many of a run's inputs it gets, against the other targets: cheap parsers get most. */
+  /** The target's relative share of a run's inputs. Cheap parsers get the most. */
   readonly weight: number;
   /**
-   * Inputs after which the subject is closed and a new one opened: what inputs leave behind (topics, records) stays
-   * bounded, and a replay has to repeat no more than these.
+   * The number of inputs after which the subject is closed and reopened. This bounds the state that inputs accumulate
+   * (topics, records) and the number of inputs that a replay must repeat.
    */
   readonly inputsPerSubject: number;
   open(): Promise<FuzzSubject>;

@@ -1,4 +1,4 @@
-/** Values and texts as a hostile or broken client makes them: what the grammar allows and no program expects. */
+/** Generates the values and strings of a hostile or buggy client: syntactically valid, but unexpected. */
 import type { CborInput } from "../../src/cbor/encode_cbor.ts";
 import type { SeededRandom } from "../seeded_random.ts";
 import { randomBytes } from "./mutation.ts";
@@ -31,7 +31,7 @@ const NUMBERS = [
   52_428_801,
 ] as const;
 
-/** Texts that mean something to somebody on the way: a path, a prototype, an end of text, a number. */
+/** Strings with a special meaning to some layer: paths, prototype properties, terminators and numbers. */
 export const TEXTS = [
   "",
   "a",
@@ -115,7 +115,7 @@ export function anyText(random: SeededRandom): string {
   return Array.from({ length: random.below(20) }, () => String.fromCharCode(random.below(0x300))).join("");
 }
 
-/** Any value that CBOR can say, `depth` containers deep at most. */
+/** Generates an arbitrary CBOR value, nested at most `depth` containers deep. */
 export function anyValue(random: SeededRandom, depth = 3): CborInput {
   switch (random.below(depth > 0 ? 9 : 6)) {
     case 0:
@@ -137,7 +137,7 @@ export function anyValue(random: SeededRandom, depth = 3): CborInput {
         Array.from({ length: random.below(5) }, () => [keyOf(random), anyValue(random, depth - 1)]),
       );
     default: {
-      // Deeper than any bound of ours.
+      // Nest deeply enough to exceed the parsers' depth limits.
       let nested: CborInput = 0;
       for (let level = random.below(80); level > 0; level--) nested = level % 2 === 0 ? [nested] : { a: nested };
       return nested;
@@ -147,23 +147,23 @@ export function anyValue(random: SeededRandom, depth = 3): CborInput {
 
 function keyOf(random: SeededRandom): string {
   const key = anyText(random);
-  // An object literal's own `__proto__` would be its prototype; the byte level brings that name in.
+  // Assigning `__proto__` would set the object's prototype, so that key is introduced at the byte level instead.
   return key === "__proto__" ? "__prot__" : key;
 }
 
-/** A map of fields of which each is mostly right, sometimes any value, sometimes missing; and fields that nobody asked for. */
+/** Generates a map whose fields are usually valid, but sometimes arbitrary or missing. May add an unknown field. */
 export function nearly(
   random: SeededRandom,
   fields: Readonly<Record<string, (random: SeededRandom) => CborInput>>,
 ): { [key: string]: CborInput } {
-  const made: { [key: string]: CborInput } = {};
-  for (const [name, make] of Object.entries(fields)) {
-    const chance = random.below(14);
-    if (chance === 0) continue;
-    made[name] = chance === 1 ? anyValue(random, 2) : make(random);
+  const result: { [key: string]: CborInput } = {};
+  for (const [name, generate] of Object.entries(fields)) {
+    const roll = random.below(14);
+    if (roll === 0) continue;
+    result[name] = roll === 1 ? anyValue(random, 2) : generate(random);
   }
-  if (random.below(10) === 0) made[keyOf(random)] = anyValue(random, 1);
-  return made;
+  if (random.below(10) === 0) result[keyOf(random)] = anyValue(random, 1);
+  return result;
 }
 
 export function nearlyTopic(random: SeededRandom): string {
@@ -171,30 +171,37 @@ export function nearlyTopic(random: SeededRandom): string {
 }
 
 export function nearlyConfig(random: SeededRandom): CborInput {
-  const rows = Array.from({ length: random.below(4) }, (): [string, CborInput] => [
+  const entries = Array.from({ length: random.below(4) }, (): [string, CborInput] => [
     random.below(8) === 0 ? keyOf(random) : random.pick(SETTINGS),
     random.below(12) === 0 ? anyValue(random, 1) : random.pick(SETTING_VALUES),
   ]);
-  return Object.fromEntries(rows);
+  return Object.fromEntries(entries);
 }
 
-/** A record of the record form; `b64`: with the members of the JSON form in place of byte strings. */
-export function nearlyRecord(random: SeededRandom, form: "json" | "cbor"): CborInput {
+/**
+ * Generates an almost valid record in the JSON or CBOR encoding, which may include the base64 fields of the JSON
+ * encoding.
+ */
+export function nearlyRecord(random: SeededRandom, encoding: "json" | "cbor"): CborInput {
   const bytes = (inner: SeededRandom): CborInput =>
-    form === "json" ? random.pick(TEXTS) : random.below(2) === 0 ? randomBytes(inner, inner.below(12)) : anyText(inner);
+    encoding === "json"
+      ? random.pick(TEXTS)
+      : random.below(2) === 0
+      ? randomBytes(inner, inner.below(12))
+      : anyText(inner);
   const b64 = (inner: SeededRandom): CborInput =>
     inner.pick(["AAE=", "3q2+7w==", "AAE", "A", "====", "A A=", "", "_-8="]);
   const fields: Record<string, (random: SeededRandom) => CborInput> = {};
   if (random.below(3) === 0) fields["key"] = bytes;
   if (random.below(8) === 0) fields["keyB64"] = b64;
   if (random.below(10) > 0) fields["value"] = random.below(3) === 0 ? (inner) => anyValue(inner, 3) : bytes;
-  // Both `value` and `valueB64` is a fault of its own.
+  // Having both `value` and `valueB64` is an error in itself.
   if (random.below(8) === 0) fields["valueB64"] = b64;
   if (random.below(3) === 0) {
     fields["headers"] = (inner) =>
       Array.from({ length: inner.below(4) }, (): CborInput => [
         anyText(inner),
-        inner.below(3) === 0 ? (form === "json" ? { b64: b64(inner) } : randomBytes(inner, 3)) : bytes(inner),
+        inner.below(3) === 0 ? (encoding === "json" ? { b64: b64(inner) } : randomBytes(inner, 3)) : bytes(inner),
       ]);
   }
   if (random.below(4) === 0) fields["timestamp"] = (inner) => inner.pick(NUMBERS);
@@ -226,12 +233,14 @@ const HOSTILE_JSON = [
 
 const encoder = new TextEncoder();
 
-/** A value as JSON, with what JSON libraries disagree about put in somewhere. Byte strings become texts. */
+/**
+ * Encodes a value as JSON, and sometimes inserts a token that JSON parsers disagree on. Byte strings become strings.
+ */
 export function hostileJson(random: SeededRandom, value: CborInput): Uint8Array {
   let text = JSON.stringify(value, (_, member) => member instanceof Uint8Array ? [...member].join() : member) ?? "";
   if (random.below(4) === 0) {
-    const places = [...text].flatMap((character, at) => "{[,:".includes(character) ? [at + 1] : []);
-    const at = places.length === 0 ? 0 : random.pick(places);
+    const positions = [...text].flatMap((character, at) => "{[,:".includes(character) ? [at + 1] : []);
+    const at = positions.length === 0 ? 0 : random.pick(positions);
     text = text.slice(0, at) + random.pick(HOSTILE_JSON) + text.slice(at);
   }
   return encoder.encode(text);

@@ -1,11 +1,16 @@
-/** Changes to bytes that have a form: quicker than `SeededRandom.mutate`, and with the numbers that formats trip over. */
+/**
+ * Mutates structured bytes. It is faster than `SeededRandom.mutate` and uses the boundary values that often break
+ * parsers.
+ */
 import type { SeededRandom } from "../seeded_random.ts";
 
 const BYTES = [0, 1, 0x7f, 0x80, 0xff, 0x20, 0x22, 0x5c, 0x0a] as const;
 const INT32S = [0, 1, -1, 0x7fff_ffff, -0x8000_0000, 0x100, 0x10_0000, 0x0640_0000, 0x0640_0001] as const;
 const INSERTED_BYTES_MAX = 24;
 
-/** A copy with one to four changes; one is most likely, since more seldom get past the first check. */
+/**
+ * Returns a copy with one or more mutations. One is most likely, because inputs with more rarely pass the first check.
+ */
 export function mutate(random: SeededRandom, bytes: Uint8Array): Uint8Array {
   let changed = change(random, bytes);
   while (random.below(3) === 0) changed = change(random, changed);
@@ -30,17 +35,17 @@ function change(random: SeededRandom, bytes: Uint8Array): Uint8Array {
     case 6:
       return spliced(bytes, at, 0, bytes.slice(at, at + 1 + random.below(INSERTED_BYTES_MAX)));
     case 7: {
-      // A count or a length that is wrong by one, or as wrong as can be.
+      // Make a count or length slightly wrong, or set it to an extreme value.
       if (bytes.length < 4) return bytes.slice();
-      const place = random.below(bytes.length - 3);
+      const position = random.below(bytes.length - 3);
       const copy = bytes.slice();
       const view = new DataView(copy.buffer);
-      const before = view.getInt32(place);
-      view.setInt32(place, random.below(2) === 0 ? random.pick(INT32S) : before + random.pick([1, -1, 2, -2]));
+      const before = view.getInt32(position);
+      view.setInt32(position, random.below(2) === 0 ? random.pick(INT32S) : before + random.pick([1, -1, 2, -2]));
       return copy;
     }
     default: {
-      // Another part of the same bytes in this place: what belongs together does not any more.
+      // Overwrite a range with another part of the input, so that related fields no longer match.
       const from = random.below(bytes.length + 1);
       const part = bytes.slice(from, from + 1 + random.below(INSERTED_BYTES_MAX));
       return spliced(bytes, at, Math.min(part.length, bytes.length - at), part);

@@ -1,34 +1,34 @@
-/** Runs inputs against a target and says what failed, with all that is needed to see it again. */
+/** Runs inputs against a target, and reports a failure with everything needed to reproduce it. */
 import process from "node:process";
 import { SeededRandom } from "../seeded_random.ts";
 import { addCoverage, type Coverage } from "./coverage.ts";
 import type { FuzzTarget } from "./fuzz_target.ts";
 
-/** One input may take so much processor time; a parser that needs more can be made to hang. */
+/** The CPU time limit per input. A parser that exceeds it is considered to hang. */
 export const INPUT_MS_MAX = 5_000;
-/** The memory that a run may take (resident, the runtime's own included): what inputs allocate must be given back. */
+/** The limit on a run's resident memory, including the runtime's own. It detects memory that inputs leak. */
 export const RSS_BYTES_MAX = 1_024 * 1024 * 1024;
-/** The process is asked for its memory and its processor time so often: that costs more than most inputs. */
+/** The interval for sampling memory and CPU usage, because a sample costs more than most inputs. */
 const USAGE_EVERY_INPUTS = 512;
 
 export interface FuzzOptions {
   readonly seed: number;
   readonly count: number;
-  /** The number of the first input. */
+  /** The index of the first input. */
   readonly from?: number;
-  /** In place of `INPUT_MS_MAX` and `RSS_BYTES_MAX`, for the tests of this file. */
+  /** Overrides of `INPUT_MS_MAX` and `RSS_BYTES_MAX`, for testing the harness. */
   readonly inputMsMax?: number;
   readonly rssBytesMax?: number;
-  /** The processor time used so far. Default: that of the process, with its compiler's and collector's threads. */
-  readonly processorMs?: () => number;
-  /** Told now and then how far the run is. */
+  /** Returns the CPU time used so far. Defaults to that of the process, including its JIT and GC threads. */
+  readonly cpuTimeMs?: () => number;
+  /** Called periodically with the number of completed inputs. */
   readonly onProgress?: (done: number) => void;
 }
 
 export interface FuzzFailure {
   readonly target: string;
   readonly seed: number;
-  /** The number of the input in the run of this seed. */
+  /** The index of the input within this seed's run. */
   readonly index: number;
   readonly input: Uint8Array;
   readonly reason: string;
@@ -40,29 +40,32 @@ export interface FuzzReport {
   readonly elapsedMs: number;
   readonly slowestMs: number;
   readonly rssBytesMax: number;
-  /** Empty where the target counts nothing. */
+  /** Empty if the target does not track coverage. */
   readonly coverage: Coverage;
   readonly failure: FuzzFailure | null;
 }
 
-/** An input's own chance: any of them can be made without those before it. */
+/** Returns the RNG for one input, so that any input can be generated without the preceding ones. */
 export function randomOf(target: string, seed: number, index: number): SeededRandom {
   let mixed = seed;
   for (let at = 0; at < target.length; at++) mixed = Math.imul(mixed ^ target.charCodeAt(at), 0x01000193);
   return new SeededRandom(mixed ^ Math.imul(index + 1, 0x85ebca6b));
 }
 
-/** Stops at the first failure. `from` is rounded down to where a subject is opened: later inputs may rest on earlier ones. */
+/**
+ * Stops at the first failure. `from` is rounded down to the start of a subject, because inputs may depend on earlier
+ * ones.
+ */
 export async function runTarget(target: FuzzTarget, options: FuzzOptions): Promise<FuzzReport> {
   const { from = 0, inputMsMax = INPUT_MS_MAX, rssBytesMax: rssLimit = RSS_BYTES_MAX } = options;
-  const { processorMs = ownProcessorMs } = options;
+  const { cpuTimeMs = processCpuTimeMs } = options;
   const end = from + options.count;
   const startMs = performance.now();
   let index = from - from % target.inputsPerSubject;
   const first = index;
   const coverage: Coverage = new Map();
   let slowestMs = 0;
-  let usedMs = processorMs();
+  let usedMs = cpuTimeMs();
   let rssBytesMax = process.memoryUsage().rss;
   const report = (failure: FuzzFailure | null): FuzzReport => {
     rssBytesMax = Math.max(rssBytesMax, process.memoryUsage().rss);
@@ -73,7 +76,7 @@ export async function runTarget(target: FuzzTarget, options: FuzzOptions): Promi
     const subject = await target.open();
     const subjectEnd = Math.min(end, index + target.inputsPerSubject);
     while (index < subjectEnd) {
-      const input = subject.make(randomOf(target.name, options.seed, index));
+      const input = subject.generate(randomOf(target.name, options.seed, index));
       const inputMs = performance.now();
       let reason: string | null = null;
       try {
@@ -85,14 +88,16 @@ export async function runTarget(target: FuzzTarget, options: FuzzOptions): Promi
       const tookMs = performance.now() - inputMs;
       slowestMs = Math.max(slowestMs, tookMs);
       if (tookMs > inputMsMax) {
-        // On a busy machine the process may only have waited for its turn.
-        const workedMs = Math.min(tookMs, processorMs() - usedMs);
-        if (workedMs > inputMsMax) reason ??= `It took ${Math.round(workedMs)} ms; ${inputMsMax} are allowed`;
+        // On a busy machine the process may have been descheduled, so check the CPU time.
+        const workedMs = Math.min(tookMs, cpuTimeMs() - usedMs);
+        if (workedMs > inputMsMax) {
+          reason ??= `The input took ${Math.round(workedMs)} ms, the limit is ${inputMsMax} ms`;
+        }
       }
       if (index % USAGE_EVERY_INPUTS === 0) {
-        usedMs = processorMs();
+        usedMs = cpuTimeMs();
         rssBytesMax = Math.max(rssBytesMax, process.memoryUsage().rss);
-        if (rssBytesMax > rssLimit) reason ??= `${rssBytesMax} bytes are resident; ${rssLimit} are allowed`;
+        if (rssBytesMax > rssLimit) reason ??= `Resident memory is ${rssBytesMax} bytes, the limit is ${rssLimit}`;
         options.onProgress?.(index - first);
       }
       index += 1;
@@ -106,13 +111,13 @@ export async function runTarget(target: FuzzTarget, options: FuzzOptions): Promi
   return report(null);
 }
 
-function ownProcessorMs(): number {
+function processCpuTimeMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1_000;
 }
 
-/** The input as text where it is one, else in hexadecimal; the first kilobyte of it. */
-export function showInput(input: Uint8Array): string {
+/** Formats the first kilobyte of an input, as text if it is printable and otherwise as hexadecimal. */
+export function formatInput(input: Uint8Array): string {
   const isText = input.every((byte) => byte >= 0x20 && byte < 0x7f || byte === 0x0a);
   if (isText) return JSON.stringify(new TextDecoder().decode(input.subarray(0, 1024)));
   return Array.from(input.subarray(0, 1024), (byte) => byte.toString(16).padStart(2, "0")).join("");

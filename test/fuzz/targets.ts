@@ -1,4 +1,4 @@
-/** Every parser that bytes from outside reach. */
+/** Every parser that receives external input. */
 import type { FuzzTarget } from "./fuzz_target.ts";
 import { batches, compressedBatches } from "./targets/batches.ts";
 import { cbor } from "./targets/cbor.ts";
@@ -14,7 +14,7 @@ import { metadataLog } from "./targets/metadata_log.ts";
 import { nativeSession, payloads } from "./targets/native_requests.ts";
 import { raftFrames } from "./targets/raft_frames.ts";
 import { directoryFiles, logFiles } from "./targets/storage_files.ts";
-import { treeDirectories, treeForms } from "./targets/lsm_files.ts";
+import { lsmDirectories, lsmFormats } from "./targets/lsm_files.ts";
 import { byteTexts, csv, cursors, queries } from "./targets/texts.ts";
 
 export const TARGETS: readonly FuzzTarget[] = [
@@ -37,8 +37,8 @@ export const TARGETS: readonly FuzzTarget[] = [
   logDirectories,
   logFiles,
   directoryFiles,
-  treeForms,
-  treeDirectories,
+  lsmFormats,
+  lsmDirectories,
   metadataLog,
   cliArguments,
   configFiles,
@@ -46,7 +46,7 @@ export const TARGETS: readonly FuzzTarget[] = [
   byteTexts,
 ];
 
-/** How a run's inputs are shared out; each target gets at least one. */
+/** Returns a target's share of a run's inputs, which is at least one. */
 export function shareOf(target: FuzzTarget, count: number, targets: readonly FuzzTarget[]): number {
   const weights = targets.reduce((sum, { weight }) => sum + weight, 0);
   return Math.max(1, Math.round((count * target.weight) / weights));

@@ -80,7 +80,7 @@ deepTest("log verify reports a corrupt LSM table by name", async () => {
   await writeFile(table, bytes);
   const corrupt = await sentinel(["log", "verify", dataPath]);
   assert.equal(corrupt.code, 1);
-  assert.match(corrupt.out, new RegExp(`^corruption: .*tree/${name} at 0: the block's checksum is wrong$`, "m"));
+  assert.match(corrupt.out, new RegExp(`^corruption: .*tree/${name} at 0: block checksum mismatch$`, "m"));
   assert.match(corrupt.out, /1 corrupt$/m);
 });
 

@@ -1,6 +1,6 @@
 /**
- * The scrub as an oracle: what it tells of was damaged by the device, and at the end what `log verify` finds in cold
- * segments the scrub of the running broker had told before.
+ * Checks the scrubber. It may report only corruption that was injected. At the end of a run, it must already have
+ * reported all corruption that `log verify` finds in sealed segments.
  */
 import type { SentinelError } from "../../src/base/errors.ts";
 import type { Broker } from "../../src/broker/broker.ts";
@@ -8,67 +8,69 @@ import { LSM_DIRECTORY } from "../../src/cluster/shared_lsm_store.ts";
 import { OFFSETS_TOPIC } from "../../src/metadata/internal_topics.ts";
 import type { World } from "./world.ts";
 
-/** Passes until everything that is cold now has been read: one may be under way. */
+/** Passes needed to read every segment that is sealed now. The first may already be in progress. */
 const PASSES = 2;
 const PASSES_MS_MAX = 60_000;
-/** Reads of what is not a whole piece come twice, and indexes come beside the batches. */
+/**
+ * An upper bound on the reads per byte: partial chunks are read twice, and indexes are read in addition to the batches.
+ */
 const READS_OF_BYTE_MAX = 3;
 
 export class ScrubWatch {
   readonly #world: World;
-  /** Files that the scrub of this life has told of. */
-  readonly told = new Set<string>();
-  /** What is offline when the scrub has read everything, as `topic-partition`: those have no cold files to it. */
+  /** Files that the scrubber of the current process has reported. */
+  readonly reported = new Set<string>();
+  /** Partitions, as `topic-partition`, that were offline when the final pass completed. The scrubber skips them. */
   readonly #offline = new Set<string>();
-  /** The segments that were cold then. */
-  readonly #cold = new Set<string>();
+  /** The segments that were sealed when the final pass completed. */
+  readonly #sealed = new Set<string>();
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  /** The process is another one: it knows nothing. */
-  begin(): void {
-    this.told.clear();
+  /** Call when a new broker process starts. */
+  reset(): void {
+    this.reported.clear();
     this.#offline.clear();
-    this.#cold.clear();
+    this.#sealed.clear();
   }
 
   onError({ message, facts }: SentinelError): void {
     const { file } = facts;
     if (!message.startsWith("The scrub found rot.") || typeof file !== "string") return;
     const { model, probes } = this.#world;
-    this.told.add(file);
+    this.reported.add(file);
     if (file.endsWith("index")) {
       probes.sometimes("the scrub mended an index");
-      if (!model.damagedIndexes.has(file)) this.#falseAlarm(message);
+      if (!model.corruptIndexes.has(file)) this.#falseAlarm(message);
       return;
     }
-    // Either may be an open that fails.
+    // Both of these faults can make an open fail.
     const isDiskFailing = this.#world.hasFault("failed read") || this.#world.hasFault("failed write");
-    if (message.includes("it cannot be read") && isDiskFailing) return;
+    if (message.includes("read failed") && isDiskFailing) return;
     probes.sometimes("the scrub found rot");
-    if (!model.damagedDirectories.has(directoryOf(file))) this.#falseAlarm(message);
+    if (!model.corruptDirectories.has(directoryOf(file))) this.#falseAlarm(message);
   }
 
   #falseAlarm(message: string): void {
-    this.#world.violate("I42", `nothing was damaged, and the scrub tells of it: ${message}`);
+    this.#world.violate("I42", `the scrubber reported corruption that was not injected: ${message}`);
   }
 
-  /** Waits until everything cold was read. */
-  async complete(broker: Broker): Promise<void> {
+  /** Waits until the scrubber has read all sealed segments. */
+  async waitForFullPass(broker: Broker): Promise<void> {
     const world = this.#world;
     const { counters } = broker;
-    const wanted = counters.scrubPasses + PASSES;
+    const targetPasses = counters.scrubPasses + PASSES;
     const startUs = world.scheduler.nowUs;
     const names = [...broker.topicNames(), OFFSETS_TOPIC];
     const partitions = (name: string) => broker.ownPartitions(name);
     const logBytes = names.flatMap(partitions).reduce((sum, partition) => sum + partition.bytes, 0);
-    const bytes = logBytes + treeBytes(world);
+    const bytes = logBytes + lsmBytes(world);
     const readMs = PASSES * READS_OF_BYTE_MAX * bytes / world.configuration.scrubBytesPerSecond * 1_000;
-    while (counters.scrubPasses < wanted && world.violation === null) {
+    while (counters.scrubPasses < targetPasses && world.violation === null) {
       if (world.scheduler.nowUs - startUs > (PASSES_MS_MAX + readMs) * 1_000) {
-        return world.violate("I52", "the scrub does not come to the end of a pass although nothing is wrong any more");
+        return world.violate("I52", "the scrubber did not complete a pass after all faults were healed");
       }
       await world.sleep(500);
     }
@@ -79,19 +81,22 @@ export class ScrubWatch {
     }
     const logs = world.volume.filePaths().filter((path) => path.endsWith(".log")).sort();
     for (const [at, path] of logs.entries()) {
-      if (logs[at + 1] !== undefined && directoryOf(logs[at + 1]!) === directoryOf(path)) this.#cold.add(path);
+      if (logs[at + 1] !== undefined && directoryOf(logs[at + 1]!) === directoryOf(path)) this.#sealed.add(path);
     }
   }
 
-  /** `log verify` has found damage after the stop that followed. */
+  /** Checks that the scrubber had reported corruption that `log verify` found after the subsequent shutdown. */
   compare(path: string, detail: string): void {
-    if (!this.#cold.has(path) || this.#offline.has(directoryOf(path)) || this.told.has(path)) return;
-    this.#world.violate("I44", `the scrub has read everything and did not tell of ${path}: ${detail}`);
+    if (!this.#sealed.has(path) || this.#offline.has(directoryOf(path)) || this.reported.has(path)) return;
+    this.#world.violate("I44", `the scrubber completed a pass without reporting ${path}: ${detail}`);
   }
 }
 
-/** A tree keeps more than what its partitions have: what is superseded goes when it is merged. */
-function treeBytes({ volume }: World): number {
+/**
+ * Returns the size of the LSM store. It exceeds the size of its partitions, because superseded data stays until it is
+ * compacted.
+ */
+function lsmBytes({ volume }: World): number {
   return volume.filePaths().filter((path) => path.includes(`/${LSM_DIRECTORY}/`)).reduce((sum, path) => {
     const node = volume.find(path);
     return sum + (node?.kind === "file" ? node.visible.sizeBytes : 0);

@@ -99,13 +99,13 @@ export class BackgroundWork {
 
   /** Flushes the immutable memtables and then the active one, during close. Throws if a flush fails. */
   async flushEverything(): Promise<void> {
-    const { immutables, memtable, wal: log, gate } = this.#state;
+    const { immutables, memtable, wal, gate } = this.#state;
     while (immutables.length > 0 && gate.failure === null) await this.#flush(immutables[0]!, false);
     if (gate.failure !== null || memtable.isEmpty) return;
     memtable.freeze();
     await this.#flush(memtable, true);
-    await log.close();
-    await this.#state.removeQuietly(log.path);
+    await wal.close();
+    await this.#state.removeQuietly(wal.path);
   }
 
   /** Compacts each level in order, down to the last non-empty one. Throws if a compaction fails. */
@@ -159,10 +159,10 @@ export class BackgroundWork {
     const added: PlacedTable[] = [];
     if (!memtable.isEmpty) {
       const onWritten = (bytes: number): void => this.#flushEstimator.recordProgress(bytes);
-      const parts = { place: location, source: versions.source, snapshots, orFail: gate.orFail, onWritten };
+      const context = { location, source: versions.source, snapshots, orFail: gate.orFail, onWritten };
       this.#flushEstimator.start(memtable.list.accountedBytes);
       try {
-        added.push({ level: 0, meta: await flushMemtable(memtable, versions.newFileNumber(), parts) });
+        added.push({ level: 0, meta: await flushMemtable(memtable, versions.newFileNumber(), context) });
       } finally {
         this.#flushEstimator.end();
       }
@@ -207,7 +207,7 @@ export class BackgroundWork {
       // Trivial move: a table that overlaps nothing in the next level is moved without being rewritten.
       const isMove = level > 0 && overlapping.length === 0;
       const added = isMove ? inputs.map(({ meta }) => ({ level: level + 1, meta })) : await compactTables(compaction, {
-        place: location,
+        location,
         source: versions.source,
         snapshots,
         orFail: gate.orFail,

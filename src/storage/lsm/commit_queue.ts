@@ -58,16 +58,17 @@ export class CommitQueue {
       gate,
       settings,
       memtable,
-      wal: log,
-      assignedSequence: givenSequence,
+      wal,
+      assignedSequence,
       isClosing,
-      writeInitializer: beginning,
+      writeInitializer,
     } = this.#state;
-    return this.#running === null && beginning.isDone && !this.#throttle.isActive && !waitsForWal(settings.syncMode) &&
+    return this.#running === null && writeInitializer.isDone && !this.#throttle.isActive &&
+      !waitsForWal(settings.syncMode) &&
       gate.failure === null &&
       !isClosing &&
-      !memtable.isFull(givenSequence + 1) && log.pendingBytes <= LIMITS.lsmLogPendingBytesMax &&
-      (settings.syncMode === "none" || log.endPosition - log.syncedBytes <= LIMITS.lsmUnsyncedBytesMax);
+      !memtable.isFull(assignedSequence + 1) && wal.pendingBytes <= LIMITS.lsmLogPendingBytesMax &&
+      (settings.syncMode === "none" || wal.endPosition - wal.syncedBytes <= LIMITS.lsmUnsyncedBytesMax);
   }
 
   /** Commits a batch synchronously. Requires `canCommitNow`. */
@@ -131,12 +132,12 @@ export class CommitQueue {
     const { settings, gate } = this.#state;
     const isAllWritten = settings.syncMode === "written" && this.#bufferedEnd <= this.#state.wal.writtenBytes;
     if (!isAllWritten) await this.idle();
-    const { wal: log } = this.#state;
+    const { wal } = this.#state;
     if (gate.failure !== null) throw gate.failure;
     try {
-      await (isAllWritten ? log.syncWritten() : log.sync());
+      await (isAllWritten ? wal.syncWritten() : wal.sync());
     } catch (thrown) {
-      throw log.failure === null ? gate.appendError(thrown) : gate.fail(thrown);
+      throw wal.failure === null ? gate.appendError(thrown) : gate.fail(thrown);
     }
     this.#maybeWriteSyncPoint();
   }
@@ -208,16 +209,16 @@ export class CommitQueue {
 
   async #commitGroup(group: readonly PendingWrite[]): Promise<void> {
     const state = this.#state;
-    const { wal: log, gate } = state;
-    const from = log.endPosition;
+    const { wal, gate } = state;
+    const from = wal.endPosition;
     const timestamp = state.location.clock.nowMs();
     const firstSequences = group.map(({ batch }) => this.#append(batch, timestamp));
     const { syncMode } = state.settings;
     if (waitsForWal(syncMode)) {
       try {
-        await (syncMode === "always" ? log.sync(from) : log.write(from));
+        await (syncMode === "always" ? wal.sync(from) : wal.write(from));
       } catch (thrown) {
-        throw log.failure === null ? gate.appendError(thrown) : gate.fail(thrown);
+        throw wal.failure === null ? gate.appendError(thrown) : gate.fail(thrown);
       }
       if (syncMode === "always") this.#maybeWriteSyncPoint();
     }
@@ -251,7 +252,7 @@ export class CommitQueue {
     const state = this.#state;
     await state.initializeWrites();
     while (true) {
-      const { gate, wal: log, memtable, settings } = state;
+      const { gate, wal, memtable, settings } = state;
       if (gate.failure !== null) throw gate.failure;
       if (state.versions.current.levels[0]!.length >= LIMITS.lsmLevel0TablesMax) {
         if (this.#background.compactionError !== null) throw this.#background.compactionError;
@@ -260,30 +261,30 @@ export class CommitQueue {
         if (state.immutables.length < LIMITS.lsmImmutableMemtablesMax) await this.#rotate();
         else if (this.#background.flushError !== null) throw this.#background.flushError;
         else await this.#background.next();
-      } else if (log.pendingBytes > LIMITS.lsmLogPendingBytesMax) await this.#runWalOperation(() => log.write());
+      } else if (wal.pendingBytes > LIMITS.lsmLogPendingBytesMax) await this.#runWalOperation(() => wal.write());
       else if (
-        settings.syncMode === "batch" && log.endPosition - log.syncedBytes > LIMITS.lsmUnsyncedBytesMax
-      ) await this.#runWalOperation(() => log.sync());
+        settings.syncMode === "batch" && wal.endPosition - wal.syncedBytes > LIMITS.lsmUnsyncedBytesMax
+      ) await this.#runWalOperation(() => wal.sync());
       else return;
     }
   }
 
   async #runWalOperation(work: () => Promise<void>): Promise<void> {
-    const { gate, wal: log } = this.#state;
+    const { gate, wal } = this.#state;
     try {
       await work();
     } catch (thrown) {
-      throw log.failure === null ? gate.appendError(thrown) : gate.fail(thrown);
+      throw wal.failure === null ? gate.appendError(thrown) : gate.fail(thrown);
     }
   }
 
   /** Makes the active memtable immutable, and creates a new memtable with a new WAL. */
   async #rotate(): Promise<void> {
     const state = this.#state;
-    const { memtable, wal: log, location, gate, versions } = state;
+    const { memtable, wal, location, gate, versions } = state;
     // In every sync mode, sync this WAL before the next one is written. Recovery can then treat any invalid record in
     // an older WAL as corruption rather than a torn write.
-    await this.#runWalOperation(() => log.sync());
+    await this.#runWalOperation(() => wal.sync());
     const number = versions.newFileNumber();
     const header = { number, previousSequence: memtable.lastSequence };
     let next;
@@ -298,7 +299,7 @@ export class CommitQueue {
     state.wal = next;
     this.#bufferedEnd = 0;
     await state.writeSyncPoint();
-    await log.close();
+    await wal.close();
     this.#background.maybeSchedule();
   }
 
@@ -316,24 +317,24 @@ export class CommitQueue {
    * If the write fails, its bytes stay buffered for the next attempt. Writers stall once the buffer exceeds its limit.
    */
   async #writeWal(): Promise<void> {
-    const { wal: log, gate } = this.#state;
+    const { wal, gate } = this.#state;
     this.#isWriting = true;
     try {
-      await log.write();
+      await wal.write();
     } catch (thrown) {
-      if (log.failure !== null) gate.fail(thrown);
+      if (wal.failure !== null) gate.fail(thrown);
     }
     this.#isWriting = false;
   }
 
   async #syncWal(): Promise<void> {
-    const { wal: log, gate, settings } = this.#state;
+    const { wal, gate, settings } = this.#state;
     try {
-      if (settings.syncMode === "none") await log.write();
-      else await log.sync();
+      if (settings.syncMode === "none") await wal.write();
+      else await wal.sync();
       this.#maybeWriteSyncPoint();
     } catch (thrown) {
-      if (log.failure !== null) gate.fail(thrown);
+      if (wal.failure !== null) gate.fail(thrown);
     }
     const { pendingBytes, endPosition, syncedBytes } = this.#state.wal;
     const isDone = settings.syncMode === "none" ? pendingBytes === 0 : endPosition === syncedBytes;
@@ -342,9 +343,9 @@ export class CommitQueue {
 
   /** Advances the recovery point to the synced position. Idle partitions share one write. */
   async checkpoint(): Promise<void> {
-    const { writeInitializer: beginning, wal: log, gate, isClosing } = this.#state;
-    const position = `${log.number} ${log.syncedBytes}`;
-    if (!beginning.isDone || isClosing || gate.failure !== null || position === this.#checkpointed) return;
+    const { writeInitializer, wal, gate, isClosing } = this.#state;
+    const position = `${wal.number} ${wal.syncedBytes}`;
+    if (!writeInitializer.isDone || isClosing || gate.failure !== null || position === this.#checkpointed) return;
     this.#checkpointed = position;
     await this.#state.writeSyncPoint();
   }

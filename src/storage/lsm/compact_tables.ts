@@ -15,7 +15,7 @@ import { entryBytes, type TableLocation, TableWriter } from "./table_writer.ts";
 import { finishTable } from "./flush.ts";
 
 export interface CompactionContext {
-  readonly place: TableLocation;
+  readonly location: TableLocation;
   readonly source: TableSource;
   readonly snapshots: LiveSnapshots;
   readonly orFail: (sync: () => Promise<void>) => Promise<void>;
@@ -28,8 +28,8 @@ export interface CompactionContext {
 /**
  * Returns the output tables, synced and verified, or null if the compaction was aborted. Leaves no files on failure.
  */
-export async function compactTables(compaction: Compaction, parts: CompactionContext): Promise<PlacedTable[] | null> {
-  const run = new CompactionJob(compaction, parts);
+export async function compactTables(compaction: Compaction, context: CompactionContext): Promise<PlacedTable[] | null> {
+  const run = new CompactionJob(compaction, context);
   let isDone = false;
   try {
     isDone = await run.run();
@@ -50,9 +50,9 @@ class CompactionJob {
   #newerSequence = Infinity;
   #sliceBytes = 0;
 
-  constructor(compaction: Compaction, parts: CompactionContext) {
+  constructor(compaction: Compaction, context: CompactionContext) {
     this.#compaction = compaction;
-    this.#context = parts;
+    this.#context = context;
   }
 
   async run(): Promise<boolean> {
@@ -98,8 +98,8 @@ class CompactionJob {
     }
     if (!isKept) return;
     if (this.#writer === null) {
-      const { place, newFileNumber } = this.#context;
-      this.#writer = new TableWriter(place, newFileNumber(), this.#compaction.level + 1);
+      const { location, newFileNumber } = this.#context;
+      this.#writer = new TableWriter(location, newFileNumber(), this.#compaction.level + 1);
       this.#writers.push(this.#writer);
     }
     this.#writer.add(key, value, timestamp, sequence);

@@ -15,8 +15,8 @@ type OrFail = (sync: () => Promise<void>) => Promise<void>;
 export async function flushMemtable(
   memtable: Memtable,
   number: number,
-  parts: {
-    readonly place: TableLocation;
+  context: {
+    readonly location: TableLocation;
     readonly source: TableSource;
     readonly snapshots: LiveSnapshots;
     readonly orFail: OrFail;
@@ -25,24 +25,24 @@ export async function flushMemtable(
   },
 ): Promise<TableMeta> {
   const { list } = memtable;
-  const writer = new TableWriter(parts.place, number, 0);
+  const writer = new TableWriter(context.location, number, 0);
   try {
     for (let node = list.first(); node !== 0; node = list.next(node)) {
       const key = list.keyOf(node);
       let newer = Infinity;
       for (let version = list.versionAt(node, Infinity); version !== 0; version = list.olderThan(version)) {
         const sequence = list.sequenceOf(version);
-        if (newer === Infinity || parts.snapshots.hasSnapshotBetween(sequence, newer)) {
+        if (newer === Infinity || context.snapshots.hasSnapshotBetween(sequence, newer)) {
           writer.add(key, list.valueOf(version), list.timestampOf(version), sequence);
         }
         newer = sequence;
       }
       // Awaiting the write yields to the event loop.
       if (writer.pendingBytes < LIMITS.lsmSliceBytes) continue;
-      parts.onWritten(writer.pendingBytes);
+      context.onWritten(writer.pendingBytes);
       await writer.flush();
     }
-    return await finishTable(writer, parts.source, parts.orFail);
+    return await finishTable(writer, context.source, context.orFail);
   } catch (thrown) {
     await writer.abandon();
     throw thrown;

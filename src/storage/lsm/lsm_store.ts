@@ -178,9 +178,9 @@ export class LsmStore implements KeyValueStore {
 
   scan(options: ScanOptions = {}): Scan {
     this.#requireOpen();
-    const { memtable, immutables, versions, snapshots, visibleSequence: seenSequence } = this.#state;
+    const { memtable, immutables, versions, snapshots, visibleSequence } = this.#state;
     const { snapshot } = options;
-    const scanSnapshot = snapshot === undefined ? snapshots.acquire(seenSequence) : snapshots.duplicate(snapshot);
+    const scanSnapshot = snapshot === undefined ? snapshots.acquire(visibleSequence) : snapshots.duplicate(snapshot);
     const version = versions.pin();
     const cursors: EntryCursor[] = [memtable, ...immutables].map(({ list }) => new SkipListCursor(list));
     for (const [level, tables] of version.levels.entries()) {
@@ -319,7 +319,7 @@ export class LsmStore implements KeyValueStore {
   }
 
   stats(): StoreStats {
-    const { memtable, immutables, versions, cache, snapshots, visibleSequence: seenSequence } = this.#state;
+    const { memtable, immutables, versions, cache, snapshots, visibleSequence } = this.#state;
     const levels = versions.current.levels.map((tables) => ({
       tables: tables.length,
       bytes: tables.reduce((sum, { meta }) => sum + meta.sizeBytes, 0),
@@ -335,7 +335,7 @@ export class LsmStore implements KeyValueStore {
       blockCacheMisses: cache.misses,
       ...versions.source.counts,
       snapshots: snapshots.count,
-      sequence: seenSequence,
+      sequence: visibleSequence,
     };
   }
 

@@ -137,8 +137,8 @@ class LsmRecovery {
     );
     const orphans = await removeOrphans(this.#location, this.#names, state);
     const newest = this.#setUpActiveWal(logs.at(-1), versions, state);
-    const beginning = await this.#initializeWrites(manifest, logs.at(-1)?.number ?? 0, newest);
-    const log = this.#wal!;
+    const writeInitializer = await this.#initializeWrites(manifest, logs.at(-1)?.number ?? 0, newest);
+    const wal = this.#wal!;
     const memtable = this.#memtables.pop()!;
     for (const older of this.#memtables) older.freeze();
     const parts = {
@@ -148,8 +148,8 @@ class LsmRecovery {
       versions,
       files,
       cache,
-      log,
-      beginning,
+      wal,
+      writeInitializer,
       memtable,
       lastSequence,
     };
@@ -368,14 +368,14 @@ class LsmRecovery {
       manifestBytes: manifest.sizeBytes,
       clean: false,
     });
-    const beginning = new WriteInitializer({ pointFile: this.#pointFile!, point, newWal });
-    beginning.onWalCreated = (log) => void (this.#wal = log);
+    const writeInitializer = new WriteInitializer({ pointFile: this.#pointFile!, point, newWal });
+    writeInitializer.onWalCreated = (log) => void (this.#wal = log);
     try {
-      await beginning.run();
+      await writeInitializer.run();
     } catch (thrown) {
       if (!isFull(thrown) || this.#gate.failure !== null) throw thrown;
     }
-    return beginning;
+    return writeInitializer;
   }
 
   #emptyMemtable(header: WalHeader, lastSequence: number): Memtable {

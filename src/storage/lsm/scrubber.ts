@@ -104,7 +104,7 @@ export class LsmScrubber implements Scrubbing {
       if (!(thrown instanceof PlatformError)) throw thrown;
       const isLost = isPlatformError(thrown, "io") || isPlatformError(thrown, "not_found");
       if (!isLost) return undefined;
-      return { path, position: 0, detail: `cannot read the file: ${thrown.message}`, isRepaired: false };
+      return { path, position: 0, detail: `read failed: ${thrown.message}`, isRepaired: false };
     }
   }
 }

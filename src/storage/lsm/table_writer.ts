@@ -47,11 +47,11 @@ export class TableWriter {
   #lastKey: Uint8Array = new Uint8Array(0);
   #lastKeySequence = 0;
 
-  constructor(place: TableLocation, number: number, level: number) {
-    this.#location = place;
+  constructor(location: TableLocation, number: number, level: number) {
+    this.#location = location;
     this.#number = number;
     this.#level = level;
-    this.#seed = fileSeed(place.identity, "table", number);
+    this.#seed = fileSeed(location.identity, "table", number);
   }
 
   get entryCount(): number {
@@ -174,11 +174,11 @@ export class TableWriter {
     if (this.#data.count === 0) return;
     const position = this.#position;
     const bytes = this.#data.finish(seedAt(this.#seed, position));
-    const place = new Uint8Array(16);
-    const view = new DataView(place.buffer);
+    const location = new Uint8Array(16);
+    const view = new DataView(location.buffer);
     writeUint64(view, 0, position);
     writeUint64(view, 8, bytes.length);
-    this.#index.add(this.#blockKey, place, 0, 0);
+    this.#index.add(this.#blockKey, location, 0, 0);
     this.#queue(bytes);
   }
 

@@ -24,7 +24,7 @@ export interface LsmVerifySummary {
   tables: number;
   logs: number;
   bytes: number;
-  damaged: number;
+  corruptions: number;
 }
 
 export interface LsmVerifyTarget {
@@ -41,7 +41,7 @@ export async function verifyLsm(target: LsmVerifyTarget, options: VerifyOptions)
 class LsmVerifier {
   readonly #target: LsmVerifyTarget;
   readonly #options: VerifyOptions;
-  readonly #summary: LsmVerifySummary = { tables: 0, logs: 0, bytes: 0, damaged: 0 };
+  readonly #summary: LsmVerifySummary = { tables: 0, logs: 0, bytes: 0, corruptions: 0 };
   #point: SyncPoint | null = null;
 
   constructor(target: LsmVerifyTarget, options: VerifyOptions) {
@@ -194,7 +194,7 @@ class LsmVerifier {
   }
 
   #reportCorruption(path: string, position: number, detail: string): void {
-    this.#summary.damaged += 1;
+    this.#summary.corruptions += 1;
     this.#options.onFinding({ severity: "corruption", path, position, detail });
   }
 

@@ -134,10 +134,10 @@ const lsmFullStart = scenario("lsm_full_start", { syncMode: "always" }, async (s
   fillDisk();
   script.beginCrashes();
   await script.start();
-  for (let time = 0; time < 2; time++) await script.put("refused");
+  for (let time = 0; time < 2; time++) await script.put("rejected");
   await script.close();
   await script.start();
-  await script.put("refused");
+  await script.put("rejected");
   volume.capacityBytes += 3 * 4_096;
   for (let time = 0; time < 4; time++) await script.put(`l${time}`);
   fillDisk();

@@ -21,7 +21,7 @@ export const idempotencyKey: Scenario = {
     const run = async (): Promise<void> => {
       const large = request("large", [0, 0, 0, 1, 0], 120);
       const small = [request("a", [0, 1], 20), request("b", [1, 0], 20), request("c", [0], 20)];
-      const rejected = request("refused", [0, 1, 0], 100);
+      const rejected = request("rejected", [0, 1, 0], 100);
       const last = request("last", [1, 0, 1], 30);
       await script.start();
       await script.create("orders", 2, { "max.message.bytes": "400", "segment.bytes": "1200" });

@@ -20,7 +20,7 @@ export const metadataSnapshot: Scenario = {
       const storage = await openStorage(platform, BROKER_SETTINGS, directory, {});
       const record = changeRecord(storage.topics.get("orders")!.entry);
       // Leave the snapshot to the next process.
-      storage.metadata.keepShort({ size: Infinity, records: () => [] });
+      storage.metadata.enableSnapshots({ size: Infinity, records: () => [] });
       await storage.metadata.append(Array.from({ length: LIMITS.metadataRecordsBeforeSnapshot }, () => record));
       await storage.topics.close(new SentinelError("shutting_down", "The log has grown"));
       await closeSharedStorage(storage);

@@ -1,4 +1,4 @@
-/** Record batches: found, checked, validated, opened with every codec, and read. */
+/** Fuzzes the parsing, validation, decompression and reading of record batches. */
 import assert from "node:assert/strict";
 import type { Codec } from "../../../src/platform/compression.ts";
 import { crc32c } from "../../../src/bytes/crc32c.ts";
@@ -12,13 +12,13 @@ import { validateProduced } from "../../records/validate_produced.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
 import { mutate, randomBytes } from "../mutation.ts";
-import { allowRefusals } from "./documented_errors.ts";
+import { allowErrors } from "./documented_errors.ts";
 
 const NOW_MS = 1_760_000_000_000;
 const BATCH_BYTES_MAX = 1_048_588;
 const CRC_AT = 17;
 const CRC_START = 21;
-const OPENED_BYTES_MAX = 64 * 1024;
+const DECOMPRESSED_BYTES_MAX = 64 * 1024;
 const RECORDS_OPTIONS = {
   nowMs: NOW_MS,
   timestampType: "CreateTime",
@@ -28,7 +28,7 @@ const RECORDS_OPTIONS = {
   requireKeys: false,
 } as const;
 
-function makeBatch(random: SeededRandom): RecordBatch {
+function randomBatch(random: SeededRandom): RecordBatch {
   const count = 1 + random.below(4);
   const inputs = Array.from({ length: count }, () => ({
     key: random.below(2) === 0 ? null : randomBytes(random, random.below(6)),
@@ -39,7 +39,7 @@ function makeBatch(random: SeededRandom): RecordBatch {
   return buildRecordBatch(inputs, { nowMs: NOW_MS, baseOffset: random.below(8) === 0 ? random.uint32() : 0 });
 }
 
-/** Length and checksum made right again: what lies behind those two checks must hold by itself. */
+/** Repairs the length, magic and CRC, so that the input reaches the code after those checks. */
 function resealed(bytes: Uint8Array): Uint8Array {
   if (bytes.length < 61) return bytes;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -49,9 +49,9 @@ function resealed(bytes: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** A batch as a producer might send it: right, damaged, or damaged and sealed again. */
+/** Generates a batch that is valid, corrupt, or corrupt with a repaired CRC. */
 export function anyBatch(random: SeededRandom): Uint8Array {
-  const bytes = makeBatch(random).bytes;
+  const bytes = randomBatch(random).bytes;
   if (random.below(6) === 0) return bytes;
   const mutated = mutate(random, bytes);
   return random.below(3) === 0 ? mutated : resealed(mutated);
@@ -59,7 +59,7 @@ export function anyBatch(random: SeededRandom): Uint8Array {
 
 function checkPlain(batch: RecordBatch, plain?: Uint8Array): void {
   const more = plain === undefined ? {} : { plain };
-  const answer = validateProduced(batch, RECORDS_OPTIONS, plain);
+  const result = validateProduced(batch, RECORDS_OPTIONS, plain);
   const strict = validateProduced(batch, { ...RECORDS_OPTIONS, requireKeys: true, timestampBeforeMsMax: 0 }, plain);
   if (isBatchValidationError(strict)) {
     const indexes = strict.records.map(({ index }) => index);
@@ -67,14 +67,14 @@ function checkPlain(batch: RecordBatch, plain?: Uint8Array): void {
   }
   const records = readRecords(batch, more);
   if (isRecordsDecodeError(records)) {
-    // What is taken from a producer must be readable afterwards.
-    assert.ok(isBatchValidationError(answer), `A batch was accepted that cannot be read: ${records.error}`);
+    // Every batch that is accepted from a producer must be readable.
+    assert.ok(isBatchValidationError(result), `A batch was accepted that cannot be read: ${records.error}`);
     return;
   }
-  if (!isBatchValidationError(answer)) {
+  if (!isBatchValidationError(result)) {
     assert.equal(records.length, batch.recordCount);
     if (!batch.hasLogAppendTime) {
-      assert.equal(answer.maxTimestamp, Math.max(...records.map(({ timestamp }) => timestamp)));
+      assert.equal(result.maxTimestamp, Math.max(...records.map(({ timestamp }) => timestamp)));
     }
   }
   for (let at = 1; at < records.length; at++) assert.ok(records[at]!.offset > records[at - 1]!.offset);
@@ -88,7 +88,7 @@ export const batches: FuzzTarget = {
   weight: 180,
   inputsPerSubject: 1_000_000,
   open: async () => ({
-    make: anyBatch,
+    generate: anyBatch,
     check(input) {
       for (const verifyCrc of [true, false]) {
         const batch = parseRecordBatch(input, 0, { verifyCrc, batchBytesMax: BATCH_BYTES_MAX });
@@ -103,19 +103,19 @@ export const batches: FuzzTarget = {
 
 const CODECS: readonly Codec[] = ["gzip", "snappy", "lz4", "zstd"];
 
-/** Compressed batches: the block is damaged, or says that it holds more than it may. */
+/** Fuzzes compressed batches whose payload is corrupt or declares an excessive size. */
 export const compressedBatches: FuzzTarget = {
   name: "compressed_batches",
   weight: 12,
   inputsPerSubject: 100_000,
   async open() {
     const { compression } = currentPlatform({ memory: true });
-    const chance = new SeededRandom(3);
+    const rng = new SeededRandom(3);
     const good = await Promise.all(
-      CODECS.flatMap((codec) => Array.from({ length: 6 }, () => compressBatch(makeBatch(chance), codec, compression))),
+      CODECS.flatMap((codec) => Array.from({ length: 6 }, () => compressBatch(randomBatch(rng), codec, compression))),
     );
     return {
-      make(random) {
+      generate(random) {
         const bytes = random.pick(good).bytes;
         if (random.below(5) === 0) return resealed(mutate(random, bytes));
         const block = mutate(random, bytes.subarray(61));
@@ -128,23 +128,26 @@ export const compressedBatches: FuzzTarget = {
         const batch = parseRecordBatch(input, 0, { verifyCrc: true, batchBytesMax: BATCH_BYTES_MAX });
         if (isBatchParseError(batch)) return;
         let plain: Uint8Array;
-        let small: Uint8Array | null = null;
-        let isDamaged = false;
+        let syncResult: Uint8Array | null = null;
+        let isCorrupt = false;
         try {
-          small = decompressRecordsSync(batch, compression, OPENED_BYTES_MAX);
+          syncResult = decompressRecordsSync(batch, compression, DECOMPRESSED_BYTES_MAX);
         } catch (thrown) {
-          allowRefusals(thrown, ["corrupt_batch"]);
-          isDamaged = true;
+          allowErrors(thrown, ["corrupt_batch"]);
+          isCorrupt = true;
         }
         try {
-          plain = await decompressRecords(batch, compression, OPENED_BYTES_MAX);
+          plain = await decompressRecords(batch, compression, DECOMPRESSED_BYTES_MAX);
         } catch (thrown) {
-          assert.equal(small, null, "A batch was opened at once that cannot be opened");
-          return allowRefusals(thrown, ["corrupt_batch", "too_large"]);
+          assert.equal(syncResult, null, "Synchronous decompression succeeded, but asynchronous decompression failed");
+          return allowErrors(thrown, ["corrupt_batch", "too_large"]);
         }
-        assert.ok(!isDamaged, "A batch could not be opened at once and could be later");
-        if (small !== null) assert.deepEqual(small, plain);
-        assert.ok(plain.length <= Math.max(OPENED_BYTES_MAX, input.length), `${plain.length} bytes came out`);
+        assert.ok(!isCorrupt, "Synchronous decompression failed, but asynchronous decompression succeeded");
+        if (syncResult !== null) assert.deepEqual(syncResult, plain);
+        assert.ok(
+          plain.length <= Math.max(DECOMPRESSED_BYTES_MAX, input.length),
+          `Decompressed to ${plain.length} bytes`,
+        );
         if (batch.codec === "none") checkPlain(batch);
         else checkPlain(batch, plain);
       },

@@ -1,4 +1,4 @@
-/** CBOR: whatever is taken can be written again and is the same. */
+/** Verifies that every accepted CBOR value round-trips through the encoder. */
 import assert from "node:assert/strict";
 import { decodeCbor, isCborError } from "../../../src/cbor/decode_cbor.ts";
 import { encodeCbor } from "../../../src/cbor/encode_cbor.ts";
@@ -13,7 +13,7 @@ export const cbor: FuzzTarget = {
   weight: 200,
   inputsPerSubject: 1_000_000,
   open: async () => ({
-    make(random) {
+    generate(random) {
       if (random.below(10) === 0) return randomBytes(random, random.below(40));
       const bytes = encodeCbor(anyValue(random));
       return random.below(8) === 0 ? bytes : mutate(random, bytes);
@@ -23,7 +23,7 @@ export const cbor: FuzzTarget = {
       if (isCborError(decoded)) return;
       const written = encodeCbor(decoded.value);
       const again = decodeCbor(written, { depthMax: DEPTH_MAX });
-      assert.ok(!isCborError(again), "What was written cannot be read");
+      assert.ok(!isCborError(again), "The encoded value cannot be decoded");
       const rewritten = encodeCbor(again.value);
       assert.ok(written.length === rewritten.length && written.every((byte, at) => byte === rewritten[at]));
     },

@@ -1,4 +1,6 @@
-/** Arguments and configuration files: an exit code and a reason, never a fall and never "internal". */
+/**
+ * Verifies that invalid arguments and config files produce an exit code and a message, never a crash or internal error.
+ */
 import assert from "node:assert/strict";
 import { PlatformError, SentinelError } from "../../../src/base/errors.ts";
 import { readArguments, resolveFlags } from "../../../src/cli/flags.ts";
@@ -13,7 +15,7 @@ import { FaultyDisk } from "../../storage/faulty_disk.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
 import { anyValue, hostileJson, nearly, TEXTS } from "../grammar.ts";
 import { mutate } from "../mutation.ts";
-import { refusalsAllowed } from "./documented_errors.ts";
+import { allowRejection } from "./documented_errors.ts";
 
 const COMMANDS = [
   "produce",
@@ -90,8 +92,8 @@ const CONFIG_NAMES = [
 
 const refusedConnection = () => Promise.reject(new PlatformError("connection_refused", "connect to", "127.0.0.1:1"));
 
-/** No broker can be reached and none can be started: only the arguments count. */
-function lonelyPlatform(): Platform {
+/** A platform on which no broker can be reached or started, so that only argument handling is exercised. */
+function offlinePlatform(): Platform {
   const platform = currentPlatform({ memory: true });
   return { ...platform, network: { listen: refusedConnection, connect: refusedConnection } };
 }
@@ -104,15 +106,15 @@ const PARTS: CliParts = {
   },
 };
 
-/** Arguments, ended by NUL. */
+/** The input is a list of NUL-separated arguments. */
 export const cliArguments: FuzzTarget = {
   name: "cli_arguments",
   weight: 8,
   inputsPerSubject: 100_000,
   open: async () => {
-    const platform = lonelyPlatform();
+    const platform = offlinePlatform();
     return {
-      make(random) {
+      generate(random) {
         const words = Array.from(
           { length: random.below(7) },
           () => random.below(4) === 0 ? random.pick(TEXTS).replaceAll("\0", "") : random.pick(WORDS),
@@ -127,13 +129,13 @@ export const cliArguments: FuzzTarget = {
         assert.ok(code === 0 || code === 1 || code === 2, `Exit code ${code}`);
         const { errors } = terminal;
         assert.doesNotMatch(errors, /internal: /);
-        assert.ok(code === 0 || errors !== "" || terminal.out !== "", "It failed without a word");
+        assert.ok(code === 0 || errors !== "" || terminal.out !== "", "The command failed without any output");
       },
     };
   },
 };
 
-/** A configuration file, read and settled with no flags beside it. */
+/** The input is a config file, which is read and resolved without any flags. */
 export const configFiles: FuzzTarget = {
   name: "config_files",
   weight: 12,
@@ -141,7 +143,7 @@ export const configFiles: FuzzTarget = {
   open: async () => {
     const disk = new FaultyDisk();
     return {
-      make(random) {
+      generate(random) {
         const fields = Object.fromEntries(
           Array.from({ length: 1 + random.below(3) }, () => [
             random.pick(CONFIG_NAMES),
@@ -155,14 +157,14 @@ export const configFiles: FuzzTarget = {
       },
       async check(input) {
         disk.put("/sentinel.json", input);
-        const settle = async (): Promise<void> => {
+        const resolveConfig = async (): Promise<void> => {
           const config = await readConfigFile(disk, "/sentinel.json");
           const given = readArguments(SETTINGS, []);
           assert.ok(given.kind === "given");
-          const answer = resolveFlags(SETTINGS, given, { environment: new Map(), config });
-          if (answer.kind === "values") assert.ok(Number.isInteger(answer.values.port));
+          const result = resolveFlags(SETTINGS, given, { environment: new Map(), config });
+          if (result.kind === "values") assert.ok(Number.isInteger(result.values.port));
         };
-        await refusalsAllowed(settle(), ["invalid_config"]);
+        await allowRejection(resolveConfig(), ["invalid_config"]);
       },
     };
   },

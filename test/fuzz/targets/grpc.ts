@@ -1,4 +1,4 @@
-/** HTTP/2's frames alone, and gRPC's calls over a broker that stands in for the real one. */
+/** Fuzzes HTTP/2 framing in isolation, and gRPC calls against a fake broker. */
 import assert from "node:assert/strict";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { compareBytes } from "../../../src/bytes/compare_bytes.ts";
@@ -45,7 +45,7 @@ const WINDOWS = [0, 1, 10, 65_535, 0x7fff_ffff, 0x8000_0000, 0xffff_ffff] as con
 const NAMES = ["a", "te", "grpc-timeout", "content-length", "A", ":path", "connection", "", "x-long"] as const;
 const VALUES = ["", "1", "5", "trailers", "1S", "99999999H", "/", "y".repeat(200)] as const;
 
-/** A frame that is mostly right for a connection in which `streamId` is open or could be. */
+/** Generates a mostly valid frame for a connection on which `streamId` is open or could be opened. */
 function anyFrame(random: SeededRandom, streamId: number): Uint8Array {
   const type = random.pick([...TYPES, "headers", "headers", "data", "data", "windowUpdate", "settings"] as const);
   const id = random.below(12) === 0 ? random.below(9) : streamId;
@@ -74,12 +74,12 @@ function headerBlock(random: SeededRandom): Uint8Array {
   const fields: HeaderField[] = requestFields("/a");
   for (let count = random.below(3); count > 0; count--) fields.push([random.pick(NAMES), random.pick(VALUES)]);
   const block = encodeHeaders(fields);
-  // An entry for the table, and its use, in a part of the blocks.
+  // Some blocks add an entry to the HPACK dynamic table and then reference it.
   return random.below(3) === 0 ? concatBytes([Uint8Array.of(0x40, 1, 0x62, 1, 0x63, 0xbe), block]) : block;
 }
 
-/** Everything that the server says when the bytes come in pieces of this length. */
-function answersTo(stream: Uint8Array, chunkBytes: number): Uint8Array {
+/** Returns everything that the server sends when the input arrives in chunks of `chunkBytes`. */
+function serverOutput(stream: Uint8Array, chunkBytes: number): Uint8Array {
   const connection = new Http2Connection({
     limits: LIMITS,
     monotonicMs: () => 0,
@@ -87,7 +87,7 @@ function answersTo(stream: Uint8Array, chunkBytes: number): Uint8Array {
     onRequest: (request) => {
       request.receiver = {
         onData: () => request.allow(LIMITS.http2WindowBytes),
-        onEnd: () => answer(request),
+        onEnd: () => respond(request),
         onAbort: () => {},
       };
       return true;
@@ -96,17 +96,17 @@ function answersTo(stream: Uint8Array, chunkBytes: number): Uint8Array {
   for (let at = 0; at < stream.length; at += chunkBytes) {
     connection.receive(stream.slice(at, at + chunkBytes));
     const bytesMax = LIMITS.http2FrameBytesMax + LIMITS.http2HeaderBlockBytesMax + 2 * chunkBytes;
-    assert.ok(connection.heldBytes <= bytesMax, `${connection.heldBytes} bytes are held`);
+    assert.ok(connection.heldBytes <= bytesMax, `${connection.heldBytes} bytes are buffered`);
   }
-  const said: Uint8Array[] = [];
+  const output: Uint8Array[] = [];
   for (let slices = connection.output.take(1_000); slices.length > 0; slices = connection.output.take(1_000)) {
-    said.push(...slices);
+    output.push(...slices);
   }
   connection.close();
-  return concatBytes(said);
+  return concatBytes(output);
 }
 
-function answer(request: Http2Stream): void {
+function respond(request: Http2Stream): void {
   request.respond([[":status", "200"]]);
   void request.send(new Uint8Array(100 * (request.id % 50)));
   if (request.id % 4 === 1) request.end([["grpc-status", "0"]]);
@@ -120,7 +120,7 @@ function countFrames(stream: Uint8Array, coverage: Coverage): void {
   }
 }
 
-/** The first byte says how the stream is cut. */
+/** The first byte of the input is the chunk size. */
 export const http2Frames: FuzzTarget = {
   name: "http2_frames",
   weight: 60,
@@ -129,7 +129,7 @@ export const http2Frames: FuzzTarget = {
     const coverage: Coverage = new Map();
     return {
       coverage,
-      make(random) {
+      generate(random) {
         const frames = [Uint8Array.of(1 + random.below(60)), GREETING];
         let streamId = 1;
         for (let count = 1 + random.below(12); count > 0; count--) {
@@ -142,10 +142,10 @@ export const http2Frames: FuzzTarget = {
       check(input) {
         const stream = input.subarray(1);
         countFrames(stream, coverage);
-        const whole = answersTo(stream, Math.max(1, stream.length));
-        const inPieces = answersTo(stream, Math.max(1, input[0] ?? 1));
-        assert.ok(compareBytes(whole, inPieces) === 0, "The same bytes in pieces are answered in another way");
-        new ServerFrames().add(whole);
+        const unchunked = serverOutput(stream, Math.max(1, stream.length));
+        const chunked = serverOutput(stream, Math.max(1, input[0] ?? 1));
+        assert.ok(compareBytes(unchunked, chunked) === 0, "The response depends on how the input is chunked");
+        new ServerFrames().add(unchunked);
       },
     };
   },
@@ -196,7 +196,7 @@ export const grpcCalls: FuzzTarget = {
     const platform = currentPlatform({ memory: true });
     const broker = new FakeBroker({ nowMs: () => 1_000, partitions: 2 });
     return {
-      make(random) {
+      generate(random) {
         const calls = Array.from({ length: 1 + random.below(4) }, (_, at) => anyCall(random, 2 * at + 1));
         const stream = concatBytes([GREETING, ...calls]);
         return random.below(4) === 0 ? mutate(random, stream) : stream;
@@ -210,7 +210,7 @@ export const grpcCalls: FuzzTarget = {
           compression: platform.compression,
           memory: {
             isFull: false,
-            responses: { handleFrame: (bytes) => bytes, giveBack: () => {}, awaitRoom: () => null, change: () => {} },
+            responses: { reserve: (bytes) => bytes, release: () => {}, waitForCapacity: () => null, change: () => {} },
             hold: (requestBytes, responseBytes) => void (heldBytes = requestBytes + responseBytes),
             mayRead: () => true,
             untilRoom: () => Promise.resolve(),
@@ -220,21 +220,21 @@ export const grpcCalls: FuzzTarget = {
           onProtocolError: () => {},
         });
         const frames = new ServerFrames();
-        const turn = () => new Promise((resolve) => setTimeout(resolve, 0));
+        const tick = () => new Promise((resolve) => setTimeout(resolve, 0));
         session.receive(input.slice());
         for (let round = 0; round < 3; round++) {
-          await turn();
+          await tick();
           frames.add(concatBytes([new Uint8Array(0), ...session.take(1_000_000)]));
         }
         session.finish();
         session.close();
-        // What is opened in another thread comes back to a call that is over.
-        while (session.callCount > 0) await turn();
+        // Decompression on another thread may complete after its call has ended.
+        while (session.callCount > 0) await tick();
         session.take(1_000_000);
         if (bugs.length > 0) throw bugs[0];
-        assert.equal(session.heldBytes, 0, "Calls that are over hold memory");
-        assert.ok(heldBytes <= input.length, `${heldBytes} bytes are held after the end`);
-        assert.equal(broker.waits, 0, "A call that is over waits for records");
+        assert.equal(session.heldBytes, 0, "Finished calls still hold memory");
+        assert.ok(heldBytes <= input.length, `${heldBytes} bytes are still reserved after close`);
+        assert.equal(broker.waits, 0, "A finished call is still waiting for records");
       },
     };
   },

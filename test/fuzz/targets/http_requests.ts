@@ -1,4 +1,6 @@
-/** HTTP requests through the app's own handler over a broker in memory: an answer of ours, and never a 500. */
+/**
+ * Verifies that the HTTP app, on an in-memory broker, returns a well-formed response to any request and never a 500.
+ */
 import assert from "node:assert/strict";
 import { setImmediate as macrotask, setTimeout as pause } from "node:timers/promises";
 import { memoryDisk } from "../../../adapters/memory/disk.ts";
@@ -53,11 +55,13 @@ const QUERY_VALUES: Readonly<Record<string, readonly string[]>> = {
   __proto__: ["1"],
 };
 const QUERY_NAMES = Object.keys(QUERY_VALUES);
-/** A topic of 10,000 partitions must not take the memory of the whole run: it is refused for want of room. */
+/**
+ * Limits the in-memory disk, so that a topic with 10,000 partitions is rejected instead of exhausting the run's memory.
+ */
 const DISK_BYTES = 64 * 1024 * 1024;
-/** Macrotasks that a request gets for nothing; after them each takes a millisecond, for the work of the thread pool. */
-const QUICK_TURNS = 50;
-const TURNS_BEFORE_TIME_MOVES = 20;
+/** The number of macrotasks to wait without delay. After that, each wait takes 1 ms, to let the thread pool work. */
+const QUICK_TICKS = 50;
+const TICKS_PER_CLOCK_ADVANCE = 20;
 
 function pathTopic(random: SeededRandom): string {
   if (random.below(6) > 0) return random.pick(["orders", "t", "u"]);
@@ -147,7 +151,7 @@ function joined(head: string, body: Uint8Array): Uint8Array {
   return bytes;
 }
 
-function makeRequest(random: SeededRandom): Uint8Array {
+function randomRequest(random: SeededRandom): Uint8Array {
   const shape = random.pick(SHAPES);
   const isCbor = random.below(3) === 0;
   let head = `${shape.method} ${shape.path(random)}${query(random)}`;
@@ -163,7 +167,7 @@ function makeRequest(random: SeededRandom): Uint8Array {
   return joined(`${lines}\n\n`, body);
 }
 
-/** The request that the bytes say, or null where the runtime's own `Request` makes none of them. */
+/** Parses the input into a request. Returns null if the runtime's `Request` constructor rejects it. */
 function requestOf(input: Uint8Array): Request | null {
   const end = input.findIndex((byte, at) => byte === 0x0a && input[at + 1] === 0x0a);
   const head = decodeUtf8Leniently(input.subarray(0, end < 0 ? input.length : end)).split("\n");
@@ -185,25 +189,25 @@ function requestOf(input: Uint8Array): Request | null {
   }
 }
 
-/** Waits for an answer; where nothing but time can bring it, time passes. */
+/** Waits for a response, and advances the clock in case the request is waiting for a timeout. */
 async function settled<Result>(work: Promise<Result>, clock: ManualClock): Promise<Result> {
   let isDone = false;
   const mark = (): void => {
     isDone = true;
   };
   work.then(mark, mark);
-  for (let turn = 0; turn < 40 && !isDone; turn++) await Promise.resolve();
+  for (let tick = 0; tick < 40 && !isDone; tick++) await Promise.resolve();
   const startMs = performance.now();
-  for (let turn = 1; !isDone; turn++) {
-    if (turn <= QUICK_TURNS) await macrotask();
+  for (let tick = 1; !isDone; tick++) {
+    if (tick <= QUICK_TICKS) await macrotask();
     else await pause(1);
-    if (turn % TURNS_BEFORE_TIME_MOVES === 0) clock.advance(5_000);
-    if (performance.now() - startMs > HANG_MS_MAX) throw new Error("There is no answer");
+    if (tick % TICKS_PER_CLOCK_ADVANCE === 0) clock.advance(5_000);
+    if (performance.now() - startMs > HANG_MS_MAX) throw new Error("The request received no response");
   }
   return await work;
 }
 
-async function expectSound(response: Response, method: string): Promise<void> {
+async function expectWellFormed(response: Response, method: string): Promise<void> {
   assert.notEqual(response.headers.get("x-request-id"), null);
   const type = response.headers.get("content-type") ?? "";
   if (type.startsWith("text/event-stream") || type.startsWith("application/x-ndjson")) {
@@ -217,7 +221,7 @@ async function expectSound(response: Response, method: string): Promise<void> {
   assert.notEqual(problem.code, "internal");
 }
 
-/** `METHOD path`, a header a line, an empty line, the body. */
+/** The input is `METHOD path`, one header per line, an empty line, and the body. */
 export const httpRequests: FuzzTarget = {
   name: "http_requests",
   weight: 12,
@@ -236,14 +240,14 @@ export const httpRequests: FuzzTarget = {
       onInternalError: (_id, thrown) => void bugs.push(thrown),
     });
     return {
-      make: makeRequest,
+      generate: randomRequest,
       async check(input) {
         const request = requestOf(input);
         if (request === null) return;
-        const answered = app.handle(request, requestContext(request));
-        const response = await settled(Promise.resolve(answered), clock);
+        const pending = app.handle(request, requestContext(request));
+        const response = await settled(Promise.resolve(pending), clock);
         if (bugs.length > 0) throw bugs[0];
-        await settled(expectSound(response, request.method), clock);
+        await settled(expectWellFormed(response, request.method), clock);
         if (bugs.length > 0) throw bugs[0];
       },
       close: () => closeAndCheckRestart(broker, platform),

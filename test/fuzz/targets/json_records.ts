@@ -1,4 +1,4 @@
-/** JSON: the depth check before the parser, records of the record form, and the command line's lines of it. */
+/** Fuzzes the JSON depth check, the JSON record encoding, and the CLI's JSON Lines input. */
 import assert from "node:assert/strict";
 import { readJsonLine } from "../../../src/cli/input.ts";
 import { jsonDepthExceeds } from "../../../src/http/request_body.ts";
@@ -8,7 +8,7 @@ import { isFieldError, recordFromJson, recordToJson } from "../../../src/records
 import type { FuzzTarget } from "../fuzz_target.ts";
 import { anyValue, hostileJson, nearlyRecord } from "../grammar.ts";
 import { mutate } from "../mutation.ts";
-import { allowRefusals } from "./documented_errors.ts";
+import { allowErrors } from "./documented_errors.ts";
 
 const decoder = new TextDecoder();
 
@@ -17,7 +17,7 @@ function depthOf(value: unknown): number {
   return 1 + Math.max(0, ...Object.values(value).map(depthOf));
 }
 
-/** A value that is no text is stored as the JSON that was sent: it means the same, and has no space that can go. */
+/** A non-string value must be stored as equivalent JSON without insignificant whitespace. */
 function checkValueText(record: unknown, stored: Uint8Array | null): void {
   const { value } = record as { value?: unknown };
   if (value === undefined || value === null || typeof value === "string") return;
@@ -31,7 +31,7 @@ export const jsonRecords: FuzzTarget = {
   weight: 80,
   inputsPerSubject: 1_000_000,
   open: async () => ({
-    make(random) {
+    generate(random) {
       const value = random.below(6) === 0 ? anyValue(random, 4) : nearlyRecord(random, "json");
       const bytes = hostileJson(random, value);
       return random.below(3) === 0 ? mutate(random, bytes) : bytes;
@@ -40,7 +40,7 @@ export const jsonRecords: FuzzTarget = {
       try {
         readJsonLine(input, 1);
       } catch (thrown) {
-        allowRefusals(thrown, ["invalid_record"]);
+        allowErrors(thrown, ["invalid_record"]);
       }
       const isDeep = jsonDepthExceeds(input, LIMITS.bodyDepthMax);
       let value: unknown;
@@ -49,15 +49,17 @@ export const jsonRecords: FuzzTarget = {
       } catch {
         return;
       }
-      if (!isDeep) assert.ok(depthOf(value) <= LIMITS.bodyDepthMax, "A depth above the limit was let through");
-      const formed = recordFromJson(value, "/records/0", () => findRawValue(input));
-      if (isFieldError(formed)) return;
-      const { record } = formed;
+      if (!isDeep) {
+        assert.ok(depthOf(value) <= LIMITS.bodyDepthMax, "The depth check accepted JSON that exceeds the limit");
+      }
+      const decoded = recordFromJson(value, "/records/0", () => findRawValue(input));
+      if (isFieldError(decoded)) return;
+      const { record } = decoded;
       checkValueText(value, record.value);
-      // What was taken comes back as it was: read, shown, sent again.
+      // An accepted record must round-trip through its JSON output.
       const stored = { ...record, offset: 0, timestamp: record.timestamp ?? 0 };
       const again = recordFromJson(JSON.parse(JSON.stringify(recordToJson(stored))), "", () => null);
-      assert.ok(!isFieldError(again), "What is shown cannot be sent again");
+      assert.ok(!isFieldError(again), "The JSON output of a record is not valid input");
       assert.deepEqual(again.record.value, record.value);
       assert.deepEqual(again.record.key, record.key);
       assert.deepEqual(again.record.headers, record.headers);

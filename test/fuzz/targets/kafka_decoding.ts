@@ -1,6 +1,6 @@
 /**
- * Kafka requests of every API and version through all that a session does by itself: the frame, the header, the body in
- * its version, an answer of the request's shape, its encoding. There is no broker behind it: `kafka_requests` has one.
+ * Fuzzes the Kafka session for every API and version: framing, header and body decoding, and building and encoding an
+ * error response. This target has no broker. `kafka_requests` uses a real one.
  */
 import assert from "node:assert/strict";
 import { SentinelError } from "../../../src/base/errors.ts";
@@ -18,21 +18,21 @@ import { ManualClock } from "../../manual_clock.ts";
 import { readResponse } from "../../protocols/kafka/kafka_fixture.ts";
 import { countIn, type Coverage } from "../coverage.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
-import { damaged, rowOf, sampleRequests } from "./kafka_inputs.ts";
+import { maybeMutate, rowOf, sampleRequests } from "./kafka_inputs.ts";
 
-/** What a request says of a failure: longer than what the smallest text field holds, and not ASCII. */
+/** The error in every response. Its message is non-ASCII and too long for a one-byte length prefix. */
 const FAILURE = { errorCode: KAFKA_ERRORS.UNKNOWN_SERVER_ERROR, errorMessage: `grün ${"x".repeat(200)}` };
 const FRAME_BYTES_MAX = 1_048_576;
 
-/** What the answers of failures ask of a broker: who it is. */
+/** The cluster description, which is all that error responses need from the broker. */
 const CLUSTER = {
   clusterId: "AAAAAAAAAAAAAAAAAAAAAQ",
   controller: 1,
   nodes: [{ id: 1, host: "broker.test", port: 9092, http: null }],
 };
 
-/** The real handlers' messages and the answers that they give when they fail; what they would do is left out. */
-function withoutWork(handler: KafkaHandler, onRequest: (request: object, version: number) => void): KafkaHandler {
+/** Wraps a real handler so that it decodes the request and returns its error response without doing any work. */
+function failingHandler(handler: KafkaHandler, onRequest: (request: object, version: number) => void): KafkaHandler {
   return {
     ...handler,
     handle(request, context) {
@@ -42,19 +42,19 @@ function withoutWork(handler: KafkaHandler, onRequest: (request: object, version
   };
 }
 
-/** Of so many requests one is also written again: that takes as long as all the rest. */
-const REWRITTEN_EVERY = 4;
+/** Only one in this many requests is re-encoded, because that costs as much as all other checks together. */
+const ROUND_TRIP_EVERY = 4;
 
-/** What was read, written and read again says the same. */
-function checkRewritten({ api }: KafkaHandler, request: object, version: number): void {
+/** Checks that a decoded request round-trips through the encoder. */
+function checkRoundTrip({ api }: KafkaHandler, request: object, version: number): void {
   const written = encoded(api.request, request, version);
   const reader = new SchemaReader(written);
   const again = api.request.read(reader, version);
   reader.finish();
-  assert.equal(reader.error, null, `${api.name} v${version}: what we wrote cannot be read`);
+  assert.equal(reader.error, null, `${api.name} v${version}: the encoded request cannot be decoded`);
   assert.ok(
     compareBytes(encoded(api.request, again, version), written) === 0,
-    `${api.name} v${version} is not what was written`,
+    `${api.name} v${version} does not round-trip`,
   );
 }
 
@@ -64,24 +64,24 @@ function encoded(schema: KafkaHandler["api"]["request"], value: object, version:
   return concatBytes(writer.finish());
 }
 
-/** The body behind its length, as it comes out when the bytes come in two pieces. */
+/** Frames the body, feeds it to the decoder in two chunks, and returns the decoded body. */
 function throughFrame(body: Uint8Array): Uint8Array | null {
   const frame = new Uint8Array(4 + body.length);
   new DataView(frame.buffer).setInt32(0, body.length);
   frame.set(body, 4);
   const decoder = new FrameDecoder({ bodyBytesMax: FRAME_BYTES_MAX });
-  const cut = (body.length * 7) % (frame.length + 1);
-  decoder.push(frame.subarray(0, cut));
+  const splitAt = (body.length * 7) % (frame.length + 1);
+  decoder.push(frame.subarray(0, splitAt));
   const early = decoder.next();
   if (early instanceof Uint8Array) return early;
   if (early !== null) return null;
-  decoder.push(frame.subarray(cut));
+  decoder.push(frame.subarray(splitAt));
   const late = decoder.next();
   if (late instanceof Uint8Array) {
-    assert.ok(compareBytes(late, body) === 0, "Another body came out of the frame");
+    assert.ok(compareBytes(late, body) === 0, "The decoded body differs from the input");
     return late;
   }
-  assert.ok(late !== null, "A whole frame did not come out");
+  assert.ok(late !== null, "The decoder did not return a complete frame");
   return null;
 }
 
@@ -95,16 +95,16 @@ export const kafkaDecoding: FuzzTarget = {
     let row = "";
     let size = 0;
     const handlers = KAFKA_HANDLERS.map((handler) =>
-      withoutWork(handler, (request, version) => {
+      failingHandler(handler, (request, version) => {
         countIn(coverage, row, "decoded");
-        if (size % REWRITTEN_EVERY === 0) checkRewritten(handler, request, version);
+        if (size % ROUND_TRIP_EVERY === 0) checkRoundTrip(handler, request, version);
       })
     );
     const registry = new HandlerRegistry(handlers);
     const services: KafkaServices = {
       broker: {
         describeCluster: () => CLUSTER,
-        access: { allowed: () => [], allowance: UNLIMITED },
+        security: { allowed: () => [], allowance: UNLIMITED },
       } as unknown as KafkaServices["broker"],
       clock: new ManualClock(),
       nodeId: 1,
@@ -113,7 +113,7 @@ export const kafkaDecoding: FuzzTarget = {
     let session = new KafkaSession(services, registry, "10.0.0.1:5000");
     return {
       coverage,
-      make: (random) => damaged(random, random.pick(random.pick(sampleRequests())), 8),
+      generate: (random) => maybeMutate(random, random.pick(random.pick(sampleRequests())), 8),
       async check(input) {
         const body = throughFrame(input);
         size = input.length;
@@ -121,12 +121,12 @@ export const kafkaDecoding: FuzzTarget = {
         countIn(coverage, row, "inputs");
         if (body === null) return;
         try {
-          const reply = await session.handle(body);
+          const response = await session.handle(body);
           if (bugs.length > 0) throw bugs[0];
-          countIn(coverage, row, reply === null ? "no answer" : "answered");
-          if (reply !== null) checkReply(body, concatBytes(reply), registry);
+          countIn(coverage, row, response === null ? "no response" : "responded");
+          if (response !== null) checkResponse(body, concatBytes(response), registry);
         } catch (thrown) {
-          // Where Kafka closes the connection; anything else that is thrown is a bug.
+          // Kafka also closes the connection in this case. Any other error is a bug.
           if (!(thrown instanceof SentinelError) || thrown.code !== "invalid_request") throw thrown;
           countIn(coverage, row, "closed");
           session = new KafkaSession(services, registry, "10.0.0.1:5000");
@@ -136,14 +136,17 @@ export const kafkaDecoding: FuzzTarget = {
   },
 };
 
-/** An answer is one of the request's API in the request's version, whole, with its correlation id. */
-export function checkReply(body: Uint8Array, frame: Uint8Array, registry: HandlerRegistry): object {
+/** Checks that a response is complete and matches the request's API, version and correlation id. */
+export function checkResponse(body: Uint8Array, frame: Uint8Array, registry: HandlerRegistry): object {
   const view = new DataView(body.buffer, body.byteOffset, body.byteLength);
   const { api, versions } = registry.get(view.getInt16(0))!;
-  const asked = view.getInt16(2);
-  const isServed = asked >= versions.min && asked <= versions.max;
-  assert.ok(isServed || api.name === "ApiVersions", `${api.name} v${asked} was answered`);
-  const value = readResponse(api, isServed ? asked : 0, frame) as object;
-  assert.equal(new DataView(frame.buffer, frame.byteOffset).getInt32(4), view.getInt32(4), "Another correlation id");
+  const requestedVersion = view.getInt16(2);
+  const isSupported = requestedVersion >= versions.min && requestedVersion <= versions.max;
+  assert.ok(
+    isSupported || api.name === "ApiVersions",
+    `Unsupported ${api.name} v${requestedVersion} received a response`,
+  );
+  const value = readResponse(api, isSupported ? requestedVersion : 0, frame) as object;
+  assert.equal(new DataView(frame.buffer, frame.byteOffset).getInt32(4), view.getInt32(4), "Correlation id mismatch");
   return value;
 }

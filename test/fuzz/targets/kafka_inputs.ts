@@ -1,4 +1,4 @@
-/** Bodies of Kafka requests, nearly right, for every API in every version that is served. */
+/** Generates almost valid Kafka request bodies for every supported API and version. */
 import type { HandlerRegistry, KafkaHandler } from "../../../src/protocols/kafka/handler.ts";
 import { KAFKA_HANDLERS } from "../../../src/protocols/kafka/handlers.ts";
 import { requestFrame } from "../../protocols/kafka/request_frame.ts";
@@ -8,22 +8,23 @@ import { nearlyTopic } from "../grammar.ts";
 import { mutate, randomBytes } from "../mutation.ts";
 import { anyBatch } from "./batches.ts";
 
-/** Every API and version once: what inputs are drawn from, so that each gets its share. */
-export const SERVED: readonly { readonly handler: KafkaHandler; readonly version: number }[] = KAFKA_HANDLERS.flatMap(
-  (handler) => {
-    const { min, max } = handler.versions;
-    return Array.from({ length: max - min + 1 }, (_, at) => ({ handler, version: min + at }));
-  },
-);
+/** Every supported pair of API and version. Inputs are drawn uniformly from this list. */
+export const SUPPORTED_VERSIONS: readonly { readonly handler: KafkaHandler; readonly version: number }[] =
+  KAFKA_HANDLERS.flatMap(
+    (handler) => {
+      const { min, max } = handler.versions;
+      return Array.from({ length: max - min + 1 }, (_, at) => ({ handler, version: min + at }));
+    },
+  );
 
-/** What earlier answers told a client: the next requests are about it. */
+/** Identifiers from earlier responses, which later requests refer to. */
 export interface KnownNames {
   readonly topicId: string;
   readonly memberIds: readonly string[];
   readonly numbers: readonly number[];
 }
 
-/** What the fields of most requests are about: topics, groups and members that there are, small numbers. */
+/** Suggests a plausible field value: usually an existing topic, group or member, or a small number. */
 function suggest(random: SeededRandom, known: KnownNames, type: string, name: string): unknown {
   if (random.below(10) === 0) return undefined;
   if (type === "records") return anyBatch(random);
@@ -43,10 +44,10 @@ function suggest(random: SeededRandom, known: KnownNames, type: string, name: st
   return random.pick([0, 0, 1, 2, -1, -2, 3, 7]);
 }
 
-/** A request that its reader takes, without its length. */
-export function wholeRequest(
+/** Generates a well-formed request, without its length prefix. */
+export function validRequest(
   random: SeededRandom,
-  { handler, version }: (typeof SERVED)[number],
+  { handler, version }: (typeof SUPPORTED_VERSIONS)[number],
   known: KnownNames,
 ): Uint8Array {
   const value = randomStruct(random, handler.api.request.fields, {
@@ -56,35 +57,37 @@ export function wholeRequest(
   return requestFrame(handler.api, version, value as never, { correlationId: 7 }).subarray(4);
 }
 
-const SAMPLES_A_VERSION = 12;
+const SAMPLES_PER_VERSION = 12;
 let samples: readonly (readonly Uint8Array[])[] | null = null;
 
 /**
- * Whole requests of each row of `SERVED`, made once for a process and always the same: making one takes far longer than
- * changing one.
+ * Returns well-formed requests for each entry of `SUPPORTED_VERSIONS`. They are deterministic and cached, because
+ * generating a request is much slower than mutating one.
  */
 export function sampleRequests(): readonly (readonly Uint8Array[])[] {
   if (samples !== null) return samples;
   const random = new SeededRandom(9092);
   const known = { topicId: "AAAAAAAAAAAAAAAAAAAAAQ", memberIds: [], numbers: [] };
-  return samples = SERVED.map((served) =>
-    Array.from({ length: SAMPLES_A_VERSION }, () => wholeRequest(random, served, known))
+  return samples = SUPPORTED_VERSIONS.map((supported) =>
+    Array.from({ length: SAMPLES_PER_VERSION }, () => validRequest(random, supported, known))
   );
 }
 
-/** A request as it may come: now and then as it should be, mostly changed, sometimes nothing of the kind. */
-export function damaged(random: SeededRandom, body: Uint8Array, wholeIn: number): Uint8Array {
+/**
+ * Returns the request unchanged once in `intactOneIn` calls, occasionally random bytes, and otherwise a mutated copy.
+ */
+export function maybeMutate(random: SeededRandom, body: Uint8Array, intactOneIn: number): Uint8Array {
   if (random.below(40) === 0) return randomBytes(random, random.below(60));
-  return random.below(wholeIn) === 0 ? body : mutate(random, body);
+  return random.below(intactOneIn) === 0 ? body : mutate(random, body);
 }
 
-/** The API and version that a body says it is of, as coverage counts them. */
+/** Returns the coverage row for the API and version in a request's header. */
 export function rowOf(body: Uint8Array, registry: HandlerRegistry): string {
   if (body.length < 8) return "too short for a header";
   const view = new DataView(body.buffer, body.byteOffset, body.byteLength);
   const handler = registry.get(view.getInt16(0));
-  if (handler === undefined) return "an API that is not served";
+  if (handler === undefined) return "unsupported API";
   const version = view.getInt16(2);
   const { min, max } = handler.versions;
-  return version >= min && version <= max ? `${handler.api.name} v${version}` : "a version that is not served";
+  return version >= min && version <= max ? `${handler.api.name} v${version}` : "unsupported version";
 }

@@ -1,6 +1,6 @@
 /**
- * Kafka requests of every API and version into sessions over a real broker that keeps everything in memory. One broker
- * serves many requests of many connections, so that groups, topics and producers are there when a request names them.
+ * Sends Kafka requests of every API and version to a real in-memory broker. One broker serves many requests and
+ * connections, so the groups, topics and producers that a request names often exist.
  */
 import { memoryDisk } from "../../../adapters/memory/disk.ts";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
@@ -16,19 +16,21 @@ import { BROKER_SETTINGS } from "../../broker/broker_fixture.ts";
 import { ManualClock } from "../../manual_clock.ts";
 import { countIn, type Coverage } from "../coverage.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
-import { checkReply } from "./kafka_decoding.ts";
-import { damaged, rowOf, SERVED, wholeRequest } from "./kafka_inputs.ts";
+import { checkResponse } from "./kafka_decoding.ts";
+import { maybeMutate, rowOf, SUPPORTED_VERSIONS, validRequest } from "./kafka_inputs.ts";
 import { closeAndCheckRestart } from "./restart_check.ts";
 
-/** A topic of 10,000 partitions must not take the memory of the whole run: it is refused for want of room. */
+/**
+ * Limits the in-memory disk, so that a topic with 10,000 partitions is rejected instead of exhausting the run's memory.
+ */
 const DISK_BYTES = 64 * 1024 * 1024;
-/** A request that is not answered after so many turns waits for a codec of the runtime's, or for time to pass. */
+/** A request that is still pending after this many microtasks is waiting for a native codec or for a timeout. */
 const MICROTASKS_MAX = 400;
-const TURNS_BEFORE_TIME_PASSES = 8;
+const TICKS_PER_CLOCK_ADVANCE = 8;
 const WAIT_STEP_MS = 60_000;
-/** Of so many requests one comes behind the one before it again, without a wait between them. */
+/** One in this many requests is pipelined after a repeat of the previous request. */
 const PIPELINED_EVERY = 8;
-/** Members and numbers that are remembered of answers. */
+/** The number of member ids and numeric ids remembered from responses. */
 const REMEMBERED_MAX = 8;
 
 export const kafkaRequests: FuzzTarget = {
@@ -42,7 +44,7 @@ export const kafkaRequests: FuzzTarget = {
       ...currentPlatform({ memory: true }),
       disk: memoryDisk({ capacityBytes: DISK_BYTES }),
       clock,
-      // The same ids every time, or an input would not be the same when it is made again.
+      // Use deterministic ids, so that a replay generates the same inputs.
       random,
     };
     const { broker } = await Broker.open(platform, BROKER_SETTINGS);
@@ -68,27 +70,28 @@ export const kafkaRequests: FuzzTarget = {
     const checkOne = async (input: Uint8Array, handled: ReturnType<KafkaSession["handle"]>): Promise<void> => {
       const row = rowOf(input, registry);
       countIn(coverage, row, "inputs");
-      const reply = await settled(handled, clock);
+      const response = await settled(handled, clock);
       if (bugs.length > 0) throw bugs[0];
-      if (reply instanceof Error) {
-        // Where Kafka closes the connection; anything else that is thrown is a bug.
-        if (!(reply instanceof SentinelError) || reply.code !== "invalid_request") throw reply;
+      if (response instanceof Error) {
+        // Kafka also closes the connection in this case. Any other error is a bug.
+        if (!(response instanceof SentinelError) || response.code !== "invalid_request") throw response;
         countIn(coverage, row, "closed");
         session.endWaits();
         session = new KafkaSession(services, registry, "10.0.0.1:5000");
         return;
       }
-      countIn(coverage, row, reply === null ? "no answer" : "answered");
-      if (reply !== null) remember(checkReply(input, concatBytes(reply), registry), known);
+      countIn(coverage, row, response === null ? "no response" : "responded");
+      if (response !== null) remember(checkResponse(input, concatBytes(response), registry), known);
     };
     return {
       coverage,
-      make: (chance) => damaged(chance, wholeRequest(chance, chance.pick(SERVED), known), 2),
+      generate: (rng) => maybeMutate(rng, validRequest(rng, rng.pick(SUPPORTED_VERSIONS), known), 2),
       async check(input) {
         const inputs = before !== null && input.length % PIPELINED_EVERY === 0 ? [before, input] : [input];
         before = input;
         const sent = inputs.map((each) => ({ each, handled: session.handle(each) }));
-        // Looked at one after the other: a later one may fail while an earlier one waits.
+        // The results are checked in order, so suppress unhandled rejections of a later request while an earlier one
+        // waits.
         for (const { handled } of sent) handled.catch(() => {});
         for (const { each, handled } of sent) await checkOne(each, handled);
       },
@@ -100,9 +103,11 @@ export const kafkaRequests: FuzzTarget = {
   },
 };
 
-/** What a client keeps of an answer to say it in its next request: who it is, which generation, producer or session. */
-function remember(answer: object, known: { readonly memberIds: string[]; readonly numbers: number[] }): void {
-  for (const [name, value] of Object.entries(answer)) {
+/**
+ * Remembers the member id, generation, producer id and epoch, and fetch session id from a response, as a client would.
+ */
+function remember(response: object, known: { readonly memberIds: string[]; readonly numbers: number[] }): void {
+  for (const [name, value] of Object.entries(response)) {
     if (name === "memberId" && value !== "") keep(known.memberIds, value as string);
     if (/^(generationId|producerId|producerEpoch|sessionId)$/.test(name) && value !== -1) {
       keep(known.numbers, value as number);
@@ -116,21 +121,23 @@ function keep<Value>(values: Value[], value: Value): void {
   if (values.length > REMEMBERED_MAX) values.shift();
 }
 
-/** The reply, or why there is none. Time passes for a request that waits: it must not wait for ever. */
+/**
+ * Returns the response or the error. Advances the clock while the request is pending, so that it cannot wait forever.
+ */
 async function settled(
   handled: Promise<readonly Uint8Array[] | null>,
   clock: ManualClock,
 ): Promise<readonly Uint8Array[] | null | Error> {
   let isDone = false;
   const done = handled.then(
-    (reply) => ((isDone = true), reply),
+    (response) => ((isDone = true), response),
     (thrown: unknown) => ((isDone = true), thrown instanceof Error ? thrown : new Error(String(thrown))),
   );
-  for (let turn = 1; !isDone; turn += 1) {
+  for (let tick = 1; !isDone; tick += 1) {
     for (let left = MICROTASKS_MAX; left > 0 && !isDone; left -= 1) await undefined;
     if (isDone) break;
     await new Promise((resolve) => setImmediate(resolve));
-    if (turn % TURNS_BEFORE_TIME_PASSES === 0) clock.advance(WAIT_STEP_MS);
+    if (tick % TICKS_PER_CLOCK_ADVANCE === 0) clock.advance(WAIT_STEP_MS);
   }
   return await done;
 }

@@ -1,4 +1,7 @@
-/** A log's directory with one damaged file: scanned, recovered and read, it gives true batches or says what is damaged. */
+/**
+ * Verifies that a log directory with one corrupt file either serves only batches that were stored, or reports
+ * corruption.
+ */
 import assert from "node:assert/strict";
 import { scanSegment } from "../../../src/storage/segments/scan_segment.ts";
 import { RecordBatch } from "../../../src/records/record_batch.ts";
@@ -6,14 +9,14 @@ import { FaultyDisk } from "../../storage/faulty_disk.ts";
 import { batchOf, DIRECTORY, newLog, openLog, readAll } from "../../storage/log_fixture.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
 import { mutate } from "../mutation.ts";
-import { refusalsAllowed } from "./documented_errors.ts";
+import { allowRejection } from "./documented_errors.ts";
 
 const SETTINGS = { segmentBytes: 600, indexIntervalBytes: 150 };
 const BATCHES = 12;
 
-interface WholeLog {
+interface IntactLog {
   readonly files: readonly (readonly [string, Uint8Array])[];
-  /** Every stored batch, as text. */
+  /** Every stored batch, encoded as a string. */
   readonly batches: ReadonlySet<string>;
 }
 
@@ -22,8 +25,8 @@ function textOf(bytes: Uint8Array): string {
 }
 
 /**
- * A batch without its leader epoch: above the recovery point no checkpoint tells of epochs, and no checksum covers them
- * ; a changed one passes there for a new one.
+ * Zeroes a batch's leader epoch. The CRC does not cover that field and no checkpoint records epochs above the recovery
+ * point, so a corrupt epoch there is indistinguishable from a new one.
  */
 function withoutEpoch(bytes: Uint8Array): Uint8Array {
   const copy = bytes.slice();
@@ -31,8 +34,8 @@ function withoutEpoch(bytes: Uint8Array): Uint8Array {
   return copy;
 }
 
-/** Several segments; stopped cleanly, or left as a kill leaves it. */
-async function createTestLog(isClean: boolean): Promise<WholeLog> {
+/** Creates a log with several segments, after either a clean shutdown or a kill. */
+async function createTestLog(isClean: boolean): Promise<IntactLog> {
   const disk = new FaultyDisk();
   await disk.makeDirectory("/data");
   const log = await newLog(disk, SETTINGS);
@@ -56,7 +59,9 @@ async function createTestLog(isClean: boolean): Promise<WholeLog> {
   return { files, batches };
 }
 
-/** The first byte chooses the log, the second the file; the rest is what that file holds now. */
+/**
+ * The first byte of the input selects the log, the second selects the file, and the rest replaces the file's content.
+ */
 export const logDirectories: FuzzTarget = {
   name: "log_directories",
   weight: 4,
@@ -64,7 +69,7 @@ export const logDirectories: FuzzTarget = {
   async open() {
     const logs = [await createTestLog(true), await createTestLog(false)];
     return {
-      make(random) {
+      generate(random) {
         const log = random.below(2);
         const { files } = logs[log]!;
         const file = random.below(files.length);
@@ -73,28 +78,33 @@ export const logDirectories: FuzzTarget = {
       async check(input) {
         const which = (input[0] ?? 0) % 2;
         const { files, batches } = logs[which]!;
-        const damaged = (input[1] ?? 0) % files.length;
+        const corruptFile = (input[1] ?? 0) % files.length;
         const disk = new FaultyDisk();
         await disk.makeDirectory(DIRECTORY);
-        files.forEach(([name, bytes], at) => disk.put(`${DIRECTORY}/${name}`, at === damaged ? input.slice(2) : bytes));
+        files.forEach(([name, bytes], at) =>
+          disk.put(`${DIRECTORY}/${name}`, at === corruptFile ? input.slice(2) : bytes)
+        );
         const openAndRead = async (): Promise<void> => {
           const { log } = await openLog(disk, SETTINGS);
           try {
             for (const batch of await readAll(log)) {
               const bytes = which === 0 ? batch.bytes : withoutEpoch(batch.bytes);
-              assert.ok(batches.has(textOf(bytes)), `A batch is served that nobody stored: ${batch.baseOffset}`);
+              assert.ok(
+                batches.has(textOf(bytes)),
+                `The log served a batch that was never stored, at offset ${batch.baseOffset}`,
+              );
             }
           } finally {
             await log.close();
           }
         };
-        await refusalsAllowed(openAndRead(), ["storage_error"]);
+        await allowRejection(openAndRead(), ["storage_error"]);
       },
     };
   },
 };
 
-/** One segment's bytes, in pieces of a size that cuts batches. */
+/** Scans one segment file in chunks that do not align with batch boundaries. */
 export const segments: FuzzTarget = {
   name: "segments",
   weight: 24,
@@ -102,12 +112,12 @@ export const segments: FuzzTarget = {
   async open() {
     const batches = [0, 1, 2, 3].map((seed) => batchOf(seed, { records: 2 }));
     for (const [at, batch] of batches.entries()) batch.stamp(at * 2, 0);
-    const whole = Uint8Array.from(batches.flatMap((batch) => [...batch.bytes]));
+    const original = Uint8Array.from(batches.flatMap((batch) => [...batch.bytes]));
     const disk = new FaultyDisk();
-    disk.put("/segment", whole);
+    disk.put("/segment", original);
     const file = await disk.open("/segment", "read");
     return {
-      make: (random) => mutate(random, whole),
+      generate: (random) => mutate(random, original),
       async check(input) {
         disk.put("/segment", input);
         const opened = await disk.open("/segment", "read");

@@ -1,17 +1,17 @@
 /**
- * The LSM tree's parsers. Behind a right checksum anything may stand: the forms are parsed without one. A whole tree is
- * opened over one changed file: it finds what was written, or a part that may be missing, or says which file is damaged;
- * it never finds anything else.
+ * Fuzzes the parsers of the LSM store. A valid checksum does not imply valid content, so each format is parsed with its
+ * checksum bypassed or repaired. In addition, a store is opened with one mutated file: it must return only data that
+ * was written, possibly not all of it, or report the corrupt file.
  */
 import assert from "node:assert/strict";
 import { BlockBuilder, decodeBlock } from "../../../src/storage/lsm/block.ts";
 import { decodeBloomFilter, encodeBloomFilter } from "../../../src/storage/lsm/bloom_filter.ts";
 import { crc32Of } from "../../../src/bytes/crc32.ts";
 import {
-  decodeLogHeader,
-  encodeLogHeader,
+  decodeWalHeader,
+  encodeWalHeader,
   forEachOperation,
-  recordFaultOf,
+  validateRecord,
 } from "../../../src/storage/lsm/wal_format.ts";
 import {
   decodeManifestEdit,
@@ -20,14 +20,12 @@ import {
   encodeManifestHeader,
 } from "../../../src/storage/lsm/manifest_edit.ts";
 import { decodeTableFooter, encodeTableFooter, footerBytesOf } from "../../../src/storage/lsm/table_footer.ts";
-import { decodeVersionZeroLog, decodeVersionZeroTable } from "../../storage/lsm/version_zero.ts";
 import { WriteBatch } from "../../../src/storage/write_batch.ts";
 import { FaultyDisk } from "../../storage/faulty_disk.ts";
 import { bytesOf, LSM_DIRECTORY, openLsmStore, pairsOf } from "../../storage/lsm_fixture.ts";
-import { VERSION_ZERO_LOG, VERSION_ZERO_TABLE } from "../../storage/version_zero_bytes.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
 import { mutate } from "../mutation.ts";
-import { refusalsAllowed } from "./documented_errors.ts";
+import { allowRejection } from "./documented_errors.ts";
 
 const KEY = bytesOf("key");
 
@@ -44,10 +42,10 @@ function checkBlock(bytes: Uint8Array): void {
 
 function checkFilter(bytes: Uint8Array): void {
   const filter = decodeBloomFilter(bytes);
-  if (filter !== null) assert.equal(typeof filter.mayHold(0x1234_5678), "boolean");
+  if (filter !== null) assert.equal(typeof filter.mayContain(0x1234_5678), "boolean");
 }
 
-/** The checksum is made right again, so that what is behind it is reached. */
+/** Repairs the checksum, so that the input reaches the code after that check. */
 function checkFooter(bytes: Uint8Array): void {
   const copy = bytes.slice();
   if (copy.length >= 16) {
@@ -73,27 +71,20 @@ function checkEdit(bytes: Uint8Array): void {
 }
 
 function checkHeaders(bytes: Uint8Array): void {
-  assert.ok(decodeLogHeader(bytes, 7) !== null && decodeManifestHeader(bytes, 7) !== null);
+  assert.ok(decodeWalHeader(bytes, 7) !== null && decodeManifestHeader(bytes, 7) !== null);
 }
 
 function checkRecord(bytes: Uint8Array): void {
   const copy = bytes.slice();
   if (copy.length < 28) return;
   reseal(copy, 0, 4, copy.length, 0);
-  const fault = recordFaultOf(copy, 0, copy.length, 0);
+  const error = validateRecord(copy, 0, copy.length, 0);
   let end = 28;
   const isComplete = forEachOperation(copy, 28, copy.length, (keyAt, keyBytes, valueBytes) => {
     assert.equal(keyAt, end + 8);
     end = keyAt + keyBytes + Math.max(0, valueBytes);
   });
-  assert.ok(end <= copy.length && (fault !== null || isComplete));
-}
-
-function checkVersionZero(bytes: Uint8Array): void {
-  const log = decodeVersionZeroLog(bytes);
-  assert.ok(log.endPosition <= bytes.length && log.entries.length <= bytes.length);
-  const table = decodeVersionZeroTable(bytes);
-  assert.ok(typeof table === "string" || table.length <= bytes.length);
+  assert.ok(end <= copy.length && (error !== null || isComplete));
 }
 
 function reseal(bytes: Uint8Array, crcAt: number, from: number, end: number, seed: number): void {
@@ -105,8 +96,8 @@ function formats(): readonly (readonly [Uint8Array, (bytes: Uint8Array) => void]
   for (let entry = 0; entry < 6; entry++) builder.add(bytesOf(`key${entry}`), entry === 2 ? null : KEY, 5, 9 - entry);
   const block = builder.finish(0).slice(8);
   const filter = encodeBloomFilter(Int32Array.from([1, -2, 3]), 3);
-  const place = { indexPosition: 700, indexBytes: 100, filterPosition: 600, filterBytes: 100, lastSequence: 9 };
-  const footer = encodeTableFooter({ ...place, entryCount: 6, minKey: KEY, maxKey: bytesOf("key5") }, 0, 1_000);
+  const handles = { indexPosition: 700, indexBytes: 100, filterPosition: 600, filterBytes: 100, lastSequence: 9 };
+  const footer = encodeTableFooter({ ...handles, entryCount: 6, minKey: KEY, maxKey: bytesOf("key5") }, 0, 1_000);
   const meta = { number: 4, writtenLevel: 0, sizeBytes: 900, entryCount: 6, lastSequence: 9, footerCrc: 3 };
   const edit = encodeManifestEdit(
     {
@@ -129,23 +120,21 @@ function formats(): readonly (readonly [Uint8Array, (bytes: Uint8Array) => void]
     [filter, checkFilter],
     [footer, checkFooter],
     [edit, checkEdit],
-    [encodeLogHeader({ number: 3, previousSequence: 8 }, 7), checkHeaders],
+    [encodeWalHeader({ number: 3, previousSequence: 8 }, 7), checkHeaders],
     [encodeManifestHeader(4, 7), checkHeaders],
     [record, checkRecord],
-    [VERSION_ZERO_LOG, checkVersionZero],
-    [VERSION_ZERO_TABLE, checkVersionZero],
   ];
 }
 
-/** The first byte chooses the form. */
-export const treeForms: FuzzTarget = {
-  name: "tree_forms",
+/** The first byte of the input selects the format. */
+export const lsmFormats: FuzzTarget = {
+  name: "lsm_formats",
   weight: 150,
   inputsPerSubject: 1_000_000,
   open: async () => {
     const all = formats();
     return {
-      make(random) {
+      generate(random) {
         const which = random.below(all.length);
         return prefixed(which, mutate(random, all[which]![0]));
       },
@@ -154,9 +143,9 @@ export const treeForms: FuzzTarget = {
   },
 };
 
-/** The first byte chooses the file: manifest, table, older log, newest log, recovery point. */
-export const treeDirectories: FuzzTarget = {
-  name: "tree_directories",
+/** The first byte of the input selects the file: the manifest, a table, a WAL or the recovery point. */
+export const lsmDirectories: FuzzTarget = {
+  name: "lsm_directories",
   weight: 8,
   inputsPerSubject: 200,
   async open() {
@@ -170,28 +159,28 @@ export const treeDirectories: FuzzTarget = {
     const paths = (await image.list(LSM_DIRECTORY)).filter((name) => name !== "LOCK").map((name) =>
       `${LSM_DIRECTORY}/${name}`
     );
-    const wholes = paths.map((path) => image.bytesOf(path).slice());
+    const originals = paths.map((path) => image.bytesOf(path).slice());
     return {
-      make(random) {
+      generate(random) {
         const which = random.below(paths.length);
-        return prefixed(which, mutate(random, wholes[which]!));
+        return prefixed(which, mutate(random, originals[which]!));
       },
       async check(input) {
         const which = (input[0] ?? 0) % paths.length;
         const changed = image.crash("kill");
         changed.put(paths[which]!, input.slice(1));
-        await refusalsAllowed(readTree(changed), ["storage_error"]);
+        await allowRejection(readStore(changed), ["storage_error"]);
       },
     };
   },
 };
 
-async function readTree(disk: FaultyDisk): Promise<void> {
+async function readStore(disk: FaultyDisk): Promise<void> {
   const opened = await openLsmStore(disk);
   try {
     for (const pair of await pairsOf(opened)) {
       const [key, value] = pair.split("=") as [string, string];
-      assert.ok(/^(?:a[12]?\d|b\d)$/.test(key) && value === `value of ${key}`, `nobody wrote ${pair}`);
+      assert.ok(/^(?:a[12]?\d|b\d)$/.test(key) && value === `value of ${key}`, `${pair} was never written`);
     }
   } finally {
     await opened.close();

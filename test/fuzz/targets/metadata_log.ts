@@ -1,8 +1,8 @@
-/** The metadata log's records: whatever they hold, the table is built from them or the log is called damaged. */
+/** Verifies that arbitrary metadata records either produce a valid topic table or are reported as corruption. */
 import assert from "node:assert/strict";
 import { LIMITS } from "../../../src/base/limits.ts";
 import { ProducerIdAllocator } from "../../../src/metadata/producer_ids.ts";
-import { topicNameFault } from "../../../src/metadata/topic_name.ts";
+import { validateTopicName } from "../../../src/metadata/topic_name.ts";
 import { TopicTable } from "../../../src/metadata/topic_table.ts";
 import { topicSettings } from "../../../src/metadata/topic_config.ts";
 import { MetadataLog } from "../../../src/metadata/metadata_log.ts";
@@ -13,12 +13,12 @@ import { ManualClock } from "../../manual_clock.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
 import { anyText, hostileJson, nearly, nearlyConfig } from "../grammar.ts";
 import { mutate } from "../mutation.ts";
-import { refusalsAllowed } from "./documented_errors.ts";
+import { allowRejection } from "./documented_errors.ts";
 
 const IDS = ["AAAAAAAAAAAAAAAAAAAAAQ", "AAAAAAAAAAAAAAAAAAAAAg", "x"] as const;
 const LF = 0x0a;
 
-/** A partition that holds one batch and is only read. */
+/** Creates a read-only partition with a single batch. */
 function partitionOf(values: readonly Uint8Array[]): Replica {
   const inputs = values.map((value) => ({ key: null, value, headers: [] }));
   const batch = buildRecordBatch(inputs, { nowMs: 0 });
@@ -32,13 +32,13 @@ function partitionOf(values: readonly Uint8Array[]): Replica {
   return partition as Replica;
 }
 
-/** One record a line. */
+/** The input has one record per line. */
 export const metadataLog: FuzzTarget = {
   name: "metadata_log",
   weight: 20,
   inputsPerSubject: 1_000_000,
   open: async () => ({
-    make(random) {
+    generate(random) {
       const lines: number[] = [];
       for (let count = 1 + random.below(5); count > 0; count--) {
         const record = nearly(random, {
@@ -62,9 +62,9 @@ export const metadataLog: FuzzTarget = {
       const replay = new MetadataLog(partitionOf(values), new ManualClock()).follow((records) => {
         for (const record of records) if (!producerIds.apply(record)) table.apply(record);
       });
-      await refusalsAllowed(replay, ["storage_error"]);
+      await allowRejection(replay, ["storage_error"]);
       for (const entry of table.entries()) {
-        assert.equal(topicNameFault(entry.name), null);
+        assert.equal(validateTopicName(entry.name), null);
         assert.ok(entry.partitions <= LIMITS.topicPartitionsMax);
         for (const value of Object.values(entry.config)) assert.equal(typeof value, "string");
         topicSettings(entry.config, { durability: "fsync", engine: "log", segmentBytesMin: 1_048_576 });
@@ -75,5 +75,5 @@ export const metadataLog: FuzzTarget = {
 };
 
 function neverCalled(): Promise<never> {
-  return Promise.reject(new Error("Whoever reads the log changes nothing"));
+  return Promise.reject(new Error("Replaying the log must not write to it"));
 }

@@ -1,4 +1,4 @@
-/** Native requests: the payload's reader alone, and a whole session over a broker in memory. */
+/** Fuzzes native protocol requests: the payload decoder in isolation, and a full session on an in-memory broker. */
 import assert from "node:assert/strict";
 import { memoryDisk } from "../../../adapters/memory/disk.ts";
 import { QUOTA_KEYS } from "../../../src/base/quota.ts";
@@ -21,12 +21,14 @@ import type { FuzzTarget } from "../fuzz_target.ts";
 import { anyText, nearly, nearlyConfig, nearlyRecord, nearlyTopic } from "../grammar.ts";
 import { mutate, randomBytes } from "../mutation.ts";
 import { anyBatch } from "./batches.ts";
-import { allowRefusals } from "./documented_errors.ts";
+import { allowErrors } from "./documented_errors.ts";
 import { closeAndCheckRestart } from "./restart_check.ts";
 
 type Fields = Readonly<Record<string, (random: SeededRandom) => CborInput>>;
 
-/** A topic of 10,000 partitions must not take the memory of the whole run: it is refused for want of room. */
+/**
+ * Limits the in-memory disk, so that a topic with 10,000 partitions is rejected instead of exhausting the run's memory.
+ */
 const DISK_BYTES = 64 * 1024 * 1024;
 
 const partition = (random: SeededRandom): CborInput => random.pick([0, 0, 0, 1, 2, 77, -1, 2_147_483_647]);
@@ -211,13 +213,13 @@ function nearlyPayload(random: SeededRandom, name: MessageName): Uint8Array {
   return random.below(3) === 0 ? mutate(random, bytes) : bytes;
 }
 
-/** The first byte chooses the request, the rest is the payload. */
+/** The first byte of the input selects the request type, and the rest is the payload. */
 export const payloads: FuzzTarget = {
   name: "payloads",
   weight: 60,
   inputsPerSubject: 1_000_000,
   open: async () => ({
-    make(random) {
+    generate(random) {
       const which = random.below(NAMES.length);
       return Uint8Array.from([which, ...nearlyPayload(random, NAMES[which]!)]);
     },
@@ -225,13 +227,13 @@ export const payloads: FuzzTarget = {
       try {
         readPayload(input.subarray(1), SCHEMAS[NAMES[(input[0] ?? 0) % NAMES.length]!]);
       } catch (thrown) {
-        allowRefusals(thrown, ["invalid_request"]);
+        allowErrors(thrown, ["invalid_request"]);
       }
     },
   }),
 };
 
-/** A frame's body into a session, over a real broker that keeps everything in memory. */
+/** The input is a frame body, which is sent to a session on a real in-memory broker. */
 export const nativeSession: FuzzTarget = {
   name: "native_session",
   weight: 14,
@@ -253,10 +255,10 @@ export const nativeSession: FuzzTarget = {
       nodeId: 1,
       onInternalError: (error) => void bugs.push(error.cause ?? error),
     });
-    // A fetch that waits answers at once: nothing else is produced while one input is worked on.
+    // Make long-polling fetches return immediately, because nothing is produced while an input is being checked.
     session.endWaits();
     return {
-      make(random) {
+      generate(random) {
         const name = random.pick(NAMES);
         const type = random.below(12) === 0 ? random.below(65_536) : MESSAGE_TYPES[name];
         const payload = random.below(20) === 0 ? randomBytes(random, random.below(40)) : nearlyPayload(random, name);
@@ -270,7 +272,7 @@ export const nativeSession: FuzzTarget = {
         const decoded = decodeCbor(reply.payload, { depthMax: 64 });
         assert.ok(!isCborError(decoded), "The reply is not CBOR");
         const code = (decoded.value as { readonly code?: CborInput }).code;
-        assert.ok(reply.type !== ERROR_REPLY || code !== "internal", "The reply is internal");
+        assert.ok(reply.type !== ERROR_REPLY || code !== "internal", "The reply is an internal error");
         assert.equal(reply.correlationId, ((input[2]! << 24) | (input[3]! << 16) | (input[4]! << 8) | input[5]!) >>> 0);
       },
       close: () => closeAndCheckRestart(broker, platform),

@@ -1,4 +1,4 @@
-/** What nodes tell each other about their replicas: whatever comes, each message that is read is whole. */
+/** Verifies that every Raft message decoded from an arbitrary frame is well-formed and round-trips. */
 import assert from "node:assert/strict";
 import { decodeRaftFrame, RaftFrameWriter } from "../../../src/cluster/raft_frames.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
@@ -32,7 +32,7 @@ export const raftFrames: FuzzTarget = {
   weight: 20,
   inputsPerSubject: 1_000_000,
   open: async () => ({
-    make(random) {
+    generate(random) {
       const frame = new RaftFrameWriter();
       for (let count = random.below(4); count >= 0; count -= 1) {
         const message = anyMessage(random);

@@ -15,7 +15,7 @@ export async function closeAndCheckRestart(broker: Broker, platform: Platform): 
       for (let at = 0; at < BROKER_SETTINGS.offsetsTopicPartitions; at++) await restarted.groups.whenLoaded(`g${at}`);
     }
     // Other errors are expected: the fuzzer may have filled the disk.
-    deepEqual(errors.filter((error) => /Invalid record|is damaged|metadata log/.test(error)), []);
+    deepEqual(errors.filter((error) => /Invalid record|is corrupt|metadata log/.test(error)), []);
   } finally {
     await restarted.close();
   }

@@ -1,4 +1,4 @@
-/** The small files of a log and of the data directory: a decoder takes what its encoder wrote, or says that it is none. */
+/** Verifies that the decoders of log and data directory metadata files accept only valid encodings. */
 import assert from "node:assert/strict";
 import { openDataDirectory, storeIdentity } from "../../../src/storage/data_directory.ts";
 import {
@@ -17,7 +17,7 @@ import { FaultyDisk } from "../../storage/faulty_disk.ts";
 import { IDENTITY } from "../../storage/log_fixture.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
 import { mutate } from "../mutation.ts";
-import { refusalsAllowed } from "./documented_errors.ts";
+import { allowRejection } from "./documented_errors.ts";
 
 const SEGMENT_BYTES = 20_001;
 const BASE = 100;
@@ -53,9 +53,9 @@ function checkTimeIndex(bytes: Uint8Array): void {
   assert.ok(found === null || (found.timestamp < 1_700_000_000_010 && found.lastOffset < END));
 }
 
-function checkSlot(bytes: Uint8Array, whole: Uint8Array): void {
+function checkSlot(bytes: Uint8Array, original: Uint8Array): void {
   const decoded = decodeSlot(bytes, 1, IDENTITY);
-  assert.ok(decoded === null || sameBytes(bytes, whole), "A slot was taken that nobody wrote");
+  assert.ok(decoded === null || sameBytes(bytes, original), "A mutated slot was accepted");
 }
 
 function checkEpochs(bytes: Uint8Array): void {
@@ -67,14 +67,14 @@ function checkEpochs(bytes: Uint8Array): void {
   assert.deepEqual(decodeLeaderEpochs(encodeLeaderEpochs(new LeaderEpochs(starts)))?.starts, starts);
 }
 
-function checkSnapshot(bytes: Uint8Array, whole: Uint8Array): void {
+function checkSnapshot(bytes: Uint8Array, original: Uint8Array): void {
   const states = decodeProducerSnapshot(bytes, END);
-  assert.ok(states === null || sameBytes(bytes, whole), "A snapshot was taken that nobody wrote");
+  assert.ok(states === null || sameBytes(bytes, original), "A mutated snapshot was accepted");
 }
 
-function checkCheckpoint(bytes: Uint8Array, whole: Uint8Array): void {
+function checkCheckpoint(bytes: Uint8Array, original: Uint8Array): void {
   const decoded = decodeCompactionCheckpoint(bytes, IDENTITY);
-  assert.ok(decoded === null || sameBytes(bytes, whole), "A checkpoint was taken that nobody wrote");
+  assert.ok(decoded === null || sameBytes(bytes, original), "A mutated checkpoint was accepted");
 }
 
 function checkName(bytes: Uint8Array): void {
@@ -83,7 +83,7 @@ function checkName(bytes: Uint8Array): void {
   if (parsed !== null) assert.equal(segmentFileName(parsed.baseOffset, parsed.kind), name);
 }
 
-/** The first byte chooses the format. */
+/** The first byte of the input selects the format. */
 export const logFiles: FuzzTarget = {
   name: "log_files",
   weight: 190,
@@ -109,7 +109,7 @@ export const logFiles: FuzzTarget = {
       [checkpoint, (bytes) => checkCheckpoint(bytes, checkpoint)],
     ];
     return {
-      make(random) {
+      generate(random) {
         const which = random.below(formats.length);
         const mutated = mutate(random, formats[which]![0]);
         const input = new Uint8Array(1 + mutated.length);
@@ -122,26 +122,26 @@ export const logFiles: FuzzTarget = {
   },
 };
 
-/** `meta.properties` and `partition.metadata`. The first byte chooses. */
+/** The first byte of the input selects `meta.properties` or `partition.metadata`. */
 export const directoryFiles: FuzzTarget = {
   name: "directory_files",
   weight: 20,
   inputsPerSubject: 500,
   async open() {
     const disk = new FaultyDisk();
-    const chance = new SeededRandom(7);
-    const random = { fill: (into: Uint8Array) => into.set(chance.bytes(into.length)), uint32: () => chance.uint32() };
-    const made = await openDataDirectory(disk, random, "/data", 1);
-    await storeIdentity(disk, "/data", made);
-    await made.lock.release();
+    const rng = new SeededRandom(7);
+    const random = { fill: (into: Uint8Array) => into.set(rng.bytes(into.length)), uint32: () => rng.uint32() };
+    const created = await openDataDirectory(disk, random, "/data", 1);
+    await storeIdentity(disk, "/data", created);
+    await created.lock.release();
     await disk.makeDirectory("/a");
     await storePartitionMetadata(disk, "/a", "AAAAAAAAAAAAAAAAAAAAAQ");
     const paths = ["/data/meta.properties", "/a/partition.metadata"] as const;
-    const wholes = paths.map((path) => disk.bytesOf(path).slice());
+    const originals = paths.map((path) => disk.bytesOf(path).slice());
     return {
-      make(inner) {
+      generate(inner) {
         const which = inner.below(2);
-        return Uint8Array.from([which, ...mutate(inner, wholes[which]!)]);
+        return Uint8Array.from([which, ...mutate(inner, originals[which]!)]);
       },
       async check(input) {
         const which = (input[0] ?? 0) % 2;
@@ -152,7 +152,7 @@ export const directoryFiles: FuzzTarget = {
           return;
         }
         const opened = openDataDirectory(disk, random, "/data", 1).then((directory) => directory.lock.release());
-        await refusalsAllowed(opened, ["storage_error"]);
+        await allowRejection(opened, ["storage_error"]);
       },
     };
   },

@@ -1,4 +1,4 @@
-/** Texts that callers write: cursors, query parameters, CSV, base64. */
+/** Fuzzes the parsers of user-supplied strings: cursors, query parameters, CSV and base64. */
 import assert from "node:assert/strict";
 import { decodeBase64, encodeBase64 } from "../../../src/bytes/base64.ts";
 import { decodeUtf8, decodeUtf8Leniently } from "../../../src/bytes/utf8.ts";
@@ -9,7 +9,7 @@ import { parseQuery } from "../../../src/http/query.ts";
 import type { FuzzTarget } from "../fuzz_target.ts";
 import { TEXTS } from "../grammar.ts";
 import { mutate, randomBytes } from "../mutation.ts";
-import { allowRefusals } from "./documented_errors.ts";
+import { allowErrors } from "./documented_errors.ts";
 
 const encoder = new TextEncoder();
 const latin = (bytes: Uint8Array): string => decodeUtf8Leniently(bytes);
@@ -25,7 +25,7 @@ export const cursors: FuzzTarget = {
       encodeCursor({ kind: "all", topicId, first: 1, offsets: [0, 5, Number.MAX_SAFE_INTEGER] }),
     ].map((text) => encoder.encode(text));
     return {
-      make: (random) => mutate(random, random.pick(seeds)),
+      generate: (random) => mutate(random, random.pick(seeds)),
       check(input) {
         const text = latin(input);
         const cursor = decodeCursor(text);
@@ -40,7 +40,7 @@ export const queries: FuzzTarget = {
   weight: 30,
   inputsPerSubject: 1_000_000,
   open: async () => ({
-    make(random) {
+    generate(random) {
       const pairs = Array.from({ length: random.below(5) }, () => {
         const value = encodeURIComponent(random.pick(TEXTS).toWellFormed());
         return `${random.pick(["from", "limit", "cursor", "__proto__", "a%00b", ""])}=${value}`;
@@ -52,7 +52,7 @@ export const queries: FuzzTarget = {
         const parameters = parseQuery(latin(input));
         assert.equal(Object.getPrototypeOf(parameters), null);
       } catch (thrown) {
-        allowRefusals(thrown, ["invalid_parameter"]);
+        allowErrors(thrown, ["invalid_parameter"]);
       }
     },
   }),
@@ -67,13 +67,13 @@ export const csv: FuzzTarget = {
       encoder.encode(text)
     );
     return {
-      make: (random) => mutate(random, random.pick(seeds)),
+      generate: (random) => mutate(random, random.pick(seeds)),
       check(input) {
         const text = latin(input);
         const rows = parseCsv(text);
         const fields = rows.reduce((sum, row) => sum + row.size, 0);
-        assert.ok(fields <= text.length + 1, `${fields} fields of ${text.length} characters`);
-        // The same lines, however the stream was cut.
+        assert.ok(fields <= text.length + 1, `${fields} fields from ${text.length} characters`);
+        // The lines must account for every input byte, however the stream is chunked.
         const splitter = new LineSplitter();
         let count = 0;
         for (let at = 0; at < input.length; at += 3) {
@@ -90,7 +90,7 @@ export const byteTexts: FuzzTarget = {
   weight: 60,
   inputsPerSubject: 1_000_000,
   open: async () => ({
-    make(random) {
+    generate(random) {
       const bytes = random.below(2) === 0 ? encoder.encode(random.pick(TEXTS)) : randomBytes(random, random.below(30));
       return mutate(random, random.below(2) === 0 ? encoder.encode(encodeBase64(bytes)) : bytes);
     },

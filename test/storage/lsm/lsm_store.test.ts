@@ -28,7 +28,7 @@ describeKeyValueStore("LsmStore on files", async () => {
   };
 });
 
-/** First into a table of level 0, the next time into a deeper level. */
+/** Compacts any existing level-0 tables into a deeper level, then flushes the memtable to level 0. */
 async function settle(store: LsmStore): Promise<void> {
   if (store.stats().levels[0]!.tables > 0) await store.compact();
   await store.flush();

@@ -9,7 +9,7 @@ describeKeyValueStore("MemoryStore", async () => {
   return { store, settle: async () => {}, [Symbol.asyncDispose]: () => store.close() };
 });
 
-test("MemoryStore answers at once, and gives back the room of what was replaced or deleted", () => {
+test("MemoryStore is synchronous and reclaims the memory of overwritten and deleted entries", () => {
   const store = new MemoryStore(() => 1_000);
   const value = new Uint8Array(1_000);
   store.put(bytesOf("kept"), bytesOf("value"));
@@ -19,7 +19,7 @@ test("MemoryStore answers at once, and gives back the room of what was replaced 
     store.put(bytesOf(`k${number % 10}`), value);
     store.delete(bytesOf(`d${number}`));
   }
-  assert.ok(store.stats().memtableEntries < 3_000, `${store.stats().memtableEntries} entries are held`);
+  assert.ok(store.stats().memtableEntries < 3_000, `${store.stats().memtableEntries} entries are retained`);
   assert.deepEqual(store.get(bytesOf("kept"), snapshot), bytesOf("value"));
   assert.deepEqual(store.get(bytesOf("kept")), bytesOf("newer"));
   assert.deepEqual(store.get(bytesOf("k3")), value);

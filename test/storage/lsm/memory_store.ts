@@ -1,4 +1,4 @@
-/** A key-value store in memory: for `--memory`, for tests, and as what the tree is held against. Everything is answered at once. */
+/** A synchronous in-memory key-value store for tests, and a reference implementation for the LSM store. */
 import { SentinelError } from "../../../src/base/errors.ts";
 import type {
   KeyRange,
@@ -14,46 +14,48 @@ import { forEachOperation } from "../../../src/storage/lsm/wal_format.ts";
 import { SkipList, SkipListCursor } from "../../../src/storage/lsm/skip_list.ts";
 import { StoreScan } from "../../../src/storage/lsm/store_scan.ts";
 
-const FIRST_ARENA_BYTES = 64 * 1024;
+const INITIAL_ARENA_BYTES = 64 * 1024;
 
 export class MemoryStore implements KeyValueStore {
   readonly failure = null;
   readonly #snapshots = new LiveSnapshots();
-  #list = new SkipList(FIRST_ARENA_BYTES, 0, this.#snapshots);
+  #list = new SkipList(INITIAL_ARENA_BYTES, 0, this.#snapshots);
   #sequence = 0;
-  /** At this size the list is copied without its hidden entries. */
-  #copyAtBytes = 4 * FIRST_ARENA_BYTES;
+  /** The arena size at which the list is copied without its obsolete entries. */
+  #copyAtBytes = 4 * INITIAL_ARENA_BYTES;
   #isClosed = false;
   readonly #timestamp: () => number;
 
-  /** `now`: what entries are stamped with, milliseconds since 1970. */
+  /** `now` supplies entry timestamps, in milliseconds since 1970. */
   constructor(now: () => number) {
     this.#timestamp = now;
   }
 
   get(key: Uint8Array, snapshot?: StoreSnapshot): Uint8Array | null {
-    this.#mustBeOpen();
+    this.#requireOpen();
     const version = this.#list.find(key, snapshot?.sequence ?? Infinity);
     return version === 0 ? null : this.#list.valueOf(version);
   }
 
   scan(options: ScanOptions = {}): Scan {
-    this.#mustBeOpen();
+    this.#requireOpen();
     const { snapshot, from, to } = options;
-    const held = snapshot === undefined ? this.#snapshots.take(this.#sequence) : this.#snapshots.retake(snapshot);
+    const scanSnapshot = snapshot === undefined
+      ? this.#snapshots.acquire(this.#sequence)
+      : this.#snapshots.duplicate(snapshot);
     return new StoreScan({
       cursors: [new SkipListCursor(this.#list)],
-      sequence: held.sequence,
+      sequence: scanSnapshot.sequence,
       reverse: options.reverse ?? false,
       ...(from === undefined ? {} : { from: from.slice() }),
       ...(to === undefined ? {} : { to: to.slice() }),
-      fault: () => this.#isClosed ? closedError() : null,
-      onClose: () => held.release(),
+      readError: () => this.#isClosed ? closedError() : null,
+      onClose: () => scanSnapshot.release(),
     });
   }
 
   put(key: Uint8Array, value: Uint8Array): void {
-    this.#mustBeOpen();
+    this.#requireOpen();
     checkKey(key);
     checkValue(value);
     this.#list.put(key, value, this.#timestamp(), ++this.#sequence);
@@ -61,14 +63,14 @@ export class MemoryStore implements KeyValueStore {
   }
 
   delete(key: Uint8Array): void {
-    this.#mustBeOpen();
+    this.#requireOpen();
     checkKey(key);
     this.#list.delete(key, this.#timestamp(), ++this.#sequence);
     this.#maybeCopy();
   }
 
   write(batch: WriteBatch): void {
-    this.#mustBeOpen();
+    this.#requireOpen();
     const { bytes } = batch;
     const timestamp = this.#timestamp();
     forEachOperation(bytes, 0, bytes.length, (keyAt, keyBytes, valueBytes) => {
@@ -86,17 +88,17 @@ export class MemoryStore implements KeyValueStore {
   }
 
   discardRange(): number {
-    this.#mustBeOpen();
+    this.#requireOpen();
     return 0;
   }
 
   snapshot(): StoreSnapshot {
-    this.#mustBeOpen();
-    return this.#snapshots.take(this.#sequence);
+    this.#requireOpen();
+    return this.#snapshots.acquire(this.#sequence);
   }
 
   sync(): void {
-    this.#mustBeOpen();
+    this.#requireOpen();
   }
 
   stats(): StoreStats {
@@ -122,14 +124,17 @@ export class MemoryStore implements KeyValueStore {
     this.#isClosed = true;
   }
 
-  /** An arena only grows: replaced values, deleted keys and their room go when the rest is copied. A scan keeps its list. */
+  /**
+   * An arena only grows, so memory is reclaimed by copying the live entries to a new list. Open scans keep the old
+   * list.
+   */
   #maybeCopy(): void {
     const before = this.#list;
     if (before.arenaBytes < this.#copyAtBytes) return;
-    const after = new SkipList(FIRST_ARENA_BYTES, 0, this.#snapshots);
+    const after = new SkipList(INITIAL_ARENA_BYTES, 0, this.#snapshots);
     for (let node = before.first(); node !== 0; node = before.next(node)) this.#copyNode(before, after, node);
     this.#list = after;
-    this.#copyAtBytes = Math.max(4 * FIRST_ARENA_BYTES, 2 * after.arenaBytes);
+    this.#copyAtBytes = Math.max(4 * INITIAL_ARENA_BYTES, 2 * after.arenaBytes);
   }
 
   #copyNode(before: SkipList, after: SkipList, node: number): void {
@@ -137,7 +142,7 @@ export class MemoryStore implements KeyValueStore {
     let newer = Infinity;
     for (let version = before.versionAt(node, Infinity); version !== 0; version = before.olderThan(version)) {
       const sequence = before.sequenceOf(version);
-      if (newer === Infinity || this.#snapshots.isSeenBetween(sequence, newer)) kept.push(version);
+      if (newer === Infinity || this.#snapshots.hasSnapshotBetween(sequence, newer)) kept.push(version);
       newer = sequence;
     }
     if (kept.length === 1 && before.valueOf(kept[0]!) === null) return;
@@ -151,7 +156,7 @@ export class MemoryStore implements KeyValueStore {
     }
   }
 
-  #mustBeOpen(): void {
+  #requireOpen(): void {
     if (this.#isClosed) throw closedError();
   }
 }

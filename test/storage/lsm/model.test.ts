@@ -1,6 +1,6 @@
 /**
- * A tree against a map: random puts, deletes, batches, range deletes, reads, scans, snapshots, flushes, compactions,
- * restarts and crashes, from one seed each. The trace of a seed is the same on both runtimes.
+ * Verifies that an LSM store behaves like a map under random puts, deletes, batches, range deletes, reads, scans,
+ * snapshots, flushes, compactions, restarts and crashes. A seed produces the same trace on both runtimes.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -17,7 +17,10 @@ import { bytesOf, openLsmStore, pairsOf, textOfBytes } from "../lsm_fixture.ts";
 const SEEDS = bySize(4, 60, 1_000);
 const SEEDS_PER_TEST = 4;
 const STEPS = 120;
-/** Every effect and every scan of the first four seeds. A change of the code may change it; a runtime may not. */
+/**
+ * A hash of all disk effects and scan results of the first four seeds. It may change with the code, but not the
+ * runtime.
+ */
 const TRACE = 965_457_372;
 
 type Pairs = ReadonlyMap<string, string>;
@@ -28,9 +31,11 @@ class Model {
   readonly #keys: number;
   #disk = new FaultyDisk();
   #store!: LsmStore;
-  /** The states after each write, the newest last: a crash may go back to one that is not older than what is durable. */
+  /**
+   * The state after each write, newest last. A crash may roll back to any state that is not older than the durable one.
+   */
   #states: Pairs[] = [new Map()];
-  /** The state that is known to be durable. */
+  /** The index of the newest state that is known to be durable. */
   #durable = 0;
   #snapshots: { readonly snapshot: StoreSnapshot; readonly pairs: Pairs }[] = [];
   #number = 0;
@@ -49,18 +54,18 @@ class Model {
     };
   }
 
-  get #now(): Pairs {
+  get #current(): Pairs {
     return this.#states.at(-1)!;
   }
 
   async run(): Promise<void> {
     this.#store = await openLsmStore(this.#disk, this.#settings);
     for (let step = 0; step < STEPS; step++) await this.#step(this.#random.below(100));
-    await this.#compare(this.#now);
+    await this.#compare(this.#current);
     this.#releaseAll();
     await this.#store.close();
     assert.equal(this.#disk.openFiles, 0);
-    for (const { operation, path } of this.#disk.effects) this.#note(`${operation} ${path}`);
+    for (const { operation, path } of this.#disk.effects) this.#addToTrace(`${operation} ${path}`);
   }
 
   async #step(choice: number): Promise<void> {
@@ -69,7 +74,7 @@ class Model {
     else if (choice < 45) await this.#deleteRange();
     else if (choice < 60) await this.#get();
     else if (choice < 70) await this.#scan();
-    else if (choice < 74) this.#snapshots.push({ snapshot: this.#store.snapshot(), pairs: this.#now });
+    else if (choice < 74) this.#snapshots.push({ snapshot: this.#store.snapshot(), pairs: this.#current });
     else if (choice < 78) {
       this.#snapshots.splice(this.#random.below(this.#snapshots.length + 1), 1)[0]?.snapshot.release();
     } else if (choice < 82) await this.#sync();
@@ -87,8 +92,8 @@ class Model {
     return `${this.#number++}`.padEnd(this.#random.pick([1, 10, 60, 700]), "v");
   }
 
-  #became(change: (pairs: Map<string, string>) => void): void {
-    const pairs = new Map(this.#now);
+  #recordState(change: (pairs: Map<string, string>) => void): void {
+    const pairs = new Map(this.#current);
     change(pairs);
     this.#states.push(pairs);
     if (this.#settings.syncMode === "always") this.#allDurable();
@@ -103,11 +108,11 @@ class Model {
       const key = this.#key();
       if (this.#random.below(4) === 0) {
         await this.#store.delete(bytesOf(key));
-        this.#became((pairs) => pairs.delete(key));
+        this.#recordState((pairs) => pairs.delete(key));
       } else {
         const value = this.#value();
         await this.#store.put(bytesOf(key), bytesOf(value));
-        this.#became((pairs) => pairs.set(key, value));
+        this.#recordState((pairs) => pairs.set(key, value));
       }
     }
   }
@@ -124,7 +129,7 @@ class Model {
       else batch.put(bytesOf(key), bytesOf(value));
     }
     await this.#store.write(batch);
-    this.#became((pairs) => {
+    this.#recordState((pairs) => {
       for (const [key, value] of changes) {
         if (value === null) pairs.delete(key);
         else pairs.set(key, value);
@@ -134,11 +139,11 @@ class Model {
 
   async #deleteRange(): Promise<void> {
     const { from, to } = this.#range();
-    const gone = [...this.#now.keys()].filter((key) => key >= from && key < to);
-    assert.equal(await this.#store.deleteRange({ from: bytesOf(from), to: bytesOf(to) }), gone.length);
-    if (gone.length === 0) return;
-    this.#became((pairs) => {
-      for (const key of gone) pairs.delete(key);
+    const deleted = [...this.#current.keys()].filter((key) => key >= from && key < to);
+    assert.equal(await this.#store.deleteRange({ from: bytesOf(from), to: bytesOf(to) }), deleted.length);
+    if (deleted.length === 0) return;
+    this.#recordState((pairs) => {
+      for (const key of deleted) pairs.delete(key);
     });
   }
 
@@ -146,20 +151,20 @@ class Model {
     return { from: this.#key(), to: this.#key() };
   }
 
-  /** Now, or one of the moments that are held. */
-  #moment(): { readonly pairs: Pairs; readonly snapshot?: StoreSnapshot } {
+  /** Picks the current state or one of the open snapshots. */
+  #pickView(): { readonly pairs: Pairs; readonly snapshot?: StoreSnapshot } {
     const held = this.#snapshots[this.#random.below(2 * this.#snapshots.length + 1)];
-    return held ?? { pairs: this.#now };
+    return held ?? { pairs: this.#current };
   }
 
   async #get(): Promise<void> {
-    const { pairs, snapshot } = this.#moment();
+    const { pairs, snapshot } = this.#pickView();
     const key = this.#key();
     assert.equal(textOfBytes(await this.#store.get(bytesOf(key), snapshot)), pairs.get(key) ?? null);
   }
 
   async #scan(): Promise<void> {
-    const { pairs, snapshot } = this.#moment();
+    const { pairs, snapshot } = this.#pickView();
     const { from, to } = this.#range();
     const reverse = this.#random.below(2) === 0;
     const expected = sorted(pairs).filter(([key]) => key >= from && key < to).map(([key, value]) => `${key}=${value}`);
@@ -170,7 +175,7 @@ class Model {
       ...(snapshot === undefined ? {} : { snapshot }),
     });
     assert.deepEqual(found, reverse ? expected.reverse() : expected);
-    this.#note(found.join());
+    this.#addToTrace(found.join());
   }
 
   async #sync(): Promise<void> {
@@ -194,16 +199,16 @@ class Model {
   async #crash(): Promise<void> {
     this.#snapshots = [];
     const sequence = this.#store.stats().sequence;
-    for (const { operation, path } of this.#disk.effects) this.#note(`${operation} ${path}`);
+    for (const { operation, path } of this.#disk.effects) this.#addToTrace(`${operation} ${path}`);
     this.#disk = this.#disk.crash(this.#random.pick(["kill", "lost", "some"] as const), this.#random);
     this.#store = await openLsmStore(this.#disk, this.#settings);
-    assert.ok(this.#store.stats().sequence > sequence, "I38: a sequence may be given twice");
+    assert.ok(this.#store.stats().sequence > sequence, "I38: a sequence number could be reused after a crash");
     const found = (await pairsOf(this.#store)).join("\n");
     const at = this.#states.findLastIndex((pairs) => textOf(pairs) === found);
-    assert.ok(at >= this.#durable, `I37: the start found ${found}, which is no state since ${this.#durable}`);
+    assert.ok(at >= this.#durable, `I37: recovered ${found}, which matches no state since ${this.#durable}`);
     this.#states = [this.#states[at]!];
     this.#durable = 0;
-    await this.#compare(this.#now);
+    await this.#compare(this.#current);
   }
 
   async #compare(pairs: Pairs): Promise<void> {
@@ -214,7 +219,7 @@ class Model {
     }
   }
 
-  #note(text: string): void {
+  #addToTrace(text: string): void {
     this.trace = crc32(bytesOf(text), this.trace);
   }
 }
@@ -238,12 +243,12 @@ async function traceOf(seed: number): Promise<number> {
 }
 
 for (let first = 1; first <= SEEDS; first += SEEDS_PER_TEST) {
-  test(`a tree does what a map does, from seed ${first} on`, async () => {
+  test(`LsmStore matches a map model, starting at seed ${first}`, async () => {
     let trace = 0;
     for (let seed = first; seed < first + SEEDS_PER_TEST; seed++) {
       trace = (Math.imul(trace, 31) + await traceOf(seed)) >>> 0;
     }
-    // A seed is the same run on every runtime.
+    // A seed must produce the same run on every runtime.
     if (first === 1) assert.equal(trace, TRACE);
   });
 }

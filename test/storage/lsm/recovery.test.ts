@@ -6,30 +6,30 @@ import { bytesOf, LSM_DIRECTORY, openLsmStore, pairsOf, putText } from "../lsm_f
 
 const key = (number: number): string => `key${String(number).padStart(4, "0")}`;
 
-/** What a writer hears whose write may be tried again when there is room. */
+/** Whether the error is the retriable one that a write receives on a full disk. */
 function isFullDisk(thrown: unknown): boolean {
   return thrown instanceof SentinelError && thrown.code === "storage_error" &&
     /no_space|no space/i.test(thrown.message);
 }
 
-/** A disk on which a crash came between the making of the next log and its first byte. */
-async function withHalfMadeLog(): Promise<{ readonly image: FaultyDisk; readonly count: number }> {
+/** Returns the image of a crash between creating the next WAL and writing its header. */
+async function withPartialWal(): Promise<{ readonly image: FaultyDisk; readonly count: number }> {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "always" });
-  const made: { image: FaultyDisk; count: number }[] = [];
+  const crashes: { image: FaultyDisk; count: number }[] = [];
   let count = 0;
   disk.after = ({ operation, path }) => {
-    if (operation === "create" && /wal_\d+\.log$/.test(path)) made.push({ image: disk.crash("kill"), count });
+    if (operation === "create" && /wal_\d+\.log$/.test(path)) crashes.push({ image: disk.crash("kill"), count });
   };
-  while (made.length === 0) {
+  while (crashes.length === 0) {
     await putText(store, key(count), "value");
     count += 1;
   }
-  return made[0]!;
+  return crashes[0]!;
 }
 
-test("a log that a crash left half made is gone for good, whatever comes after it", async () => {
-  const { image, count } = await withHalfMadeLog();
+test("LSM recovery permanently deletes a partially created WAL, even if more crashes follow", async () => {
+  const { image, count } = await withPartialWal();
   const store = await openLsmStore(image, { syncMode: "always" });
   assert.equal((await pairsOf(store)).length, count);
   const images: FaultyDisk[] = [];
@@ -41,7 +41,7 @@ test("a log that a crash left half made is gone for good, whatever comes after i
   }
 });
 
-test("a start on a full disk reads what is there, and writes when there is room", async () => {
+test("LSM recovery on a full disk serves reads, and accepts writes once space is available", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "always" });
   await putText(store, "a", "1");
@@ -55,8 +55,8 @@ test("a start on a full disk reads what is there, and writes when there is room"
 });
 
 /**
- * Takes a disk's room. `partly`: bytes that a file has may be written again, as on tmpfs and ext4. `wholly`: nothing may,
- * as where each write takes a new place.
+ * Simulates a full disk. `partly` still allows overwriting existing bytes, as on tmpfs and ext4. `wholly` rejects all
+ * writes, as on a copy-on-write file system.
  */
 function fill(disk: FaultyDisk, how: "partly" | "wholly"): void {
   disk.before = ({ operation, path }) => {
@@ -68,7 +68,7 @@ function fill(disk: FaultyDisk, how: "partly" | "wholly"): void {
 
 for (const how of ["partly", "wholly"] as const) {
   for (const syncMode of ["batch", "always"] as const) {
-    test(`after a clean stop a ${how} full disk is read; ${syncMode} writes are refused until there is room`, async () => {
+    test(`LsmStore opens on a ${how} full disk and rejects ${syncMode} writes until space is available`, async () => {
       const disk = new FaultyDisk();
       const store = await openLsmStore(disk, { syncMode });
       await putText(store, "a", "1");
@@ -84,7 +84,7 @@ for (const how of ["partly", "wholly"] as const) {
       await full.flush();
       await assert.rejects(full.compact(), isFullDisk);
       assert.equal(full.failure, null);
-      // Neither a crash nor a stop on the full disk takes anything.
+      // A crash on the full disk loses no data.
       for (const mode of ["kill", "lost"] as const) {
         const crashed = disk.crash(mode);
         assert.deepEqual(await pairsOf(await openLsmStore(crashed)), ["a=1"]);
@@ -99,7 +99,7 @@ for (const how of ["partly", "wholly"] as const) {
       assert.deepEqual(await pairsOf(await openLsmStore(disk.crash("lost"))), ["a=1", "b=2"]);
     });
 
-    test(`a ${how} full disk may be stopped and started again and again, ${syncMode}`, async () => {
+    test(`LsmStore survives repeated restarts on a ${how} full disk, ${syncMode}`, async () => {
       const disk = new FaultyDisk();
       const store = await openLsmStore(disk, { syncMode });
       for (let number = 0; number < 60; number++) await putText(store, key(number), "value");
@@ -114,7 +114,7 @@ for (const how of ["partly", "wholly"] as const) {
         assert.deepEqual(await pairsOf(await openLsmStore(disk.crash("lost"))), before);
       }
       assert.equal(disk.openFiles, 0);
-      // Damage of what a clean stop has left is still told: the clean mark was not lost.
+      // Corruption is still detected, which shows that the clean-shutdown marker was preserved.
       const manifest = disk.bytesOf(`${LSM_DIRECTORY}/MANIFEST`).slice();
       disk.put(`${LSM_DIRECTORY}/MANIFEST`, manifest.subarray(0, manifest.length - 1));
       await assert.rejects(openLsmStore(disk), /Corrupt file .*MANIFEST/);
@@ -122,7 +122,7 @@ for (const how of ["partly", "wholly"] as const) {
   }
 }
 
-test("a tree whose memtable found no room at the stop opens on the full disk, and is whole when there is room", async () => {
+test("LsmStore that could not flush at close reopens on the full disk and loses no data", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "always" });
   await putText(store, "a", "1");
@@ -136,7 +136,7 @@ test("a tree whose memtable found no room at the stop opens on the full disk, an
   assert.deepEqual(await pairsOf(await openLsmStore(disk.crash("lost"))), ["a=1", "b=2"]);
 });
 
-test("a directory with files of a tree and no manifest is damaged, not new", async () => {
+test("LSM recovery reports a directory with store files but no manifest as corrupt", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk);
   await putText(store, "a", "1");
@@ -147,7 +147,7 @@ test("a directory with files of a tree and no manifest is damaged, not new", asy
   });
 });
 
-test("configure() takes over settings at once, and refuses what cannot be", async () => {
+test("LsmStore.configure() applies options immediately and rejects invalid ones", async () => {
   const store = await openLsmStore(new FaultyDisk(), { memtableBytes: 1_000_000, blockCacheBytes: 1_000_000 });
   for (let number = 0; number < 200; number++) await putText(store, key(number), "value");
   await store.flush();

@@ -1,4 +1,4 @@
-/** The reference's defects, each as what ours must do in its place. */
+/** Verifies that the LSM store avoids common defects of LSM implementations. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
@@ -24,12 +24,12 @@ const isStorageError = (pattern: RegExp) => (thrown: unknown): boolean =>
 const key = (number: number): string => `key${String(number).padStart(6, "0")}`;
 const filesOf = async (disk: FaultyDisk, suffix: string): Promise<string[]> =>
   (await disk.list(LSM_DIRECTORY)).filter((name) => name.endsWith(suffix));
-/** Turns of the event loop: what waits for the disk in memory is done by then. */
-const turns = async (): Promise<void> => {
-  for (let turn = 0; turn < 50; turn++) await new Promise<void>((resolve) => void setImmediate(resolve));
+/** Runs enough event-loop ticks for pending I/O on the in-memory disk to finish. */
+const runTicks = async (): Promise<void> => {
+  for (let tick = 0; tick < 50; tick++) await new Promise<void>((resolve) => void setImmediate(resolve));
 };
 
-test("batch mode syncs within its interval, none writes within it, written and always before they answer", async () => {
+test("LsmStore sync modes: batch syncs and none writes within the interval; written and always do so before the ack", async () => {
   for (
     const [syncMode, kept, synced] of [["none", 3, 0], ["batch", 3, 3], ["written", 3, 0], ["always", 3, 3]] as const
   ) {
@@ -38,7 +38,7 @@ test("batch mode syncs within its interval, none writes within it, written and a
     const store = await openLsmStore(disk, { syncMode, syncIntervalMs: 50 }, clock);
     for (let number = 0; number < 3; number++) await putText(store, key(number), "v");
     clock.advance(50);
-    await turns();
+    await runTicks();
     const afterKill = await openLsmStore(disk.crash("kill"));
     assert.equal((await pairsOf(afterKill)).length, kept, `${syncMode}, killed`);
     const afterLoss = await openLsmStore(disk.crash("lost"));
@@ -46,45 +46,48 @@ test("batch mode syncs within its interval, none writes within it, written and a
   }
 });
 
-test("a torn end of the log is cut, whatever it is, and the good records stay", async () => {
+test("LSM recovery truncates any torn WAL tail and keeps the valid records", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "always" });
   for (let number = 0; number < 3; number++) await putText(store, key(number), "value");
   const path = `${LSM_DIRECTORY}/${(await filesOf(disk, ".log"))[0]!}`;
-  const whole = disk.bytesOf(path).slice();
+  const original = disk.bytesOf(path).slice();
   const recordBytes = 28 + 8 + 9 + 5;
-  for (let cut = 1; cut <= recordBytes; cut++) {
+  for (let lostBytes = 1; lostBytes <= recordBytes; lostBytes++) {
     const torn = disk.crash("kill");
-    torn.put(path, whole.slice(0, whole.length - cut));
-    assert.equal((await pairsOf(await openLsmStore(torn))).length, 2, `cut by ${cut}`);
+    torn.put(path, original.slice(0, original.length - lostBytes));
+    assert.equal((await pairsOf(await openLsmStore(torn))).length, 2, `truncated by ${lostBytes} bytes`);
   }
   for (
-    const damaged of [Uint8Array.from([...whole, ...new Array<number>(200).fill(0)]), flipped(whole, whole.length - 3)]
+    const corrupted of [
+      Uint8Array.from([...original, ...new Array<number>(200).fill(0)]),
+      flipped(original, original.length - 3),
+    ]
   ) {
     const torn = disk.crash("kill");
-    torn.put(path, damaged);
+    torn.put(path, corrupted);
     const reopened = await openLsmStore(torn, { syncMode: "always" });
-    assert.equal((await pairsOf(reopened)).length, damaged.length === whole.length ? 2 : 3);
+    assert.equal((await pairsOf(reopened)).length, corrupted.length === original.length ? 2 : 3);
     await putText(reopened, key(9), "after");
     assert.equal(await valueOf(await openLsmStore(torn.crash("kill")), key(9)), "after");
   }
 });
 
-test("damage before good records that are known to be synced is reported, not cut", async () => {
+test("LSM recovery reports corruption below the recovery point instead of truncating", async () => {
   const disk = new FaultyDisk();
   const clock = new ManualClock();
   const store = await openLsmStore(disk, { syncMode: "always" }, clock);
   await putText(store, key(1), "value");
   clock.advance(1_000);
   await putText(store, key(2), "value");
-  await turns();
+  await runTicks();
   const path = `${LSM_DIRECTORY}/${(await filesOf(disk, ".log"))[0]!}`;
-  const damaged = disk.crash("kill");
-  damaged.put(path, flipped(disk.bytesOf(path), 45));
-  await assert.rejects(openLsmStore(damaged), isStorageError(/wal_\d+\.log at position 40/));
+  const corrupted = disk.crash("kill");
+  corrupted.put(path, flipped(disk.bytesOf(path), 45));
+  await assert.rejects(openLsmStore(corrupted), isStorageError(/wal_\d+\.log at position 40/));
 });
 
-test("a log goes when its table is there, and a start flushes what it reads", async () => {
+test("LsmStore deletes a WAL after its flush, so recovery does not replay it", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "batch" });
   for (let number = 0; number < 500; number++) await putText(store, key(number), "value");
@@ -96,7 +99,7 @@ test("a log goes when its table is there, and a start flushes what it reads", as
   assert.ok(reopened.stats().memtableBytes <= 8_192);
 });
 
-test("numbers go on after a start, and no table is written over another", async () => {
+test("LsmStore never reuses a file number after a restart", async () => {
   const disk = new FaultyDisk();
   const names = new Set<string>();
   for (const [name, value] of [["a", "1"], ["b", "2"], ["c", "3"]] as const) {
@@ -110,7 +113,7 @@ test("numbers go on after a start, and no table is written over another", async 
   assert.deepEqual(await pairsOf(await openLsmStore(disk)), ["a=1", "b=2", "c=3"]);
 });
 
-test("a deletion hides older tables, in memory, in a table and after compaction", async () => {
+test("LsmStore tombstones hide older values in the memtable, in a table and after compaction", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk);
   await putText(store, "a", "old");
@@ -126,21 +129,21 @@ test("a deletion hides older tables, in memory, in a table and after compaction"
   assert.equal(await valueOf(await openLsmStore(disk), "a"), null);
 });
 
-test("values around and far above a block come back from a table, and so does what lies behind them", async () => {
+test("LsmStore reads back values near and far above the block size, and the keys after them", async () => {
   const store = await openLsmStore(new FaultyDisk());
   const sizes = [8_100, 8_170, 8_192, 100_000];
   for (const size of sizes) {
     await store.put(bytesOf(`k${size}`), new Uint8Array(size).fill(size & 255));
-    await putText(store, `k${size}x`, "behind");
+    await putText(store, `k${size}x`, "next");
   }
   await store.flush();
   for (const size of sizes) {
     assert.deepEqual(await store.get(bytesOf(`k${size}`)), new Uint8Array(size).fill(size & 255));
-    assert.equal(await valueOf(store, `k${size}x`), "behind");
+    assert.equal(await valueOf(store, `k${size}x`), "next");
   }
 });
 
-test("one flipped bit anywhere in a table is an error with the file's name, never a wrong answer", async () => {
+test("LsmStore reports a flipped bit in a table with the file name and never returns wrong data", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk);
   const expected = new Map<string, string>();
@@ -149,11 +152,11 @@ test("one flipped bit anywhere in a table is an error with the file's name, neve
   await store.close();
   const [name] = await filesOf(disk, ".sst");
   const path = `${LSM_DIRECTORY}/${name!}`;
-  const whole = disk.bytesOf(path).slice();
-  for (let at = 0; at < whole.length; at += 29) {
-    const damaged = disk.crash("kill");
-    damaged.put(path, flipped(whole, at));
-    const opened = await openLsmStore(damaged);
+  const original = disk.bytesOf(path).slice();
+  for (let at = 0; at < original.length; at += 29) {
+    const corrupted = disk.crash("kill");
+    corrupted.put(path, flipped(original, at));
+    const opened = await openLsmStore(corrupted);
     let errors = 0;
     for (const [wanted, value] of expected) {
       try {
@@ -163,8 +166,8 @@ test("one flipped bit anywhere in a table is an error with the file's name, neve
         errors += 1;
       }
     }
-    assert.ok(errors > 0, `byte ${at} of ${whole.length} changes nothing`);
-    // A scan needs no filter; else it fails as a whole.
+    assert.ok(errors > 0, `flipping byte ${at} of ${original.length} was not detected`);
+    // A scan does not read the filter block, so it either returns everything or fails.
     await pairsOf(opened).then(
       (pairs) => assert.equal(pairs.length, expected.size),
       (thrown) => assert.ok(isStorageError(new RegExp(name!))(thrown)),
@@ -173,7 +176,7 @@ test("one flipped bit anywhere in a table is an error with the file's name, neve
   }
 });
 
-test("every acknowledged key is there at every moment of a flush", async () => {
+test("LsmStore keeps every acknowledged key readable throughout a flush", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "always" });
   let reads = 0;
@@ -181,8 +184,8 @@ test("every acknowledged key is there at every moment of a flush", async () => {
     for (let number = 0; number < written; number += 7) {
       reads += 1;
       const found = store.get(bytesOf(key(number)));
-      if (found instanceof Promise) void found.then((value) => assert.ok(value !== null, `${number} is gone`));
-      else assert.ok(found !== null, `${number} is gone`);
+      if (found instanceof Promise) void found.then((value) => assert.ok(value !== null, `key ${number} is missing`));
+      else assert.ok(found !== null, `key ${number} is missing`);
     }
   };
   let written = 0;
@@ -191,11 +194,11 @@ test("every acknowledged key is there at every moment of a flush", async () => {
     written = number + 1;
   }
   await store.flush();
-  await turns();
+  await runTicks();
   assert.ok(reads > 1_000 && store.stats().tables > 0);
 });
 
-test("an open scan delays no writer, and a put keeps no buffer of its caller", async () => {
+test("LsmStore scans do not block writers, and put() copies the caller's buffers", async () => {
   const store = await openLsmStore(new FaultyDisk());
   await putText(store, "b", "1");
   const scan = store.scan();
@@ -207,7 +210,7 @@ test("an open scan delays no writer, and a put keeps no buffer of its caller", a
   assert.equal(await scan.next(), null);
 });
 
-test("every frozen memtable becomes a table, close flushes all, and writers wait when too many do", async () => {
+test("LsmStore limits immutable memtables by stalling writers, and close() flushes them all", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk);
   let mostImmutables = 0;
@@ -215,14 +218,14 @@ test("every frozen memtable becomes a table, close flushes all, and writers wait
     await putText(store, key(number), "value");
     mostImmutables = Math.max(mostImmutables, store.stats().immutableMemtables);
   }
-  assert.ok(mostImmutables <= 2, `${mostImmutables} memtables waited`);
+  assert.ok(mostImmutables <= 2, `${mostImmutables} immutable memtables`);
   await store.close();
   const reopened = await openLsmStore(disk);
   assert.deepEqual([reopened.report.records, reopened.stats().immutableMemtables], [0, 0]);
   assert.equal((await pairsOf(reopened)).length, 1_500);
 });
 
-test("a flush on a full disk keeps the memtable, tells, and is tried again", async () => {
+test("LsmStore keeps the memtable, reports the error and retries when a flush hits a full disk", async () => {
   const disk = new FaultyDisk();
   const clock = new ManualClock();
   const store = await openLsmStore(disk, {}, clock);
@@ -233,13 +236,13 @@ test("a flush on a full disk keeps the memtable, tells, and is tried again", asy
   assert.equal((await pairsOf(store)).length, 20);
   assert.deepEqual(await filesOf(disk, ".tmp"), []);
   clock.advance(1_000);
-  await turns();
+  await runTicks();
   assert.equal(store.backgroundError, null);
   assert.equal(store.stats().tables, 1);
   assert.equal((await pairsOf(store)).length, 20);
 });
 
-test("after twelve flushes and a start the newest value counts", async () => {
+test("LsmStore returns the newest value after twelve flushes and a restart", async () => {
   const disk = new FaultyDisk();
   for (let version = 1; version <= 12; version++) {
     const store = await openLsmStore(disk, { level0Trigger: 12 });
@@ -251,7 +254,7 @@ test("after twelve flushes and a start the newest value counts", async () => {
   assert.equal(await valueOf(store, "k"), "v12");
 });
 
-test("a start keeps the time at which an entry was written", async () => {
+test("LSM recovery preserves entry timestamps", async () => {
   const disk = new FaultyDisk();
   const clock = new ManualClock(1_000);
   const store = await openLsmStore(disk, { syncMode: "always" }, clock);
@@ -269,7 +272,7 @@ test("a start keeps the time at which an entry was written", async () => {
   assert.equal(entry.getBigUint64(8 + 8, true), 1_000n);
 });
 
-test("many readers at once all get what they asked for, with a cache of nothing", async () => {
+test("LsmStore serves many concurrent reads correctly without a block cache", async () => {
   const store = await openLsmStore(new FaultyDisk(), { blockCacheBytes: 0 });
   for (let number = 0; number < 400; number++) await putText(store, key(number), `value ${number}`);
   await store.flush();
@@ -277,7 +280,7 @@ test("many readers at once all get what they asked for, with a cache of nothing"
   assert.deepEqual(found, Array.from({ length: 1_200 }, (_, at) => `value ${at % 400}`));
 });
 
-test("a scan finds its first key through the index and reads each block once", async () => {
+test("LsmStore scans seek through the index and read each block once", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, {
     blockCacheBytes: 1_000_000,
@@ -289,17 +292,17 @@ test("a scan finds its first key through the index and reads each block once", a
   const missesBefore = store.stats().blockCacheMisses;
   const some = await pairsOf(store, { from: bytesOf(key(1_500)), to: bytesOf(key(1_510)) });
   assert.equal(some.length, 10);
-  assert.ok(store.stats().blockCacheMisses - missesBefore <= 4, "the scan looked at more than its own blocks");
+  assert.ok(store.stats().blockCacheMisses - missesBefore <= 4, "the scan read blocks outside its range");
 });
 
-test("deletions fill a memtable as other writes do", async () => {
+test("LsmStore counts tombstones toward the memtable size", async () => {
   const store = await openLsmStore(new FaultyDisk());
   for (let number = 0; number < 2_000; number++) await store.delete(bytesOf(key(number)));
-  await turns();
+  await runTicks();
   assert.ok(store.stats().memtableEntries < 400, `${store.stats().memtableEntries} entries in a memtable of 4 KiB`);
 });
 
-test("a tree that is open cannot be opened again", async () => {
+test("LsmStore.open() rejects a store that is already open", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk);
   await assert.rejects(openLsmStore(disk), isStorageError(/in use/));
@@ -307,7 +310,7 @@ test("a tree that is open cannot be opened again", async () => {
   await (await openLsmStore(disk)).close();
 });
 
-test("a table is synced under another name before it has its own, and its name before the manifest has it", async () => {
+test("LsmStore flush order: sync the table, rename it, sync the directory, update the manifest, delete the WAL", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk);
   await putText(store, "k", "v");
@@ -318,23 +321,23 @@ test("a table is synced under another name before it has its own, and its name b
   const order = [/^sync L0_\d+\.sst\.tmp$/, /^rename /, /^sync directory tree$/, /^write MANIFEST/, /^sync MANIFEST/];
   let at = table;
   for (const pattern of order) {
-    const next = effects.findIndex((effect, place) => place > at && pattern.test(effect));
-    assert.ok(next > at, `${pattern} is not behind ${effects[at]}`);
+    const next = effects.findIndex((effect, location) => location > at && pattern.test(effect));
+    assert.ok(next > at, `${pattern} does not follow ${effects[at]}`);
     at = next;
   }
   assert.ok(effects.findIndex((effect) => /^remove wal_/.test(effect)) > at);
-  // A half-written table that a crash leaves is gone after the next start.
-  const left = disk.crash("kill");
-  left.put(`${LSM_DIRECTORY}/L0_0000000099.sst.tmp`, bytesOf("half"));
-  left.put(`${LSM_DIRECTORY}/L0_0000000098.sst`, bytesOf("nobody's"));
-  const reopened = await openLsmStore(left);
+  // Recovery deletes the partial and unreferenced tables that a crash leaves behind.
+  const crashed = disk.crash("kill");
+  crashed.put(`${LSM_DIRECTORY}/L0_0000000099.sst.tmp`, bytesOf("half"));
+  crashed.put(`${LSM_DIRECTORY}/L0_0000000098.sst`, bytesOf("orphan"));
+  const reopened = await openLsmStore(crashed);
   assert.equal(reopened.report.orphans, 2);
   await putText(reopened, "l", "w");
   await reopened.flush();
-  assert.ok((await left.list(LSM_DIRECTORY)).every((name) => !/009[89]/.test(name)), "a number was given twice");
+  assert.ok((await crashed.list(LSM_DIRECTORY)).every((name) => !/009[89]/.test(name)), "a file number was reused");
 });
 
-test("on deeper levels every key is found, first and last of each table too", async () => {
+test("LsmStore finds every key in deeper levels, including the first and last of each table", async () => {
   const store = await openLsmStore(new FaultyDisk());
   for (let number = 0; number < 1_000; number++) await putText(store, key((number * 77) % 1_000), `value ${number}`);
   await store.flush();
@@ -346,19 +349,19 @@ test("on deeper levels every key is found, first and last of each table too", as
   assert.equal(await valueOf(store, "key000500x"), null);
 });
 
-test("a table refuses entries that are not in order", () => {
-  const place = { ...lsmLocation(new FaultyDisk()), identity: LSM_IDENTITY };
+test("TableWriter rejects entries that are out of order", () => {
+  const location = { ...lsmLocation(new FaultyDisk()), identity: LSM_IDENTITY };
   const add = (entries: readonly (readonly [string, number])[]): void => {
-    const writer = new TableWriter(place, 1, 0);
+    const writer = new TableWriter(location, 1, 0);
     for (const [name, sequence] of entries) writer.add(bytesOf(name), bytesOf("v"), 1, sequence);
   };
   add([["a", 2], ["a", 1], ["b", 9]]);
-  for (const wrong of [[["b", 1], ["a", 2]], [["a", 1], ["a", 1]], [["a", 1], ["a", 2]]] as const) {
-    assert.throws(() => add(wrong), /must be sorted/);
+  for (const unsorted of [[["b", 1], ["a", 2]], [["a", 1], ["a", 1]], [["a", 1], ["a", 2]]] as const) {
+    assert.throws(() => add(unsorted), /must be sorted/);
   }
 });
 
-test("nothing of a write that fails is seen or stays, and the next one works", async () => {
+test("LsmStore rolls back a failed write completely and accepts the next one", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "always" });
   await putText(store, "a", "1");
@@ -373,7 +376,7 @@ test("nothing of a write that fails is seen or stays, and the next one works", a
   assert.deepEqual(await pairsOf(await openLsmStore(disk.crash("lost"))), ["a=1", "c=3"]);
 });
 
-test("no reader sees a write before it is on the disk, in mode always", async () => {
+test("LsmStore in mode always hides a write from readers until it is synced", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "always" });
   let seenAtSync: string | null = "none";
@@ -385,7 +388,7 @@ test("no reader sees a write before it is on the disk, in mode always", async ()
   assert.equal(await valueOf(store, "k"), "v");
 });
 
-test("keys of a range delete stay removed, over compaction and a start", async () => {
+test("LsmStore.deleteRange() keys stay deleted after compaction and a restart", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk);
   for (let number = 0; number < 300; number++) await putText(store, key(number), "old");
@@ -398,7 +401,7 @@ test("keys of a range delete stay removed, over compaction and a start", async (
   assert.deepEqual(await pairsOf(await openLsmStore(disk)), [`${key(7)}=new incarnation`]);
 });
 
-test("a second close does nothing, and a write after a close is an error", async () => {
+test("LsmStore.close() is idempotent, and a write after close throws", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk);
   await putText(store, "k", "v");
@@ -409,7 +412,7 @@ test("a second close does nothing, and a write after a close is an error", async
   assert.equal(await valueOf(await openLsmStore(disk), "k"), "v");
 });
 
-test("a failed sync is final: no write after it, and durable data is there after a start", async () => {
+test("LsmStore rejects all writes after a failed sync, and durable data survives a restart", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "always" });
   await putText(store, "a", "1");
@@ -422,11 +425,14 @@ test("a failed sync is final: no write after it, and durable data is there after
   assert.deepEqual(await pairsOf(await openLsmStore(disk.crash("lost"))), ["a=1"]);
 });
 
-test("a directory of the seed's own format is refused by name", async () => {
+test("LsmStore.open() rejects a directory of format version 0 and names the file", async () => {
   const disk = new FaultyDisk();
   await disk.makeDirectory(LSM_DIRECTORY);
   disk.put(`${LSM_DIRECTORY}/wal.log`, bytesOf("x"));
-  await assert.rejects(LsmStore.open(lsmLocation(disk)), isStorageError(/wal\.log, a file of format version 0/));
+  await assert.rejects(
+    LsmStore.open(lsmLocation(disk)),
+    isStorageError(/wal\.log, a file of unsupported format version 0/),
+  );
 });
 
 function flipped(bytes: Uint8Array, at: number): Uint8Array {

@@ -1,4 +1,6 @@
-/** What the scrub finds in a tree's tables and manifest, and what compaction may do under it. */
+/**
+ * Verifies that the scrubber detects corruption in LSM tables and the manifest, and tolerates concurrent compaction.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { loadManifest, Manifest } from "../../../src/storage/lsm/manifest.ts";
@@ -8,7 +10,7 @@ import { FaultyDisk } from "../faulty_disk.ts";
 import { LSM_DIRECTORY, LSM_IDENTITY, openLsmStore, pairsOf, putText, valueOf } from "../lsm_fixture.ts";
 import { bySize } from "../../test_size.ts";
 
-/** Of the bytes that are flipped, and of the effects behind which a scrub begins, one in so many is tried. */
+/** Sampling intervals: every nth byte is flipped, and a scrub starts after every nth disk effect. */
 const BYTES_BETWEEN = bySize(11, 1);
 const EFFECTS_BETWEEN = bySize(10, 1);
 
@@ -24,9 +26,9 @@ async function filled(disk: FaultyDisk, keys = 120): Promise<LsmStore> {
   return store;
 }
 
-async function scrubAll(store: LsmStore, pace: ScrubThrottle = UNTHROTTLED): Promise<CorruptRange[]> {
+async function scrubAll(store: LsmStore, throttle: ScrubThrottle = UNTHROTTLED): Promise<CorruptRange[]> {
   const found: CorruptRange[] = [];
-  for (const unit of store.scrubbing.units()) found.push(...await unit.scrub(pace) ?? []);
+  for (const unit of store.scrubbing.units()) found.push(...await unit.scrub(throttle) ?? []);
   return found;
 }
 
@@ -36,38 +38,38 @@ function flip(disk: FaultyDisk, path: string, at: number): void {
   disk.put(path, bytes);
 }
 
-test("sound tables and a sound manifest are read to their end, past the cache", async () => {
+test("LsmScrubber reads intact tables and the manifest in full, bypassing the block cache", async () => {
   const disk = new FaultyDisk();
   const store = await filled(disk);
   const expected = await pairsOf(store);
   const { blockCacheBytes } = store.stats();
-  let taken = 0;
-  const pace = { acquire: (bytes: number) => Promise.resolve(void (taken += bytes)) };
-  assert.deepEqual(await scrubAll(store, pace), []);
+  let acquiredBytes = 0;
+  const throttle = { acquire: (bytes: number) => Promise.resolve(void (acquiredBytes += bytes)) };
+  assert.deepEqual(await scrubAll(store, throttle), []);
   const bytes = store.stats().levels.reduce((sum, level) => sum + level.bytes, 0);
   assert.equal(store.scrubbing.coldBytes, bytes);
-  assert.ok(taken >= bytes);
-  assert.equal(store.stats().blockCacheBytes, blockCacheBytes, "what is scrubbed pushes nothing out of the cache");
+  assert.ok(acquiredBytes >= bytes);
+  assert.equal(store.stats().blockCacheBytes, blockCacheBytes, "scrubbing must not change the block cache");
   assert.deepEqual(await pairsOf(store), expected);
   await store.close();
   assert.equal(disk.openFiles, 0);
 });
 
-test("each flipped bit of each file is found with its name", async () => {
+test("LsmScrubber detects a flipped bit in any file and names the file", async () => {
   const disk = new FaultyDisk();
   const store = await filled(disk);
   const units = store.scrubbing.units();
   assert.ok(units.length >= 3 && units.some(({ path }) => path === MANIFEST));
   for (const { path } of units) {
     const { length } = disk.bytesOf(path);
-    // All of the manifest, and of each table its beginning, its end, and some of what is between.
-    const isLooked = (at: number): boolean => path === MANIFEST || at < 300 || at > length - 900 || at % 13 === 0;
+    // Cover the entire manifest, and the start, the end and a sample of the middle of each table.
+    const isSampled = (at: number): boolean => path === MANIFEST || at < 300 || at > length - 900 || at % 13 === 0;
     for (let at = 0; at < length; at++) {
-      if (!isLooked(at) || at % BYTES_BETWEEN !== 0) continue;
+      if (!isSampled(at) || at % BYTES_BETWEEN !== 0) continue;
       flip(disk, path, at);
       const unit = store.scrubbing.units().find((each) => each.path === path)!;
       const found = await unit.scrub(UNTHROTTLED);
-      assert.deepEqual(found?.map((damage) => damage.path), [path], `byte ${at} of ${length} of ${path}`);
+      assert.deepEqual(found?.map((corruption) => corruption.path), [path], `byte ${at} of ${length} of ${path}`);
       flip(disk, path, at);
     }
   }
@@ -76,7 +78,7 @@ test("each flipped bit of each file is found with its name", async () => {
   await store.close();
 });
 
-test("a table that is cut or missing is found, and a reader of damage hears of it", async () => {
+test("LsmScrubber detects truncated, corrupt and missing tables, and reads of corrupt data fail", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { blockCacheBytes: 0 });
   await putText(store, "a", "1");
@@ -84,10 +86,10 @@ test("a table that is cut or missing is found, and a reader of damage hears of i
   await putText(store, "z", "2");
   await store.flush();
   const [first, second] = store.scrubbing.units().map(({ path }) => path) as [string, string];
-  const sound = disk.bytesOf(first).slice();
-  disk.put(first, sound.subarray(0, sound.length - 1));
+  const intact = disk.bytesOf(first).slice();
+  disk.put(first, intact.subarray(0, intact.length - 1));
   assert.deepEqual((await scrubAll(store)).map(({ path }) => path), [first]);
-  disk.put(first, sound);
+  disk.put(first, intact);
   flip(disk, first, 20);
   assert.deepEqual((await scrubAll(store)).map(({ path }) => path), [first]);
   assert.deepEqual(store.scrubbing.corruption.map(({ path }) => path), [first]);
@@ -95,21 +97,21 @@ test("a table that is cut or missing is found, and a reader of damage hears of i
   assert.equal(await valueOf(store, "z"), "2");
   assert.equal(store.failure, null);
   await disk.remove(second);
-  assert.match((await scrubAll(store))[1]!.detail, /cannot be read/);
+  assert.match((await scrubAll(store))[1]!.detail, /read failed/);
   await store.close();
 });
 
-test("tables that compaction takes away while they are read are sound, and are removed when that is over", async () => {
+test("LsmScrubber reports nothing for tables compacted during the scrub, which are deleted afterward", async () => {
   for (let at = 0; at < 14; at++) {
     const disk = new FaultyDisk();
     const store = await filled(disk);
-    let takes = 0;
-    const pace = {
+    let reads = 0;
+    const throttle = {
       acquire: async () => {
-        if (takes++ === at) await store.compact();
+        if (reads++ === at) await store.compact();
       },
     };
-    assert.deepEqual(await scrubAll(store, pace), [], `at read ${at}`);
+    assert.deepEqual(await scrubAll(store, throttle), [], `at read ${at}`);
     const live = new Set(store.scrubbing.units().map(({ path }) => path));
     await store.close();
     const files = (await disk.list(LSM_DIRECTORY)).filter((name) => name.endsWith(".sst"));
@@ -117,7 +119,7 @@ test("tables that compaction takes away while they are read are sound, and are r
   }
 });
 
-test("each effect of a flush and a compaction may meet a scrub", async () => {
+test("LsmScrubber can start after any disk effect of a compaction", async () => {
   const probe = new FaultyDisk();
   const probed = await filled(probe);
   const before = probe.effects.length;
@@ -126,28 +128,28 @@ test("each effect of a flush and a compaction may meet a scrub", async () => {
   for (let skip = 0; skip < effects; skip += EFFECTS_BETWEEN) {
     const disk = new FaultyDisk();
     const store = await filled(disk);
-    let left = skip;
+    let remaining = skip;
     let scrub: Promise<CorruptRange[]> | null = null;
     disk.after = () => {
-      if (left-- === 0) scrub = scrubAll(store);
+      if (remaining-- === 0) scrub = scrubAll(store);
     };
     await store.compact();
     assert.notEqual(scrub, null);
-    assert.deepEqual(await scrub, [], `behind effect ${skip} of ${effects}`);
+    assert.deepEqual(await scrub, [], `after effect ${skip} of ${effects}`);
     await store.close();
     assert.equal(disk.openFiles, 0);
   }
 });
 
-test("a manifest that is replaced while it is read is sound", async () => {
+test("Manifest.verify() succeeds during a concurrent rewrite", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk);
   await putText(store, "a", "1");
   await store.close();
-  const place = { disk, directory: LSM_DIRECTORY, identity: LSM_IDENTITY };
-  const loaded = (await loadManifest(place, null))!;
+  const location = { disk, directory: LSM_DIRECTORY, identity: LSM_IDENTITY };
+  const loaded = (await loadManifest(location, null))!;
   const orFail = (sync: () => Promise<void>): Promise<void> => sync();
-  const manifest = new Manifest(place, loaded.generation);
+  const manifest = new Manifest(location, loaded.generation);
   await manifest.rewrite(loaded, orFail);
   let verified = 0;
   disk.after = () => {
@@ -161,13 +163,13 @@ test("a manifest that is replaced while it is read is sound", async () => {
   await manifest.close();
 });
 
-test("a tree that is closed while it is scrubbed has no damage", async () => {
+test("LsmScrubber reports no corruption if the store closes during the scrub", async () => {
   for (let at = 0; at < 8; at++) {
     const disk = new FaultyDisk();
     const store = await filled(disk);
-    let takes = 0;
-    const pace = { acquire: async () => void (takes++ === at && await store.close()) };
-    assert.deepEqual(await scrubAll(store, pace), []);
+    let reads = 0;
+    const throttle = { acquire: async () => void (reads++ === at && await store.close()) };
+    assert.deepEqual(await scrubAll(store, throttle), []);
     await store.close();
     assert.equal(disk.openFiles, 0);
   }

@@ -6,7 +6,7 @@ import { compareBytes } from "../../../src/bytes/compare_bytes.ts";
 import { SeededRandom } from "../../seeded_random.ts";
 import { bytesOf, textOfBytes } from "../lsm_fixture.ts";
 
-test("XorShift has the seed's states, levels and distribution", () => {
+test("XorShift produces the expected states, levels and level distribution", () => {
   const steps = new XorShift();
   const states = [0, 0, 0].map(() => {
     steps.step();
@@ -34,7 +34,7 @@ test("XorShift agrees with 64-bit arithmetic", () => {
   }
 });
 
-test("put() and delete() return the seed's changes of the accounted size", () => {
+test("SkipList.put() and delete() return the change in accounted size", () => {
   const list = new SkipList(1_024);
   assert.equal(list.put(bytesOf("ab"), bytesOf("xyz"), 1, 1), 22);
   assert.equal(list.put(bytesOf("ab"), bytesOf("x"), 2, 2), -2);
@@ -44,7 +44,7 @@ test("put() and delete() return the seed's changes of the accounted size", () =>
   assert.equal(list.count, 2);
 });
 
-test("get() tells a deletion's timestamp, and null for what never was", () => {
+test("SkipList.get() returns a tombstone's timestamp, and null for an unknown key", () => {
   const list = new SkipList(1_024);
   list.put(bytesOf("a"), bytesOf("1"), 1_700_000_000_123_456, 1);
   assert.deepEqual(list.get(bytesOf("a")), { value: bytesOf("1"), timestamp: 1_700_000_000_123_456 });
@@ -53,7 +53,7 @@ test("get() tells a deletion's timestamp, and null for what never was", () => {
   assert.equal(list.get(bytesOf("b")), null);
 });
 
-test("an entry takes at most 40 bytes beside its key and value", () => {
+test("SkipList uses at most 40 bytes of overhead per entry", () => {
   const list = new SkipList(1_024);
   const empty = list.arenaBytes;
   const count = 100_000;
@@ -62,27 +62,27 @@ test("an entry takes at most 40 bytes beside its key and value", () => {
     list.put(bytesOf(`key${digits}`), bytesOf(`value${digits}`), number, number + 1);
   }
   const overhead = (list.arenaBytes - empty) / count - 28;
-  assert.ok(overhead <= 40, `${overhead} bytes an entry`);
+  assert.ok(overhead <= 40, `${overhead} bytes per entry`);
   assert.equal(list.count, count);
 });
 
-test("a cursor starts before the first entry, seeks and goes both ways", () => {
+test("SkipListCursor starts before the first entry, seeks, and iterates in both directions", () => {
   const list = new SkipList(1_024);
   const cursor = new SkipListCursor(list);
   assert.equal(cursor.key, null);
   for (const [sequence, key] of ["c", "a", "b"].entries()) list.put(bytesOf(key), bytesOf(key), 1, sequence + 1);
   const found: (string | null)[] = [];
-  for (cursor.seekUp(null); cursor.key !== null; cursor.up()) found.push(textOfBytes(cursor.key));
-  for (cursor.seekDown(null); cursor.key !== null; cursor.down()) found.push(textOfBytes(cursor.key));
+  for (cursor.seek(null); cursor.key !== null; cursor.next()) found.push(textOfBytes(cursor.key));
+  for (cursor.seekBefore(null); cursor.key !== null; cursor.prev()) found.push(textOfBytes(cursor.key));
   assert.deepEqual(found, ["a", "b", "c", "c", "b", "a"]);
   const seek = (key: string): string | null => {
-    cursor.seekUp(bytesOf(key));
+    cursor.seek(bytesOf(key));
     return textOfBytes(cursor.key);
   };
   assert.deepEqual(["", "a", "aa", "c", "d"].map(seek), ["a", "a", "b", "c", null]);
 });
 
-test("a skip list is a sorted map with versions, whatever is done to it", () => {
+test("SkipList matches a versioned sorted map under random operations", () => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = new SeededRandom(seed);
     const snapshots = new LiveSnapshots();
@@ -101,17 +101,17 @@ test("a skip list is a sorted map with versions, whatever is done to it", () => 
         list.put(key, value, step, sequence);
         model.set(key.join(), { key, value });
       }
-      if (random.below(20) === 0) kept.push({ ...snapshots.take(sequence), model: new Map(model) });
+      if (random.below(20) === 0) kept.push({ ...snapshots.acquire(sequence), model: new Map(model) });
       if (random.below(30) === 0) kept.splice(random.below(kept.length + 1), 1)[0]?.release();
     }
-    for (const moment of [...kept, { sequence, model }]) {
-      const sorted = [...moment.model.values()].sort((left, right) => compareBytes(left.key, right.key));
+    for (const view of [...kept, { sequence, model }]) {
+      const sorted = [...view.model.values()].sort((left, right) => compareBytes(left.key, right.key));
       let node = list.first();
       for (const { key, value } of sorted) {
-        while (node !== 0 && list.versionAt(node, moment.sequence) === 0) node = list.next(node);
+        while (node !== 0 && list.versionAt(node, view.sequence) === 0) node = list.next(node);
         assert.deepEqual(list.keyOf(node), key);
-        assert.deepEqual(list.valueOf(list.versionAt(node, moment.sequence)), value);
-        const version = list.find(key, moment.sequence);
+        assert.deepEqual(list.valueOf(list.versionAt(node, view.sequence)), value);
+        const version = list.find(key, view.sequence);
         assert.deepEqual(list.valueOf(version), value);
         node = list.next(node);
       }
@@ -119,7 +119,7 @@ test("a skip list is a sorted map with versions, whatever is done to it", () => 
   }
 });
 
-test("a version that no snapshot sees is dropped at once, and one that is seen is kept", () => {
+test("SkipList keeps an overwritten version only if a snapshot can see it", () => {
   const snapshots = new LiveSnapshots();
   const list = new SkipList(1_024, 0, snapshots);
   const key = bytesOf("k");
@@ -131,7 +131,7 @@ test("a version that no snapshot sees is dropped at once, and one that is seen i
   list.put(key, key, 1, 1);
   list.put(key, key, 1, 2);
   assert.equal(versions(), 1);
-  const snapshot = snapshots.take(2);
+  const snapshot = snapshots.acquire(2);
   list.put(key, key, 1, 3);
   list.put(key, key, 1, 4);
   assert.equal(versions(), 2);
@@ -141,11 +141,11 @@ test("a version that no snapshot sees is dropped at once, and one that is seen i
   assert.equal(list.sequenceOf(list.find(key, Infinity)), 5);
 });
 
-test("LiveSnapshots knows what is seen", () => {
+test("LiveSnapshots tracks the sequence numbers of open snapshots", () => {
   const snapshots = new LiveSnapshots();
   assert.equal(snapshots.oldest(9), 9);
-  const taken = [3, 3, 7].map((sequence) => snapshots.take(sequence));
-  assert.deepEqual([1, 2, 3, 4, 7, 8].map((from) => snapshots.isSeenBetween(from, 7)), [
+  const acquired = [3, 3, 7].map((sequence) => snapshots.acquire(sequence));
+  assert.deepEqual([1, 2, 3, 4, 7, 8].map((from) => snapshots.hasSnapshotBetween(from, 7)), [
     true,
     true,
     true,
@@ -153,14 +153,14 @@ test("LiveSnapshots knows what is seen", () => {
     false,
     false,
   ]);
-  assert.ok(snapshots.isSeenBetween(7, 8) && !snapshots.isSeenBetween(1, 3));
-  const again = snapshots.retake(taken[0]!);
-  taken[0]!.release();
-  taken[0]!.release();
-  taken[1]!.release();
+  assert.ok(snapshots.hasSnapshotBetween(7, 8) && !snapshots.hasSnapshotBetween(1, 3));
+  const again = snapshots.duplicate(acquired[0]!);
+  acquired[0]!.release();
+  acquired[0]!.release();
+  acquired[1]!.release();
   assert.equal(snapshots.oldest(9), 3);
   again.release();
   assert.equal(snapshots.oldest(9), 7);
-  assert.throws(() => snapshots.take(6), /never older/);
-  assert.throws(() => snapshots.retake(taken[0]!), /released/);
+  assert.throws(() => snapshots.acquire(6), /must not be older/);
+  assert.throws(() => snapshots.duplicate(acquired[0]!), /released/);
 });

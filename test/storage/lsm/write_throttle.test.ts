@@ -1,4 +1,4 @@
-/** Writers that are faster than compaction are slowed down, and never stopped for as long as a merge of levels takes. */
+/** Verifies that writers who outpace compaction are throttled, and never stall for an entire compaction. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SimulatedRandom } from "../../../adapters/simulation/random.ts";
@@ -20,13 +20,16 @@ const KIBIBYTE = 1_024;
 const VALUE = new Uint8Array(4 * KIBIBYTE);
 const KEYS = 900;
 
-/** Puts in an order that jumps, each tenth of a virtual millisecond; how long each waited, and how many tables level 0 had. */
+/**
+ * Writes keys out of order, one per 0.1 ms of virtual time. Returns each put's latency and the peak level-0 table
+ * count.
+ */
 async function fill(): Promise<{ readonly waitsMs: number[]; readonly level0Max: number; readonly totalMs: number }> {
   const scheduler = new Scheduler();
   const random = new SimulatedRandom(4);
   const timing = { cachedUs: 15_000, syncUs: 20_000, stallOneIn: 1_000, stallUs: 0 };
-  const pace = new ScheduledLatency(scheduler, random.stream("disk"), timing);
-  const { platform } = startCrashProcess(new Volume(), { scheduler, random, latency: pace });
+  const latency = new ScheduledLatency(scheduler, random.stream("disk"), timing);
+  const { platform } = startCrashProcess(new Volume(), { scheduler, random, latency });
   const { disk, clock } = platform;
   const waitsMs: number[] = [];
   let level0Max = 0;
@@ -57,15 +60,15 @@ async function fill(): Promise<{ readonly waitsMs: number[]; readonly level0Max:
 
 const longest = (waitsMs: readonly number[]): number => Math.max(...waitsMs);
 
-deepTest("writers that are faster than compaction wait often and little", async () => {
+deepTest("WriteThrottle spreads short delays over writers that outpace compaction", async () => {
   const { waitsMs, level0Max, totalMs } = await fill();
-  assert.ok(level0Max >= LIMITS.lsmLevel0SlowTables, `level 0 had ${level0Max} tables: nobody had to be slowed down`);
+  assert.ok(level0Max >= LIMITS.lsmLevel0SlowTables, `level 0 peaked at ${level0Max} tables, too few to throttle`);
   assert.ok(longest(waitsMs) < 2 * LIMITS.lsmThrottleMsMax, `a put waited ${longest(waitsMs)} of ${totalMs} ms`);
 });
 
-deepTest("without the pace one of them waits for a merge of levels", async () => {
-  const { isOn } = Object.getOwnPropertyDescriptors(WriteThrottle.prototype);
-  Object.defineProperty(WriteThrottle.prototype, "isOn", { configurable: true, get: () => false });
+deepTest("WriteThrottle disabled: a writer stalls for an entire compaction", async () => {
+  const { isActive } = Object.getOwnPropertyDescriptors(WriteThrottle.prototype);
+  Object.defineProperty(WriteThrottle.prototype, "isActive", { configurable: true, get: () => false });
   try {
     const { waitsMs, totalMs } = await fill();
     assert.ok(
@@ -73,31 +76,31 @@ deepTest("without the pace one of them waits for a merge of levels", async () =>
       `the longest wait was ${longest(waitsMs)} of ${totalMs} ms`,
     );
   } finally {
-    Object.defineProperty(WriteThrottle.prototype, "isOn", isOn!);
+    Object.defineProperty(WriteThrottle.prototype, "isActive", isActive!);
   }
 });
 
-test("ThroughputEstimator knows nothing before it has measured, and goes by what it has measured then", () => {
+test("ThroughputEstimator returns null before its first sample, then estimates from the measured rate", () => {
   const clock = new ManualClock();
-  const meter = new ThroughputEstimator(clock);
-  assert.equal(meter.leftMs(100), null);
-  meter.begin(1_000);
-  meter.note(500);
+  const estimator = new ThroughputEstimator(clock);
+  assert.equal(estimator.remainingMs(100), null);
+  estimator.start(1_000);
+  estimator.recordProgress(500);
   clock.advance(1);
-  assert.equal(meter.leftMs(0), null, "a millisecond says nothing");
+  assert.equal(estimator.remainingMs(0), null, "one millisecond is too short for a sample");
   clock.advance(99);
-  assert.equal(meter.leftMs(0), 100);
-  meter.note(500);
+  assert.equal(estimator.remainingMs(0), 100);
+  estimator.recordProgress(500);
   clock.advance(100);
-  meter.end();
-  assert.equal(meter.leftMs(10), 2);
-  // Nothing measured, nothing learnt.
-  meter.begin(1_000);
-  meter.end();
-  assert.equal(meter.leftMs(10), 2);
+  estimator.end();
+  assert.equal(estimator.remainingMs(10), 2);
+  // A job without progress leaves the estimate unchanged.
+  estimator.start(1_000);
+  estimator.end();
+  assert.equal(estimator.remainingMs(10), 2);
 });
 
-test("the work of compaction before level 0 follows from the levels' sizes", () => {
+test("bytesBeforeLevel0() estimates compaction work from the level sizes", () => {
   const table = (sizeBytes: number) => ({ meta: { sizeBytes } });
   const settings = { level0Trigger: 4, levelBytesBase: 100, levelMultiplier: 10, levelsMax: 7, tableBytes: 10 };
   const of = (...levels: (readonly { readonly meta: { readonly sizeBytes: number } }[])[]): number =>
@@ -107,20 +110,20 @@ test("the work of compaction before level 0 follows from the levels' sizes", () 
     );
   const small = Array.from({ length: 8 }, () => table(5));
   assert.equal(of(small, [table(100)]), 140);
-  // Level 1 is five times its size, level 0 twice its trigger: tables go down until both are the same.
+  // Level 1 has score 5 and level 0 has score 2, so level 1 is compacted until the scores are equal.
   const large = of(small, [table(500)], [table(1_000)]);
   assert.ok(large > 40 + 200 + 30 * (10 + 20) && large < 40 + 500 + 31 * (10 + 50), String(large));
 });
 
-test("a put that had to wait leaves those behind it answered at once", async () => {
+test("LsmStore.put() is synchronous again after a put that had to wait", async () => {
   const store = await openLsmStore(new FaultyDisk(), { syncMode: "batch" });
   let waited = 0;
   let number = 0;
   for (; waited === 0; number++) {
-    const answer = store.put(bytesOf(`key${number}`), bytesOf("value".repeat(20)));
-    if (answer === undefined) continue;
+    const result = store.put(bytesOf(`key${number}`), bytesOf("value".repeat(20)));
+    if (result === undefined) continue;
     waited += 1;
-    await answer;
+    await result;
   }
   assert.equal(store.put(bytesOf(`key${number}`), bytesOf("value")), undefined);
   await store.close();

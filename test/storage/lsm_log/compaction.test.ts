@@ -1,4 +1,4 @@
-/** Compaction of a log in a store: the conformance suite, and what only a store can show. */
+/** Verifies log compaction in a key-value store, with the conformance suite and engine-specific cases. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
@@ -52,17 +52,17 @@ async function underTest(store: KeyValueStore, settings: LogSettings, cacheBytes
 }
 
 describeLogCompaction(
-  "a log in a store in memory",
+  "LSM log on MemoryStore",
   (settings) => underTest(new MemoryStore(() => NOW_MS), settings, 0),
 );
-describeLogCompaction("a log in a tree", async (settings) => {
+describeLogCompaction("LSM log", async (settings) => {
   return await underTest(await openLsmStore(new FaultyDisk(), { syncMode: "always" }), settings, 0);
 });
-describeLogCompaction("a log in a tree with a tail cache", async (settings) => {
+describeLogCompaction("LSM log with a tail cache", async (settings) => {
   return await underTest(await openLsmStore(new FaultyDisk(), { syncMode: "batch" }), settings, 100_000);
 });
 
-test("many small segments become few, with the times of all, and sizes are right before and after a restart", async () => {
+test("LSM log compaction merges small segments, with correct sizes and time lookups across a restart", async () => {
   const store = new MemoryStore(() => NOW_MS);
   let log = await logOf(store, { ...ONE_BATCH_EACH, indexIntervalBytes: 0 });
   for (let round = 0; round < 60; round++) {
@@ -74,7 +74,9 @@ test("many small segments become few, with the times of all, and sizes are right
   await compact(log);
   assert.ok((await keysOfKind(store, SEGMENT_KIND)).length <= 4);
   const bases = (await keysOfKind(store, SEGMENT_KIND)).map(([base]) => base!);
-  for (const [base] of await keysOfKind(store, TIME_KIND)) assert.ok(bases.includes(base!), `times of segment ${base}`);
+  for (const [base] of await keysOfKind(store, TIME_KIND)) {
+    assert.ok(bases.includes(base!), `stale time index entry of segment ${base}`);
+  }
   for (let open = 0; open < 2; open++) {
     const batches = await readAll(log);
     assert.equal(log.sizeBytes, batches.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0));
@@ -89,32 +91,32 @@ test("many small segments become few, with the times of all, and sizes are right
   }
 });
 
-test("a damaged batch ends the pass, and nothing is changed; a gap where nothing was compacted is damage", async () => {
+test("LSM log compaction aborts on a corrupt batch without changes; a gap in uncompacted data is corruption", async () => {
   const store = new MemoryStore(() => NOW_MS);
   const keys = new PartitionKeys(locationOf(store).topicId, 0);
   const log = await logOf(store, MERGING);
   for (const text of ["a=1", "b=1", "a=2"]) await append(log, text);
   await seal(log, MERGING);
-  const whole = store.get(keys.batch(1))!;
-  store.put(keys.batch(1), whole.slice(3));
+  const original = store.get(keys.batch(1))!;
+  store.put(keys.batch(1), original.slice(3));
   await assert.rejects(compact(log), (thrown) => thrown instanceof SentinelError && thrown.code === "storage_error");
   store.delete(keys.batch(1));
-  await assert.rejects(compact(log), /offset 2 where 1 is due/);
-  await assert.rejects(readAll(log), /offset 2 where 1 is due/);
-  store.put(keys.batch(1), whole);
+  await assert.rejects(compact(log), /found offset 2, expected 1/);
+  await assert.rejects(readAll(log), /found offset 2, expected 1/);
+  store.put(keys.batch(1), original);
   assert.deepEqual(await lines(log), ["0 a=1", "1 b=1", "2 a=2", "3 seal=1"]);
   await compact(log);
   assert.deepEqual(await lines(log), ["1 b=1", "2 a=2", "3 seal=1"]);
-  // Below what is compacted the store's own checksums vouch for what is there; above, each batch follows the one before.
+  // Gaps are legal in the compacted range, which relies on the store's checksums. Above it, batches must be contiguous.
   await append(log, "c=1");
   await append(log, "d=1");
   store.delete(keys.batch(4));
-  await assert.rejects(readAll(log), /offset 5 where 4 is due/);
-  // A start reads that much for the producers' sake.
-  await assert.rejects(logOf(store, MERGING), /offset 5 where 4 is due/);
+  await assert.rejects(readAll(log), /found offset 5, expected 4/);
+  // Recovery reads these batches to rebuild producer state.
+  await assert.rejects(logOf(store, MERGING), /found offset 5, expected 4/);
 });
 
-test("a full disk ends the pass, which leaves what it had not come to; the next pass goes through", async () => {
+test("LSM log compaction aborts on a full disk without losing data, and the next pass succeeds", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "always" });
   const log = await logOf(store);
@@ -129,7 +131,7 @@ test("a full disk ends the pass, which leaves what it had not come to; the next 
   assert.deepEqual(await lines(log), ["1 a=2", "2 b=1", "3 c=1", "4 d=1"]);
 });
 
-test("a pass that ends between its changes and its segment is made good by the next, whatever its groups are", async () => {
+test("LSM log compaction completes a pass that was interrupted before merging segments, with any grouping", async () => {
   for (const segmentBytes of [1_000, 150, 1]) {
     const disk = new FaultyDisk();
     const store = await openLsmStore(disk, { syncMode: "always", memtableBytes: 1_000_000 });
@@ -137,7 +139,7 @@ test("a pass that ends between its changes and its segment is made good by the n
     for (const text of ["a=1", "b=1", "a=2", "b=2", "c=1"]) await append(log, text);
     await settled(log);
     log.configure(settingsOf(MERGING));
-    // The first write takes the superseded batches away, the second one would make one segment of four.
+    // The first write deletes the superseded batches. The second, which fails, would merge four segments.
     disk.failNext("write", "no_space", { suffix: ".log", skip: 1 });
     await assert.rejects(compact(log), /no space/);
     const expected = ["2 a=2", "3 b=2", "4 c=1"];
@@ -151,7 +153,7 @@ test("a pass that ends between its changes and its segment is made good by the n
   }
 });
 
-test("a store that fails under a pass fails the log, and what was written before is there after a restart", async () => {
+test("LSM log fails if the store fails during compaction, and earlier writes survive a restart", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "always" });
   const log = await logOf(store);
@@ -160,42 +162,42 @@ test("a store that fails under a pass fails the log, and what was written before
   assert.equal((await compact(log)).outcome, "stopped");
   assert.notEqual(log.failure, null);
   await assert.rejects(log.flush());
-  const again = await logOf(await openLsmStore(disk.crash("kill"), { syncMode: "always" }));
-  assert.deepEqual((await lines(again)).slice(-3), ["1 a=2", "2 b=1", "3 c=1"]);
+  const reopened = await logOf(await openLsmStore(disk.crash("kill"), { syncMode: "always" }));
+  assert.deepEqual((await lines(reopened)).slice(-3), ["1 a=2", "2 b=1", "3 c=1"]);
 });
 
-test("a close ends a pass that is under way", async () => {
+test("LSM log close() stops a running compaction", async () => {
   const store = await openLsmStore(new FaultyDisk(), { syncMode: "always" });
   const log = await logOf(store);
   for (let round = 0; round < 50; round++) await append(log, `k${round % 7}=${round}`);
   const compaction = compact(log);
-  for (let turn = 0; turn < 20; turn++) await Promise.resolve();
+  for (let tick = 0; tick < 20; tick++) await Promise.resolve();
   await log.close();
   assert.equal((await compaction).outcome, "stopped");
-  const again = await logOf(store);
-  assert.equal(again.endOffset, 50);
-  assert.ok((await lines(again)).includes("49 k0=49"));
+  const reopened = await logOf(store);
+  assert.equal(reopened.endOffset, 50);
+  assert.ok((await lines(reopened)).includes("49 k0=49"));
 });
 
-test("appends go on while a pass is under way, and wait for no more than a slice of it", async () => {
+test("LSM log accepts appends during compaction, between its slices", async () => {
   const store = await openLsmStore(new FaultyDisk(), { syncMode: "always" });
   const log = await logOf(store, { ...MERGING, segmentBytes: 3_000 });
   for (let round = 0; round < 200; round++) await append(log, `k${round % 7}=${round}`);
-  let isOver = false;
+  let isDone = false;
   const compaction = compact(log).then((result) => {
-    isOver = true;
+    isDone = true;
     return result;
   });
   let count = 0;
-  for (; !isOver && count < 1_000; count++) await append(log, `x${count}=1`);
+  for (; !isDone && count < 1_000; count++) await append(log, `x${count}=1`);
   assert.equal((await compaction).outcome, "compacted");
-  assert.ok(count > 3, `${count} appends beside the pass`);
+  assert.ok(count > 3, `${count} appends during the pass`);
   const found = await readAll(log);
   assert.equal(log.sizeBytes, found.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0));
   assert.equal(found.at(-1)!.endOffset, 200 + count);
 });
 
-test("a reader that began before a pass reads on through it, and sees each batch as it was or as it is", async () => {
+test("LSM log readers see each batch in its original or compacted form during compaction", async () => {
   const store = await openLsmStore(new FaultyDisk(), { syncMode: "always" });
   const log = await logOf(store, MERGING);
   for (let round = 0; round < 100; round++) await append(log, `k${round % 3}=${round} only${round}=1`);
@@ -211,13 +213,13 @@ test("a reader that began before a pass reads on through it, and sees each batch
   }
 });
 
-test("compaction's mark outlives a restart: compacted batches are never cut", async () => {
+test("LSM log keeps its compacted offset across a restart and never truncates compacted batches", async () => {
   const store = new MemoryStore(() => NOW_MS);
   const log = await logOf(store);
   for (let round = 0; round < 6; round++) await append(log, `k=${round}`);
   await compact(log);
   await log.close();
-  const again = await logOf(store);
-  assert.throws(() => again.truncateFrom(3), /truncation at 3/);
-  assert.equal(await again.compaction.need(boundsOf(6)), null);
+  const reopened = await logOf(store);
+  assert.throws(() => reopened.truncateFrom(3), /truncation offset 3 is outside/);
+  assert.equal(await reopened.compaction.need(boundsOf(6)), null);
 });

@@ -1,11 +1,11 @@
 /**
- * Fear: something that is right alone is wrong beside something else. Appends, reads, searches, passes of compaction,
- * trims, retention and truncations of one log in a tree run beside each other, from one seed each; nobody may see damage, a
- * batch that is none, or time run backwards, and what is left must be whole.
+ * Verifies that appends, reads, timestamp lookups, compaction, trims, retention and truncations can run concurrently on
+ * one LSM log. No operation may see corruption, an invalid batch or out-of-order results, and the final log must be
+ * intact.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setImmediate as nextPartition } from "node:timers/promises";
+import { setImmediate as nextTick } from "node:timers/promises";
 import { SentinelError } from "../../../src/base/errors.ts";
 import { Mutex } from "../../../src/base/async.ts";
 import type { PartitionLog } from "../../../src/storage/partition_log.ts";
@@ -24,10 +24,10 @@ const KEYS = 7;
 class Actors {
   readonly log: PartitionLog;
   readonly #random: SeededRandom;
-  /** Whoever cuts a log appends nothing meanwhile: that is its replica's to see to. */
+  /** Appends and truncations must not overlap. In production, the replica ensures this. */
   readonly #appending = new Mutex();
-  #isOver = false;
-  readonly done = { read: 0, found: 0, compacted: 0, trimmed: 0, cut: 0 };
+  #isDone = false;
+  readonly done = { read: 0, found: 0, compacted: 0, trimmed: 0, truncated: 0 };
 
   constructor(log: PartitionLog, random: SeededRandom) {
     this.log = log;
@@ -35,8 +35,8 @@ class Actors {
   }
 
   async run(): Promise<void> {
-    const appending = this.#append().then(() => this.#isOver = true);
-    const others = [this.#read(), this.#read(), this.#search(), this.#compact(), this.#trim(), this.#cut()];
+    const appending = this.#append().then(() => this.#isDone = true);
+    const others = [this.#read(), this.#read(), this.#search(), this.#compact(), this.#trim(), this.#truncate()];
     await Promise.all([appending, ...others]);
   }
 
@@ -51,87 +51,90 @@ class Actors {
         this.log.appendAsLeader(await keyedBatch(records), 0);
         if (this.#random.below(3) === 0) await this.log.flush();
       });
-      await this.#turns();
+      await this.#yieldTicks();
     }
     await this.log.flush();
   }
 
   async #read(): Promise<void> {
-    while (!this.#isOver) {
-      await this.#unlessGone(async () => {
+    while (!this.#isDone) {
+      await this.#ignoreOutOfRange(async () => {
         let next = this.log.startOffset;
         while (next < this.log.durableOffset) {
-          const { cut } = this.done;
+          const { truncated } = this.done;
           const batches = await this.log.read(next, { maxBytes: 400, upTo: this.log.durableOffset });
-          // What was cut meanwhile begins anew.
-          if (batches.length === 0 || cut !== this.done.cut) break;
+          // Restart the read after a concurrent truncation.
+          if (batches.length === 0 || truncated !== this.done.truncated) break;
           for (const batch of batches) {
-            assert.ok(batch.endOffset > next && batch.hasValidCrc(), `${batch.baseOffset} where ${next} is due`);
+            assert.ok(
+              batch.endOffset > next && batch.hasValidCrc(),
+              `found offset ${batch.baseOffset}, expected ${next}`,
+            );
             next = batch.endOffset;
           }
           this.done.read += batches.length;
-          await this.#turns();
+          await this.#yieldTicks();
         }
       });
-      await this.#turns();
+      await this.#yieldTicks();
     }
   }
 
   async #search(): Promise<void> {
-    while (!this.#isOver) {
-      await this.#unlessGone(async () => {
+    while (!this.#isDone) {
+      await this.#ignoreOutOfRange(async () => {
         const timestamp = NOW_MS + this.#random.below(10 * APPENDS);
         const found = await this.log.batchForTimestamp(timestamp, this.log.durableOffset);
         if (found === null) return;
         assert.ok(found.maxTimestamp >= timestamp && found.recordCount > 0);
         this.done.found += 1;
       });
-      await this.#turns();
+      await this.#yieldTicks();
     }
   }
 
   async #compact(): Promise<void> {
-    while (!this.#isOver) {
-      // What everybody has is committed: the last batches may still be cut.
+    while (!this.#isDone) {
+      // Leave the last batches uncommitted, so that they can still be truncated.
       const upTo = Math.max(this.log.startOffset, this.log.durableOffset - 12);
       this.log.commitTo(upTo);
       const { outcome } = await this.log.compaction.compact(boundsOf(upTo, { nowMs: NOW_MS }), TOOLS);
       if (outcome === "compacted") this.done.compacted += 1;
-      await this.#turns();
+      await this.#yieldTicks();
     }
   }
 
   async #trim(): Promise<void> {
-    while (!this.#isOver) {
-      await this.#unlessGone(async () => {
+    while (!this.#isDone) {
+      await this.#ignoreOutOfRange(async () => {
         const { startOffset, committedOffset } = this.log;
         await this.log.trimBefore(startOffset + this.#random.below(Math.max(1, (committedOffset - startOffset) >> 3)));
         await this.log.applyRetention(NOW_MS);
         this.done.trimmed += 1;
       });
-      await this.#rest(30);
+      await this.#pause(30);
     }
   }
 
-  async #cut(): Promise<void> {
-    while (!this.#isOver) {
+  async #truncate(): Promise<void> {
+    while (!this.#isDone) {
       await this.#appending.run(() =>
-        this.#unlessGone(async () => {
+        this.#ignoreOutOfRange(async () => {
           const from = this.log.endOffset - this.#random.below(8);
           if (from < this.log.startOffset) return;
           const [batch] = await this.log.read(from, { maxBytes: 1, upTo: this.log.endOffset });
           if (batch === undefined || batch.baseOffset < this.log.committedOffset) return;
-          this.done.cut += 1;
+          this.done.truncated += 1;
           this.log.truncateFrom(batch.baseOffset);
           assert.equal(this.log.endOffset, batch.baseOffset);
         })
       );
-      await this.#rest(20);
+      await this.#pause(20);
     }
   }
 
-  /** An offset may go between a look at the bounds and what is asked. */
-  async #unlessGone(work: () => Promise<void>): Promise<void> {
+  /** Ignores `offset_out_of_range`, because an offset may be removed between reading the bounds and using it. */
+  async #ignoreOutOfRange(work: () => Promise<void>): Promise<void> {
     try {
       await work();
     } catch (thrown) {
@@ -139,21 +142,21 @@ class Actors {
     }
   }
 
-  /** So long that passes come to their end between two that would stop them. */
-  async #rest(turnsMax: number): Promise<void> {
-    for (let turns = this.#random.below(turnsMax); turns > 0 && !this.#isOver; turns--) await this.#turns();
+  /** Pauses long enough for compaction passes to finish between the operations that would stop them. */
+  async #pause(ticksMax: number): Promise<void> {
+    for (let ticks = this.#random.below(ticksMax); ticks > 0 && !this.#isDone; ticks--) await this.#yieldTicks();
   }
 
-  async #turns(max = 40): Promise<void> {
-    for (let turns = 1 + this.#random.below(max); turns > 0; turns--) await Promise.resolve();
-    await nextPartition();
+  async #yieldTicks(max = 40): Promise<void> {
+    for (let ticks = 1 + this.#random.below(max); ticks > 0; ticks--) await Promise.resolve();
+    await nextTick();
   }
 }
 
-const done = { read: 0, found: 0, compacted: 0, trimmed: 0, cut: 0 };
+const done = { read: 0, found: 0, compacted: 0, trimmed: 0, truncated: 0 };
 
 for (let seed = 1; seed <= SEEDS; seed++) {
-  test(`everything at once, seed ${seed}`, async () => {
+  test(`LSM log stays consistent under concurrent operations, seed ${seed}`, async () => {
     const random = new SeededRandom(seed);
     const store = await openLsmStore(new FaultyDisk(), {
       syncMode: random.pick(["always", "written", "batch"] as const),
@@ -174,18 +177,18 @@ for (let seed = 1; seed <= SEEDS; seed++) {
     const batches = await readAll(log);
     await recordsOf(batches);
     assert.equal(log.sizeBytes, batches.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0));
-    const again = await openLsmLog(store, settings, options);
-    assert.deepEqual([again.startOffset, again.endOffset, again.sizeBytes], [
+    const reopened = await openLsmLog(store, settings, options);
+    assert.deepEqual([reopened.startOffset, reopened.endOffset, reopened.sizeBytes], [
       log.startOffset,
       log.endOffset,
       log.sizeBytes,
     ]);
-    assert.deepEqual((await readAll(again)).map(({ crc }) => crc), batches.map(({ crc }) => crc));
-    for (const name of ["read", "found", "compacted", "trimmed", "cut"] as const) done[name] += actors.done[name];
+    assert.deepEqual((await readAll(reopened)).map(({ crc }) => crc), batches.map(({ crc }) => crc));
+    for (const name of ["read", "found", "compacted", "trimmed", "truncated"] as const) done[name] += actors.done[name];
     await store.close();
   });
 }
 
-test("all of it was done", () => {
+test("LSM log concurrency runs exercised every operation", () => {
   for (const [name, count] of Object.entries(done)) assert.ok(count >= SEEDS, `${name}: ${count}`);
 });

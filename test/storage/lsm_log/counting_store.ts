@@ -1,14 +1,14 @@
-/** A store that counts what is read of it. */
+/** A store that counts the entries read by scans. */
 import type { KeyValueStore, Scan, ScanOptions } from "../../../src/storage/key_value_store.ts";
 import { MemoryStore } from "../lsm/memory_store.ts";
 import { NOW_MS } from "../log_fixture.ts";
 
-/** Where a key's kind is: behind topic id and partition. */
+/** The position of a key's kind byte, after the topic id and partition. */
 const KIND_AT = 20;
 const BATCH_KIND = 3;
 
 export class CountingStore extends MemoryStore {
-  /** Values of batches that scans have given. */
+  /** The number of batches returned by scans. */
   batchesRead = 0;
   pairsRead = 0;
 
@@ -35,7 +35,7 @@ export class CountingStore extends MemoryStore {
   }
 }
 
-/** The keys of one kind, as the numbers in them. */
+/** Returns the decoded numbers of every key of one kind. */
 export async function keysOfKind(store: KeyValueStore, kind: number): Promise<number[][]> {
   const scan = store.scan();
   const found: number[][] = [];

@@ -1,8 +1,9 @@
 /**
- * A log in a store against one in segments: the same random appends, flushes, cuts, trims, retention, passes of the
- * compactor, restarts, kills and power losses on both, and the same answers to reads and searches by time, from one seed
- * each. Both roll by the same rule, so that what goes by segments must agree, too. Only a trim inside a segment makes them
- * differ: its bytes stay in a file, and do not in a store. Half of the seeds trim where a segment begins.
+ * Verifies that the LSM engine and the segment engine behave identically. Both receive the same random appends,
+ * flushes, truncations, trims, retention and compaction passes, restarts, kills and power losses, and must return the
+ * same results for reads and timestamp lookups. They roll by the same rule, so segment-based decisions must agree too.
+ * The only difference is a trim inside a segment, whose bytes remain in a file but not in a store. Half of the seeds
+ * therefore trim only at segment boundaries.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -20,14 +21,13 @@ import { boundsOf, COMPACTION, TOOLS, YieldingClock } from "../compaction/compac
 import { type LogEngine, lsmEngine, type OpenEngine, SEGMENTS } from "../log_engines.ts";
 import { DIRECTORY, NOW_MS, readAll, SETTINGS, textOf } from "../log_fixture.ts";
 
-/** The full size is 1,000. */
 const SEEDS = bySize(5, 60, 1_000);
 const SEEDS_PER_TEST = 10;
 const STEPS = 80;
 const PRODUCERS = [1, 2, 3];
 const CODECS = [undefined, undefined, "snappy", "gzip"] as const;
 
-/** One of the two. */
+/** One of the two engines under comparison. */
 class Side {
   readonly engine: LogEngine;
   readonly clock = new YieldingClock();
@@ -50,26 +50,26 @@ class Side {
 class Model {
   readonly #random: SeededRandom;
   readonly #segments = new Side(SEGMENTS);
-  readonly #tree: Side;
+  readonly #lsm: Side;
   readonly #settings: LogSettings;
   readonly #trimsAnywhere: boolean;
   readonly #isCompacted: boolean;
   readonly #cacheBytes: number;
   readonly #keysMax: number;
-  /** Base offsets of batches that are not compacted, and the end. */
+  /** The base offsets of uncompacted batches, and the end offset. */
   #boundaries: number[] = [0];
   #epoch = 0;
   #next = 0;
   #nowMs = NOW_MS;
-  /** A cut can take away what only a trimmed batch told of a producer. */
+  /** After a trim, a truncation can lose producer state that only a trimmed batch contained. */
   #isTrimmed = false;
-  #isProducersTold = true;
+  #canCompareProducers = true;
   readonly done = new Map<string, number>();
 
   constructor(seed: number) {
     const random = new SeededRandom(seed);
     this.#random = random;
-    this.#tree = new Side(lsmEngine(random.pick(["always", "written", "batch"] as const)));
+    this.#lsm = new Side(lsmEngine(random.pick(["always", "written", "batch"] as const)));
     this.#trimsAnywhere = random.below(2) === 0;
     this.#isCompacted = !this.#trimsAnywhere && random.below(3) > 0;
     this.#cacheBytes = random.pick([0, 500, 100_000]);
@@ -93,13 +93,13 @@ class Model {
       const [one, other] = this.#sides.map(({ log }) => [log.startOffset, log.endOffset, log.epochAt(log.endOffset)]);
       assert.deepEqual(other, one, "start, end, epoch");
     }
-    await this.#compareWhole();
+    await this.#compareAll();
     for (const side of this.#sides) await side.open.close();
     assert.deepEqual(this.#sides.map(({ disk }) => disk.openFiles), [0, 0]);
   }
 
   get #sides(): readonly [Side, Side] {
-    return [this.#segments, this.#tree];
+    return [this.#segments, this.#lsm];
   }
 
   get #log(): PartitionLog {
@@ -117,29 +117,32 @@ class Model {
     if (choice < 90) return this.#compact();
     if (choice < 93) return this.#restart(null);
     if (choice < 96) return this.#restart(this.#random.pick(["kill", "lost", "some"] as const));
-    if (choice < 98) return this.#compareWhole();
+    if (choice < 98) return this.#compareAll();
     this.#epoch += 1;
   }
 
-  /** The same on both sides, with the same answer or the same error. */
-  async #both<Answer>(name: string, ask: (log: PartitionLog) => Promise<Answer> | Answer): Promise<Answer | null> {
-    const answers: { readonly answer?: Answer; readonly code?: string }[] = [];
+  /** Runs an operation on both engines and asserts that they return the same result or error. */
+  async #both<Result>(
+    name: string,
+    operation: (log: PartitionLog) => Promise<Result> | Result,
+  ): Promise<Result | null> {
+    const outcomes: { readonly result?: Result; readonly code?: string }[] = [];
     for (const { log } of this.#sides) {
       try {
-        answers.push({ answer: await ask(log) });
+        outcomes.push({ result: await operation(log) });
       } catch (thrown) {
         if (!(thrown instanceof SentinelError)) throw thrown;
-        answers.push({ code: thrown.code });
+        outcomes.push({ code: thrown.code });
       }
     }
-    assert.deepEqual(answers[1], answers[0], name);
-    if (answers[0]!.code === undefined) this.#count(name);
-    return answers[0]!.answer ?? null;
+    assert.deepEqual(outcomes[1], outcomes[0], name);
+    if (outcomes[0]!.code === undefined) this.#count(name);
+    return outcomes[0]!.result ?? null;
   }
 
   async #append(): Promise<void> {
-    const batch = await this.#makeBatch();
-    // Each log owns the bytes that it is given.
+    const batch = await this.#randomBatch();
+    // Copy the batch, because each log takes ownership of the bytes.
     const [one, other] = this.#sides.map(({ log }) =>
       log.appendAsLeader(new RecordBatch(batch.bytes.slice()), this.#epoch)
     );
@@ -147,7 +150,7 @@ class Model {
     this.#boundaries.push(one!.endOffset);
   }
 
-  async #makeBatch(): Promise<RecordBatch> {
+  async #randomBatch(): Promise<RecordBatch> {
     const random = this.#random;
     const inputs = Array.from({ length: 1 + random.below(4) }, () => ({
       key: encode(`k${random.below(5)}`),
@@ -176,7 +179,7 @@ class Model {
     await this.#flushToSystem();
     const from = this.#offset();
     const options = { maxBytes: this.#random.below(1_000), upTo: this.#random.pick([from, ...this.#boundaries]) };
-    // A read of segments ends with the segment.
+    // The segment engine ends a read at the segment boundary, so compare only the common prefix.
     const [one, other] = await Promise.all(this.#sides.map(async ({ log }) => textOf(await log.read(from, options))));
     assert.equal(one!.length > 0, other!.length > 0);
     const count = Math.min(one!.length, other!.length);
@@ -190,7 +193,7 @@ class Model {
     await this.#both("truncate", (log) => log.truncateFrom(boundary));
     await this.#flushToSystem();
     this.#boundaries = this.#boundaries.filter((offset) => offset <= this.#log.endOffset);
-    if (this.#isTrimmed) this.#isProducersTold = false;
+    if (this.#isTrimmed) this.#canCompareProducers = false;
   }
 
   async #trim(): Promise<void> {
@@ -234,7 +237,7 @@ class Model {
       (log) => log.compaction!.compact(bounds, { ...TOOLS, keysMax: this.#keysMax }),
     );
     if (result?.outcome === "compacted") this.#count("compacted");
-    await this.#compareWhole();
+    await this.#compareAll();
   }
 
   async #restart(crash: CrashMode | null): Promise<void> {
@@ -246,10 +249,10 @@ class Model {
       await side.start(this.#settings, this.#cacheBytes);
     }
     this.#count(crash === null ? "restart" : "crash");
-    await this.#compareWhole();
+    await this.#compareAll();
   }
 
-  async #compareWhole(): Promise<void> {
+  async #compareAll(): Promise<void> {
     await this.#flush();
     const [one, other] = await Promise.all(this.#sides.map(async ({ log }) => textOf(await readAll(log))));
     assert.deepEqual(other, one, "all batches");
@@ -257,7 +260,7 @@ class Model {
       const [size, otherSize] = this.#sides.map(({ log }) => log.sizeBytes);
       assert.equal(otherSize, size, "bytes");
     }
-    if (this.#isProducersTold) {
+    if (this.#canCompareProducers) {
       const [known, otherKnown] = this.#sides.map(({ log }) =>
         PRODUCERS.map((id) => log.producers.get(BigInt(id), 0)?.batches.at(-1) ?? null)
       );
@@ -265,7 +268,7 @@ class Model {
     }
   }
 
-  /** What is committed is a batch's end: a trim may ask for less. */
+  /** Rounds up to a batch boundary, because a trim offset may be inside a batch but a commit offset may not. */
   #commit(offset: number): void {
     const end = this.#boundaries.find((boundary) => boundary >= offset) ?? this.#log.endOffset;
     for (const { log } of this.#sides) log.commitTo(end);
@@ -294,7 +297,7 @@ const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 const done = new Map<string, number>();
 
 for (let first = 1; first <= SEEDS; first += SEEDS_PER_TEST) {
-  test(`both engines answer alike, from seed ${first} on`, async () => {
+  test(`LSM and segment engines return the same results, starting at seed ${first}`, async () => {
     for (let seed = first; seed < first + SEEDS_PER_TEST && seed <= SEEDS; seed++) {
       const model = new Model(seed);
       try {
@@ -307,7 +310,7 @@ for (let first = 1; first <= SEEDS; first += SEEDS_PER_TEST) {
   });
 }
 
-deepTest("everything was done in some seed", () => {
+deepTest("engine comparison runs exercised every operation", () => {
   for (const name of ["search", "truncate", "trim", "retention", "need", "clean", "compacted", "restart", "crash"]) {
     assert.ok((done.get(name) ?? 0) >= SEEDS / 8, `${name}: ${done.get(name) ?? 0}`);
   }

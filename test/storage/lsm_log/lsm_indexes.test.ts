@@ -1,4 +1,6 @@
-/** What a log in a store keeps beside its batches, so that it need not read them: segments, times, producers. */
+/**
+ * Verifies the metadata that lets an LSM log avoid reading batches: segments, the time index and producer snapshots.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { putInt64 } from "../../../src/bytes/big_endian.ts";
@@ -13,7 +15,7 @@ import { locationOf, openLsmLog, SMALL_SEGMENTS } from "./lsm_log_fixture.ts";
 const SEGMENT_KIND = 4;
 const TIME_KIND = 5;
 
-/** The first batch that reaches each of many times is what a search finds. */
+/** Asserts, for many timestamps, that a lookup returns the first batch at or after the timestamp. */
 async function checkTimes(
   log: PartitionLog,
   times: ReadonlyMap<number, number>,
@@ -29,7 +31,7 @@ async function checkTimes(
   }
 }
 
-test("a search by time is right whatever order times come in, and after truncations, trims and restarts", async () => {
+test("LSM log timestamp lookups are correct for unordered timestamps and after truncations, trims and restarts", async () => {
   for (const indexIntervalBytes of [0, 150, 4_096]) {
     const random = new SeededRandom(7);
     const store = new CountingStore();
@@ -44,7 +46,7 @@ test("a search by time is right whatever order times come in, and after truncati
       }
       await checkTimes(log, times);
       await checkTimes(log, times, log.startOffset + random.below(10));
-      // Behind it stand other batches with other times.
+      // The truncated offsets are then reused by batches with different timestamps.
       if (round % 2 === 0) log.truncateFrom(log.endOffset - random.below(20));
       if (round % 3 === 2) {
         const offset = log.startOffset + random.below(30);
@@ -52,14 +54,14 @@ test("a search by time is right whatever order times come in, and after truncati
         await log.trimBefore(offset);
       }
       await log.flushToSystem();
-      // A kill: nobody says that the log is closed.
+      // Simulate a kill by reopening without closing.
       log = await openLsmLog(store, settings, { commits: false });
       await checkTimes(log, times);
     }
   }
 });
 
-test("a search by time reads few batches, and retention none", async () => {
+test("LSM log timestamp lookups read few batches, and retention reads none", async () => {
   const store = new CountingStore();
   const settings = { ...SETTINGS, segmentBytes: 10_000, indexIntervalBytes: 500 };
   const log = await openLsmLog(store, settings);
@@ -80,7 +82,7 @@ test("a search by time reads few batches, and retention none", async () => {
   assert.ok(log.startOffset > 200 && log.startOffset <= 300, `starts at ${log.startOffset}`);
 });
 
-test("no record of a segment or time outlives what it speaks of", async () => {
+test("LSM log deletes segment metadata and time index entries along with their batches", async () => {
   const store = new CountingStore();
   const log = await openLsmLog(store, { ...SMALL_SEGMENTS, indexIntervalBytes: 0 }, { commits: false });
   for (let seed = 0; seed < 100; seed++) await storeBatch(log, batchOf(seed));
@@ -99,7 +101,7 @@ test("no record of a segment or time outlives what it speaks of", async () => {
   assert.equal((await log.batchForTimestamp(4, 44))?.baseOffset, 43);
 });
 
-test("a tree of the first form, without segments and times, opens and is brought into the new one", async () => {
+test("LSM log migrates a version 1 partition, which has no segments or time index", async () => {
   const store = new CountingStore();
   const keys = new PartitionKeys(locationOf(store).topicId, 0);
   const batches = Array.from({ length: 60 }, (_, seed) => batchOf(seed, { records: 2, timestamp: 1_000 + seed }));
@@ -138,7 +140,7 @@ async function appendSequenced(log: PartitionLog, count: number, first = 0): Pro
 const sequences = (log: PartitionLog): (number | undefined)[] =>
   [0n, 1n, 2n].map((id) => log.producers.get(id, 0)?.batches.at(-1)?.lastSequence);
 
-test("a start after a kill reads what is above the snapshot, not the whole log", async () => {
+test("LSM log recovery after a kill replays only the batches after the producer snapshot", async () => {
   const store = new CountingStore();
   const log = await openLsmLog(store);
   await appendSequenced(log, 300);
@@ -150,7 +152,7 @@ test("a start after a kill reads what is above the snapshot, not the whole log",
   assert.ok((await keysOfKind(store, 2)).length <= 2);
 });
 
-test("a truncation takes back what producers sent, and reads little for it", async () => {
+test("LSM log truncation rolls back producer state and reads few batches", async () => {
   const store = new CountingStore();
   const log = await openLsmLog(store, SMALL_SEGMENTS, { commits: false });
   await appendSequenced(log, 300);
@@ -166,7 +168,7 @@ test("a truncation takes back what producers sent, and reads little for it", asy
   assert.deepEqual(sequences(await openLsmLog(store)), after);
 });
 
-test("producers of trimmed batches are still known after a kill", async () => {
+test("LSM log keeps the producer state of trimmed batches after a kill", async () => {
   const store = new CountingStore();
   const log = await openLsmLog(store, { ...SETTINGS });
   await appendSequenced(log, 9);

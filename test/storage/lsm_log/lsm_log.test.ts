@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setImmediate as nextPartition } from "node:timers/promises";
+import { setImmediate as nextTick } from "node:timers/promises";
 import { memoryDisk } from "../../../adapters/memory/disk.ts";
 import type { KeyValueStore } from "../../../src/storage/key_value_store.ts";
 import { MemoryStore } from "../lsm/memory_store.ts";
@@ -29,16 +29,16 @@ async function createTestLog(store: KeyValueStore, cacheBytes: number): Promise<
   };
 }
 
-describePartitionLog("a log in a store in memory", () => createTestLog(new MemoryStore(() => NOW_MS), 0));
+describePartitionLog("LSM log on MemoryStore", () => createTestLog(new MemoryStore(() => NOW_MS), 0));
 describePartitionLog(
-  "a log in a tree",
+  "LSM log",
   async () => createTestLog(await openLsmStore(memoryDisk(), { syncMode: "always" }), 0),
 );
-describePartitionLog("a log in a tree with a tail cache", async () => {
+describePartitionLog("LSM log with a tail cache", async () => {
   return createTestLog(await openLsmStore(memoryDisk(), { syncMode: "written" }), 600);
 });
 
-test("partitions of one tree do not see each other, and a removed one is empty", async () => {
+test("LSM log partitions in one store are isolated, and a removed partition is empty", async () => {
   const store = await openLsmStore(new FaultyDisk(), { syncMode: "always" });
   const logs = await Promise.all([0, 1, 2].map((partition) => openLsmLog(store, SMALL_SEGMENTS, { partition })));
   for (const [at, log] of logs.entries()) {
@@ -56,7 +56,7 @@ test("partitions of one tree do not see each other, and a removed one is empty",
 });
 
 for (const syncMode of ["written", "always"] as const) {
-  test(`one sync of the tree serves appends to many partitions, mode ${syncMode}`, async () => {
+  test(`LSM log appends to many partitions share one sync, mode ${syncMode}`, async () => {
     const disk = new FaultyDisk();
     const store = await openLsmStore(disk, { syncMode, memtableBytes: 1_000_000 });
     const logs = await Promise.all(
@@ -70,7 +70,7 @@ for (const syncMode of ["written", "always"] as const) {
   });
 }
 
-test("batches that were reported as written outlive a kill", async () => {
+test("LSM log batches that were reported as written survive a kill", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "written" });
   const log = await openLsmLog(store);
@@ -81,7 +81,7 @@ test("batches that were reported as written outlive a kill", async () => {
   assert.equal((await openLsmLog(await openLsmStore(disk.crash("lost")))).endOffset, 0);
 });
 
-test("a full disk takes back what was not stored, and the log goes on with the same offset", async () => {
+test("LSM log rolls back an append on a full disk and continues at the same offset", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "always" });
   const log = await openLsmLog(store);
@@ -95,7 +95,7 @@ test("a full disk takes back what was not stored, and the log goes on with the s
   assert.equal(log.failure, null);
 });
 
-test("a full disk refuses a trim, and the log goes on as it was until there is room", async () => {
+test("LSM log rejects a trim on a full disk and stays unchanged", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "always", memtableBytes: 1_000_000 });
   const log = await openLsmLog(store);
@@ -105,7 +105,7 @@ test("a full disk refuses a trim, and the log goes on as it was until there is r
   await assert.rejects(log.trimBefore(30), /no space/);
   assert.deepEqual([log.startOffset, log.endOffset, log.failure], [0, 40, null]);
   assert.deepEqual(textOf(await readAll(log)), before);
-  // The new start is stored, and there is no room for the deletions: they come with the next trim.
+  // The new start offset is stored, but the deletions hit a full disk. The next trim performs them.
   await log.trimBefore(5);
   disk.failNext("write", "no_space", { suffix: ".log", skip: 1 });
   await log.trimBefore(20);
@@ -116,28 +116,28 @@ test("a full disk refuses a trim, and the log goes on as it was until there is r
   assert.deepEqual((await keysOfKind(store, 3)).map(([last]) => last), Array.from({ length: 11 }, (_, at) => 30 + at));
 });
 
-test("a truncation takes effect at once, and the store follows when it has room", async () => {
+test("LSM log truncation takes effect immediately, and is stored once disk space is available", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "always", memtableBytes: 1_000_000 });
   const log = await openLsmLog(store, SMALL_SEGMENTS, { commits: false });
   for (let seed = 0; seed < 40; seed++) await storeBatch(log, batchOf(seed), 2);
-  const refused: string[] = [];
+  const rejections: string[] = [];
   log.owner = {
     onProgress: () => {},
-    onWriteRejected: ({ message }) => void refused.push(message),
+    onWriteRejected: ({ message }) => void rejections.push(message),
     onFailure: () => {},
   };
   disk.failNext("write", "no_space", { suffix: ".log" });
   log.truncateFrom(35);
   assert.equal(log.endOffset, 35);
-  while (refused.length === 0) await nextPartition();
-  assert.match(refused[0]!, /no space/);
+  while (rejections.length === 0) await nextTick();
+  assert.match(rejections[0]!, /no space/);
   log.retryWrite();
   await storeBatch(log, batchOf(99), 3);
   assert.deepEqual((await keysOfKind(store, 3)).map(([last]) => last), Array.from({ length: 36 }, (_, at) => at));
 });
 
-test("a log opens where there is no room to remove what a crash has left below its start", async () => {
+test("LSM log opens even if the disk is too full to delete leftover data below its start offset", async () => {
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "always", memtableBytes: 1_000_000 });
   const log = await openLsmLog(store);
@@ -146,20 +146,20 @@ test("a log opens where there is no room to remove what a crash has left below i
   await log.trimBefore(30);
   assert.equal((await keysOfKind(store, 3)).length, 40);
   disk.failNext("write", "no_space", { suffix: ".log" });
-  const again = await openLsmLog(store);
-  assert.deepEqual([again.startOffset, (await readAll(again)).length], [30, 10]);
-  assert.equal((await openLsmLog(store)).sizeBytes, again.sizeBytes);
+  const reopened = await openLsmLog(store);
+  assert.deepEqual([reopened.startOffset, (await readAll(reopened)).length], [30, 10]);
+  assert.equal((await openLsmLog(store)).sizeBytes, reopened.sizeBytes);
   assert.equal((await keysOfKind(store, 3)).length, 10);
 });
 
-test("retention removes whole segments that are too old or too much, from the start on", async () => {
+test("LSM log retention deletes entire segments by age or size, oldest first", async () => {
   const store = await openLsmStore(new FaultyDisk(), { syncMode: "always" });
   const batchBytes = batchOf(0).sizeBytes;
   const settings = { ...SETTINGS, segmentBytes: 2 * batchBytes };
   const log = await openLsmLog(store, settings);
   for (let seed = 0; seed < 10; seed++) await storeBatch(log, batchOf(seed, { timestamp: 1_000 * seed }));
   log.configure({ ...settings, retentionMs: 5_000 });
-  // What is too old but lies beside something newer stays with it.
+  // An expired batch is kept if its segment also contains a newer one.
   assert.equal(await log.applyRetention(9_500), 4 * batchBytes);
   assert.deepEqual([log.startOffset, log.sizeBytes], [4, 6 * batchBytes]);
   log.configure({ ...settings, retentionBytes: 3 * batchBytes });
@@ -167,11 +167,11 @@ test("retention removes whole segments that are too old or too much, from the st
   assert.equal(log.startOffset, 6);
   log.configure({ ...settings, retentionBytes: 0 });
   await log.applyRetention(9_500);
-  assert.equal(log.startOffset, 10, "the active segment goes, too");
+  assert.equal(log.startOffset, 10, "the active segment is deleted too");
   assert.equal((await readAll(log)).length, 0);
 });
 
-test("a crash after any effect of truncations and trims leaves a log without holes, within its bounds", async () => {
+test("LSM log stays contiguous and within its bounds after a crash at any point of truncations and trims", async () => {
   const random = new SeededRandom(3);
   const disk = new FaultyDisk();
   const store = await openLsmStore(disk, { syncMode: "always" });
