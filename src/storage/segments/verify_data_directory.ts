@@ -178,7 +178,7 @@ class PartitionVerifier {
   async #loadMetadata(): Promise<void> {
     const topicId = await loadPartitionMetadata(this.#disk, this.#directory);
     if (topicId === null) {
-      this.#reportCorruption("the file is missing or corrupt", 0, "the file is missing or not readable");
+      this.#reportCorruption(`${this.#directory}/${PARTITION_METADATA_FILE}`, 0, "the file is missing or corrupt");
     }
     const identity = new Uint8Array(20);
     identity.set(parseUuid(topicId ?? "") ?? new Uint8Array(16));
@@ -203,7 +203,7 @@ class PartitionVerifier {
     );
     this.#epochs = await loadLeaderEpochs(this.#disk, this.#directory);
     if (this.#epochs === null) {
-      this.#reportNote("the file is missing or corrupt", 0, "the file is missing or not readable");
+      this.#reportNote(`${this.#directory}/${LEADER_EPOCH_FILE}`, 0, "the file is missing or corrupt");
     }
   }
 
