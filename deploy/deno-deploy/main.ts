@@ -1,17 +1,18 @@
 /**
- * Where is which topic? A copy of a broker's metadata near its callers, on Deno Deploy or any machine with Deno. The broker
- * sends it (`--metadata-push`), Deno KV keeps it, every isolate answers from it. docs/metadata-api.md has the steps.
+ * The metadata API: serves a copy of the cluster's metadata (topics and partition leaders) close to clients, on Deno
+ * Deploy or any host with Deno. The controller pushes snapshots (`--metadata-push`), Deno KV stores them, and every
+ * isolate serves reads from there. See docs/metadata-api.md for the setup.
  */
 import { createApp } from "./app.ts";
 import { importPublicKeys } from "./signature.ts";
 import { SnapshotStore } from "./snapshot_store.ts";
 
 const { env } = Deno;
-/** A view that nobody has confirmed for so long may be wrong. The broker confirms it every ten seconds. */
+/** Metadata older than this is considered stale. The controller refreshes it every ten seconds. */
 const AGE_SECONDS_MAX = 60;
 
 const app = createApp({
-  // Without a path it is the platform's own, or on another machine a file of Deno's.
+  // Without KV_PATH, this opens the platform's database on Deno Deploy, and Deno's default database file elsewhere.
   store: new SnapshotStore(await Deno.openKv(env.get("KV_PATH"))),
   publicKeys: await importPublicKeys(env.get("PUBLIC_KEY") ?? ""),
   readToken: env.get("READ_TOKEN"),

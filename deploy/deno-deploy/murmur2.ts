@@ -1,6 +1,7 @@
 /**
- * The partition of a key, as the broker and Kafka's Java client find it: MurmurHash2, made positive, modulo. A copy of
- * src/bytes/murmur2.ts, since this folder is deployed by itself; a test compares the two.
+ * Maps a key to a partition as the broker and Kafka's Java client do: the positive MurmurHash2 modulo the partition
+ * count. This is a copy of src/bytes/murmur2.ts, because this directory is deployed on its own. A test compares the
+ * two.
  */
 const SEED = 0x9747b28c;
 const MULTIPLIER = 0x5bd1e995;

@@ -1,4 +1,4 @@
-/** Describes the routes of app.ts; a test compares the two. */
+/** The OpenAPI document for the routes in app.ts. A test verifies that the two match. */
 const object = (properties: Record<string, unknown>) => ({
   type: "object",
   required: Object.keys(properties),
@@ -15,9 +15,12 @@ const get = (summary: string, schema: unknown, parameters: readonly unknown[] = 
     summary,
     parameters,
     responses: {
-      200: { description: "As the broker has said it last", content: { "application/json": { schema } } },
-      304: { description: "What If-None-Match names is still so" },
-      503: { description: "The broker has said nothing for too long" },
+      200: {
+        description: "The metadata most recently pushed by the controller",
+        content: { "application/json": { schema } },
+      },
+      304: { description: "Not modified: the ETag in If-None-Match is current" },
+      503: { description: "The metadata is stale: the controller has not pushed a snapshot recently" },
     },
   },
 });
@@ -27,11 +30,11 @@ export const OPENAPI = {
   info: {
     title: "Sentinel metadata",
     version: "1",
-    description: "Which node leads which partition. The header Log-Age-Ms says how old an answer is.",
+    description: "Topics and partition leaders. The Log-Age-Ms response header reports the age of the metadata.",
   },
   paths: {
     "/v1/cluster": get(
-      "Nodes and controller",
+      "Get the nodes and the controller",
       object({
         clusterId: text,
         controller: number,
@@ -39,28 +42,30 @@ export const OPENAPI = {
       }),
     ),
     "/v1/topics": get(
-      "All topics",
+      "List topics",
       object({ topics: list(object({ name: text, topicId: text, partitions: number })) }),
     ),
     "/v1/topics/{topic}": get(
-      "A topic and the leader of each partition",
+      "Get a topic and its partition leaders",
       object({ name: text, topicId: text, partitions: list(object({ partition: number, leader: number })) }),
       [{ ...topic, in: "path" }],
     ),
     "/v1/route": get(
-      "Where to send a record with this key",
+      "Get the partition, leader and produce URL for a record key",
       object({ topic: text, partition: nullable("integer"), leader: number, url: nullable("string") }),
       [{ ...topic, in: "query" }, { name: "key", in: "query", schema: text }],
     ),
     "/v1/metadata": {
       put: {
-        summary: "Take a snapshot, or changes of the last one, from the controller",
+        summary: "Store a snapshot or delta pushed by the controller",
         parameters: [{ name: "Sentinel-Signature", in: "header", required: true, schema: text }],
         requestBody: { required: true, content: { "application/json": { schema: { type: "object" } } } },
         responses: {
-          204: { description: "It is the newest now" },
-          401: { description: "Not signed by the broker" },
-          409: { description: "Not newer than what is here, changes of another version, or signed too long ago" },
+          204: { description: "The snapshot was stored" },
+          401: { description: "Missing or invalid signature" },
+          409: {
+            description: "The snapshot is outdated or expired, or the delta's base version is not the stored version",
+          },
         },
       },
     },

@@ -1,19 +1,21 @@
-/** Who has signed a snapshot: Ed25519 (RFC 8032). */
+/** Verifies the Ed25519 signatures (RFC 8032) of snapshots. */
 
-/** As `sentinel secret --public-key` prints them: one key, or two with a comma while the secret is being changed. */
+/**
+ * Imports the output of `sentinel secret --public-key`: one key, or two comma-separated keys during secret rotation.
+ */
 export async function importPublicKeys(text: string): Promise<CryptoKey[]> {
   try {
     const keys = text.split(",").map((key) => ({ kty: "OKP", crv: "Ed25519", x: key.trim() }));
-    if (keys.some(({ x }) => !/^[\w-]{43}$/.test(x))) throw new Error("A key has 43 characters of base64url");
+    if (keys.some(({ x }) => !/^[\w-]{43}$/.test(x))) throw new Error("A key must be 43 base64url characters");
     return await Promise.all(keys.map((key) => crypto.subtle.importKey("jwk", key, "Ed25519", false, ["verify"])));
   } catch (cause) {
-    throw new Error("PUBLIC_KEY is no Ed25519 key; sentinel secret --public-key --secret-file FILE prints it", {
+    throw new Error("PUBLIC_KEY is not an Ed25519 key. Get it with: sentinel secret --public-key --secret-file FILE", {
       cause,
     });
   }
 }
 
-/** Whether the holder of one key's other half has signed these bytes. `signature` is base64. */
+/** Returns whether `signature` (base64) is a valid signature of `bytes` for any of the keys. */
 export async function isSigned(
   keys: readonly CryptoKey[],
   signature: string,

@@ -1,18 +1,18 @@
 /**
- * The newest snapshot in Deno KV:
+ * Stores the latest snapshot in Deno KV:
  *
- *   ["head"]              which version is the newest, when it was confirmed, and where its text is
- *   ["text", id, number]  the text in pieces: a value holds 64 KiB
+ * - `["head"]`: the latest version, its timestamp and the id of its chunks.
+ * - `["text", id, number]`: the snapshot's JSON, split into chunks because a value is limited to 64 KiB.
  *
- * The pieces are there before the head names them, and go after it names others. A head is replaced only by a newer one, in
- * one atomic step, however many isolates take snapshots at once.
+ * Chunks are written before the head refers to them, and deleted after the head has moved on. The head is replaced with
+ * a compare-and-swap and only by a newer one, so any number of isolates can write concurrently.
  */
 
-/** What the broker sends (src/server/metadata_push.ts). */
+/** The payload that the controller pushes (src/server/metadata_push.ts). */
 export interface Snapshot {
   readonly clusterId: string;
   readonly controller: number;
-  /** How the broker spreads keys over partitions. */
+  /** The broker's partitioner, which maps keys to partitions. */
   readonly partitioner: string;
   readonly nodes: readonly {
     readonly id: number;
@@ -23,60 +23,64 @@ export interface Snapshot {
   readonly topics: readonly { readonly name: string; readonly topicId: string; readonly leaders: readonly number[] }[];
 }
 
-/** Which of two snapshots is the newer one. */
+/** The fields that order snapshots. */
 export interface Stamp {
-  /** Of the controller that sent it: a later controller has a larger one. */
+  /** The epoch of the controller that sent the snapshot. It increases with each new controller. */
   readonly epoch: number;
   readonly version: number;
-  /** When it was said, by the controller's clock: milliseconds since 1970. */
+  /** When the snapshot was sent, in milliseconds since the Unix epoch on the controller's clock. */
   readonly atMs: number;
 }
 
 export interface View extends Stamp {
   readonly snapshot: Snapshot;
-  /** Names what the snapshot says: an equal one has an equal tag. */
+  /** A hash of the content, used as the ETag. Equal snapshots have equal tags. */
   readonly tag: string;
 }
 
 interface Head extends Stamp {
   readonly tag: string;
-  /** Of the write that brought the text. Never the version alone: two isolates may be given the same snapshot. */
+  /**
+   * Identifies the write that stored the chunks. The version is not unique: two isolates may receive the same snapshot.
+   */
   readonly textId: string;
   readonly pieces: number;
 }
 
 const HEAD = ["head"];
-const PIECE_BYTES = 60_000;
-const TRIES = 5;
-/** A controller that has said nothing for so long holds nobody back: a cluster that was made anew begins at epoch 0. */
+const CHUNK_BYTES = 60_000;
+const READ_ATTEMPTS_MAX = 5;
+/**
+ * An epoch fences lower epochs for only this long after its last push, because a recreated cluster restarts at epoch 0.
+ */
 const FENCE_MS = 60_000;
 
 export class SnapshotStore {
   readonly #kv: Deno.Kv;
-  #known: { readonly textId: string; readonly snapshot: Snapshot } | null = null;
+  #cached: { readonly textId: string; readonly snapshot: Snapshot } | null = null;
 
   constructor(kv: Deno.Kv) {
     this.#kv = kv;
   }
 
-  /** Null before the first snapshot. */
+  /** Returns the latest snapshot, or null if none is available. */
   async read(consistency: Deno.KvConsistencyLevel): Promise<View | null> {
-    for (let count = 0; count < TRIES; count++) {
+    for (let count = 0; count < READ_ATTEMPTS_MAX; count++) {
       const head = (await this.#kv.get<Head>(HEAD, { consistency })).value;
       if (head === null) return null;
-      const snapshot = this.#known?.textId === head.textId ? this.#known.snapshot : await this.#readText(head);
-      if (snapshot === null) continue; // Replaced in between, or not here yet.
-      this.#known = { textId: head.textId, snapshot };
+      const snapshot = this.#cached?.textId === head.textId ? this.#cached.snapshot : await this.#readText(head);
+      if (snapshot === null) continue; // The chunks were replaced concurrently or have not replicated yet.
+      this.#cached = { textId: head.textId, snapshot };
       return { ...head, snapshot };
     }
     return null;
   }
 
-  /** Keeps the snapshot if it is newer than what is there, and returns null; else the stamp of what is there. */
+  /** Stores the snapshot and returns null if it is newer than the stored one. Otherwise returns the stored stamp. */
   async write(stamp: Stamp, text: string): Promise<Stamp | null> {
     const bytes = new TextEncoder().encode(text);
     const tag = await tagOf(bytes);
-    const pieces = Math.ceil(bytes.length / PIECE_BYTES);
+    const pieces = Math.ceil(bytes.length / CHUNK_BYTES);
     const textId = `${stamp.version} ${crypto.randomUUID()}`;
     let isStored = false;
     while (true) {
@@ -88,7 +92,7 @@ export class SnapshotStore {
       const isSame = old.value?.tag === tag;
       if (!isSame && !isStored) {
         for (let at = 0; at < pieces; at++) {
-          await this.#kv.set(["text", textId, at], bytes.slice(at * PIECE_BYTES, (at + 1) * PIECE_BYTES));
+          await this.#kv.set(["text", textId, at], bytes.slice(at * CHUNK_BYTES, (at + 1) * CHUNK_BYTES));
         }
         isStored = true;
       }
@@ -113,7 +117,10 @@ export class SnapshotStore {
   }
 }
 
-/** A controller that was cut off or frozen may speak once more after its successor, and with a later clock. */
+/**
+ * Epochs take precedence over timestamps within FENCE_MS: a partitioned or paused controller may push once more after
+ * its successor, with a later timestamp.
+ */
 function isNewer(next: Stamp, last: Stamp): boolean {
   if (next.epoch === last.epoch) return next.version > last.version;
   return Math.abs(next.atMs - last.atMs) > FENCE_MS ? next.atMs > last.atMs : next.epoch > last.epoch;

@@ -1,4 +1,4 @@
-# Three nodes on one machine, to try a cluster. In this folder:
+# A three-node cluster on one host, for evaluation. Run from this directory:
 #
 #   docker build -t sentinel -f Dockerfile ../..
 #   mkdir -m 700 private && docker run --rm sentinel secret > private/secret && chmod 644 private/secret
@@ -6,16 +6,16 @@
 #   docker compose exec node1 sentinel cluster status
 #   docker compose exec node1 sentinel tokens create -admin     # for http://localhost:8080
 #
-# The folder keeps other users away from the secret; the file itself must be open to the image's user.
-# Kafka's clients sign in as in docs/authentication.md, and are told localhost:9092, :9192 and :9292. For clients in other
-# containers, write each node's name in place of localhost.
+# The directory's mode protects the secret from other users. The file itself must be readable by the image's user.
+# Kafka clients authenticate as described in docs/authentication.md. The nodes advertise localhost:9092, :9192 and :9292.
+# For clients in other containers, replace localhost in SENTINEL_ADVERTISE with each node's service name.
 name: sentinel
 
 x-node: &node
   image: sentinel
   pull_policy: never
   restart: unless-stopped
-  # A stop waits up to 30 s for requests in work, then closes the logs.
+  # Shutdown waits up to 30 s for in-flight requests, then closes the logs.
   stop_grace_period: 45s
   read_only: true
   cap_drop: [ALL]
@@ -34,7 +34,7 @@ services:
       SENTINEL_PORT: "9092"
       SENTINEL_HTTP_PORT: "8080"
       SENTINEL_ADVERTISE: localhost:9092
-      # Where commands in the container, and its health check, find the node.
+      # The addresses that CLI commands and the health check use inside the container.
       SENTINEL_BROKER: localhost:9092
       SENTINEL_HTTP: localhost:8080
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:8080:8080"]

@@ -1,23 +1,23 @@
-# Three nodes, each with a disk of its own. Set `image` to where you have pushed it, then:
+# A three-node cluster with one persistent volume per node. Set `image` to the image in your registry, then run:
 #
 #   sentinel secret | kubectl create secret generic sentinel --from-file=secret=/dev/stdin
 #   kubectl apply -f sentinel.yaml
 #   kubectl exec sentinel-0 -- sentinel cluster status
 #
 # Clients inside the cluster connect to sentinel:9092, or to http://sentinel-http:8080.
-# They need a user or a token, and so does Prometheus: docs/authentication.md.
+# Clients and Prometheus must authenticate with a user or a token. See docs/authentication.md.
 #
-# With TLS: mount the secret that cert-manager keeps, set SENTINEL_TLS_CERT and SENTINEL_TLS_KEY to its tls.crt and
-# tls.key, and give the three probes `scheme: HTTPS`. A renewed secret is taken without a restart.
+# To enable TLS, mount the Secret that cert-manager issues, set SENTINEL_TLS_CERT and SENTINEL_TLS_KEY to its tls.crt and
+# tls.key, and add `scheme: HTTPS` to the three probes. The broker reloads a renewed certificate without a restart.
 apiVersion: v1
 kind: Service
 metadata:
   name: sentinel
   labels: { app.kubernetes.io/name: sentinel }
 spec:
-  # Headless: each broker has a name, which clients are told.
+  # Headless, so that each broker has its own DNS name to advertise to clients.
   clusterIP: None
-  # Brokers must find each other before they are ready.
+  # Brokers must resolve each other's names before they can become ready.
   publishNotReadyAddresses: true
   selector: { app.kubernetes.io/name: sentinel }
   ports:
@@ -50,10 +50,10 @@ metadata:
   name: sentinel
   labels: { app.kubernetes.io/name: sentinel }
 spec:
-  # As many as SENTINEL_CLUSTER names. Before there are fewer: sentinel cluster remove.
+  # Must match the number of nodes in SENTINEL_CLUSTER. Run `sentinel cluster remove` before scaling down.
   replicas: 3
   serviceName: sentinel
-  # No node is ready before the others run.
+  # Start the pods together, because a node cannot become ready until its peers are running.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app.kubernetes.io/name: sentinel }
@@ -65,7 +65,7 @@ spec:
         prometheus.io/port: "8080"
     spec:
       automountServiceAccountToken: false
-      # Else the service sentinel-http sets SENTINEL_HTTP_PORT to a URL, and no node starts.
+      # Service links would set SENTINEL_HTTP_PORT to the URL of the sentinel-http Service, and startup would fail.
       enableServiceLinks: false
       topologySpreadConstraints:
         - maxSkew: 1
@@ -76,7 +76,7 @@ spec:
       volumes:
         - name: secret
           secret: { secretName: sentinel }
-      # A stop waits up to 30 s for requests in work, then closes the logs.
+      # Shutdown waits up to 30 s for in-flight requests, then closes the logs.
       terminationGracePeriodSeconds: 45
       securityContext:
         runAsNonRoot: true
@@ -111,7 +111,7 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
-          # A recovery after a crash may take minutes; nothing listens before it is done.
+          # Crash recovery can take minutes, and the broker does not listen until it completes.
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 2

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- MirrorMaker 2 with the Connect runtime that it runs in. -->
+<!-- Dependencies for running MirrorMaker 2, including the Kafka Connect runtime. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>sentinel</groupId>

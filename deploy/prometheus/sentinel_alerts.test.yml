@@ -13,22 +13,25 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: sentinel, instance: a }
             exp_annotations:
-              summary: a does not answer
-              description: Look at its log. After a crash, a broker with much data needs minutes until it answers.
+              summary: a is unreachable
+              description: Check the broker's log. Crash recovery can take minutes on a broker with a lot of data.
       - eval_time: 10m
         alertname: SentinelDiskFull
         exp_alerts:
           - exp_labels: { severity: critical, instance: a }
             exp_annotations:
-              summary: The disk of a has 5% left
-              description: When it is full, producers are refused. Lower retention.bytes or retention.ms of large topics.
+              summary: The disk of a has 5% free
+              description: A full disk rejects produce requests. Lower retention.bytes or retention.ms of large topics.
       - { eval_time: 10m, alertname: SentinelPartitionOffline, exp_alerts: [] }
   - interval: 1m
     input_series:
-      # One group stands still since the beginning, the other goes on, and both have records to read.
-      - { series: 'sentinel_group_lag{instance="a",group="still",topic="t",partition="0"}', values: "7x40" }
-      - { series: 'sentinel_group_lag_seconds{instance="a",group="still",topic="t",partition="0"}', values: "0+60x40" }
-      - series: 'sentinel_group_advanced_timestamp_seconds{instance="a",group="still",topic="t",partition="0"}'
+      # Both groups have lag. Group `stalled` never advances, and group `slow` does.
+      - { series: 'sentinel_group_lag{instance="a",group="stalled",topic="t",partition="0"}', values: "7x40" }
+      - {
+          series: 'sentinel_group_lag_seconds{instance="a",group="stalled",topic="t",partition="0"}',
+          values: "0+60x40",
+        }
+      - series: 'sentinel_group_advanced_timestamp_seconds{instance="a",group="stalled",topic="t",partition="0"}'
         values: "0x40"
       - { series: 'sentinel_group_lag{instance="a",group="slow",topic="t",partition="0"}', values: "7x40" }
       - { series: 'sentinel_group_lag_seconds{instance="a",group="slow",topic="t",partition="0"}', values: "0+60x40" }
@@ -39,13 +42,13 @@ tests:
       - eval_time: 30m
         alertname: SentinelGroupStuck
         exp_alerts:
-          - exp_labels: { severity: warning, instance: a, group: still, topic: t }
+          - exp_labels: { severity: warning, instance: a, group: stalled, topic: t }
             exp_annotations:
-              summary: Group still has read nothing of t for ten minutes, and is behind
-              description: sentinel groups describe still shows its members, their addresses and last progress.
+              summary: Group stalled has made no progress on t for 10 minutes and has lag
+              description: sentinel groups describe stalled shows the members and their last progress.
   - interval: 1m
     input_series:
-      # Node c is cut off, and the others go on without it. Ten minutes later they lose each other too.
+      # Node c is partitioned from the majority. Ten minutes later the other nodes lose quorum too.
       - { series: 'sentinel_raft_leaderless_partitions{job="sentinel",instance="a"}', values: "0x10 9x10" }
       - { series: 'sentinel_raft_leaderless_partitions{job="sentinel",instance="c"}', values: "9x21" }
       - { series: 'sentinel_raft_under_replicated_partitions{job="sentinel",instance="a"}', values: "4x10" }
@@ -58,15 +61,15 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: sentinel }
             exp_annotations:
-              summary: 9 partitions lack a replica
-              description: Stop no other node now. sentinel_raft_follower_lag says which one is behind.
+              summary: 9 partitions are under-replicated
+              description: Do not stop another node. sentinel_raft_follower_lag shows which node is lagging.
       - eval_time: 15m
         alertname: SentinelNoLeader
         exp_alerts:
           - exp_labels: { severity: critical, job: sentinel }
             exp_annotations:
               summary: 9 partitions have no leader
-              description: They take and give nothing until most of their nodes are back. sentinel cluster status names them.
+              description: They are unavailable until a majority of replicas is back. See sentinel cluster status.
   - interval: 1m
     input_series:
       - { series: 'sentinel_bucket_failures_total{instance="always"}', values: "0+1x20" }
@@ -77,5 +80,5 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: always }
             exp_annotations:
-              summary: always cannot use its bucket
-              description: The backup grows old, and the disk keeps all that is not uploaded. The log says why.
+              summary: always cannot access the object store
+              description: The backup is falling behind and local disk usage is growing. Check the broker's log.

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Certificates from an authority of your own, for machines and clients that trust it. Needs openssl.
+# Issues server and client certificates from a private certificate authority (CA). Requires openssl.
 #
 #   certificate.sh DIR server broker.example 10.0.0.5    DIR/server.pem and DIR/server.key, for these names and addresses
-#   certificate.sh DIR client orders-app                 DIR/orders-app.pem and .key; the broker knows the client as CN=orders-app
+#   certificate.sh DIR client orders-app                 DIR/orders-app.pem and .key; the client's principal is CN=orders-app
 #
-# The first call makes the authority, DIR/ca.pem, which everybody trusts, and DIR/ca.key, which nobody else may have. Run
-# it again before the 800 days of a certificate are over: the broker takes the new files without a restart.
+# The first run creates the CA: distribute DIR/ca.pem to brokers and clients, and keep DIR/ca.key secret. Certificates are
+# valid for 800 days. Run the script again to renew one; the broker reloads the files without a restart.
 set -eu
 [ $# -ge 3 ] || { sed -n '2,9s/^# \{0,1\}//p' "$0"; exit 2; }
 directory=$1 kind=$2 name=$3
@@ -34,13 +34,13 @@ case $kind in
     extensions="extendedKeyUsage=serverAuth\nsubjectAltName=${names#,}"
     ;;
   client)
-    case $name in ca | server | */*) echo "$name is no name for a client's files" >&2; exit 2 ;; esac
+    case $name in ca | server | */*) echo "Invalid client name $name: it must not be ca or server, or contain a slash" >&2; exit 2 ;; esac
     file=$name extensions="extendedKeyUsage=clientAuth"
     ;;
-  *) echo "$kind is neither server nor client" >&2; exit 2 ;;
+  *) echo "Invalid certificate type $kind: expected server or client" >&2; exit 2 ;;
 esac
 
-# Both files are whole before the broker sees them.
+# Write to temporary names and then rename, so that the broker never reads a partial file.
 new_key "$file.key.new"
 printf "basicConstraints=CA:false\nsubjectKeyIdentifier=hash\nauthorityKeyIdentifier=keyid\n$extensions\n" > extensions.tmp
 openssl req -new -key "$file.key.new" -subj "/CN=$name" |

@@ -1,4 +1,4 @@
-/** As much of Deno KV as the metadata API uses, in memory: values are copies, and an atomic write checks what it names. */
+/** An in-memory fake of the subset of Deno KV that the metadata API uses. It copies values and checks versionstamps. */
 interface Entry {
   readonly key: readonly unknown[];
   readonly value: unknown;

@@ -1,4 +1,7 @@
-/** The routes of `deploy/deno-deploy` over a store in memory. The interop suite `metadata_api` has real processes. */
+/**
+ * Verifies the routes of `deploy/deno-deploy` on an in-memory store. The `metadata_api` interop suite uses real
+ * processes.
+ */
 import assert from "node:assert/strict";
 import { generateKeyPairSync, sign } from "node:crypto";
 import { test } from "node:test";
@@ -8,7 +11,7 @@ import { MemoryKv } from "./memory_kv.ts";
 // deno-lint-ignore no-explicit-any
 type Json = any;
 
-/** The folder is type-checked with Deno's types, which are not here. */
+/** Imports dynamically, because the directory needs Deno's types, which this project's type check does not include. */
 const load = (name: string): Promise<Json> =>
   import(new URL(`../../deploy/deno-deploy/${name}.ts`, import.meta.url).href);
 const [{ createApp }, { importPublicKeys }, { SnapshotStore }, { OPENAPI }, { partitionOf }] = await Promise.all(
@@ -16,7 +19,7 @@ const [{ createApp }, { importPublicKeys }, { SnapshotStore }, { OPENAPI }, { pa
 );
 
 const { publicKey, privateKey } = generateKeyPairSync("ed25519");
-/** As while the secret is being changed. */
+/** Two keys, as during secret rotation. */
 const PUBLIC_KEYS = [generateKeyPairSync("ed25519").publicKey, publicKey].map((key) => key.export({ format: "jwk" }).x);
 
 const METADATA = {
@@ -54,13 +57,13 @@ async function openApi(options: Json = {}, kv = new MemoryKv()): Promise<Api> {
       const body = JSON.stringify(snapshot);
       const signature = sign(null, new TextEncoder().encode(body), key).toString("base64");
       const headers = { "sentinel-signature": signature };
-      const answer: Response = await app.request("/v1/metadata", { method: "PUT", body, headers });
-      return [answer.status, answer.status === 204 ? undefined : (await answer.json()).code];
+      const response: Response = await app.request("/v1/metadata", { method: "PUT", body, headers });
+      return [response.status, response.status === 204 ? undefined : (await response.json()).code];
     },
   };
 }
 
-test("the broker's metadata are answered, with a tag that changes only when they do", async () => {
+test("metadata API serves the pushed metadata with an ETag that changes only with the content", async () => {
   const api = await openApi();
   assert.equal((await api.json("/v1/cluster")).code, "stale_metadata");
   assert.deepEqual(await api.push({ version: 1, atMs: Date.now(), ...METADATA }), [204, undefined]);
@@ -85,7 +88,7 @@ test("the broker's metadata are answered, with a tag that changes only when they
   assert.deepEqual([changed.status, (await changed.json()).controller], [200, 2]);
 });
 
-test("forged, replayed, stale and expired snapshots are refused, and change nothing", async () => {
+test("metadata API rejects forged, replayed, stale and expired snapshots without changing state", async () => {
   const api = await openApi();
   const first = { version: 5, atMs: Date.now(), ...METADATA };
   assert.deepEqual(await api.push(first), [204, undefined]);
@@ -99,11 +102,11 @@ test("forged, replayed, stale and expired snapshots are refused, and change noth
   assert.equal((await api.json("/v1/cluster")).controller, 1);
 });
 
-test("a view that is too old is 503, and reading needs the token when there is one", async () => {
+test("metadata API returns 503 for stale metadata and requires the read token if one is set", async () => {
   const old = await openApi({ ageMsMax: 1_000 });
   await old.push({ version: 1, atMs: Date.now() - 1_001, ...METADATA });
-  const answer = await old.get("/v1/topics");
-  assert.deepEqual([answer.status, answer.headers.get("retry-after")], [503, "5"]);
+  const response = await old.get("/v1/topics");
+  assert.deepEqual([response.status, response.headers.get("retry-after")], [503, "5"]);
   const closed = await openApi({ readToken: "secret" });
   await closed.push({ version: 1, atMs: Date.now(), ...METADATA });
   for (const headers of [{}, { authorization: "Bearer wrong" }] as Record<string, string>[]) {
@@ -113,7 +116,7 @@ test("a view that is too old is 503, and reading needs the token when there is o
   assert.deepEqual([open.status, open.headers.get("cache-control")], [200, "private, max-age=1"]);
 });
 
-test("a large snapshot lies in pieces, and of pushes at once the newest stays, whole and alone", async () => {
+test("SnapshotStore chunks large snapshots and keeps only the newest of concurrent pushes", async () => {
   const api = await openApi();
   const other = await openApi({}, api.kv);
   const topics = (count: number) =>
@@ -127,7 +130,7 @@ test("a large snapshot lies in pieces, and of pushes at once the newest stays, w
   assert.ok(kept.length > 1 && kept.every((key) => key.startsWith('["text","10 ')), kept.join());
 });
 
-test("the OpenAPI document has the routes that there are, and a key's partition is the broker's", async () => {
+test("metadata API's OpenAPI document matches its routes, and its partitioner matches the broker's", async () => {
   const app = createApp({ store: null, publicKeys: [], ageMsMax: 0 });
   const routes: string[] = app.routes.map(({ path }: { path: string }) => path.replace(/:(\w+)/g, "{$1}"));
   const described = Object.keys(OPENAPI.paths);
@@ -137,11 +140,11 @@ test("the OpenAPI document has the routes that there are, and a key's partition 
   }
 });
 
-test("the same snapshot, given to two isolates at once, is taken by one and stays", async () => {
+test("SnapshotStore accepts a snapshot once and retains it when two isolates receive it concurrently", async () => {
   const api = await openApi();
   const other = await openApi({}, api.kv);
   const snapshot = { version: 1, atMs: Date.now(), ...METADATA };
-  // Both have looked at the head before either has replaced it.
+  // Make both isolates read the head before either replaces it.
   const { promise: bothWrite, resolve } = Promise.withResolvers<void>();
   const set = api.kv.set.bind(api.kv);
   let writers = 0;
@@ -150,12 +153,12 @@ test("the same snapshot, given to two isolates at once, is taken by one and stay
     await bothWrite;
     await set(key, value);
   };
-  const answers = await Promise.all([api.push(snapshot), other.push(snapshot)]);
-  assert.deepEqual(answers.map(([status]) => status).toSorted(), [204, 409]);
+  const responses = await Promise.all([api.push(snapshot), other.push(snapshot)]);
+  assert.deepEqual(responses.map(([status]) => status).toSorted(), [204, 409]);
   assert.equal((await api.json("/v1/cluster")).controller, 1);
 });
 
-test("changes count only on the version that they name, and come to the same as a snapshot", async () => {
+test("metadata API applies a delta only to its base version, with the same result as a full snapshot", async () => {
   const api = await openApi();
   const push = (version: number, more: object) => api.push({ version, atMs: Date.now(), ...METADATA, ...more });
   const [a, b, c] = ["a", "b", "c"].map((name) => ({ name, topicId: name, leaders: [-1] }));
@@ -171,7 +174,7 @@ test("changes count only on the version that they name, and come to the same as 
   assert.deepEqual([leader, url], [-1, "https://a.example/v1/topics/a/records?partition=0"]);
 });
 
-test("a later controller wins whatever the clocks say, until it has been silent for a minute", async () => {
+test("SnapshotStore prefers the higher controller epoch regardless of timestamps, for up to a minute", async () => {
   const api = await openApi();
   const nowMs = Date.now();
   const push = async (epoch: number, version: number, laterMs: number) =>

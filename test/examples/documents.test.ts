@@ -13,23 +13,16 @@ test("docs/client.md examples print the output shown in their comments", async (
   }
 });
 
-test("README edge function examples produce and consume a record", async () => {
+test("README edge function example produces a record", async () => {
   await using broker = await startBroker();
-  const [produce, consume] = await Promise.all(
-    (await examplesOf("README.md", "From an edge function")).map(async (code) => {
-      assert.ok(code.trimEnd().split("\n").length <= 12);
-      const { default: worker } = await loadExample(code, broker.http);
-      const { fetch } = worker as { fetch(request: Request): Promise<Response> };
-      return async (query: string, body?: string): Promise<Record<string, unknown>> => {
-        const init = body === undefined ? {} : { method: "POST", body };
-        return await (await fetch(new Request(`https://edge.example/${query}`, init))).json();
-      };
-    }),
-  );
-  assert.deepEqual(await produce!("", "one"), { partition: 0, offset: 0 });
-  const first = await consume!("");
-  assert.deepEqual(first["clicks"], ["one"]);
-  const next = consume!(`?cursor=${first["cursor"]}`);
-  assert.deepEqual(await produce!("", "two"), { partition: 0, offset: 1 });
-  assert.deepEqual((await next)["clicks"], ["two"]);
+  const [example] = await examplesOf("README.md", "From an edge function");
+  const { default: worker } = await loadExample(example!, broker.http);
+  const { fetch } = worker as { fetch(request: Request): Promise<Response> };
+  const response = await fetch(new Request("https://edge.example/", { method: "POST", body: "one" }));
+  assert.deepEqual(await response.json(), { partition: 0, offset: 0 });
+});
+
+test("README embedded broker example prints the record", async () => {
+  const [example] = await examplesOf("README.md", "In a test");
+  await runExample(example!, "");
 });

@@ -10,6 +10,7 @@ const ROOT = new URL("../../", import.meta.url);
 const ENTRIES: Readonly<Record<string, string>> = {
   "@sentinel-log/broker": "adapters/web/client.ts",
   "@sentinel-log/broker/cbor": "adapters/web/cbor_client.ts",
+  "@sentinel-log/broker/testing": `adapters/${"Deno" in globalThis ? "deno" : "bun"}/testing.ts`,
 };
 /** The broker address that all documentation uses. */
 const ADDRESS = "http://localhost:8080";
@@ -17,9 +18,7 @@ const ADDRESS = "http://localhost:8080";
 /** Returns the TypeScript code blocks of a document, or of the section under `heading`. */
 export async function examplesOf(path: string, heading?: string): Promise<string[]> {
   const text = await readFile(new URL(path, ROOT), "utf8");
-  const section = heading === undefined
-    ? text
-    : text.split(/^(?=## )/m).find((found) => found.startsWith(`## ${heading}\n`));
+  const section = heading === undefined ? text : text.split(/^##+ /m).find((found) => found.startsWith(`${heading}\n`));
   assert.ok(section !== undefined, `${path} has no section ${heading}`);
   return [...section.matchAll(/^```ts\n([^]*?)^```$/gm)].map((match) => match[1]!);
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { startBroker } from "@sentinel-log/broker/testing";
 
-test("an order that is produced is read back", async () => {
+test("a produced order can be read back", async () => {
   await using broker = await startBroker({ memory: true });
   const records = `${broker.http}/v1/topics/orders/records`;
   await fetch(records, {

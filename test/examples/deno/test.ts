@@ -1,7 +1,7 @@
 import { startBroker } from "@sentinel-log/broker/testing";
 import { partialDeepStrictEqual } from "node:assert/strict";
 
-Deno.test("an order that is produced is read back", async () => {
+Deno.test("a produced order can be read back", async () => {
   await using broker = await startBroker({ memory: true });
   const records = `${broker.http}/v1/topics/orders/records`;
   await (await fetch(records, {
