@@ -74,7 +74,7 @@ function outcomesOf(response: unknown, count: number): AppendOutcome[] {
     results?.map((result) => "problem" in result ? errorOfProblem(result.problem) : result);
   if (outcomes?.length === count) return outcomes;
   throw new ClientError(
-    "unexpected_answer",
+    "unexpected_response",
     `The response has results for ${outcomes?.length ?? 0} records, expected ${count}`,
   );
 }

@@ -11,6 +11,20 @@ export interface ClientErrorExtras {
   readonly cause?: unknown;
 }
 
+/**
+ * The error of a failed call. Check `code` instead of `message`, which may change between versions.
+ *
+ * @example
+ * ```ts
+ * import { ClientError, createClient } from "@sentinel-log/broker";
+ *
+ * try {
+ *   await createClient("http://localhost:8080").read("missing");
+ * } catch (error) {
+ *   if (!(error instanceof ClientError) || error.code !== "unknown_topic") throw error;
+ * }
+ * ```
+ */
 export class ClientError extends Error implements ClientErrorMembers {
   override readonly name = "ClientError";
   readonly code: ClientErrorCode;
@@ -27,7 +41,7 @@ export class ClientError extends Error implements ClientErrorMembers {
     this.status = extras.status ?? 0;
     this.problem = extras.problem ?? {};
     this.retryAfterMs = extras.retryAfterMs ?? 0;
-    this.isTransient = code === "unreachable" || code === "timed_out" || code === "unexpected_answer" ||
+    this.isTransient = code === "unreachable" || code === "timed_out" || code === "unexpected_response" ||
       code === "request_in_flight" || TRANSIENT_STATUS.test(String(this.status));
     this.retryable = typeof this.problem["retryable"] === "boolean" ? this.problem["retryable"] : this.isTransient;
   }

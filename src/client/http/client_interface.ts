@@ -555,7 +555,7 @@ export type KnownErrorCode =
   /** The connection failed before a complete response arrived. */
   | "unreachable"
   /** The response did not come from a broker or cannot be decoded, for example a proxy's error page. */
-  | "unexpected_answer"
+  | "unexpected_response"
   /** The producer's buffer is full. Await `ready` before each `send`. */
   | "buffer_full"
   /** The producer is closed. */

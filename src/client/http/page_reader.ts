@@ -130,7 +130,7 @@ function readPath(
 }
 
 function pageOf({ cursor, problems = [] }: PageDocument, records: readonly StoredRecord[]): Page {
-  if (cursor === undefined) throw new ClientError("unexpected_answer", "The response has no cursor");
+  if (cursor === undefined) throw new ClientError("unexpected_response", "The response has no cursor");
   // Report the error, because an empty page would look like the end of the topic.
   if (records.length === 0 && problems.length > 0) throw errorOfProblem(problems[0]!);
   return { records, cursor };

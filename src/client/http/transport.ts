@@ -108,7 +108,9 @@ export class HttpTransport {
         const bytes = new Uint8Array(await response.arrayBuffer());
         throw this.#errorOf({ status: response.status, headers: response.headers, bytes });
       }
-      if (response.body === null) throw new ClientError("unexpected_answer", `The stream ${request.path} has no body`);
+      if (response.body === null) {
+        throw new ClientError("unexpected_response", `The stream ${request.path} has no body`);
+      }
       return new ChunkReader(response.body.getReader(), watch, idleMsMax);
     } catch (thrown) {
       watch.end();
@@ -168,7 +170,7 @@ export class HttpTransport {
     } catch {
       // Not a problem document: fall through to the generic error.
     }
-    const code = status >= 500 || status === 429 || status === 408 ? "unexpected_answer" : "invalid_request";
+    const code = status >= 500 || status === 429 || status === 408 ? "unexpected_response" : "invalid_request";
     return new ClientError(code, `HTTP ${status} response is not a broker error. Check the URL and any proxy`, {
       status,
       retryAfterMs,
@@ -289,7 +291,7 @@ export function parseJson({ status, bytes }: HttpResponse): unknown {
   try {
     return parse(bytes);
   } catch (cause) {
-    throw new ClientError("unexpected_answer", `HTTP ${status} response is not valid JSON (${bytes.length} bytes)`, {
+    throw new ClientError("unexpected_response", `HTTP ${status} response is not valid JSON (${bytes.length} bytes)`, {
       cause,
     });
   }
@@ -300,7 +302,7 @@ export function decoded<Value>(decode: () => Value): Value {
   try {
     return decode();
   } catch (cause) {
-    throw new ClientError("unexpected_answer", "Cannot decode the records in the response", { cause });
+    throw new ClientError("unexpected_response", "Cannot decode the records in the response", { cause });
   }
 }
 

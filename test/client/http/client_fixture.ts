@@ -1,4 +1,4 @@
-/** A client over the real network whose timers are counted, and a broker in this process. */
+/** Test fixture: an in-process broker, and an HTTP client on the real network that tracks its pending timers. */
 import assert from "node:assert/strict";
 import { cborCodec } from "../../../adapters/web/cbor_codec.ts";
 import { webPlatform } from "../../../adapters/web/platform.ts";
@@ -20,14 +20,14 @@ export interface TestClient {
   readonly log: HttpClient;
   /** `METHOD path` of each request. */
   readonly requests: string[];
-  /** Fails when a timer was left behind. */
-  assertQuiet(): void;
+  /** Fails if a timer is still pending. */
+  assertNoTimers(): void;
 }
 
 export function testClient(url: string, options: ClientOptions = {}, codec = jsonCodec): TestClient {
   let timers = 0;
   const requests: string[] = [];
-  const world: ClientPlatform = {
+  const platform: ClientPlatform = {
     ...webPlatform,
     fetch(target, init) {
       requests.push(`${init.method} ${new URL(target).pathname}`);
@@ -54,9 +54,9 @@ export function testClient(url: string, options: ClientOptions = {}, codec = jso
     },
   };
   return {
-    log: new HttpClient(url, options, codec, world),
+    log: new HttpClient(url, options, codec, platform),
     requests,
-    assertQuiet: () => assert.equal(timers, 0, `${timers} timers are left`),
+    assertNoTimers: () => assert.equal(timers, 0, `${timers} timers are still pending`),
   };
 }
 

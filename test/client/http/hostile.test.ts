@@ -1,4 +1,4 @@
-/** The client behind a proxy that loses requests and answers, and beside a broker that restarts. */
+/** Verifies the HTTP client against lost requests, lost responses and broker restarts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ClientError } from "../../../src/client/http/client_error.ts";
@@ -9,24 +9,26 @@ import { type Fault, startHostileProxy } from "./hostile_proxy.ts";
 
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, at) => at);
 
-test("whatever is lost on the way, a record is stored once", async () => {
+test("produce stores a record exactly once despite lost requests and responses", async () => {
   await using broker = await startBroker();
   await using proxy = await startHostileProxy(broker.http);
-  const told: string[] = [];
-  const { log, assertQuiet } = testClient(proxy.url, { onRetry: (error) => told.push(error.code) });
+  const retriedCodes: string[] = [];
+  const { log, assertNoTimers: assertQuiet } = testClient(proxy.url, {
+    onRetry: (error) => retriedCodes.push(error.code),
+  });
   const faults: Fault[] = [
     "refused",
-    "answer lost",
-    "answer cut",
-    "answer ends early",
+    "response lost",
+    "response truncated",
+    "response ends early",
     { status: 502, body: "<html>Bad gateway</html>" },
   ];
   for (const [at, fault] of faults.entries()) {
     proxy.faults.push(fault);
     assert.deepEqual(await log.produce("orders", { value: at }), [{ partition: 0, offset: at }]);
   }
-  // One after another, for one request.
-  proxy.faults.push("answer lost", "refused", "answer lost");
+  // Three consecutive faults for a single request.
+  proxy.faults.push("response lost", "refused", "response lost");
   const producer = log.producer("orders");
   assert.deepEqual(await Promise.all([5, 6].map((value) => producer.send({ value }))), [
     { partition: 0, offset: 5 },
@@ -36,23 +38,26 @@ test("whatever is lost on the way, a record is stored once", async () => {
   const direct = testClient(broker.http).log;
   const records = await collect(direct.consume("orders", { follow: false }));
   assert.deepEqual(records.map((record) => record.json()), numbers(7));
-  assert.equal(told.length, 8);
-  assert.ok(told.every((code) => code === "unreachable" || code === "unexpected_answer"), told.join());
+  assert.equal(retriedCodes.length, 8);
+  assert.ok(
+    retriedCodes.every((code) => code === "unreachable" || code === "unexpected_response"),
+    retriedCodes.join(),
+  );
   assertQuiet();
 });
 
 for (const [name, codec] of Object.entries(CODECS)) {
-  test(`${name}: a consumer gets each record once, in order, over a connection that keeps breaking`, async () => {
+  test(`${name}: consume yields each record once and in order despite repeated disconnects`, async () => {
     await using broker = await startBroker();
     await using proxy = await startHostileProxy(broker.http);
     await testClient(broker.http).log.produce("orders", numbers(300).map((value) => ({ value, key: "k".repeat(50) })));
     for (const stream of [false, true]) {
-      const { log, assertQuiet } = testClient(proxy.url, {}, codec);
+      const { log, assertNoTimers: assertQuiet } = testClient(proxy.url, {}, codec);
       proxy.faults.length = 0;
       proxy.faults.push(
         ...(stream
           ? [{ bytes: 10 }, { bytes: 3_000 }, "refused" as const, { bytes: 0 }]
-          : ["refused", "answer cut"] as const),
+          : ["refused", "response truncated"] as const),
       );
       const records = await collect(log.consume("orders", { stream, limit: 70 }), 300);
       assert.deepEqual(records.map((record) => record.json()), numbers(300));
@@ -62,7 +67,7 @@ for (const [name, codec] of Object.entries(CODECS)) {
   });
 }
 
-test("a producer and a consumer go on when the broker is back", async () => {
+test("produce and consume resume after a broker restart", async () => {
   const platform = currentPlatform({ memory: true });
   const first = await startTestBroker(platform);
   await using proxy = await startHostileProxy(first.http);
@@ -74,21 +79,21 @@ test("a producer and a consumer go on when the broker is back", async () => {
   const producing = log.produce("orders", [{ value: 2 }, { value: 3 }]);
   await using second = await startTestBroker(platform);
   proxy.target = second.http;
-  // In a cluster each new leader takes an offset for its control batch.
+  // In a cluster, each new leader uses one offset for its control batch.
   const offset = IS_CLUSTER ? (await reading)[2]!.offset : 2;
   assert.deepEqual(await producing, [{ partition: 0, offset }, { partition: 0, offset: offset + 1 }]);
   assert.deepEqual((await reading).map((record) => record.json()), numbers(4));
 });
 
-test("without a retry, the first failure is told as it is", async () => {
+test("HttpClient reports the first failure if retries are disabled", async () => {
   await using proxy = await startHostileProxy("http://127.0.0.1:1");
   const { log } = testClient(proxy.url, { retryForMs: 0 });
   const cases: [Fault, string, number, boolean][] = [
     ["refused", "unreachable", 0, true],
-    [{ status: 503, body: "busy" }, "unexpected_answer", 503, true],
-    [{ status: 200, body: "<html>Welcome</html>" }, "unexpected_answer", 0, true],
+    [{ status: 503, body: "busy" }, "unexpected_response", 503, true],
+    [{ status: 200, body: "<html>Welcome</html>" }, "unexpected_response", 0, true],
     [{ status: 404, body: "<html>Not found</html>" }, "invalid_request", 404, false],
-    [{ status: 200, body: "{}" }, "unexpected_answer", 0, true],
+    [{ status: 200, body: "{}" }, "unexpected_response", 0, true],
   ];
   for (const [fault, code, status, retryable] of cases) {
     for (const call of [() => log.produce("orders", { value: 1 }), () => log.read("orders")]) {

@@ -1,27 +1,27 @@
-/** A proxy in front of a broker that loses what goes through it, as told. It speaks HTTP/1.1 on plain sockets. */
+/** A fault-injecting HTTP/1.1 proxy on raw sockets. */
 import { once } from "node:events";
 import { createServer, type Socket } from "node:net";
 
-/** What becomes of one request. What has no fault passes. */
+/** The fault to inject into one request. Requests without a fault are forwarded normally. */
 export type Fault =
-  /** The broker never hears of it. */
+  /** Closes the connection without forwarding the request. */
   | "refused"
-  /** The broker has done it, and the caller never hears of it. */
-  | "answer lost"
-  /** The answer ends in the middle, below the length that its head promises. */
-  | "answer cut"
-  /** The body ends in the middle, and nothing says so. */
-  | "answer ends early"
-  /** Passes so many bytes of the body, then closes: for streams. */
+  /** Forwards the request and drops the response. */
+  | "response lost"
+  /** Sends half of the body, less than Content-Length declares. */
+  | "response truncated"
+  /** Sends half of the body without Content-Length, so that the HTTP framing does not reveal the truncation. */
+  | "response ends early"
+  /** For streams: forwards this many bytes of the body, then closes the connection. */
   | { readonly bytes: number }
-  /** An answer of the proxy's own. */
+  /** Responds without contacting the broker. */
   | { readonly status: number; readonly body: string; readonly headers?: Readonly<Record<string, string>> };
 
 export interface HostileProxy extends AsyncDisposable {
   readonly url: string;
-  /** Where requests go. */
+  /** The URL of the upstream broker. */
   target: string;
-  /** For the next requests, in order. */
+  /** The faults for the next requests, in order. */
   readonly faults: Fault[];
 }
 
@@ -32,15 +32,17 @@ export async function startHostileProxy(target: string): Promise<HostileProxy> {
     socket.on("close", () => sockets.delete(socket));
     socket.on("error", () => {});
     let received = Buffer.alloc(0);
-    const onData = (piece: Buffer): void => {
-      received = Buffer.concat([received, piece]);
+    const onData = (chunk: Buffer): void => {
+      received = Buffer.concat([received, chunk]);
       const headEnd = received.indexOf("\r\n\r\n");
       if (headEnd === -1) return;
       const head = received.toString("latin1", 0, headEnd);
       const length = Number(/^content-length: *(\d+)/im.exec(head)?.[1] ?? 0);
       if (received.length < headEnd + 4 + length) return;
       socket.off("data", onData);
-      answer(proxy, socket, head, received.subarray(headEnd + 4)).catch(() => {}).finally(() => socket.destroy());
+      handleRequest(proxy, socket, head, received.subarray(headEnd + 4)).catch(() => {}).finally(() =>
+        socket.destroy()
+      );
     };
     socket.on("data", onData);
   });
@@ -60,7 +62,7 @@ export async function startHostileProxy(target: string): Promise<HostileProxy> {
   return proxy;
 }
 
-async function answer(proxy: HostileProxy, socket: Socket, head: string, body: Buffer): Promise<void> {
+async function handleRequest(proxy: HostileProxy, socket: Socket, head: string, body: Buffer): Promise<void> {
   const fault = proxy.faults.shift();
   if (fault === "refused") return;
   const [line, ...fields] = head.split("\r\n");
@@ -89,29 +91,29 @@ async function answer(proxy: HostileProxy, socket: Socket, head: string, body: B
   );
   if (/^text\/event-stream|ndjson|cbor-seq/.test(response.headers.get("content-type") ?? "")) {
     await write(socket, headOf(response.status, kept));
-    let left = typeof fault === "object" ? fault.bytes : Infinity;
-    for await (const piece of response.body!) {
-      await write(socket, piece.subarray(0, left));
-      left -= piece.length;
-      if (left <= 0) break;
+    let remaining = typeof fault === "object" ? fault.bytes : Infinity;
+    for await (const chunk of response.body!) {
+      await write(socket, chunk.subarray(0, remaining));
+      remaining -= chunk.length;
+      if (remaining <= 0) break;
     }
     stop.abort();
     return;
   }
   const bytes = new Uint8Array(await response.arrayBuffer());
-  if (fault === "answer lost") return;
+  if (fault === "response lost") return;
   const isComplete = fault === undefined;
-  const length = fault === "answer ends early" ? {} : { "content-length": String(bytes.length) };
+  const length = fault === "response ends early" ? {} : { "content-length": String(bytes.length) };
   await write(socket, headOf(response.status, { ...kept, ...length }));
   await write(socket, isComplete ? bytes : bytes.subarray(0, bytes.length >> 1));
 }
 
 function headOf(status: number, headers: Readonly<Record<string, string>>): string {
   const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
-  return `HTTP/1.1 ${status} Answer\r\n${lines.join("")}connection: close\r\n\r\n`;
+  return `HTTP/1.1 ${status} Status\r\n${lines.join("")}connection: close\r\n\r\n`;
 }
 
-/** Resolves when the system has taken it: a socket that is destroyed before loses it. */
+/** Resolves once the data is flushed to the OS. Destroying the socket earlier would discard it. */
 function write(socket: Socket, data: string | Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => socket.write(data, (error) => error ? reject(error) : resolve()));
 }

@@ -1,4 +1,4 @@
-/** The client over the real broker, with records in JSON and in CBOR. */
+/** Verifies the HTTP client against a real broker, with both the JSON and the CBOR codec. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ClientError } from "../../../src/client/http/client_error.ts";
@@ -12,12 +12,12 @@ import { CODECS, collect, startBroker, testClient } from "./client_fixture.ts";
 const hasCode = (code: string) => (thrown: unknown): boolean => thrown instanceof ClientError && thrown.code === code;
 
 for (const [name, codec] of Object.entries(CODECS)) {
-  test(`${name}: every kind of record goes there and back`, async () => {
+  test(`${name}: produce and consume round-trip every kind of record`, async () => {
     await using broker = await startBroker({ partitions: 3 });
-    const { log, assertQuiet } = testClient(broker.http, {}, codec);
+    const { log, assertNoTimers: assertQuiet } = testClient(broker.http, {}, codec);
     const bytes = new Uint8Array([0, 255, 128]);
     const timestamp = 1_760_000_000_123;
-    const places = await log.produce("orders", [
+    const positions = await log.produce("orders", [
       { key: "u1", value: { total: 9, at: new Date(0) }, headers: { trace: "abc", raw: bytes }, timestamp },
       { key: bytes, value: bytes, headers: [["a", null], ["a", "2"]], partition: 2 },
       { key: "u1", value: null },
@@ -25,12 +25,12 @@ for (const [name, codec] of Object.entries(CODECS)) {
       { value: 7, partition: 0 },
       { value: new Date(0), partition: 0 },
     ]);
-    assert.equal(places.length, 6);
-    assert.equal(places[1]!.partition, 2);
+    assert.equal(positions.length, 6);
+    assert.equal(positions[1]!.partition, 2);
     const records = await collect(log.consume("orders", { follow: false }));
     const at = (index: number) =>
       records.find(({ partition, offset }) =>
-        partition === places[index]!.partition && offset === places[index]!.offset
+        partition === positions[index]!.partition && offset === positions[index]!.offset
       )!;
     assert.deepEqual(at(0).json(), { total: 9, at: "1970-01-01T00:00:00.000Z" });
     assert.deepEqual([at(0).key, at(0).timestamp, at(0).headers], ["u1", timestamp, [["trace", "abc"], [
@@ -49,9 +49,9 @@ for (const [name, codec] of Object.entries(CODECS)) {
     assertQuiet();
   });
 
-  test(`${name}: a stream and long polls give each record once, in order, as they come`, async () => {
+  test(`${name}: consume yields each new record once and in order, by stream and by long poll`, async () => {
     await using broker = await startBroker();
-    const { log, assertQuiet } = testClient(broker.http, {}, codec);
+    const { log, assertNoTimers: assertQuiet } = testClient(broker.http, {}, codec);
     for (const stream of [false, true]) {
       const topic = `numbers-${stream}`;
       await log.topics.create(topic);
@@ -66,31 +66,31 @@ for (const [name, codec] of Object.entries(CODECS)) {
 }
 
 for (const [name, codec] of Object.entries(CODECS)) {
-  test(`${name}: workers share records by lease, and none is lost or done twice`, async () => {
+  test(`${name}: consumeLeases shares records among workers without loss or duplicates`, async () => {
     await using broker = await startBroker({ partitions: 3 });
-    const { log, assertQuiet } = testClient(broker.http, {}, codec);
+    const { log, assertNoTimers: assertQuiet } = testClient(broker.http, {}, codec);
     await log.produce("jobs", Array.from({ length: 30 }, (_, at) => ({ value: at, partition: at % 3 })));
     const done: number[] = [];
     const work = async (): Promise<void> => {
       for await (const lease of log.consumeLeases("workers", "jobs", { limit: 4, follow: false })) {
         const [first, ...rest] = lease.records;
         assert.equal(await lease.ack([first!]), true);
-        // The others are tried again.
+        // On the first attempt, nack the remaining records so that they are redelivered.
         if (lease.attempt === 1 && rest.length > 0) assert.equal(await lease.nack({ records: rest }), true);
         else assert.equal(rest.length === 0 || await lease.ack(), true);
         done.push(...(lease.attempt === 1 ? [first!] : lease.records).map((record) => record.json<number>()));
-        // An acknowledgement may be repeated; records that were given back can no longer be acknowledged.
+        // An ack is idempotent, but nacked records can no longer be acknowledged.
         assert.equal(await lease.ack(), lease.attempt > 1 || rest.length === 0);
       }
     };
-    // A worker ends when all that is left is another one's.
+    // A worker exits when all remaining records are leased to the other one, so repeat until all are processed.
     while (done.length < 30) await Promise.all([work(), work()]);
     assert.deepEqual(done.toSorted((left, right) => left - right), Array.from({ length: 30 }, (_, at) => at));
     assertQuiet();
   });
 }
 
-test("a worker's lease can be kept for longer, and work that comes is given out at once", async () => {
+test("consumeLeases delivers a new record immediately, and lease.extend postpones the expiry", async () => {
   await using broker = await startBroker();
   const { log } = testClient(broker.http);
   await log.topics.create("jobs");
@@ -105,12 +105,12 @@ test("a worker's lease can be kept for longer, and work that comes is given out 
   await leases.return(undefined);
 });
 
-test("a consumer from latest misses nothing that comes after its first answer", async () => {
+test("consume from latest misses no record produced after its first response", async () => {
   await using broker = await startBroker();
   const { log, requests } = testClient(broker.http);
   await log.produce("orders", { value: "before" });
   const reading = collect(log.consume("orders", { from: "latest" }), 1);
-  // The second request is the long poll: the first one has said where the end is.
+  // The first request resolves the end offset, and the second is the long poll.
   while (requests.filter((request) => request.startsWith("GET")).length < 2) {
     await new Promise((resolve) => setTimeout(resolve, 1));
   }
@@ -118,7 +118,7 @@ test("a consumer from latest misses nothing that comes after its first answer", 
   assert.deepEqual((await reading).map((record) => record.text()), ["after"]);
 });
 
-test("a page's cursor is the place to go on from, by another client too", async () => {
+test("read returns a cursor from which any client can resume", async () => {
   await using broker = await startBroker({ partitions: 2 });
   const { log } = testClient(broker.http);
   await log.produce("orders", Array.from({ length: 10 }, (_, at) => ({ value: at, partition: at % 2 })));
@@ -132,9 +132,9 @@ test("a page's cursor is the place to go on from, by another client too", async 
   assert.deepEqual((await log.read("orders", { from: new Date(Date.now() + 60_000) })).records, []);
 });
 
-test("a producer makes few requests of many records, and keeps their order", async () => {
+test("producer batches records into few requests and preserves their order", async () => {
   await using broker = await startBroker();
-  const { log, requests, assertQuiet } = testClient(broker.http);
+  const { log, requests, assertNoTimers: assertQuiet } = testClient(broker.http);
   const producer = log.producer("orders", { bufferBytes: 10_000 });
   for (let at = 0; at < 500; at++) {
     await producer.ready;
@@ -148,7 +148,7 @@ test("a producer makes few requests of many records, and keeps their order", asy
   assertQuiet();
 });
 
-test("a bad record fails alone, and flush tells it to whoever has not waited", async () => {
+test("producer fails only the invalid records, and flush reports the failure", async () => {
   await using broker = await startBroker();
   const { log } = testClient(broker.http);
   const producer = log.producer("orders", { lingerMs: 1 });
@@ -167,7 +167,7 @@ test("a bad record fails alone, and flush tells it to whoever has not waited", a
   assert.deepEqual(records.map((record) => record.text()), ["a", "c"]);
 });
 
-test("a producer's buffer is bounded, and ready says when it has room", async () => {
+test("producer limits its buffer, and `ready` resolves when there is capacity", async () => {
   await using broker = await startBroker();
   const { log } = testClient(broker.http);
   const producer = log.producer("orders", { bufferBytes: 1_000 });
@@ -184,7 +184,7 @@ test("a producer's buffer is bounded, and ready says when it has room", async ()
   await producer.close();
 });
 
-test("a key that a caller names stores its records once", async () => {
+test("produce with an explicit idempotency key stores its records once", async () => {
   await using broker = await startBroker();
   const { log } = testClient(broker.http);
   const idempotencyKey = "evt_1";
@@ -193,7 +193,7 @@ test("a key that a caller names stores its records once", async () => {
   await assert.rejects(log.produce("orders", { value: "x" }, { idempotencyKey }), hasCode("idempotency_mismatch"));
 });
 
-test("keys of the client's own make room as soon as their requests are answered", async () => {
+test("produce lets the broker discard generated idempotency keys once their requests complete", async () => {
   await using broker = await startBroker();
   const { log } = testClient(broker.http);
   await log.produce("orders", { value: "paid" }, { idempotencyKey: "evt_1" });
@@ -201,7 +201,7 @@ test("keys of the client's own make room as soon as their requests are answered"
   assert.equal(await metricOf(broker.http, "sentinel_idempotency_keys"), 2);
 });
 
-test("a compacted topic is a table that sends an unchanged row once", async () => {
+test("table sets, gets and deletes keys in a compacted topic", async () => {
   await using broker = await startBroker({ partitions: 2 });
   const { log } = testClient(broker.http);
   await log.topics.create("users", { config: { "cleanup.policy": "compact" } });
@@ -218,7 +218,7 @@ test("a compacted topic is a table that sends an unchanged row once", async () =
   await assert.rejects(log.table("nothing").get("u1"), hasCode("unknown_topic"));
 });
 
-test("topics are made, found equal, changed, listed and removed", async () => {
+test("topics API creates idempotently, alters, lists and deletes topics", async () => {
   await using broker = await startBroker();
   const { log } = testClient(broker.http);
   const { partitions, config } = await log.topics.create("a", { partitions: 2, config: { "retention.ms": "1000" } });
@@ -233,9 +233,9 @@ test("topics are made, found equal, changed, listed and removed", async () => {
   await assert.rejects(log.produce("a/../b", { value: 1 }), hasCode("invalid_topic"));
 });
 
-test("every call ends with its signal's reason, and leaves no timer", async () => {
+test("HttpClient calls reject with the abort reason and leave no timers", async () => {
   await using broker = await startBroker();
-  const { log, requests, assertQuiet } = testClient(broker.http);
+  const { log, requests, assertNoTimers: assertQuiet } = testClient(broker.http);
   await log.topics.create("orders");
   for (const stream of [false, true]) {
     const stop = new AbortController();
@@ -258,11 +258,11 @@ test("every call ends with its signal's reason, and leaves no timer", async () =
   assertQuiet();
 });
 
-test("the client's bounds are within the broker's, and its codes are the broker's", () => {
+test("HttpClient's batch limits and error codes are consistent with the broker's", () => {
   assert.ok(BATCH_RECORDS_MAX <= LIMITS.httpRecordsMax);
   assert.ok(BATCH_BYTES_MAX < LIMITS.httpBodyBytesMax);
-  type Own = "unreachable" | "unexpected_answer" | "buffer_full" | "closed";
-  // The type checker holds this: a code that the broker does not have is no ErrorCode.
-  const known = (code: Exclude<KnownErrorCode, Own>): ErrorCode => code;
+  type ClientOnlyCode = "unreachable" | "unexpected_response" | "buffer_full" | "closed";
+  // A compile-time check: a code that the broker does not define is not assignable to ErrorCode.
+  const known = (code: Exclude<KnownErrorCode, ClientOnlyCode>): ErrorCode => code;
   assert.equal(ERRORS[known("too_large")].httpStatus, 413);
 });

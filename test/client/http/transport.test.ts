@@ -1,4 +1,4 @@
-/** Pauses, time-outs and signals, by a clock that a test moves. */
+/** Verifies the HTTP transport's backoff, timeouts and cancellation with a manual clock. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { webPlatform } from "../../../adapters/web/platform.ts";
@@ -8,10 +8,10 @@ import { HttpClient } from "../../../src/client/http/http_client.ts";
 import { jsonCodec } from "../../../src/client/http/json_codec.ts";
 import { ManualClock } from "../../manual_clock.ts";
 
-type Answer = (init: RequestInit) => Promise<Response>;
+type Responder = (init: RequestInit) => Promise<Response>;
 
-/** A client of a broker that answers as it is told; without an answer it stays silent. */
-function scripted(answers: Answer[], options: ClientOptions = {}, nodes = "http://broker.example/base/?x#y") {
+/** Creates a client whose requests get the scripted responses in order. Further requests never get a response. */
+function scripted(responses: Responder[], options: ClientOptions = {}, nodes = "http://broker.example/base/?x#y") {
   const clock = new ManualClock();
   const delays: number[] = [];
   const log = new HttpClient(
@@ -23,7 +23,7 @@ function scripted(answers: Answer[], options: ClientOptions = {}, nodes = "http:
       random: webPlatform.random,
       fetch: (url, init) => {
         urls.push(url);
-        return (answers.shift() ?? silent)(init);
+        return (responses.shift() ?? noResponse)(init);
       },
     },
   );
@@ -31,22 +31,22 @@ function scripted(answers: Answer[], options: ClientOptions = {}, nodes = "http:
   return { log, clock, delays, urls };
 }
 
-const silent: Answer = ({ signal }) =>
+const noResponse: Responder = ({ signal }) =>
   new Promise((_, reject) => signal!.addEventListener("abort", () => reject(signal!.reason), { once: true }));
-const refusal = (status: number, headers: Record<string, string> = {}): Answer => async () =>
+const rejection = (status: number, headers: Record<string, string> = {}): Responder => async () =>
   new Response(JSON.stringify({ code: "overloaded", detail: "full", status, retryable: true }), { status, headers });
-const stored: Answer = async () => Response.json({ acks: [], offsets: [[0, 7]], durability: "fsync" });
+const stored: Responder = async () => Response.json({ acks: [], offsets: [[0, 7]], durability: "fsync" });
 
-/** Lets promises run on until the client waits for time again. */
+/** Lets pending promises run until the client is waiting for a timer again. */
 async function settle(): Promise<void> {
-  for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setTimeout(resolve, 0));
+  for (let step = 0; step < 5; step++) await new Promise((resolve) => setTimeout(resolve, 0));
 }
 
-test("Retry-After is kept to, in seconds and as a date", async () => {
+test("transport honors Retry-After in seconds and as a date", async () => {
   const date = new Date(new ManualClock().nowMs() + 12_000).toUTCString();
   const { log, clock, delays, urls } = scripted([
-    refusal(429, { "retry-after": "7" }),
-    refusal(503, { "retry-after": date }),
+    rejection(429, { "retry-after": "7" }),
+    rejection(503, { "retry-after": date }),
     stored,
   ]);
   const producing = log.produce("orders", { value: 1 });
@@ -63,10 +63,10 @@ test("Retry-After is kept to, in seconds and as a date", async () => {
   assert.equal(clock.pending, 0);
 });
 
-test("pauses grow, differ, and end with the time that a call has", async () => {
-  const { log, clock, delays } = scripted(Array.from({ length: 100 }, () => refusal(429)), { retryForMs: 10_000 });
+test("transport retries with exponential backoff and jitter until retryForMs elapses", async () => {
+  const { log, clock, delays } = scripted(Array.from({ length: 100 }, () => rejection(429)), { retryForMs: 10_000 });
   const failed = assert.rejects(log.produce("orders", { value: 1 }), { code: "overloaded", retryable: true });
-  for (let turn = 0; turn < 12; turn++) {
+  for (let step = 0; step < 12; step++) {
     await settle();
     clock.advance(2_000);
   }
@@ -76,7 +76,7 @@ test("pauses grow, differ, and end with the time that a call has", async () => {
   assert.equal(clock.pending, 0);
 });
 
-test("an attempt without an answer ends, and a caller's signal ends any wait", async () => {
+test("transport times out a request without a response, and an abort signal cancels requests and backoff", async () => {
   const timed = scripted([], { requestTimeoutMs: 500, retryForMs: 0 });
   const failed = assert.rejects(
     timed.log.topics.list(),
@@ -84,8 +84,8 @@ test("an attempt without an answer ends, and a caller's signal ends any wait", a
   );
   timed.clock.advance(500);
   await failed;
-  for (const answers of [[], [refusal(429)]]) {
-    const { log, clock } = scripted(answers);
+  for (const responses of [[], [rejection(429)]]) {
+    const { log, clock } = scripted(responses);
     const stop = new AbortController();
     const ended = assert.rejects(log.read("orders", { signal: stop.signal }), (reason) => reason === "enough");
     await settle();
@@ -96,22 +96,22 @@ test("an attempt without an answer ends, and a caller's signal ends any wait", a
   assert.equal(timed.clock.pending, 0);
 });
 
-test("a consumer that never had an answer gives up; one that had comes back", async () => {
-  const first = scripted([refusal(503), refusal(503)], { retryForMs: 60 });
+test("consume gives up if it never reached the broker, but retries indefinitely after a first response", async () => {
+  const first = scripted([rejection(503), rejection(503)], { retryForMs: 60 });
   const failed = assert.rejects(first.log.consume("orders").next(), { status: 503 });
   await settle();
   first.clock.advance(100);
   await failed;
-  const page = (value: string | null): Answer => async () =>
+  const page = (value: string | null): Responder => async () =>
     Response.json({
       records: value === null ? [] : [{ partition: 0, offset: 0, timestamp: 0, value, headers: [] }],
       cursor: "c",
     });
-  const second = scripted([page(null), ...Array.from({ length: 9 }, () => refusal(503)), page("late")], {
+  const second = scripted([page(null), ...Array.from({ length: 9 }, () => rejection(503)), page("late")], {
     retryForMs: 0,
   });
   const reading = second.log.consume("orders").next();
-  for (let turn = 0; turn < 10; turn++) {
+  for (let step = 0; step < 10; step++) {
     await settle();
     second.clock.advance(2_000);
   }
@@ -119,20 +119,20 @@ test("a consumer that never had an answer gives up; one that had comes back", as
   assert.match(second.urls.at(-1)!, /cursor=c&limit=1000&wait=25$/);
 });
 
-test("a bad address, token or header is told at once", () => {
+test("HttpClient constructor throws for an invalid URL or token", () => {
   for (
-    const make of [
+    const create of [
       () => new HttpClient("localhost", {}, jsonCodec, null!),
       () => scripted([], { token: "a\nb" }),
     ]
-  ) assert.throws(make, TypeError);
+  ) assert.throws(create, TypeError);
 });
 
-test("of several nodes the next is asked when one fails, and kept while it answers or only asks for a pause", async () => {
-  const answers = [refusal(503), refusal(503), stored, refusal(429), stored];
-  const { log, clock, urls } = scripted(answers, {}, "http://a, http://b/,http://c");
+test("transport fails over to the next node on an error, but not on success or 429", async () => {
+  const responses = [rejection(503), rejection(503), stored, rejection(429), stored];
+  const { log, clock, urls } = scripted(responses, {}, "http://a, http://b/,http://c");
   const both = Promise.all([1, 2].map((value) => log.produce("orders", { value })));
-  while (answers.length > 0) {
+  while (responses.length > 0) {
     await settle();
     clock.advance(1_000);
   }

@@ -1,23 +1,23 @@
-/** A way to a broker that breaks: for tests of what a client makes of it. */
+/** A TCP proxy that drops connections, for testing client reconnection. */
 import type { Address, Connection, Listener, Network } from "../../../src/platform/network.ts";
 
-export interface CuttingProxy {
+export interface DisconnectingProxy {
   readonly address: Address;
-  /** Connections that were cut. */
-  readonly cuts: number;
+  /** The number of connections dropped so far. */
+  readonly disconnects: number;
   close(): Promise<void>;
 }
 
 /**
- * Passes bytes on in both directions. Each of the first `cutsMax` connections ends when the broker has answered for the
- * `answers`th time, and that answer is lost: the broker has done what the client does not know of.
+ * Forwards bytes in both directions. It drops up to `disconnectsMax` connections, each in place of forwarding its
+ * `responses`th response, so the client never learns that the broker handled that request.
  */
-export async function openCuttingProxy(
+export async function openDisconnectingProxy(
   network: Network,
   broker: Address,
-  { cutsMax, answers }: { readonly cutsMax: number; readonly answers: number },
-): Promise<CuttingProxy> {
-  let cuts = 0;
+  { disconnectsMax, responses }: { readonly disconnectsMax: number; readonly responses: number },
+): Promise<DisconnectingProxy> {
+  let disconnects = 0;
   const serve = async (client: Connection): Promise<void> => {
     const server = await network.connect(broker);
     const end = (): void => {
@@ -31,8 +31,8 @@ export async function openCuttingProxy(
       let count = 0;
       for (let chunk = await server.read(); chunk !== null; chunk = await server.read()) {
         count += 1;
-        if (count === answers && cuts < cutsMax) {
-          cuts += 1;
+        if (count === responses && disconnects < disconnectsMax) {
+          disconnects += 1;
           return;
         }
         await client.write([chunk]);
@@ -46,8 +46,8 @@ export async function openCuttingProxy(
   );
   return {
     address: listener.address,
-    get cuts() {
-      return cuts;
+    get disconnects() {
+      return disconnects;
     },
     close: () => listener.close(),
   };

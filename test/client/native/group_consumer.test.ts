@@ -10,7 +10,7 @@ const { network, clock } = currentPlatform();
 const record = (value: string) => ({ key: null, value: new TextEncoder().encode(value), headers: [] });
 const GROUP = { group: "g", topic: "t", start: "earliest", follow: false } as const;
 
-/** A broker whose topic `t` has two partitions, and an application's connection to it. */
+/** Starts a broker with a two-partition topic `t` and connects a client to it. */
 async function open() {
   const broker = await startTestBroker(currentPlatform({ memory: true }), { partitions: 2 });
   const [host, port] = broker.kafka.split(":");
@@ -27,7 +27,10 @@ async function open() {
   };
 }
 
-/** What a member reads that takes only the first `count` records of each call. */
+/**
+ * Runs a group member whose handler processes only the first `count` records of each call. Returns the processed
+ * values.
+ */
 async function read(client: NativeClient, options: { recordsMax?: number } = {}, count = Infinity) {
   const values: string[] = [];
   const assigned: PartitionId[] = [];
@@ -44,7 +47,7 @@ async function read(client: NativeClient, options: { recordsMax?: number } = {},
   return values.join("");
 }
 
-test("GroupConsumer commits what its handler has done, and no more", async () => {
+test("GroupConsumer commits only the records that its handler processed", async () => {
   await using opened = await open();
   const { client, committed } = opened;
   deepEqual(await read(client, { recordsMax: 1 }), "a");
@@ -55,11 +58,11 @@ test("GroupConsumer commits what its handler has done, and no more", async () =>
   deepEqual(await committed(), [[0, 3], [1, 1]]);
 });
 
-test("GroupConsumer fails with what its handler fails with, and commits nothing then", async () => {
+test("GroupConsumer propagates a handler error and commits nothing", async () => {
   await using opened = await open();
   const consumer = new GroupConsumer(opened.client, clock, GROUP, {
-    onRecords: () => Promise.reject(new Error("the application's own")),
+    onRecords: () => Promise.reject(new Error("handler failed")),
   });
-  await rejects(consumer.run(), { message: "the application's own" });
+  await rejects(consumer.run(), { message: "handler failed" });
   deepEqual(await opened.committed(), []);
 });

@@ -15,7 +15,7 @@ const { network, clock, compression } = platform;
 const bytes = (text: string) => new TextEncoder().encode(text);
 const record = (value: string) => ({ key: null, value: bytes(value), headers: [] });
 
-/** A client and a fake broker behind a real socket. */
+/** Connects a client to a fake broker over a real socket. */
 async function open(broker = new FakeBroker()) {
   const listener = await BinaryListener.open({
     network,
@@ -23,7 +23,7 @@ async function open(broker = new FakeBroker()) {
     address: { host: "127.0.0.1", port: 0 },
     openNativeSession: () => new NativeSession({ broker, clock, compression, brokerName: "sentinel/test", nodeId: 1 }),
     openKafkaSession: () => {
-      throw new Error("A native client sent a frame of Kafka's");
+      throw new Error("The native client sent a Kafka frame");
     },
     log: () => {},
   });
@@ -41,19 +41,19 @@ test("NativeClient produces and fetches over a socket", async () => {
   deepEqual(reply, { acks: [{ partition: 0, first: 0, count: 2 }], durability: "memory" });
   await client.produceRecords({ topic: "t", partition: 0 }, [{ ...record("c"), key: bytes("k"), timestamp: 7 }]);
   const { records, next, highWatermark } = await client.fetch({ topic: "t", partition: 0, offset: "earliest" });
-  deepEqual(records.map((one) => new TextDecoder().decode(one.value!)), ["a", "b", "c"]);
+  deepEqual(records.map((fetched) => new TextDecoder().decode(fetched.value!)), ["a", "b", "c"]);
   deepEqual([next, highWatermark, records[2]!.timestamp], [3, 3, 7]);
   await close();
 });
 
-test("NativeClient gives each of many requests under way its own reply", async () => {
+test("NativeClient matches replies to many concurrent requests", async () => {
   const { client, close } = await open();
   const calls = Array.from({ length: 200 }, (_, index) => client.createTopic(`t${index}`, { partitions: index + 1 }));
   deepEqual((await Promise.all(calls)).map((reply) => reply.partitions), calls.map((_, index) => index + 1));
   await close();
 });
 
-test("NativeClient sends and receives records that are larger than a chunk of the socket", async () => {
+test("NativeClient sends and receives records larger than a socket read", async () => {
   const { client, close } = await open();
   const value = new Uint8Array(3_000_000).map((_, index) => index % 253);
   await client.produce({ topic: "t" }, [{ key: null, value, headers: [] }]);
@@ -63,7 +63,7 @@ test("NativeClient sends and receives records that are larger than a chunk of th
   await close();
 });
 
-test("NativeClient fails with the broker's code, and the connection goes on", async () => {
+test("NativeClient rejects with the broker's error code and keeps the connection open", async () => {
   const { client, close } = await open(new FakeBroker({ autoCreate: false }));
   await rejects(client.produce({ topic: "nope" }, [record("a")]), { code: "unknown_topic" });
   await rejects(client.fetch({ topic: "nope", partition: 0, offset: 0 }), { message: "topic nope does not exist" });
@@ -71,7 +71,7 @@ test("NativeClient fails with the broker's code, and the connection goes on", as
   await close();
 });
 
-test("NativeClient asks for everything that native frames have", async () => {
+test("NativeClient supports the topic, metadata and offset requests", async () => {
   const { client, close } = await open();
   deepEqual(await client.createTopic("t", { partitions: 2, config: { "retention.ms": "5" } }), {
     name: "t",
@@ -87,7 +87,7 @@ test("NativeClient asks for everything that native frames have", async () => {
   await close();
 });
 
-test("a fetch that waits ends when its connection ends", async () => {
+test("NativeClient.close() cancels a pending fetch on both the client and the broker", async () => {
   const { broker, client, listener } = await open();
   await client.createTopic("t");
   const waiting = client.fetch({ topic: "t", partition: 0, offset: 0, waitMs: 30_000 });
@@ -100,8 +100,8 @@ test("a fetch that waits ends when its connection ends", async () => {
   equal(broker.waits, 0);
 });
 
-/** A broker that answers hello, and each later request with what the test says. */
-async function openStub(answer: (type: number, correlationId: number) => Uint8Array[], requestTimeoutMs = 10_000) {
+/** Starts a stub broker that replies to `hello` itself and to every other request with the frames from `respond`. */
+async function openStub(respond: (type: number, correlationId: number) => Uint8Array[], requestTimeoutMs = 10_000) {
   const hello = { version: 1, broker: "b", nodeId: 1, clusterId: "c", limits: { frameBytesMax: 1, recordsMax: 1 } };
   const serve = async (connection: Connection) => {
     const decoder = new FrameDecoder({ bodyBytesMax: 1_000_000 });
@@ -111,7 +111,7 @@ async function openStub(answer: (type: number, correlationId: number) => Uint8Ar
         const { type, correlationId } = readFrame(body);
         const slices = type === 0x5301
           ? encodeFrame(0x5381, correlationId, encodeCbor(hello))
-          : answer(type, correlationId);
+          : respond(type, correlationId);
         await connection.write(slices);
       }
     }
@@ -124,7 +124,7 @@ async function openStub(answer: (type: number, correlationId: number) => Uint8Ar
   return { client, close: async () => (client.close(), await listener.close()) };
 }
 
-test("NativeClient fails with timed_out when no reply comes, and ignores it when it comes late", async () => {
+test("NativeClient fails with timed_out if no reply arrives, and ignores a late reply", async () => {
   let late: Uint8Array[] = [];
   const { client, close } = await openStub((type, id) => {
     if (late.length > 0) return [...late, ...encodeFrame(type + 0x80, id, encodeCbor({}))];
@@ -136,7 +136,7 @@ test("NativeClient fails with timed_out when no reply comes, and ignores it when
   await close();
 });
 
-test("NativeClient refuses replies that are not what was asked for", async () => {
+test("NativeClient rejects replies of the wrong type or shape", async () => {
   const { client, close } = await openStub((type, id) =>
     type === 0x5308
       ? encodeFrame(0x5399, id, encodeCbor({}))
@@ -157,20 +157,20 @@ test("NativeClient refuses replies that are not what was asked for", async () =>
   await close();
 });
 
-test("NativeClient fails every request, and every later one, when the broker closes the connection", async () => {
+test("NativeClient fails all pending and later requests after a malformed frame", async () => {
   const { client, close } = await openStub((type) => {
-    if (type === 0x5308) return [new Uint8Array([0, 0, 0, 1])]; // A frame that cannot be.
+    if (type === 0x5308) return [new Uint8Array([0, 0, 0, 1])]; // A frame too short to hold a header.
     return [];
   });
   const metadata = client.metadata();
   const failed = rejects(metadata, { code: "connection_reset" });
-  await rejects(client.ping(), (error: Error) => (match(error.message, /below 6/), true));
+  await rejects(client.ping(), (error: Error) => (match(error.message, /below the minimum of 6/), true));
   await failed;
   await rejects(client.ping(), { code: "connection_reset" });
   await close();
 });
 
-test("connectNative() fails when nobody listens", async () => {
+test("connectNative() fails with connection_refused if the port is closed", async () => {
   const listener = await network.listen({ host: "127.0.0.1", port: 0 }, () => {});
   await listener.close();
   await rejects(connectNative(network, clock, listener.address), { code: "connection_refused" });

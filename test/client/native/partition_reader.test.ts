@@ -7,7 +7,7 @@ import { currentPlatform } from "../../adapters/current.ts";
 
 const record = (value: string) => ({ key: null, value: new TextEncoder().encode(value), headers: [] });
 
-test("PartitionReader reads nothing of a topic that was made again under the name", async () => {
+test("PartitionReader fails with topic_id_mismatch after the topic is recreated", async () => {
   await using broker = await startTestBroker(currentPlatform({ memory: true }));
   const { network, clock } = currentPlatform();
   const client = await connectNative(network, clock, { host: "127.0.0.1", port: Number(broker.kafka.split(":")[1]) });

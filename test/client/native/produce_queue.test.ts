@@ -1,11 +1,11 @@
-/** A stream of records against a whole broker: refused records, lost answers. */
+/** Verifies streaming produce against a real broker, with rejected records and lost responses. */
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { test } from "node:test";
 import { connectNative, type NativeClient } from "../../../src/client/native/native_client.ts";
 import { RecordSender } from "../../../src/client/native/record_sender.ts";
 import { startTestBroker } from "../../server/any_node.ts";
 import { currentPlatform } from "../../adapters/current.ts";
-import { openCuttingProxy } from "./disconnecting_proxy.ts";
+import { openDisconnectingProxy } from "./disconnecting_proxy.ts";
 
 const { network, clock } = currentPlatform();
 const COUNT = 300;
@@ -15,7 +15,7 @@ async function open(partitions: number) {
   const [host, port] = broker.kafka.split(":");
   const address = { host: host!, port: Number(port) };
   const client = await connectNative(network, clock, address);
-  // Small batches, so that a few hundred records are many requests.
+  // Use small batches, so that a few hundred records need many requests.
   await client.createTopic("t", { partitions, config: { "max.message.bytes": "300" } });
   return {
     address,
@@ -27,7 +27,7 @@ async function open(partitions: number) {
   };
 }
 
-/** Every stored value, partition by partition. */
+/** Returns the stored values of each partition. */
 async function stored(client: NativeClient, partitions: number): Promise<number[][]> {
   const values: number[][] = [];
   for (let partition = 0; partition < partitions; partition++) {
@@ -51,15 +51,15 @@ for (
     [false, true].map((has) => ({ partitions: count, hasKeys: has }))
   )
 ) {
-  const what = `${partitions} partition(s), ${hasKeys ? "with" : "without"} keys`;
+  const variant = `${partitions} partition(s), ${hasKeys ? "with" : "without"} keys`;
 
-  test(`nothing behind a refused record is stored, and everything before it: ${what}`, async () => {
+  test(`RecordSender stores all records before a rejected one and none after it: ${variant}`, async () => {
     await using opened = await open(partitions);
     const { client } = opened;
     const sender = await RecordSender.open(client, clock, { topic: "t", isStream: true });
     for (let index = 1; index <= COUNT; index++) {
       const wait = sender.add(line(index, hasKeys, index === 150 ? 1_000 : 0));
-      // The failure is looked at below.
+      // The failure is asserted below.
       if (wait !== null) await wait.catch(() => {});
     }
     await sender.finish().catch(() => {});
@@ -70,12 +70,12 @@ for (
     deepEqual(values, Array.from({ length: 149 }, (_, index) => index + 1));
   });
 
-  test(`records are stored once and in order when answers are lost: ${what}`, async () => {
+  test(`RecordSender stores records once and in order when responses are lost: ${variant}`, async () => {
     await using opened = await open(partitions);
-    const proxy = await openCuttingProxy(network, opened.address, { cutsMax: 8, answers: 5 });
-    const said: string[] = [];
+    const proxy = await openDisconnectingProxy(network, opened.address, { disconnectsMax: 8, responses: 5 });
+    const events: string[] = [];
     const client = await connectNative(network, clock, proxy.address, {
-      reconnect: { onLost: () => void said.push("lost"), onBack: () => void said.push("back") },
+      reconnect: { onLost: () => void events.push("lost"), onBack: () => void events.push("back") },
     });
     const sender = await RecordSender.open(client, clock, { topic: "t", isStream: true });
     for (let index = 1; index <= COUNT; index++) {
@@ -84,8 +84,8 @@ for (
     }
     await sender.finish();
     equal(sender.acknowledged, COUNT);
-    ok(proxy.cuts > 1, "no answer was lost");
-    deepEqual(said, [], "the broker was there at once");
+    ok(proxy.disconnects > 1, "too few responses were dropped");
+    deepEqual(events, [], "an immediate reconnect must not be reported");
     const values = await stored(opened.client, partitions);
     for (const each of values) deepEqual(each, each.toSorted((left, right) => left - right));
     deepEqual(values.flat().sort((left, right) => left - right), Array.from({ length: COUNT }, (_, at) => at + 1));

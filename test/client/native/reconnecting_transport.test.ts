@@ -6,32 +6,32 @@ import type { Transport } from "../../../src/client/native/transport.ts";
 import { MESSAGE_TYPES } from "../../../src/protocols/native/wire/message_types.ts";
 import { ManualClock } from "../../manual_clock.ts";
 
-const turn = () => new Promise((resolve) => setTimeout(resolve, 0));
+const tick = () => new Promise((resolve) => setTimeout(resolve, 0));
 
-test("a request that a quota refuses is sent again when the broker said, unless its caller must decide", async () => {
+test("ReconnectingTransport retries a throttled fetch after retryAfterMs, but not a throttled produce", async () => {
   const clock = new ManualClock();
-  const asked: number[] = [];
-  const answer = new Uint8Array(1);
-  let refusals = 2;
-  const pipe: Transport = {
+  const requestTypes: number[] = [];
+  const payload = new Uint8Array(1);
+  let rejections = 2;
+  const inner: Transport = {
     isConnected: true,
     request: (type) => {
-      asked.push(type);
-      const refusal = new SentinelError("overloaded", "a quota", { facts: { retryAfterMs: 5_000 } });
-      return refusals-- > 0 ? Promise.reject(refusal) : Promise.resolve(answer);
+      requestTypes.push(type);
+      const rejection = new SentinelError("overloaded", "quota exceeded", { facts: { retryAfterMs: 5_000 } });
+      return rejections-- > 0 ? Promise.reject(rejection) : Promise.resolve(payload);
     },
     close: () => {},
   };
-  const opened = { transport: pipe, clusterId: "a" };
-  const lasting = new ReconnectingTransport(opened, () => Promise.resolve(opened), clock, {});
+  const opened = { transport: inner, clusterId: "a" };
+  const reconnecting = new ReconnectingTransport(opened, () => Promise.resolve(opened), clock, {});
   const { fetch, produce } = MESSAGE_TYPES;
-  await rejects(lasting.request(produce, answer, 1_000), { code: "overloaded" });
-  const fetched = lasting.request(fetch, answer, 1_000);
-  await turn();
+  await rejects(reconnecting.request(produce, payload, 1_000), { code: "overloaded" });
+  const fetched = reconnecting.request(fetch, payload, 1_000);
+  await tick();
   clock.advance(4_999);
-  await turn();
-  deepEqual(asked, [produce, fetch]);
+  await tick();
+  deepEqual(requestTypes, [produce, fetch]);
   clock.advance(1);
-  equal(await fetched, answer);
-  deepEqual(asked, [produce, fetch, fetch]);
+  equal(await fetched, payload);
+  deepEqual(requestTypes, [produce, fetch, fetch]);
 });

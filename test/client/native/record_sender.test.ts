@@ -5,15 +5,15 @@ import type { NativeClient } from "../../../src/client/native/native_client.ts";
 import { RecordSender } from "../../../src/client/native/record_sender.ts";
 import { currentPlatform } from "../../adapters/current.ts";
 
-test("RecordSender tells the lowest offset, also when a later request is answered first", async () => {
-  const answers: (() => void)[] = [];
+test("RecordSender reports the lowest offset even if responses arrive out of order", async () => {
+  const responders: (() => void)[] = [];
   const client: Pick<NativeClient, "describeTopic" | "produceBatch" | "reconnects"> = {
     reconnects: false,
-    describeTopic: () => Promise.reject(new SentinelError("unknown_topic", "there is no topic t")),
+    describeTopic: () => Promise.reject(new SentinelError("unknown_topic", "Topic t does not exist")),
     produceBatch: (_, { recordCount: count }) =>
       new Promise((resolve) => {
-        const first = answers.length * 10;
-        answers.push(() => resolve({ acks: [{ partition: 0, first, count }] }));
+        const first = responders.length * 10;
+        responders.push(() => resolve({ acks: [{ partition: 0, first, count }] }));
       }),
   };
   const options = { topic: "t", isStream: false };
@@ -21,8 +21,8 @@ test("RecordSender tells the lowest offset, also when a later request is answere
   const record = { key: null, value: new Uint8Array(500_000), headers: [] };
   for (let count = 0; count < 3; count++) sender.add({ record });
   const finished = sender.finish();
-  deepEqual(answers.length, 3);
-  for (const answer of answers.reverse()) answer();
+  deepEqual(responders.length, 3);
+  for (const respond of responders.reverse()) respond();
   await finished;
   deepEqual([sender.acknowledged, sender.lowestOffset], [3, 0]);
 });
