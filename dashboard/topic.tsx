@@ -174,7 +174,7 @@ function Settings({ path }: { path: string }) {
           ...(node.value?.dashboardWrite
             ? [{
               title: "Change",
-              show: ({ name, value, source }: Setting) => (
+              render: ({ name, value, source }: Setting) => (
                 <span class="actions">
                   <Action title="Set" run={(form) => change(name, String(form.get("value")))}>
                     <label>

@@ -46,14 +46,14 @@ export class ResponseMemory implements ReadMemory {
 
   constructor(options: ResponseMemoryOptions) {
     this.#options = options;
-    this.#waiting = new MemoryWaitQueue(options.clock, (bytes) => this.handleFrame(bytes));
+    this.#waiting = new MemoryWaitQueue(options.clock, (bytes) => this.reserve(bytes));
   }
 
   get heldBytes(): number {
     return this.#heldBytes;
   }
 
-  handleFrame(wantedBytes: number): number {
+  reserve(wantedBytes: number): number {
     const ordinaryBytes = Math.min(ORDINARY_BYTES, this.#leftBytes);
     const largeBytes = Math.floor(this.#leftForLargeBytes / 2);
     const bytes = Math.min(wantedBytes, Math.max(largeBytes, ordinaryBytes, GRANT_BYTES_MIN));
@@ -66,12 +66,12 @@ export class ResponseMemory implements ReadMemory {
    * A batch is always read completely, even if the grant is smaller. Large reads are therefore queued under memory
    * pressure.
    */
-  awaitRoom(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): MemoryReservation | null {
+  waitForCapacity(wantedBytes: number, hasAtMost?: (bytes: number) => boolean): MemoryReservation | null {
     const hasCapacity = this.#leftForLargeBytes > 0 && this.#readingBytes < READING_BYTES_MAX && this.#waiting.isEmpty;
     return hasCapacity || hasAtMost?.(LIMITS.smallRequestBytesMax) ? null : this.#waiting.join(wantedBytes);
   }
 
-  giveBack(bytes: number): void {
+  release(bytes: number): void {
     this.hold(-bytes);
     this.#readingBytes -= bytes;
     this.#waiting.onRead();

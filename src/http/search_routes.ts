@@ -64,12 +64,12 @@ export async function searchTopic(app: HttpAppContext, exchange: Exchange, path:
   const description = app.broker.describeTopic(topic);
   if (description === null) throw new SentinelError("unknown_topic", `Topic ${topic} does not exist`);
   app.admission.beginSearch();
-  const windowBytes = app.memory.handleFrame(WINDOW_BYTES);
+  const windowBytes = app.memory.reserve(WINDOW_BYTES);
   try {
     const [states = []] = await app.broker.partitionStates([topic]);
     return await search(app, exchange, { description, states, query, windowBytes });
   } finally {
-    app.memory.giveBack(windowBytes);
+    app.memory.release(windowBytes);
     app.admission.endSearch();
   }
 }

@@ -182,7 +182,7 @@ export class TopicReader {
   /** Builds a page from an equal share of each partition, then fills it from the partitions that have more records. */
   async #buildPage(parts: readonly FetchedPartition[], options: PageOptions): Promise<Page> {
     // Reserve memory again, because decompressed batches are larger than the fetched bytes.
-    const maxBytes = this.#app.memory.handleFrame(options.maxBytes);
+    const maxBytes = this.#app.memory.reserve(options.maxBytes);
     const release = (): void =>
       parts.forEach(({ batches }) => batches.forEach(({ refCount: lease }) => lease?.release()));
     try {
@@ -191,7 +191,7 @@ export class TopicReader {
       release();
       throw thrown;
     } finally {
-      this.#app.memory.giveBack(maxBytes);
+      this.#app.memory.release(maxBytes);
     }
   }
 

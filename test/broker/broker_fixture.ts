@@ -1,4 +1,4 @@
-/** A broker over a faulty disk and a clock that stands still. */
+/** Test fixture: a broker on a fault-injecting disk with a manual clock. */
 import { Broker } from "../../src/broker/broker.ts";
 import { type Settings, settingsWith } from "../../src/base/settings.ts";
 import type { OpenReport } from "../../src/partitions/topic_registry.ts";
@@ -10,7 +10,7 @@ import { currentPlatform } from "../adapters/current.ts";
 import { ManualClock } from "../manual_clock.ts";
 import { FaultyDisk } from "../storage/faulty_disk.ts";
 
-/** What topics of the tests are stored with: `npm test` runs some suites over either engine. */
+/** The storage engine for test topics. `npm test` runs some suites on both engines. */
 export const TEST_ENGINE: StorageEngine = process.env["SENTINEL_TEST_ENGINE"] === "lsm" ? "lsm" : "log";
 
 export const BROKER_SETTINGS = settingsWith({
@@ -20,10 +20,10 @@ export const BROKER_SETTINGS = settingsWith({
   scrubBytesPerSecond: 0,
 });
 
-/** Tests of what lies in a partition's own directory. */
+/** Settings for tests that depend on the files in a partition's directory. */
 export const IN_DIRECTORIES = { storageEngine: "log" } as const;
 
-/** Whether appends to a partition go to this file: its segment, or the log of the tree that all partitions share. */
+/** Returns whether appends to `partition` go to this file: its own segment, or the LSM store's shared WAL. */
 export function isLogOf(path: string, partition: string): boolean {
   return path.endsWith(".log") && path.includes(TEST_ENGINE === "log" ? `/${partition}/` : "/tree/");
 }
@@ -36,20 +36,20 @@ export interface OpenedBroker extends AsyncDisposable {
 }
 
 export async function openBroker(
-  given: Partial<Settings> & Omit<BrokerHooks, "cluster"> = {},
+  overrides: Partial<Settings> & Omit<BrokerHooks, "cluster"> = {},
   disk: FaultyDisk = new FaultyDisk(),
   clock: ManualClock = new ManualClock(),
 ): Promise<OpenedBroker> {
   const platform: Platform = { ...currentPlatform({ memory: true }), disk, clock };
-  const { cluster: _, ...hooks } = given;
-  const { broker, report } = await Broker.open(platform, { ...BROKER_SETTINGS, ...given }, hooks);
+  const { cluster: _, ...hooks } = overrides;
+  const { broker, report } = await Broker.open(platform, { ...BROKER_SETTINGS, ...overrides }, hooks);
   return { broker, report, disk, clock, [Symbol.asyncDispose]: () => broker.close() };
 }
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** Produces one record; the offset that it got. */
+/** Produces one record and returns its offset. */
 export async function produce(
   broker: Broker,
   topic: string,
@@ -72,7 +72,7 @@ export async function produce(
   return outcome!.ack.first;
 }
 
-/** One fetch of one partition from `offset`, without waiting. */
+/** Fetches from one partition at `offset`, without waiting. */
 export async function fetchOne(
   broker: Broker,
   topic: string,
@@ -83,7 +83,7 @@ export async function fetchOne(
   return (await broker.fetch({ partitions, minBytes: 0, waitMs: 0, maxBytes: 1_000_000 }).result)[0]!;
 }
 
-/** The values of a fetched partition, from the offset asked for. */
+/** Returns the values of a fetched partition, starting at the requested offset. */
 export function valuesOf(fetched: FetchedPartition): string[] {
   if (fetched.error !== undefined) throw fetched.error;
   return fetched.batches.flatMap((batch) => {
@@ -93,7 +93,7 @@ export function valuesOf(fetched: FetchedPartition): string[] {
   });
 }
 
-/** All values of a partition. */
+/** Returns all values in a partition. */
 export async function values(broker: Broker, topic: string, partition = 0): Promise<string[]> {
   return valuesOf(await fetchOne(broker, topic, partition));
 }

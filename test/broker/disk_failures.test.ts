@@ -16,7 +16,7 @@ function failWhile(disk: FaultyDisk, matches: (operation: string, path: string) 
   return () => disk.before = before;
 }
 
-test("a topic that cannot be opened is not made: the caller hears of it, and it can be made when there is room", async () => {
+test("createTopic fails with storage_error if a partition cannot be opened, and succeeds after the disk recovers", async () => {
   await using opened = await openBroker(IN_DIRECTORIES);
   const { broker, disk } = opened;
   const heal = failWhile(disk, (operation, path) => operation === "open" && path.endsWith("leader-epoch-checkpoint"));
@@ -27,7 +27,7 @@ test("a topic that cannot be opened is not made: the caller hears of it, and it 
   equal(await produce(broker, "orders", "first"), 0);
 });
 
-test("a delete whose files cannot go has happened: the topic is gone, made again it is empty, also after a restart", async () => {
+test("deleteTopic takes effect even if the files cannot be removed, and the topic is empty when recreated after a restart", async () => {
   const disk = new FaultyDisk();
   {
     await using opened = await openBroker({}, disk);
@@ -43,7 +43,7 @@ test("a delete whose files cannot go has happened: the topic is gone, made again
   equal(await produce(again.broker, "orders", "new"), 0);
 });
 
-test("a disk error while topics change is a storage_error, not an internal one", async () => {
+test("createTopic reports a disk error as storage_error, not as an internal error", async () => {
   await using opened = await openBroker(IN_DIRECTORIES);
   const { broker, disk } = opened;
   for (const operation of ["create", "write", "sync", "make directory"]) {
@@ -54,7 +54,7 @@ test("a disk error while topics change is a storage_error, not an internal one",
   await broker.createTopic("orders");
 });
 
-/** What `log verify` says of a broker that was closed. */
+/** Returns the findings of `log verify` for the data directory of a closed broker. */
 async function findingsIn(disk: FaultyDisk): Promise<string[]> {
   const findings: string[] = [];
   await verifyDataDirectory(disk, "/data", {
@@ -63,8 +63,8 @@ async function findingsIn(disk: FaultyDisk): Promise<string[]> {
   return findings;
 }
 
-// simulate --seed 76021 --scenario mixed, no descriptors
-test("partitions that could not be made all go, although the removal of each is refused something", async () => {
+// Found by `simulate --seed 76021 --scenario mixed`, with file descriptors exhausted.
+test("createTopic removes all partial partitions after a failure, even if a step of each removal fails", async () => {
   await using opened = await openBroker(IN_DIRECTORIES);
   const { broker, disk } = opened;
   const heal = failWhile(
@@ -77,8 +77,8 @@ test("partitions that could not be made all go, although the removal of each is 
   deepEqual((await disk.list("/data")).filter((name) => name.startsWith("orders-")), []);
 });
 
-test("partitions that were not made to their end are no damage, and are removed by the next start", async () => {
-  for (const lacking of ["partition.metadata.tmp", "leader-epoch-checkpoint.tmp", "recovery-point", ".log"]) {
+test("log verify does not report partially created partitions as corrupt, and the next startup removes them", async () => {
+  for (const missingFile of ["partition.metadata.tmp", "leader-epoch-checkpoint.tmp", "recovery-point", ".log"]) {
     const disk = new FaultyDisk();
     {
       await using opened = await openBroker(IN_DIRECTORIES, disk);
@@ -86,12 +86,12 @@ test("partitions that were not made to their end are no damage, and are removed 
       await produce(broker, "kept", "value");
       const heal = failWhile(disk, (operation, path) =>
         operation === "rename" ||
-        path.endsWith(lacking) && path.includes("/orders-"));
+        path.endsWith(missingFile) && path.includes("/orders-"));
       await rejects(broker.createTopic("orders", { partitions: 2 }), { code: "storage_error" });
       heal();
     }
     const findings = await findingsIn(disk);
-    deepEqual(findings.filter((finding) => finding.startsWith("corruption")), [], lacking);
+    deepEqual(findings.filter((finding) => finding.startsWith("corruption")), [], missingFile);
     equal(findings.filter((finding) => finding.includes("creation was interrupted")).length, 2, findings.join());
     await using again = await openBroker(IN_DIRECTORIES, disk);
     deepEqual(again.report.setAside, []);
@@ -100,7 +100,7 @@ test("partitions that were not made to their end are no damage, and are removed 
   }
 });
 
-test("a partition that has records and no partition.metadata is damage", async () => {
+test("log verify reports corruption for a partition with records but no partition.metadata", async () => {
   const disk = new FaultyDisk();
   {
     await using opened = await openBroker(IN_DIRECTORIES, disk);
@@ -112,7 +112,7 @@ test("a partition that has records and no partition.metadata is damage", async (
   ]);
 });
 
-test("log verify finds nothing wrong after a trim into a batch, and after one to the end", async () => {
+test("log verify reports nothing after deleting records up to the middle of a batch or the end of the log", async () => {
   for (const offset of [2, 5]) {
     const disk = new FaultyDisk();
     {
@@ -134,13 +134,13 @@ test("log verify finds nothing wrong after a trim into a batch, and after one to
   }
 });
 
-test("a trim on a full disk moves the log start, and the log goes on, also after a restart", async () => {
+test("deleteRecordsBefore advances the log start offset on a full disk, and appends continue after a restart", async () => {
   const disk = new FaultyDisk();
   {
     await using opened = await openBroker({}, disk);
     const { broker } = opened;
     for (const value of ["a", "b", "c"]) await produce(broker, "orders", value);
-    // The next sync is followed by a checkpoint, which is where a start begins.
+    // Make the next sync write a recovery point, from which recovery will start.
     opened.clock.advance(LIMITS.recoveryPointMsMax);
     for (const value of ["d", "e"]) await produce(broker, "orders", value);
     const heal = failWhile(disk, (operation, path) => operation !== "open" && path.endsWith(".tmp"));
@@ -154,12 +154,12 @@ test("a trim on a full disk moves the log start, and the log goes on, also after
   equal(await produce(again.broker, "orders", "g"), 6);
 });
 
-test("a call whose first batches are stored when the disk is full says how many", async () => {
+test("produceRecords reports how many records were stored before the disk failed", async () => {
   await using opened = await openBroker(IN_DIRECTORIES);
   const { broker, disk } = opened;
   await broker.createTopic("orders", { config: { "max.message.bytes": "200", "segment.bytes": "300" } });
   const records = Array.from({ length: 4 }, () => ({ record: { key: null, value: new Uint8Array(100), headers: [] } }));
-  // The second segment cannot be made: the batches of the first one are there by then.
+  // Creating the second segment fails after the batches for the first segment are written.
   const heal = failWhile(disk, (operation, path) => operation === "create" && path.endsWith(".log"));
   const [outcome] = await broker.produceRecords("orders", records, { acks: "all" });
   heal();
@@ -169,26 +169,26 @@ test("a call whose first batches are stored when the disk is full says how many"
   equal(await produce(broker, "orders", "next"), end);
 });
 
-test("a topic whose record may be stored keeps its files when it is asked for again", async () => {
+test("createTopic retry keeps the partition files if the topic's metadata record may have been stored", async () => {
   await using opened = await openBroker(IN_DIRECTORIES);
   const { broker, disk } = opened;
   disk.failNext("sync", "io", { suffix: "__cluster_metadata-0/00000000000000000000.log" });
-  for (let time = 0; time < 2; time++) await rejects(broker.createTopic("orders"), { code: "storage_error" });
+  for (let attempt = 0; attempt < 2; attempt++) await rejects(broker.createTopic("orders"), { code: "storage_error" });
   await broker.close();
   await using again = await openBroker({ ...IN_DIRECTORIES, autoCreate: false }, disk);
   deepEqual(again.report.offline, []);
   equal(await produce(again.broker, "orders", "first"), 0);
 });
 
-test("a topic that is deleted while its tree cannot be opened is removed at the next start", async () => {
+test("startup removes the data of a topic that was deleted while the LSM store could not be opened", async () => {
   await using opened = await openBroker({ storageEngine: "lsm" });
   const { broker, disk } = opened;
   await produce(broker, "orders", "old");
   await broker.close();
   const heal = failWhile(disk, (_, path) => path.includes("/tree"));
-  await using without = await openBroker({}, disk);
-  await without.broker.deleteTopic("orders");
-  await without.broker.close();
+  await using degraded = await openBroker({}, disk);
+  await degraded.broker.deleteTopic("orders");
+  await degraded.broker.close();
   heal();
   await using again = await openBroker({}, disk);
   deepEqual(again.report.setAside, []);

@@ -1,4 +1,6 @@
-/** Names come from anybody: they lead nowhere, and mean nothing to the program. */
+/**
+ * Verifies that untrusted names and config values cannot cause path traversal, prototype pollution or code execution.
+ */
 import { deepEqual, equal, match, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
@@ -11,27 +13,27 @@ import { openBroker, produce } from "./broker_fixture.ts";
 const PIECES = ["..", ".", "/", "\\", "\0", "%2e%2e", "%2f", "..%2f", "~", "a", "orders-0", "C:", "\n", "é", " "];
 const ROUNDS = bySize(300, 5_000);
 
-test("no name leads out of the data directory", async () => {
+test("topic and group names cannot escape the data directory", async () => {
   await using opened = await openBroker({ offsetsTopicPartitions: 1 });
   const { broker, disk } = opened;
   const app = openHttp(broker);
   const random = new SeededRandom(1);
   const before = disk.effects.length;
-  const nobody = { memberId: "", instanceId: null, generation: -1 };
-  let made = 0;
+  const noMember = { memberId: "", instanceId: null, generation: -1 };
+  let created = 0;
   for (let round = 0; round < ROUNDS; round += 1) {
     const name = Array.from({ length: 1 + random.below(5) }, () => random.pick(PIECES)).join("");
     const encoded = random.pick([encodeURIComponent(name), encodeURI(name)]);
     const request = new Request(`http://localhost/v1/topics/${encoded}/raw`, { method: "POST", body: "a" });
     const { status } = await app.handle(request, requestContext(request));
     ok(status < 500, `${encoded}: ${status}`);
-    if (status === 200) made += 1;
-    await produce(broker, name, "a").then(() => made += 1, (thrown) => ok(thrown instanceof SentinelError, name));
-    await broker.groups.commitOffsets(name, nobody, [
+    if (status === 200) created += 1;
+    await produce(broker, name, "a").then(() => created += 1, (thrown) => ok(thrown instanceof SentinelError, name));
+    await broker.groups.commitOffsets(name, noMember, [
       { topic: name, partition: 0, offset: 0, leaderEpoch: -1, metadata: name },
     ]);
   }
-  ok(made > 0);
+  ok(created > 0);
   const paths = new Set(disk.effects.slice(before).map(({ path }) => path));
   ok(paths.size > 0);
   for (const path of paths) {
@@ -40,10 +42,10 @@ test("no name leads out of the data directory", async () => {
   }
 });
 
-/** What every object has, or gets a meaning by. */
-const OWN_NAMES = ["__proto__", "constructor", "toString", "hasOwnProperty", "valueOf", "then"];
+/** Names that every JavaScript object inherits or that have a special meaning. */
+const SPECIAL_NAMES = ["__proto__", "constructor", "toString", "hasOwnProperty", "valueOf", "then"];
 
-test("names that mean something in JavaScript are names like others", async () => {
+test("names such as __proto__ and constructor behave like any other name", async () => {
   await using opened = await openBroker({ secretFile: "secret", offsetsTopicPartitions: 1 });
   const { broker } = opened;
   const app = openHttp(broker);
@@ -53,14 +55,14 @@ test("names that mean something in JavaScript are names like others", async () =
     const response = await app.handle(request, requestContext(request));
     return { status: response.status, answer: await response.json() };
   };
-  for (const name of OWN_NAMES) {
+  for (const name of SPECIAL_NAMES) {
     equal((await call("GET", `/v1/topics/${name}`)).status, 404, name);
     const headers = [[name, name]];
     const body =
       `{"records":[{"key":"${name}","value":{"${name}":{"polluted":true}},"headers":[["${name}","${name}"]]}]}`;
     equal((await call("POST", `/v1/topics/${name}/records`, body)).status, 200, name);
-    const { answer } = await call("GET", `/v1/topics/${name}/records`);
-    const [record] = answer.records;
+    const { answer: json } = await call("GET", `/v1/topics/${name}/records`);
+    const [record] = json.records;
     deepEqual([record.key, record.value, record.headers], [name, `{"${name}":{"polluted":true}}`, headers]);
     equal((await call("GET", `/v1/groups/${name}`)).status, 404, name);
     const offsets = `{"offsets":[{"topic":"${name}","partition":0,"offset":1}]}`;
@@ -70,22 +72,27 @@ test("names that mean something in JavaScript are names like others", async () =
     equal(broker.securityStore.userOf(name), undefined);
     await broker.security.alterQuotas([{ user: name, clientId: name, limits: { producer_byte_rate: 1 } }]);
   }
-  deepEqual(broker.topicNames(), OWN_NAMES.toSorted());
-  deepEqual(broker.security.quotas().map(({ user }) => user), OWN_NAMES);
+  deepEqual(broker.topicNames(), SPECIAL_NAMES.toSorted());
+  deepEqual(broker.security.quotas().map(({ user }) => user), SPECIAL_NAMES);
   equal(({} as Record<string, unknown>)["polluted"], undefined);
 });
 
-/** What other brokers were made to read or to run by a setting. */
-const TEXTS = ["file:/etc/passwd", "${env:HOME}", "http://127.0.0.1/", "com.sun.security.auth.module.JndiLoginModule"];
+/** Config values that have made other brokers read files, expand variables or run code. */
+const HOSTILE_VALUES = [
+  "file:/etc/passwd",
+  "${env:HOME}",
+  "http://127.0.0.1/",
+  "com.sun.security.auth.module.JndiLoginModule",
+];
 
-test("a setting is data: none names a file, an address, a variable or code", async () => {
+test("topic config rejects file paths, URLs, variables and class names", async () => {
   await using opened = await openBroker();
   const { broker } = opened;
   await broker.createTopic("orders");
   const settings = broker.describeTopicConfig("orders")!;
   ok(settings.length > 10);
   for (const { name } of settings) {
-    for (const text of TEXTS) {
+    for (const text of HOSTILE_VALUES) {
       await rejects(broker.alterTopic("orders", { config: { [name]: text } }), { code: "invalid_config" }, name);
     }
   }

@@ -1,4 +1,4 @@
-/** A broker's groups where a test has none of its own. */
+/** A stub `GroupsApi` for tests that do not use groups. */
 import { joinFailure, syncFailure } from "../../src/coordinator/group/types.ts";
 import type { GroupsApi } from "../../src/coordinator/group/groups_api.ts";
 

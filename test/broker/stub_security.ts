@@ -1,11 +1,12 @@
-/** A broker's users and tokens where a test has none of its own. */
+/** A stub `SecurityApi` for tests that do not use authentication. */
 import { SentinelError } from "../../src/base/errors.ts";
 import { UNLIMITED } from "../../src/security/quotas.ts";
 import type { SecurityApi } from "../../src/security/types.ts";
 
-const disabled = (): Promise<never> => Promise.reject(new SentinelError("security_disabled", "nobody is asked"));
+const disabled = (): Promise<never> =>
+  Promise.reject(new SentinelError("security_disabled", "Authentication is disabled"));
 
-export const NO_ACCESS: SecurityApi = {
+export const NO_SECURITY: SecurityApi = {
   allowed: (operations) => operations,
   acls: () => ({ acls: [], aclsEnforced: false }),
   createAcls: disabled,
@@ -15,8 +16,8 @@ export const NO_ACCESS: SecurityApi = {
   quotas: () => [],
   alterQuotas: () => Promise.resolve(),
   tokens: () => [],
-  revokeToken: () => Promise.reject(new SentinelError("unknown_token", "there is none")),
+  revokeToken: () => Promise.reject(new SentinelError("unknown_token", "The token does not exist")),
   setPasswords: disabled,
   users: () => [],
-  removePasswords: () => Promise.reject(new SentinelError("unknown_user", "there is none")),
+  removePasswords: () => Promise.reject(new SentinelError("unknown_user", "The user does not exist")),
 };

@@ -5,7 +5,7 @@ import { type ErrorCode, ERRORS, SentinelError } from "../../src/base/errors.ts"
 import { LIMITS } from "../../src/base/limits.ts";
 import { cborOf, expectProblem, type Json, testApp } from "./test_app.ts";
 
-test("every row of the error table becomes a problem of its status, in JSON and in CBOR", async () => {
+test("HTTP app maps every error code to a problem response with its status, in JSON and CBOR", async () => {
   const { broker, post, call } = testApp();
   for (const code of Object.keys(ERRORS) as ErrorCode[]) {
     broker.produceError = new SentinelError(code, "because \ud800 of it");
@@ -21,7 +21,7 @@ test("every row of the error table becomes a problem of its status, in JSON and 
   }
 });
 
-test("a path that there is not is 404, another method is 405 with Allow", async () => {
+test("HTTP app returns 404 for an unknown path, and 405 with Allow for an unsupported method", async () => {
   const { call } = testApp();
   for (
     const path of ["/v1", "/v1/", "/v2/topics", "/v1/topics//", "/v1/topics/a/b", "/v1/topics/a/records//", "/LIVEZ"]
@@ -49,9 +49,9 @@ test("a path that there is not is 404, another method is 405 with Allow", async 
   await expectProblem(call("/nope", { method: "OPTIONS" }), 404, "unknown_route");
 });
 
-test("every answer has a request id of its own, nosniff and no-store", async () => {
+test("HTTP app sets a unique request id, nosniff and no-store on every response", async () => {
   const { call, post } = testApp();
-  const answers = [
+  const responses = [
     await call("/livez"),
     await call("/nope"),
     await call("/metrics"),
@@ -61,16 +61,16 @@ test("every answer has a request id of its own, nosniff and no-store", async () 
     await call("/v1/topics/a", { method: "DELETE" }),
     await call("/v1/topics", { method: "OPTIONS" }),
   ];
-  const ids = new Set(answers.map((answer) => answer.headers.get("x-request-id")));
-  assert.equal(ids.size, answers.length);
+  const ids = new Set(responses.map((response) => response.headers.get("x-request-id")));
+  assert.equal(ids.size, responses.length);
   assert.equal(ids.has(null), false);
-  for (const answer of answers) {
-    assert.equal(answer.headers.get("x-content-type-options"), "nosniff");
-    assert.equal(answer.headers.get("cache-control"), "no-store");
+  for (const response of responses) {
+    assert.equal(response.headers.get("x-content-type-options"), "nosniff");
+    assert.equal(response.headers.get("cache-control"), "no-store");
   }
 });
 
-test("GET /v1/limits names the limits that the app keeps", async () => {
+test("GET /v1/limits reports the configured limits", async () => {
   const { json } = testApp({ limits: { httpRecordsMax: 7 } });
   const limits = await json("/v1/limits");
   assert.equal(limits.recordsMax, 7);
@@ -78,7 +78,7 @@ test("GET /v1/limits names the limits that the app keeps", async () => {
   assert.equal(limits.waitSecondsMax, 25);
 });
 
-test("GET /v1/cluster shows nodes, controller and leaders", async () => {
+test("GET /v1/cluster returns the nodes, the controller and the partition leaders", async () => {
   const { broker, json, call } = testApp();
   for (const name of ["a", "b"]) await broker.createTopic(name, { partitions: 2 });
   const cluster = await json("/v1/cluster");
@@ -89,7 +89,7 @@ test("GET /v1/cluster shows nodes, controller and leaders", async () => {
   await expectProblem(call("/v1/cluster?x=1"), 422, "invalid_parameter");
 });
 
-test("/livez answers always, /readyz when the broker takes work", async () => {
+test("/livez always returns 200, and /readyz only while the broker is ready", async () => {
   const { broker, call } = testApp();
   assert.equal((await call("/readyz")).status, 200);
   broker.isReady = false;
@@ -99,7 +99,7 @@ test("/livez answers always, /readyz when the broker takes work", async () => {
   assert.equal((await call("/livez")).status, 200);
 });
 
-test("/metrics is text that Prometheus reads", async () => {
+test("/metrics returns the Prometheus text format", async () => {
   const { call } = testApp({ activeConnections: () => 3 });
   const response = await call("/metrics");
   assert.equal(response.headers.get("content-type"), "text/plain; charset=utf-8");
@@ -107,7 +107,7 @@ test("/metrics is text that Prometheus reads", async () => {
   await expectProblem(call("/metrics", { method: "POST" }), 405, "method_not_allowed");
 });
 
-test("/openapi.json describes exactly the routes that there are", async () => {
+test("/openapi.json describes exactly the registered routes", async () => {
   const { app, json } = testApp();
   const document = await json("/openapi.json");
   assert.equal(document.openapi, "3.1.0");
@@ -124,7 +124,7 @@ test("/openapi.json describes exactly the routes that there are", async () => {
   assert.equal(limit.schema.maximum, 1_000);
   const ids = new Set(
     Object.values(document.paths as Json).flatMap((path) =>
-      Object.values(path as Json).map((one: Json) => one.operationId)
+      Object.values(path as Json).map((operation: Json) => operation.operationId)
     ),
   );
   assert.equal(ids.size, routes.length);
@@ -139,7 +139,7 @@ function pointsTo(document: Json, reference: string): boolean {
     undefined;
 }
 
-test("a request from a foreign Origin is 403; the broker's own and listed ones pass", async () => {
+test("Origin check returns 403 for a foreign origin and allows the broker's own and configured origins", async () => {
   const { call, broker } = testApp({ corsOrigins: ["https://app.example"] });
   const from = (origin: string, path = "/livez") => call(path, { headers: { origin } });
   for (
@@ -169,7 +169,7 @@ test("a request from a foreign Origin is 403; the broker's own and listed ones p
   assert.equal(problem.headers.get("access-control-allow-origin"), "https://app.example");
 });
 
-test("CORS is off unless it is configured, and a preflight names what is allowed", async () => {
+test("CORS is disabled by default, and a preflight response lists the allowed methods and headers", async () => {
   const off = await testApp().call("/livez", { headers: { origin: "http://localhost:8080" } });
   assert.equal(off.headers.get("access-control-allow-origin"), null);
   const { call } = testApp({ corsOrigins: ["*"] });
@@ -187,7 +187,7 @@ test("CORS is off unless it is configured, and a preflight names what is allowed
   assert.equal(preflight.headers.get("access-control-allow-headers"), "content-type, if-match");
 });
 
-test("on a loopback listener a foreign Host is 421", async () => {
+test("Host check returns 421 for a foreign host on a loopback listener", async () => {
   const { call } = testApp({ isLoopback: true, advertisedHosts: ["Broker.Example"] });
   for (
     const host of [
@@ -208,7 +208,7 @@ test("on a loopback listener a foreign Host is 421", async () => {
   assert.equal((await testApp().call("http://any.example/livez")).status, 200);
 });
 
-test("on a listener that others reach, an Origin that equals a foreign Host is refused: DNS may point it to us", async () => {
+test("Origin check rejects an origin that matches a foreign Host on a public listener (DNS rebinding)", async () => {
   const { call, broker } = testApp({ advertisedHosts: ["kafka.example"], httpName: "log.example" });
   const write = (host: string, origin: string) =>
     call(`http://${host}/v1/topics/orders/raw`, { method: "POST", body: "x", headers: { origin } });
@@ -220,11 +220,11 @@ test("on a listener that others reach, an Origin that equals a foreign Host is r
   for (const host of ["10.0.0.5:8080", "[fd00::5]:8080", "localhost:8080", "kafka.example:8080", "log.example"]) {
     assert.equal((await write(host, `http://${host}`)).status, 200, host);
   }
-  // Who sends no Origin is no page that writes: a name that only this network knows.
+  // Cross-site writes from browsers always carry Origin. Without it, any host is allowed, such as an internal DNS name.
   assert.equal((await call("http://broker:8080/livez")).status, 200);
 });
 
-test("the HTTP name is the broker's own through a proxy, which may pass another Host", async () => {
+test("Origin check allows httpName even if a proxy rewrites the Host header", async () => {
   const { call } = testApp({ isLoopback: true, httpName: "Log.Example" });
   for (const host of ["log.example", "127.0.0.1:8080"]) {
     for (const origin of ["https://log.example", "http://log.example"]) {
@@ -243,22 +243,22 @@ test("the HTTP name is the broker's own through a proxy, which may pass another 
   );
 });
 
-test("an origin or a name that could never match is refused at the start", () => {
+test("createHttpApp() rejects a malformed CORS origin or httpName", () => {
   for (const origin of ["https://app.example/", "app.example", "https://a.example,https://b.example", ""]) {
-    assert.throws(() => testApp({ corsOrigins: [origin] }), /is not a web origin: write https:/, origin);
+    assert.throws(() => testApp({ corsOrigins: [origin] }), /is not a web origin: expected https:/, origin);
   }
   for (const httpName of ["https://log.example", "log.example/", "a b", ""]) {
     assert.throws(() => testApp({ httpName }), /is not HOST or HOST:PORT/, httpName);
   }
 });
 
-test("HEAD tells the length of what GET would give", async () => {
+test("HEAD returns the Content-Length of the corresponding GET", async () => {
   const { call, broker } = testApp();
   await broker.createTopic("orders");
   for (const path of ["/v1/topics", "/v1/topics/orders", "/metrics", "/openapi.json", "/nope"]) {
     const [get, head] = [await call(path), await call(path, { method: "HEAD" })];
     const length = (await get.arrayBuffer()).byteLength;
-    // The second request's id may be longer than the first's.
+    // A problem body includes the request id, whose length may differ between the two requests.
     if (path !== "/nope") assert.equal(head.headers.get("content-length"), String(length), path);
     assert.ok(Number(head.headers.get("content-length")) > 0);
     assert.equal(head.body, null);
@@ -266,7 +266,7 @@ test("HEAD tells the length of what GET would give", async () => {
   }
 });
 
-test("a slash at the end of a path changes nothing", async () => {
+test("HTTP app ignores a trailing slash", async () => {
   const { call } = testApp();
   assert.equal((await call("/v1/topics/keys/", { method: "PUT" })).status, 201);
   for (const path of ["/v1/topics/", "/v1/topics/keys/", "/livez/", "/v1/topics/keys/partitions/0/records/?limit=1"]) {
@@ -276,33 +276,33 @@ test("a slash at the end of a path changes nothing", async () => {
   await expectProblem(call("/v1/limits/", { method: "DELETE" }), 405, "method_not_allowed");
 });
 
-test("a large answer is compressed when the caller asks for it", async () => {
+test("HTTP app compresses a large response according to Accept-Encoding", async () => {
   const { call } = testApp();
   const { compression } = currentPlatform({ memory: true });
   const plain = new Uint8Array(await (await call("/openapi.json")).arrayBuffer());
-  const ask = (encoding: string, path = "/openapi.json") => call(path, { headers: { "accept-encoding": encoding } });
+  const get = (encoding: string, path = "/openapi.json") => call(path, { headers: { "accept-encoding": encoding } });
   for (
-    const [asked, codec] of [["gzip, deflate, br", "gzip"], ["gzip, br, zstd", "zstd"], [
+    const [acceptEncoding, codec] of [["gzip, deflate, br", "gzip"], ["gzip, br, zstd", "zstd"], [
       "zstd;q=0,GZIP",
       "gzip",
     ]] as const
   ) {
-    const response = await ask(asked);
+    const response = await get(acceptEncoding);
     assert.equal(response.headers.get("content-encoding"), codec);
     assert.equal(response.headers.get("vary"), "accept-encoding");
     const bytes = new Uint8Array(await response.arrayBuffer());
     assert.ok(bytes.length < plain.length / 3);
     assert.deepEqual(await compression.decompress(codec, bytes, plain.length), plain);
   }
-  for (const asked of ["", "identity", "br", "gzip;q=0"]) {
-    const response = await ask(asked);
-    assert.equal(response.headers.get("content-encoding"), null, asked);
+  for (const acceptEncoding of ["", "identity", "br", "gzip;q=0"]) {
+    const response = await get(acceptEncoding);
+    assert.equal(response.headers.get("content-encoding"), null, acceptEncoding);
     assert.equal(response.headers.get("vary"), "accept-encoding");
   }
-  assert.equal((await ask("gzip", "/livez")).headers.get("content-encoding"), null);
+  assert.equal((await get("gzip", "/livez")).headers.get("content-encoding"), null);
 });
 
-test("a compressed answer's tag is found again", async () => {
+test("If-None-Match matches the weak ETag of a compressed response", async () => {
   const { call, post } = testApp();
   await post("/v1/topics/orders/records", [{ value: "a".repeat(5_000) }, { value: "b" }]);
   const path = "/v1/topics/orders/partitions/0/records?from=0&to=1";

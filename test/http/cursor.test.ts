@@ -12,7 +12,7 @@ const CURSORS: readonly Cursor[] = [
   { kind: "all", topicId: "a", first: 0, offsets: ["earliest", 7, "latest"] },
 ];
 
-test("decodeCursor() gives back what encodeCursor() was given, in characters of a URL", () => {
+test("encodeCursor() produces URL-safe strings that round-trip through decodeCursor()", () => {
   for (const cursor of CURSORS) {
     const text = encodeCursor(cursor);
     assert.match(text, /^[A-Za-z0-9._~-]+$/);
@@ -21,19 +21,19 @@ test("decodeCursor() gives back what encodeCursor() was given, in characters of 
   }
 });
 
-test("decodeCursor() takes as many offsets as one read may go over, and not one more", () => {
+test("decodeCursor() accepts at most httpReadPartitionsMax offsets", () => {
   for (
-    const [count, isTaken] of [[LIMITS.httpReadPartitionsMax, true], [
+    const [count, isAccepted] of [[LIMITS.httpReadPartitionsMax, true], [
       LIMITS.httpReadPartitionsMax + 1,
       false,
     ]] as const
   ) {
     const text = encodeCursor({ kind: "all", topicId: "a", first: 0, offsets: new Array(count).fill(1) });
-    assert.equal(decodeCursor(text) !== null, isTaken);
+    assert.equal(decodeCursor(text) !== null, isAccepted);
   }
 });
 
-test("decodeCursor() refuses everything else", () => {
+test("decodeCursor() returns null for malformed cursors", () => {
   const bad = [
     "",
     ".",
@@ -65,7 +65,7 @@ test("decodeCursor() refuses everything else", () => {
   for (const text of bad) assert.equal(decodeCursor(text), null, text);
 });
 
-test("decodeCursor() is total: 50,000 changed cursors give a cursor that reads the same, or null", () => {
+test("decodeCursor() returns null or a round-tripping cursor for 50,000 mutated inputs", () => {
   const random = new SeededRandom(7);
   const alphabet = "pa.~0129zZ-_ %\u0000é";
   for (let round = 0; round < 50_000; round++) {

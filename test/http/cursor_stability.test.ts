@@ -1,4 +1,4 @@
-/** What streams and cursors do while their topic changes, over sockets: a reader never loses its place. */
+/** Verifies over real sockets that streams and cursors keep their position while the topic changes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { startTestBroker } from "../server/any_node.ts";
@@ -12,17 +12,17 @@ const FIRST = `${TOPIC}/partitions/0/records`;
 const EVENTS = "text/event-stream";
 const NDJSON = "application/x-ndjson";
 
-/** A caller of a real broker. */
-class Caller implements AsyncDisposable {
+/** An HTTP client of a real broker. */
+class TestClient implements AsyncDisposable {
   readonly #broker: Awaited<ReturnType<typeof startTestBroker>>;
 
   constructor(broker: Awaited<ReturnType<typeof startTestBroker>>) {
     this.#broker = broker;
   }
 
-  static async open(): Promise<Caller> {
+  static async open(): Promise<TestClient> {
     const platform = currentPlatform({ memory: true });
-    return new Caller(await startTestBroker(platform, { storageEngine: TEST_ENGINE }));
+    return new TestClient(await startTestBroker(platform, { storageEngine: TEST_ENGINE }));
   }
 
   async send(method: string, path: string, body?: unknown): Promise<Json> {
@@ -43,10 +43,10 @@ class Caller implements AsyncDisposable {
     return (await this.send("GET", path)).records.map((record: Json) => record.value);
   }
 
-  async listen(path: string, accept: string, lastEventId?: string): Promise<Listening> {
+  async listen(path: string, accept: string, lastEventId?: string): Promise<OpenStream> {
     const stop = new AbortController();
     const headers = { accept, ...(lastEventId === undefined ? {} : { "last-event-id": lastEventId }) };
-    return new Listening(await fetch(this.#broker.http + path, { headers, signal: stop.signal }), stop);
+    return new OpenStream(await fetch(this.#broker.http + path, { headers, signal: stop.signal }), stop);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -54,8 +54,8 @@ class Caller implements AsyncDisposable {
   }
 }
 
-/** An open stream, and all of its text so far. */
-class Listening {
+/** An open response stream that accumulates the text received so far. */
+class OpenStream {
   text = "";
   readonly #stop: AbortController;
   readonly #reader: ReadableStreamDefaultReader<Uint8Array>;
@@ -66,7 +66,7 @@ class Listening {
     this.#reader = response.body!.getReader();
   }
 
-  /** What stands in the pattern's group, as soon as it has come. */
+  /** Reads until `pattern` matches, and returns its first capture group. */
   async until(pattern: RegExp): Promise<string> {
     for (let found = pattern.exec(this.text);; found = pattern.exec(this.text)) {
       if (found !== null) return found[1] ?? "";
@@ -76,69 +76,69 @@ class Listening {
     }
   }
 
-  leave(): void {
+  disconnect(): void {
     this.#stop.abort();
   }
 }
 
-test("an EventSource from latest that is cut before its first record gets what came meanwhile", async () => {
-  await using caller = await Caller.open();
-  await caller.produce(0, "old");
-  const first = await caller.listen(`${ALL}?from=latest`, EVENTS);
+test("event stream from latest misses no records when it reconnects before its first record", async () => {
+  await using client = await TestClient.open();
+  await client.produce(0, "old");
+  const first = await client.listen(`${ALL}?from=latest`, EVENTS);
   const id = await first.until(/^id: (.+)$/m);
-  first.leave();
-  await caller.produce(0, "meanwhile");
-  const second = await caller.listen(`${ALL}?from=latest`, EVENTS, id);
+  first.disconnect();
+  await client.produce(0, "meanwhile");
+  const second = await client.listen(`${ALL}?from=latest`, EVENTS, id);
   assert.equal(await second.until(/"value":"([^"]*)"/), "meanwhile");
-  second.leave();
+  second.disconnect();
 });
 
 for (const accept of [EVENTS, NDJSON, "application/cbor-seq"]) {
-  test(`a stream of ${accept} answers at once on a quiet topic`, async () => {
-    await using caller = await Caller.open();
-    await caller.send("PUT", TOPIC, { partitions: 1 });
-    const listening = await caller.listen(ALL, accept);
-    await listening.until(/^[^]/);
-    listening.leave();
+  test(`${accept} stream sends its first bytes immediately on an idle topic`, async () => {
+    await using client = await TestClient.open();
+    await client.send("PUT", TOPIC, { partitions: 1 });
+    const stream = await client.listen(ALL, accept);
+    await stream.until(/^[^]/);
+    stream.disconnect();
   });
 }
 
 for (const accept of [EVENTS, NDJSON]) {
-  test(`an open stream of ${accept} reads a partition that is added, from its first record`, async () => {
-    await using caller = await Caller.open();
-    await caller.send("PUT", TOPIC, { partitions: 1 });
-    const listening = await caller.listen(`${ALL}?from=latest`, accept);
-    await listening.until(/^[^]/);
-    await caller.send("PATCH", TOPIC, { partitions: 2 });
-    await caller.produce(1, "first of 1");
-    await listening.until(/first of 1/);
-    await caller.produce(0, "first of 0");
-    await listening.until(/first of 0/);
-    listening.leave();
+  test(`${accept} stream reads a newly added partition from its first record`, async () => {
+    await using client = await TestClient.open();
+    await client.send("PUT", TOPIC, { partitions: 1 });
+    const stream = await client.listen(`${ALL}?from=latest`, accept);
+    await stream.until(/^[^]/);
+    await client.send("PATCH", TOPIC, { partitions: 2 });
+    await client.produce(1, "first of 1");
+    await stream.until(/first of 1/);
+    await client.produce(0, "first of 0");
+    await stream.until(/first of 0/);
+    stream.disconnect();
   });
 }
 
-test("a cursor from before a partition was added reads it from its first record, whatever from says", async () => {
-  await using caller = await Caller.open();
-  await caller.send("PUT", TOPIC, { partitions: 1 });
-  const { cursor } = await caller.send("GET", `${ALL}?from=latest`);
-  const poll = caller.values(`${ALL}?cursor=${cursor}&wait=25`);
-  await caller.send("PATCH", TOPIC, { partitions: 2 });
-  await caller.produce(1, "first of 1");
-  assert.deepEqual(await caller.values(`${ALL}?cursor=${cursor}&from=latest`), ["first of 1"]);
+test("cursor reads a partition added after it was issued from the first record, even with from=latest", async () => {
+  await using client = await TestClient.open();
+  await client.send("PUT", TOPIC, { partitions: 1 });
+  const { cursor } = await client.send("GET", `${ALL}?from=latest`);
+  const poll = client.values(`${ALL}?cursor=${cursor}&wait=25`);
+  await client.send("PATCH", TOPIC, { partitions: 2 });
+  await client.produce(1, "first of 1");
+  assert.deepEqual(await client.values(`${ALL}?cursor=${cursor}&from=latest`), ["first of 1"]);
   assert.deepEqual(await poll, ["first of 1"]);
-  const events = await caller.listen(`${ALL}?from=latest`, EVENTS, cursor);
+  const events = await client.listen(`${ALL}?from=latest`, EVENTS, cursor);
   await events.until(/first of 1/);
-  events.leave();
+  events.disconnect();
 });
 
 for (const path of [ALL, FIRST]) {
-  test(`a slow stream of ${path} ends with a problem when its topic is made again, and reads nothing of the new one`, async () => {
+  test(`slow stream of ${path} ends with topic_id_mismatch when the topic is recreated`, async () => {
     await using opened = await openBroker();
     const { broker } = opened;
     for (const value of ["old 0", "old 1", "old 2"]) await produce(broker, "orders", value);
     const { call } = testApp({ broker });
-    // A record a page; the reader takes the next when the topic is another.
+    // One record per page, so the reader requests the second page after the topic is recreated.
     const reader = (await call(`${path}?maxBytes=1`, { headers: { accept: EVENTS } })).body!.getReader();
     const next = async () => new TextDecoder().decode((await reader.read()).value);
     assert.match(await next(), /old 0/);

@@ -29,9 +29,12 @@ const ACCEPTS = [
   "*/*;q=0.1, x",
 ] as const;
 
-/** An answer must be ours, whole, and no fault of ours. Streams end by themselves only when they are told to. */
-async function expectSound(response: Response, what: string): Promise<void> {
-  assert.ok(response.status < 500, `${response.status} for ${what}`);
+/**
+ * Asserts that the app itself produced a well-formed response that is not a 5xx. Cancels streams, which would never
+ * end.
+ */
+async function expectWellFormed(response: Response, label: string): Promise<void> {
+  assert.ok(response.status < 500, `${response.status} for ${label}`);
   assert.notEqual(response.headers.get("x-request-id"), null);
   const type = response.headers.get("content-type") ?? "";
   if (type === "text/event-stream" || type === "application/x-ndjson") return await response.body?.cancel();
@@ -41,7 +44,7 @@ async function expectSound(response: Response, what: string): Promise<void> {
   }
 }
 
-test(`${ROUNDS} changed JSON and CBOR bodies give an answer below 500`, async () => {
+test(`HTTP app returns no 5xx for ${ROUNDS} mutated JSON and CBOR bodies`, async () => {
   const { call, broker, internalErrors } = testApp();
   await broker.createTopic("orders", { partitions: 1 });
   const random = new SeededRandom(11);
@@ -53,12 +56,12 @@ test(`${ROUNDS} changed JSON and CBOR bodies give an answer below 500`, async ()
     const path = isTopic ? `/v1/topics/t${round}` : "/v1/topics/orders/records";
     const headers = { "content-type": isCbor ? "application/cbor" : "application/json" };
     const init = { method: isTopic ? "PUT" : "POST", body: body as Uint8Array<ArrayBuffer>, headers };
-    await expectSound(await call(path, init), `${path} round ${round}`);
+    await expectWellFormed(await call(path, init), `${path} round ${round}`);
   }
   assert.deepEqual(internalErrors, []);
 });
 
-test(`${ROUNDS} changed paths and queries give an answer below 500`, async () => {
+test(`HTTP app returns no 5xx for ${ROUNDS} mutated paths and queries`, async () => {
   const { call, broker, internalErrors } = testApp();
   await broker.createTopic("orders", { partitions: 1 });
   const random = new SeededRandom(12);
@@ -73,7 +76,7 @@ test(`${ROUNDS} changed paths and queries give an answer below 500`, async () =>
     const hasBody = method === "POST" || method === "PUT" || method === "PATCH";
     const headers = { accept: random.pick(ACCEPTS), "content-type": "application/json" };
     const init = hasBody ? { method, headers, body: random.pick(BODIES) } : { method, headers };
-    await expectSound(await call(path.join(""), init), `${method} ${path.join("")}`);
+    await expectWellFormed(await call(path.join(""), init), `${method} ${path.join("")}`);
   }
   assert.deepEqual(internalErrors, []);
 });

@@ -1,4 +1,4 @@
-/** Committed offsets over HTTP, beside what Kafka's clients see. */
+/** Verifies the consumer group routes, and that their committed offsets match what other protocols report. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { connectNative } from "../../src/client/native/native_client.ts";
@@ -8,15 +8,15 @@ import { currentPlatform } from "../adapters/current.ts";
 async function open() {
   const platform = currentPlatform({ memory: true });
   const broker = await startTestBroker(platform, { partitions: 2 });
-  const ask = async (path: string, init?: RequestInit) => {
+  const request = async (path: string, init?: RequestInit) => {
     const response = await fetch(broker.http + path, init);
     // deno-lint-ignore no-explicit-any
     return { status: response.status, body: await response.json() as any };
   };
   const put = (path: string, body: unknown) =>
-    ask(path, { method: "PUT", body: JSON.stringify(body), headers: { "content-type": "application/json" } });
-  await ask("/v1/topics/t", { method: "PUT" });
-  await ask("/v1/topics/t/records", {
+    request(path, { method: "PUT", body: JSON.stringify(body), headers: { "content-type": "application/json" } });
+  await request("/v1/topics/t", { method: "PUT" });
+  await request("/v1/topics/t/records", {
     method: "POST",
     body: JSON.stringify({ records: [1, 2, 3].map((value) => ({ value, partition: 1 })) }),
     headers: { "content-type": "application/json" },
@@ -27,22 +27,22 @@ async function open() {
     client.close();
     await broker.stop();
   };
-  return { http: broker.http, ask, put, client, [Symbol.asyncDispose]: close };
+  return { http: broker.http, ask: request, put, client, [Symbol.asyncDispose]: close };
 }
 
-test("GET and PUT of a group's offsets, and its lag", async () => {
-  await using opened = await open();
-  const { http, ask, put, client } = opened;
-  assert.equal((await ask("/v1/groups/g/offsets")).status, 404);
-  const made = await put("/v1/groups/g/offsets", {
+test("group offsets can be committed and fetched, and report lag", async () => {
+  await using fixture = await open();
+  const { http, ask: request, put, client } = fixture;
+  assert.equal((await request("/v1/groups/g/offsets")).status, 404);
+  const response = await put("/v1/groups/g/offsets", {
     offsets: [{ topic: "t", partition: 1, offset: 1, metadata: "here" }],
   });
-  assert.equal(made.status, 200, JSON.stringify(made.body));
-  const [position] = made.body.offsets;
-  assert.equal(typeof position.timestamp, "number");
-  const { timestamp: _, advancedAt: __, lagMs: ___, ...rest } = position;
+  assert.equal(response.status, 200, JSON.stringify(response.body));
+  const [entry] = response.body.offsets;
+  assert.equal(typeof entry.timestamp, "number");
+  const { timestamp: _, advancedAt: __, lagMs: ___, ...rest } = entry;
   assert.deepEqual(rest, { topic: "t", partition: 1, offset: 1, metadata: "here", end: 3, lag: 2 });
-  assert.equal(made.body.state, "Empty");
+  assert.equal(response.body.state, "Empty");
   const [committed] = await client.groups.committed("g");
   assert.deepEqual(committed, {
     topic: "t",
@@ -50,23 +50,23 @@ test("GET and PUT of a group's offsets, and its lag", async () => {
     offset: 1,
     leaderEpoch: -1,
     metadata: "here",
-    advancedMs: position.advancedAt,
+    advancedMs: entry.advancedAt,
   });
   await client.groups.commit("g", [{ topic: "t", partition: 0, offset: 0 }]);
-  const shown = await ask("/v1/groups/g/offsets?topic=t");
+  const shown = await request("/v1/groups/g/offsets?topic=t");
   assert.deepEqual(shown.body.offsets.map((each: { partition: number; lag: number }) => [each.partition, each.lag]), [[
     0,
     0,
   ], [1, 2]]);
-  const position1 = '{group="g",topic="t",partition="1"}';
-  assert.equal(await metricOf(http, `sentinel_group_lag${position1}`), 2);
-  assert.equal(await metricOf(http, `sentinel_group_committed_offset${position1}`), 1);
+  const labels = '{group="g",topic="t",partition="1"}';
+  assert.equal(await metricOf(http, `sentinel_group_lag${labels}`), 2);
+  assert.equal(await metricOf(http, `sentinel_group_committed_offset${labels}`), 1);
 });
 
-test("groups are listed by name, with members and lag, page by page", async () => {
-  await using opened = await open();
-  const { ask, put, client } = opened;
-  assert.deepEqual((await ask("/v1/groups")).body, { groups: [] });
+test("GET /v1/groups pages through groups by name, with members and lag", async () => {
+  await using fixture = await open();
+  const { ask: request, put, client } = fixture;
+  assert.deepEqual((await request("/v1/groups")).body, { groups: [] });
   for (const group of ["b", "a", "c ä"]) {
     await put(`/v1/groups/${encodeURIComponent(group)}/offsets`, {
       offsets: [{ topic: "t", partition: 1, offset: 1 }],
@@ -78,7 +78,7 @@ test("groups are listed by name, with members and lag, page by page", async () =
     sessionTimeoutMs: 10_000,
     rebalanceTimeoutMs: 10_000,
   });
-  const { groups, nextPageToken } = (await ask("/v1/groups?limit=2")).body;
+  const { groups, nextPageToken } = (await request("/v1/groups?limit=2")).body;
   const { advancedAt, ...first } = groups[0];
   assert.ok(advancedAt > 0);
   assert.deepEqual(first, {
@@ -89,25 +89,25 @@ test("groups are listed by name, with members and lag, page by page", async () =
     topics: ["t"],
     lag: 2,
   });
-  const rest = (await ask(`/v1/groups?limit=1&pageToken=${nextPageToken}`)).body;
+  const rest = (await request(`/v1/groups?limit=1&pageToken=${nextPageToken}`)).body;
   assert.deepEqual(rest.groups.map(({ group }: { group: string }) => group), ["c ä"]);
   assert.equal("nextPageToken" in rest, false);
-  assert.equal((await ask("/v1/groups?limit=1001")).status, 422);
-  assert.equal((await ask("/v1/groups?pageToken=x!")).status, 422);
+  assert.equal((await request("/v1/groups?limit=1001")).status, 422);
+  assert.equal((await request("/v1/groups?pageToken=x!")).status, 422);
 
   const partitions = [{ topic: "t", partition: 0 }, { topic: "t", partition: 1 }];
   const { memberId, generation } = joined;
   await client.groups.sync({ group: "a", memberId, generation }, new Map([[memberId, partitions]]));
-  const shown = (await ask("/v1/groups/a")).body;
+  const shown = (await request("/v1/groups/a")).body;
   assert.equal(shown.state, "Stable");
   const [member] = shown.members;
   assert.deepEqual(member, { ...member, memberId, host: "127.0.0.1", partitions, advancedAt });
-  assert.equal((await ask("/v1/groups/nobody")).status, 404);
+  assert.equal((await request("/v1/groups/nobody")).status, 404);
 });
 
-test("a group's lag has a time, and a commit where it is already is no progress", async () => {
-  await using opened = await open();
-  const { ask, put } = opened;
+test("group offsets report time lag, and recommitting the same offset does not count as progress", async () => {
+  await using fixture = await open();
+  const { ask: request, put } = fixture;
   const commit = async (offset: number) => {
     const { body } = await put("/v1/groups/g/offsets", { offsets: [{ topic: "t", partition: 1, offset }] });
     return body.offsets[0];
@@ -121,12 +121,12 @@ test("a group's lag has a time, and a commit where it is already is no progress"
   const last = await commit(3);
   assert.equal(last.advancedAt, last.timestamp);
   assert.deepEqual([last.lag, last.lagMs], [0, 0]);
-  assert.equal((await ask("/v1/groups/g/offsets?topic=other")).body.offsets.length, 0);
+  assert.equal((await request("/v1/groups/g/offsets?topic=other")).body.offsets.length, 0);
 });
 
-test("a position that cannot be kept refuses the whole request", async () => {
-  await using opened = await open();
-  const { ask, put } = opened;
+test("PUT group offsets rejects the entire request if one offset is invalid", async () => {
+  await using fixture = await open();
+  const { ask: request, put } = fixture;
   const good = { topic: "t", partition: 0, offset: 0 };
   for (
     const [bad, status, code, pointer] of [
@@ -138,19 +138,19 @@ test("a position that cannot be kept refuses the whole request", async () => {
       [{ ...good, more: 1 }, 422, "invalid_parameter", "/offsets/1"],
     ] as const
   ) {
-    const { status: answered, body } = await put("/v1/groups/g/offsets", { offsets: [good, bad] });
-    assert.deepEqual([answered, body.code, body.errors[0].pointer], [status, code, pointer]);
+    const { status: actualStatus, body } = await put("/v1/groups/g/offsets", { offsets: [good, bad] });
+    assert.deepEqual([actualStatus, body.code, body.errors[0].pointer], [status, code, pointer]);
   }
-  assert.equal((await ask("/v1/groups/g/offsets")).status, 404);
+  assert.equal((await request("/v1/groups/g/offsets")).status, 404);
   assert.equal(
     (await put(`/v1/groups/${"x".repeat(1_025)}/offsets`, { offsets: [good] })).body.code,
     "invalid_group_id",
   );
 });
 
-test("a group with members takes no positions from outside", async () => {
-  await using opened = await open();
-  const { put, client } = opened;
+test("PUT group offsets returns group_not_empty while the group has members", async () => {
+  await using fixture = await open();
+  const { put, client } = fixture;
   const joined = await client.groups.join({
     group: "g",
     topics: ["t"],
@@ -158,6 +158,6 @@ test("a group with members takes no positions from outside", async () => {
     rebalanceTimeoutMs: 10_000,
   });
   await client.groups.sync({ group: "g", memberId: joined.memberId, generation: joined.generation });
-  const refused = await put("/v1/groups/g/offsets", { offsets: [{ topic: "t", partition: 0, offset: 0 }] });
-  assert.deepEqual([refused.status, refused.body.code], [409, "group_not_empty"]);
+  const rejected = await put("/v1/groups/g/offsets", { offsets: [{ topic: "t", partition: 0, offset: 0 }] });
+  assert.deepEqual([rejected.status, rejected.body.code], [409, "group_not_empty"]);
 });

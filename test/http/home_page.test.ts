@@ -13,7 +13,7 @@ const DASHBOARD_BYTES_MAX = 60_000;
 
 const bytesOf = async (response: Response) => new Uint8Array(await response.arrayBuffer());
 
-test("GET / is the dashboard for browsers: one document of less than 60 kB", async () => {
+test("GET / serves browsers the dashboard as a single document under 60 kB", async () => {
   const { call } = testApp();
   const packed = await call("/", { headers: BROWSER });
   assert.equal(packed.status, 200);
@@ -29,7 +29,7 @@ test("GET / is the dashboard for browsers: one document of less than 60 kB", asy
   assert.equal(plain.headers.get("content-length"), String(html.length));
 });
 
-test("a browser that has the dashboard does not get it again", async () => {
+test("GET / returns 304 if the browser's cached dashboard is current", async () => {
   const { call } = testApp();
   const first = await call("/", { headers: BROWSER });
   assert.equal(first.headers.get("cache-control"), "no-cache");
@@ -40,14 +40,14 @@ test("a browser that has the dashboard does not get it again", async () => {
   assert.equal((await call("/", { headers: plain })).status, 200);
 });
 
-test("the dashboard runs its own script and style and nothing else, and talks to its own broker only", async () => {
+test("dashboard CSP allows only its own script and style, and connections to its own broker", async () => {
   const { call } = testApp();
   const response = await call("/", { headers: BROWSER });
   const html = gunzipSync(await bytesOf(response)).toString();
   const hashOf = (name: string): string => {
-    const [whole, ...others] = [...html.matchAll(new RegExp(`<${name}[^>]*>([^]*?)</${name}>`, "g"))];
-    assert.equal(others.length, 0, `one ${name}`);
-    return createHash("sha256").update(whole![1]!).digest("base64");
+    const [match, ...others] = [...html.matchAll(new RegExp(`<${name}[^>]*>([^]*?)</${name}>`, "g"))];
+    assert.equal(others.length, 0, `expected exactly one ${name} element`);
+    return createHash("sha256").update(match![1]!).digest("base64");
   };
   assert.equal(
     response.headers.get("content-security-policy"),
@@ -58,7 +58,7 @@ test("the dashboard runs its own script and style and nothing else, and talks to
   assert.equal(response.headers.get("x-content-type-options"), "nosniff");
 });
 
-test("GET / gives a summary to programs, in JSON and in CBOR", async () => {
+test("GET / returns a JSON or CBOR summary to non-browser clients", async () => {
   const { broker, call, post } = testApp();
   await broker.createTopic("orders", { partitions: 2 });
   await post("/v1/topics/orders/records", { value: "a" });
@@ -80,7 +80,7 @@ test("GET / gives a summary to programs, in JSON and in CBOR", async () => {
   await expectProblem(call("/", { method: "POST" }), 405, "method_not_allowed");
 });
 
-test("httpHomeTopicsMax: the summary has as many topics, and says how many there are", async () => {
+test("GET / lists at most httpHomeTopicsMax topics and reports the total count", async () => {
   const { broker, json } = testApp();
   for (let count = 0; count <= LIMITS.httpHomeTopicsMax; count++) await broker.createTopic(`topic-${count}`);
   const { topics, topicCount } = await json("/");

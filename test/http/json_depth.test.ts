@@ -4,7 +4,7 @@ import { jsonDepthExceeds } from "../../src/http/request_body.ts";
 
 const exceeds = (text: string, depthMax: number): boolean => jsonDepthExceeds(new TextEncoder().encode(text), depthMax);
 
-test("jsonDepthExceeds() counts arrays and objects that are open at once", () => {
+test("jsonDepthExceeds() measures the nesting depth of arrays and objects", () => {
   assert.equal(exceeds("1", 0), false);
   assert.equal(exceeds("[]", 0), true);
   assert.equal(exceeds("[[],{}]", 2), false);
@@ -22,7 +22,7 @@ test("jsonDepthExceeds() does not count brackets in strings", () => {
   assert.equal(exceeds('["\\', 1), false);
 });
 
-test("jsonDepthExceeds() is linear in backslashes and quotes", () => {
+test("jsonDepthExceeds() runs in linear time on backslashes and quotes", () => {
   const text = `["${'\\"'.repeat(500_000)}${"\\".repeat(500_000)}"]`;
   assert.equal(exceeds(text, 1), false);
 });

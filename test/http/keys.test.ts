@@ -1,4 +1,4 @@
-/** `GET /v1/topics/{topic}/keys/{key}`: how keys are written, what is answered, and what a caller may keep. */
+/** Verifies `GET /v1/topics/{topic}/keys/{key}`: key encoding, responses and caching. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SentinelError } from "../../src/base/errors.ts";
@@ -22,12 +22,12 @@ function found(key: string | Uint8Array, value: string, more: Partial<KeyLookup>
   return { topicId: "id", partition: 2, highWatermark: 9, record, ...more };
 }
 
-test("a record is one document, in JSON and in CBOR", async () => {
+test("key lookup returns the record in JSON and CBOR", async () => {
   const { call, broker } = testApp();
   broker.lookUp = ({ key }) => found(key, '{"total":9}');
-  const answer = await call(`${KEYS}/u1`);
-  assert.equal(answer.status, 200);
-  assert.deepEqual(await answer.json(), {
+  const response = await call(`${KEYS}/u1`);
+  assert.equal(response.status, 200);
+  assert.deepEqual(await response.json(), {
     partition: 2,
     offset: 7,
     timestamp: 5,
@@ -36,44 +36,44 @@ test("a record is one document, in JSON and in CBOR", async () => {
     headers: [],
   });
   assert.deepEqual(
-    ["log-tail", "cache-control", "vary", "content-type"].map((name) => answer.headers.get(name)),
+    ["log-tail", "cache-control", "vary", "content-type"].map((name) => response.headers.get(name)),
     ["9", "no-cache", "accept", "application/json"],
   );
   const cbor = await call(`${KEYS}/u1`, { headers: { accept: "application/cbor" } });
   const { offset, key } = await cborOf(cbor);
   assert.deepEqual([offset, key], [7, bytes("u1")]);
-  assert.notEqual(cbor.headers.get("etag"), answer.headers.get("etag"));
+  assert.notEqual(cbor.headers.get("etag"), response.headers.get("etag"));
   const { topic, waitMs, partition } = broker.lookups[0]!;
   assert.deepEqual([topic, waitMs, partition], ["tables", LIMITS.keyLookupWaitMsDefault, undefined]);
 });
 
-test("a key is what its path segment says, decoded once", async () => {
+test("key lookup decodes the path segment exactly once", async () => {
   const { call, broker } = testApp();
   broker.lookUp = ({ key }) => found(key, "1");
-  const asked = async (path: string): Promise<Uint8Array> => {
-    const answer = await call(path);
-    assert.equal(answer.status, 200, await answer.text());
+  const lookedUpKey = async (path: string): Promise<Uint8Array> => {
+    const response = await call(path);
+    assert.equal(response.status, 200, await response.text());
     return broker.lookups.at(-1)!.key;
   };
-  assert.deepEqual(await asked(`${KEYS}/a%2Fb`), bytes("a/b"));
-  assert.deepEqual(await asked(`${KEYS}/a%252Fb`), bytes("a%2Fb"));
-  assert.deepEqual(await asked(`${KEYS}/a+b%20c`), bytes("a+b c"));
-  assert.deepEqual(await asked(`${KEYS}/%EF%BB%BFx`), bytes("\ufeffx"));
-  assert.deepEqual(await asked(`${KEYS}/%F0%9F%98%80%00`), bytes("😀\0"));
-  assert.deepEqual(await asked(`${KEYS}/keys`), bytes("keys"));
-  assert.deepEqual(await asked("/v1/topics/keys/keys/x"), bytes("x"));
-  assert.deepEqual(await asked(`${KEYS}/`), new Uint8Array(0));
-  assert.deepEqual(await asked(`${KEYS}/AP-_?keyEncoding=base64url`), Uint8Array.of(0, 0xff, 0xbf));
-  assert.deepEqual(await asked(`${KEYS}/?keyEncoding=base64url`), new Uint8Array(0));
-  assert.deepEqual(await asked(`${KEYS}/Lg?keyEncoding=base64url`), bytes("."));
-  assert.deepEqual(await asked(`${KEYS}/AP-_?keyEncoding=text`), bytes("AP-_"));
+  assert.deepEqual(await lookedUpKey(`${KEYS}/a%2Fb`), bytes("a/b"));
+  assert.deepEqual(await lookedUpKey(`${KEYS}/a%252Fb`), bytes("a%2Fb"));
+  assert.deepEqual(await lookedUpKey(`${KEYS}/a+b%20c`), bytes("a+b c"));
+  assert.deepEqual(await lookedUpKey(`${KEYS}/%EF%BB%BFx`), bytes("\ufeffx"));
+  assert.deepEqual(await lookedUpKey(`${KEYS}/%F0%9F%98%80%00`), bytes("😀\0"));
+  assert.deepEqual(await lookedUpKey(`${KEYS}/keys`), bytes("keys"));
+  assert.deepEqual(await lookedUpKey("/v1/topics/keys/keys/x"), bytes("x"));
+  assert.deepEqual(await lookedUpKey(`${KEYS}/`), new Uint8Array(0));
+  assert.deepEqual(await lookedUpKey(`${KEYS}/AP-_?keyEncoding=base64url`), Uint8Array.of(0, 0xff, 0xbf));
+  assert.deepEqual(await lookedUpKey(`${KEYS}/?keyEncoding=base64url`), new Uint8Array(0));
+  assert.deepEqual(await lookedUpKey(`${KEYS}/Lg?keyEncoding=base64url`), bytes("."));
+  assert.deepEqual(await lookedUpKey(`${KEYS}/AP-_?keyEncoding=text`), bytes("AP-_"));
 });
 
-test("an invalid key is refused before the lookup", async () => {
+test("key lookup rejects an invalid key before querying the index", async () => {
   const { call, broker } = testApp();
   for (const key of ["%ff", "%C0%80", "%", "%4", "a%zz", "%ED%A0%80"]) {
     const { detail } = await expectProblem(call(`${KEYS}/${key}`), 422, "invalid_parameter");
-    assert.match(detail, /is not percent-encoded UTF-8/);
+    assert.match(detail, /is not valid percent-encoded UTF-8/);
   }
   for (const key of ["A", "AB", "AA==", "A+8_", "a.b", "AA%3D%3D"]) {
     await expectProblem(call(`${KEYS}/${key}?keyEncoding=base64url`), 422, "invalid_parameter");
@@ -87,7 +87,7 @@ test("an invalid key is refused before the lookup", async () => {
   assert.equal(broker.lookups.length, 0);
 });
 
-test("keys at the limit and above it", async () => {
+test("key lookup enforces httpKeyBytesMax", async () => {
   const { call, broker } = testApp();
   broker.lookUp = ({ key }) => found(key, "1");
   const max = LIMITS.httpKeyBytesMax;
@@ -102,12 +102,12 @@ test("keys at the limit and above it", async () => {
   assert.equal(limits.keyBytesMax, max);
 });
 
-test("a key that is not there is 404 with the high watermark, which nobody may keep", async () => {
+test("key lookup returns an uncacheable 404 with the high watermark for a missing key", async () => {
   const { call, broker } = testApp();
   broker.lookUp = () => ({ topicId: "id", partition: 1, highWatermark: 12, record: null });
-  const answer = await call(`${KEYS}/a`);
-  assert.deepEqual([answer.headers.get("log-tail"), answer.headers.get("cache-control")], ["12", "no-store"]);
-  const { partition, highWatermark, retryable } = await expectProblem(answer, 404, "key_not_found");
+  const response = await call(`${KEYS}/a`);
+  assert.deepEqual([response.headers.get("log-tail"), response.headers.get("cache-control")], ["12", "no-store"]);
+  const { partition, highWatermark, retryable } = await expectProblem(response, 404, "key_not_found");
   assert.deepEqual([partition, highWatermark, retryable], [1, 12, false]);
   const head = await call(`${KEYS}/a`, { method: "HEAD" });
   assert.deepEqual([head.status, await head.text(), head.headers.get("log-tail")], [404, "", "12"]);
@@ -115,7 +115,7 @@ test("a key that is not there is 404 with the high watermark, which nobody may k
   assert.equal((await cborOf(cbor)).highWatermark, 12);
 });
 
-test("a caller that has the record is told so; the tag is of the record and its form alone", async () => {
+test("key lookup supports If-None-Match with an ETag that depends only on the record and its encoding", async () => {
   const { call, broker } = testApp();
   let highWatermark = 9;
   let value = "1";
@@ -135,44 +135,44 @@ test("a caller that has the record is told so; the tag is of the record and its 
   assert.equal((await call(`${KEYS}/a`, { headers: { "if-none-match": '"other"' } })).status, 200);
   const head = await call(`${KEYS}/a`, { method: "HEAD" });
   assert.deepEqual([head.status, await head.text(), head.headers.get("etag")], [200, "", etag]);
-  // Below fsync a crash may give the offset to another record.
+  // With durability weaker than fsync, a different record can get the same offset after a crash.
   value = "2";
   assert.equal((await call(`${KEYS}/a`, { headers: { "if-none-match": etag } })).status, 200);
 });
 
-test("an index that is behind is 503 with how far it has come", async () => {
+test("key lookup returns 503 with the applied offset while the index lags", async () => {
   const { call, broker } = testApp();
   broker.lookUp = () => {
     const facts = { partition: 0, appliedOffset: 40, highWatermark: 100 };
-    throw new SentinelError("key_index_behind", "The index has come to offset 40 of 100", { facts });
+    throw new SentinelError("key_index_behind", "The index has reached offset 40 of 100", { facts });
   };
-  const answer = await call(`${KEYS}/a?wait=0`);
-  assert.equal(answer.headers.get("retry-after"), "1");
-  const { appliedOffset, highWatermark, retryable } = await expectProblem(answer, 503, "key_index_behind");
+  const response = await call(`${KEYS}/a?wait=0`);
+  assert.equal(response.headers.get("retry-after"), "1");
+  const { appliedOffset, highWatermark, retryable } = await expectProblem(response, 503, "key_index_behind");
   assert.deepEqual([appliedOffset, highWatermark, retryable], [40, 100, true]);
   assert.equal(broker.lookups[0]!.waitMs, 0);
 });
 
-test("a lookup that waits counts as a wait, and ends with its caller or with the stop", async () => {
+test("key lookup that waits counts toward httpWaitsMax, and ends on disconnect or shutdown", async () => {
   const { call, broker, app, keptOpen } = testApp({ limits: { httpWaitsMax: 2 } });
   broker.lookUp = ({ onWait }) =>
     new Promise((_, reject) => {
       onWait!(() => reject(new SentinelError("key_index_behind", "ended")));
     });
-  const gone = new AbortController();
-  const first = call(`${KEYS}/a?wait=25`, { signal: gone.signal });
+  const aborter = new AbortController();
+  const first = call(`${KEYS}/a?wait=25`, { signal: aborter.signal });
   const second = call(`${KEYS}/b`);
   await settle();
   assert.deepEqual([keptOpen(), broker.lookups[0]!.waitMs], [2, 25_000]);
   await expectProblem(call(`${KEYS}/c`), 429, "overloaded");
-  gone.abort();
+  aborter.abort();
   await expectProblem(first, 503, "key_index_behind");
   app.stop();
   await expectProblem(second, 503, "key_index_behind");
   await expectProblem(call(`${KEYS}/d`), 503, "shutting_down");
 });
 
-test("a compacted topic is a table over HTTP", async () => {
+test("key lookup on a real broker returns the latest value in a compacted topic", async () => {
   await using broker = await startTestBroker(currentPlatform({ memory: true }), { partitions: 3 });
   const url = broker.http;
   const json = { "content-type": "application/json" };
@@ -201,6 +201,6 @@ test("a compacted topic is a table over HTTP", async () => {
   assert.equal(await metricOf(url, `sentinel_key_index_lag{topic="tables",partition="${partition}"}`), 0);
   const other = await send("PUT", "/v1/topics/events", {});
   assert.equal(other.status, 201);
-  const refused = await fetch(`${url}/v1/topics/events/keys/a`);
-  assert.deepEqual([refused.status, (await refused.json()).code], [409, "topic_not_compacted"]);
+  const rejected = await fetch(`${url}/v1/topics/events/keys/a`);
+  assert.deepEqual([rejected.status, (await rejected.json()).code], [409, "topic_not_compacted"]);
 });

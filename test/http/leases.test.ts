@@ -1,4 +1,4 @@
-/** Workers that take records by lease, as curl and fetch() see it. */
+/** Verifies the lease routes that HTTP workers use to acquire and acknowledge records. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LIMITS } from "../../src/base/limits.ts";
@@ -19,15 +19,15 @@ async function open(partitions = 1) {
   };
   const produce = (values: readonly unknown[], topic = "t") =>
     post(`/v1/topics/${topic}/records`, { records: values.map((value) => ({ value, partition: 0 })) });
-  const take = async (more: object = {}, group = "g"): Promise<Body[]> => {
+  const acquire = async (more: object = {}, group = "g"): Promise<Body[]> => {
     const { status, body } = await post(`/v1/groups/${group}/leases`, { topics: ["t"], ...more });
     assert.equal(status, 200, JSON.stringify(body));
     return body.leases;
   };
   const ack = async (body: object, group = "g"): Promise<Body[]> => {
-    const answered = await post(`/v1/groups/${group}/ack`, body);
-    assert.equal(answered.status, 200, JSON.stringify(answered.body));
-    return answered.body.results;
+    const response = await post(`/v1/groups/${group}/ack`, body);
+    assert.equal(response.status, 200, JSON.stringify(response.body));
+    return response.body.results;
   };
   const [host = "", port = ""] = broker.kafka.split(":");
   const client = await connectNative(platform.network, platform.clock, { host, port: Number(port) });
@@ -35,86 +35,86 @@ async function open(partitions = 1) {
     client.close();
     await broker.stop();
   };
-  return { broker, post, produce, take, ack, client, [Symbol.asyncDispose]: close };
+  return { broker, post, produce, take: acquire, ack, client, [Symbol.asyncDispose]: close };
 }
 
 const valuesOf = (leases: readonly Body[]) =>
   leases.flatMap(({ records }) => records.map(({ value }: Body) => Number(value)));
 
-test("in order, one worker has a partition at a time", async () => {
-  await using opened = await open();
-  const { produce, take, ack, client } = opened;
+test("ordered leases give a partition to one worker at a time", async () => {
+  await using fixture = await open();
+  const { produce, take: acquire, ack, client } = fixture;
   await produce([1, 2, 3, 4, 5]);
-  const [first] = await take({ max: 3 });
+  const [first] = await acquire({ max: 3 });
   assert.deepEqual(valuesOf([first]), [1, 2, 3]);
   assert.equal(first.attempt, 1);
-  assert.deepEqual(await take(), []);
+  assert.deepEqual(await acquire(), []);
   assert.deepEqual(await ack({ acks: [{ lease: first.lease, upTo: 1 }] }), [{ ok: true }]);
-  assert.deepEqual(await take(), []);
-  // What is given back comes first.
+  assert.deepEqual(await acquire(), []);
+  // Nacked records are redelivered first.
   assert.deepEqual(await ack({ nacks: [{ lease: first.lease }] }), [{ ok: true }]);
-  const [again] = await take();
+  const [again] = await acquire();
   assert.deepEqual([valuesOf([again]), again.attempt], [[3], 2]);
   const [stale] = await ack({ acks: [{ lease: first.lease }] });
   assert.deepEqual([stale.problem.code, stale.problem.status], ["lease_fenced", 409]);
   await ack({ acks: [{ lease: again.lease }] });
   assert.deepEqual((await client.groups.committed("g")).map(({ offset }) => offset), [3]);
-  assert.deepEqual(valuesOf(await take()), [4, 5]);
+  assert.deepEqual(valuesOf(await acquire()), [4, 5]);
 });
 
-test("an acknowledgement that is sent again is answered as before, for the last leases", async () => {
-  await using opened = await open();
-  const { produce, take, ack } = opened;
+test("lease acks are idempotent for the last finishedLeasesMax leases", async () => {
+  await using fixture = await open();
+  const { produce, take: acquire, ack } = fixture;
   await produce(Array.from({ length: LIMITS.finishedLeasesMax + 1 }, (_, at) => at));
   const acks = [];
   while (acks.length <= LIMITS.finishedLeasesMax) {
-    acks.push({ lease: (await take({ mode: "share", max: 1 }))[0].lease });
+    acks.push({ lease: (await acquire({ mode: "share", max: 1 }))[0].lease });
   }
   await ack({ acks });
   const [forgotten, ...known] = await ack({ acks });
   assert.deepEqual(known, Array(LIMITS.finishedLeasesMax).fill({ ok: true }));
-  const [givenBack] = await ack({ nacks: acks.slice(-1) });
-  assert.deepEqual([forgotten.problem.code, givenBack.problem.code], ["lease_fenced", "lease_fenced"]);
+  const [nacked] = await ack({ nacks: acks.slice(-1) });
+  assert.deepEqual([forgotten.problem.code, nacked.problem.code], ["lease_fenced", "lease_fenced"]);
 });
 
-test("a call waits for a record, for what is given back, and for the end of a lease", async () => {
-  await using opened = await open();
-  const { produce, take, ack } = opened;
+test("lease long poll wakes on a new record, a nack or a lease expiry", async () => {
+  await using fixture = await open();
+  const { produce, take: acquire, ack } = fixture;
   await produce([1]);
-  const [first] = await take({ leaseMs: 60_000 });
-  const waiting = take({ wait: 25 });
+  const [first] = await acquire({ leaseMs: 60_000 });
+  const waiting = acquire({ wait: 25 });
   await ack({ acks: [{ lease: first.lease }] });
   await produce([2]);
   const [second] = await waiting;
   assert.deepEqual(valuesOf([second]), [2]);
-  const returned = take({ wait: 25, leaseMs: 50 });
+  const returned = acquire({ wait: 25, leaseMs: 50 });
   await ack({ nacks: [{ lease: second.lease, delayMs: 20 }] });
   assert.deepEqual((await returned).map(({ attempt }) => attempt), [2]);
-  const [late] = await take({ wait: 25 });
+  const [late] = await acquire({ wait: 25 });
   assert.deepEqual([valuesOf([late]), late.attempt], [[2], 3]);
 });
 
-test("workers share a partition; a record that fails too often goes to the dead-letter topic and can be retried", async () => {
-  await using opened = await open();
-  const { produce, take, ack, client, broker } = opened;
+test("shared leases split a partition, dead-letter a record that exhausts its attempts, and allow a retry", async () => {
+  await using fixture = await open();
+  const { produce, take: acquire, ack, client, broker } = fixture;
   await produce([1, 2, 3, 4]);
   const share = { mode: "share", attempts: 2 };
-  const [[left], [right]] = [await take({ ...share, max: 2 }), await take({ ...share, max: 2 })];
+  const [[left], [right]] = [await acquire({ ...share, max: 2 }), await acquire({ ...share, max: 2 })];
   assert.deepEqual([valuesOf([left]), valuesOf([right])], [[1, 2], [3, 4]]);
   assert.deepEqual(await ack({ acks: [{ lease: right.lease }], nacks: [{ lease: left.lease }] }), [
     { ok: true },
     { ok: true },
   ]);
-  // On its last attempt a record comes alone.
-  const [last] = await take(share);
+  // On its last attempt, a record is leased on its own.
+  const [last] = await acquire(share);
   assert.deepEqual([valuesOf([last]), last.attempt], [[1], 2]);
   await ack({ nacks: [{ lease: last.lease }] });
-  const [other] = await take(share);
+  const [other] = await acquire(share);
   assert.deepEqual([valuesOf([other]), other.attempt], [[2], 2]);
   await ack({ acks: [{ lease: other.lease }] });
   assert.deepEqual((await client.groups.committed("g")).map(({ offset }) => offset), [4]);
-  const letters = await (await fetch(`${broker.http}/v1/topics/t.dead.g/records`)).json() as Body;
-  assert.deepEqual(letters.records.map(({ value, headers }: Body) => [value, headers]), [["1", [
+  const deadLetters = await (await fetch(`${broker.http}/v1/topics/t.dead.g/records`)).json() as Body;
+  assert.deepEqual(deadLetters.records.map(({ value, headers }: Body) => [value, headers]), [["1", [
     ["dead-letter-group", "g"],
     ["dead-letter-topic", "t"],
     ["dead-letter-partition", "0"],
@@ -123,20 +123,20 @@ test("workers share a partition; a record that fails too often goes to the dead-
   ]]]);
   assert.equal(await client.groups.retryDeadLetters("g", "t"), 1);
   assert.equal(await client.groups.retryDeadLetters("g", "t"), 0);
-  const [retried] = await take(share);
+  const [retried] = await acquire(share);
   assert.deepEqual([retried.records[0].value, retried.records[0].headers, retried.attempt], ["1", [], 1]);
 });
 
-test("a group is used through one protocol at a time", async () => {
-  await using opened = await open();
-  const { produce, post, take, ack, client } = opened;
+test("a group cannot use leases and the consumer protocol at the same time", async () => {
+  await using fixture = await open();
+  const { produce, post, take: acquire, ack, client } = fixture;
   await produce([1]);
-  const [lease] = await take();
+  const [lease] = await acquire();
   const membership = { topics: ["t"], sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 10_000 };
   await assert.rejects(client.groups.join({ group: "g", ...membership }), { code: "inconsistent_group_protocol" });
   await assert.rejects(client.groups.delete("g"), { code: "group_not_empty" });
-  const [refused] = (await client.groups.commit("g", [{ topic: "t", partition: 0, offset: 0 }])).offsets;
-  assert.equal(refused?.error, "unknown_member");
+  const [rejected] = (await client.groups.commit("g", [{ topic: "t", partition: 0, offset: 0 }])).offsets;
+  assert.equal(rejected?.error, "unknown_member");
   const described = await client.groups.describe("g");
   assert.deepEqual([described.state, described.members[0]?.partitions], ["Stable", [{ topic: "t", partition: 0 }]]);
   assert.deepEqual(described.leases.map(({ first, state }) => [first, state]), [[0, "leased"]]);
@@ -146,23 +146,23 @@ test("a group is used through one protocol at a time", async () => {
   const member = await client.groups.join({ group: "g", ...membership });
   const held = await post("/v1/groups/g/leases", { topics: ["t"] });
   assert.deepEqual([held.status, held.body.code], [409, "inconsistent_group_protocol"]);
-  assert.match(held.body.detail, /1 members? of Kafka's protocol/);
+  assert.match(held.body.detail, /1 Kafka protocol member/);
   await client.groups.leave("g", member.memberId);
-  // Whoever sets offsets ends what was leased.
+  // Committing offsets from outside the group resets its lease state.
   await client.groups.commit("g", [{ topic: "t", partition: 0, offset: 0 }]);
-  assert.deepEqual(valuesOf(await take()), [1]);
+  assert.deepEqual(valuesOf(await acquire()), [1]);
 });
 
-test("bad requests name the place, and limits hold at their edges", async () => {
-  await using opened = await open();
-  const { produce, post, take } = opened;
+test("lease routes point to the invalid field and enforce their limits exactly", async () => {
+  await using fixture = await open();
+  const { produce, post, take: acquire } = fixture;
   await produce([1]);
-  const fault = async (body: object, path = "leases") => {
+  const errorOf = async (body: object, path = "leases") => {
     const { status, body: problem } = await post(`/v1/groups/g/${path}`, body);
     return [status, problem.code, problem.errors?.[0]?.pointer];
   };
-  assert.deepEqual(await fault({ topics: ["nothing"] }), [404, "unknown_topic", undefined]);
-  assert.deepEqual(await fault({ topics: [] }), [422, "invalid_parameter", "/topics"]);
+  assert.deepEqual(await errorOf({ topics: ["nothing"] }), [404, "unknown_topic", undefined]);
+  assert.deepEqual(await errorOf({ topics: [] }), [422, "invalid_parameter", "/topics"]);
   for (
     const [name, min, max] of [
       ["max", 1, LIMITS.leaseRecordsMax],
@@ -170,14 +170,14 @@ test("bad requests name the place, and limits hold at their edges", async () => 
       ["attempts", 1, LIMITS.leaseAttemptsMax],
     ] as const
   ) {
-    assert.deepEqual(await fault({ topics: ["t"], [name]: min - 1 }), [422, "invalid_parameter", `/${name}`]);
-    assert.deepEqual(await fault({ topics: ["t"], [name]: max + 1 }), [422, "invalid_parameter", `/${name}`]);
-    await take({ [name]: max }, `at-${name}`);
+    assert.deepEqual(await errorOf({ topics: ["t"], [name]: min - 1 }), [422, "invalid_parameter", `/${name}`]);
+    assert.deepEqual(await errorOf({ topics: ["t"], [name]: max + 1 }), [422, "invalid_parameter", `/${name}`]);
+    await acquire({ [name]: max }, `at-${name}`);
   }
   const changes = (count: number) => ({ acks: Array.from({ length: count }, () => ({ lease: "none" })) });
-  assert.equal((await fault(changes(LIMITS.leaseChangesMax), "ack"))[0], 200);
-  assert.deepEqual(await fault(changes(LIMITS.leaseChangesMax + 1), "ack"), [422, "invalid_parameter", undefined]);
+  assert.equal((await errorOf(changes(LIMITS.leaseChangesMax), "ack"))[0], 200);
+  assert.deepEqual(await errorOf(changes(LIMITS.leaseChangesMax + 1), "ack"), [422, "invalid_parameter", undefined]);
   const many = Array.from({ length: LIMITS.leaseTopicsMax + 1 }, () => "t");
-  assert.deepEqual(await fault({ topics: many }), [422, "invalid_parameter", "/topics"]);
-  assert.equal((await fault({ topics: many.slice(1) }))[0], 200);
+  assert.deepEqual(await errorOf({ topics: many }), [422, "invalid_parameter", "/topics"]);
+  assert.equal((await errorOf({ topics: many.slice(1) }))[0], 200);
 });

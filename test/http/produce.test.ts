@@ -9,7 +9,7 @@ import { requestContext } from "./request_context.ts";
 const RECORDS = "/v1/topics/orders/records";
 const FIRST = "/v1/topics/orders/partitions/0/records";
 
-test("POST records answers with acks, offsets and durability", async () => {
+test("POST records returns acks, offsets and durability", async () => {
   const { post, json } = testApp();
   const response = await post(RECORDS, {
     records: [{ key: "u1", value: { total: 9 }, headers: [["trace", "abc"]] }, {
@@ -33,13 +33,13 @@ test("POST records answers with acks, offsets and durability", async () => {
   assert.equal("value" in page.records[1], false);
 });
 
-test("POST records takes a bare list and a bare record", async () => {
+test("POST records accepts a bare array and a bare record", async () => {
   const { post } = testApp();
   assert.equal((await (await post(RECORDS, [{ value: "a" }, { value: "b" }])).json()).offsets.length, 2);
   assert.equal((await (await post(RECORDS, { value: "c" })).json()).offsets.length, 1);
 });
 
-test("POST records in CBOR is answered in CBOR where Accept says so", async () => {
+test("POST records accepts CBOR and responds in CBOR if Accept requests it", async () => {
   const { call } = testApp();
   const body = encodeCbor({
     records: [{ key: new Uint8Array([1, 255]), value: new Uint8Array([0, 254]) }, { value: null }],
@@ -57,7 +57,7 @@ test("POST records in CBOR is answered in CBOR where Accept says so", async () =
   assert.equal(page.records[1].value, null);
 });
 
-test("POST records passes on acks, and answers 202 to none", async () => {
+test("POST records passes acks to the broker and returns 202 for acks=none", async () => {
   const { post, broker } = testApp();
   const none = await post(`${RECORDS}?acks=none`, { value: "a" });
   assert.equal(none.status, 202);
@@ -68,15 +68,15 @@ test("POST records passes on acks, and answers 202 to none", async () => {
   await expectProblem(post(`${RECORDS}?acks=1`, { value: "a" }), 422, "invalid_parameter");
 });
 
-test("POST records applies the parameter partition to records that name none", async () => {
+test("POST records applies the partition parameter to records without a partition", async () => {
   const { post, broker } = testApp();
   await broker.createTopic("orders", { partitions: 3 });
-  const answer = await (await post(`${RECORDS}?partition=2`, [{ value: "a" }, { value: "b", partition: 1 }])).json();
-  assert.deepEqual(answer.offsets, [[2, 0], [1, 0]]);
-  assert.deepEqual(answer.acks, [{ partition: 1, first: 0, count: 1 }, { partition: 2, first: 0, count: 1 }]);
+  const result = await (await post(`${RECORDS}?partition=2`, [{ value: "a" }, { value: "b", partition: 1 }])).json();
+  assert.deepEqual(result.offsets, [[2, 0], [1, 0]]);
+  assert.deepEqual(result.acks, [{ partition: 1, first: 0, count: 1 }, { partition: 2, first: 0, count: 1 }]);
 });
 
-test("no partition and a wrong partition are answers, never the end of the process", async () => {
+test("POST records accepts an omitted partition and returns an error for an invalid one", async () => {
   const { post, broker, json } = testApp();
   await broker.createTopic("orders", { partitions: 1 });
   assert.equal((await post(RECORDS, { value: "a" })).status, 200);
@@ -86,7 +86,7 @@ test("no partition and a wrong partition are answers, never the end of the proce
   assert.equal((await json(FIRST)).tail, 1);
 });
 
-test("topic names are checked before anything else", async () => {
+test("POST records validates the topic name first", async () => {
   const { post, broker } = testApp();
   const names = [
     ".",
@@ -113,7 +113,7 @@ test("topic names are checked before anything else", async () => {
   assert.ok(broker.topics.has("abc"));
 });
 
-test("POST records stores nothing when one record is bad, and points at each bad one", async () => {
+test("POST records stores nothing if any record is invalid, and points to each invalid record", async () => {
   const { post, broker } = testApp();
   const problem = await expectProblem(
     post(RECORDS, { records: [{ value: "a" }, { value: "b", valueB64: "Yg==" }, { key: 5, value: "c" }, {}] }),
@@ -131,7 +131,7 @@ test("POST records stores nothing when one record is bad, and points at each bad
   assert.equal(list["errors"][0].pointer, "/1");
 });
 
-/** What must be refused: the body as it is sent, status, code. */
+/** Invalid request bodies with the expected status and error code. */
 const BAD_BODIES: readonly (readonly [body: string, status: number, code: string])[] = [
   ["", 400, "invalid_request"],
   ["{", 400, "invalid_request"],
@@ -162,20 +162,20 @@ const BAD_BODIES: readonly (readonly [body: string, status: number, code: string
   ['{"key":"\\udc00","value":"a"}', 422, "invalid_record"],
 ];
 
-test("POST records refuses bad bodies, and stores none of them", async () => {
+test("POST records rejects invalid bodies without storing anything", async () => {
   const { post, broker } = testApp();
   for (const [body, status, code] of BAD_BODIES) await expectProblem(post(RECORDS, body), status, code);
   assert.equal(broker.topics.size, 0);
 });
 
-test("POST records refuses a body that is not UTF-8", async () => {
+test("POST records rejects a body that is not UTF-8", async () => {
   const { call } = testApp();
   const body = new Uint8Array([0x22, 0xff, 0x22]);
   const headers = { "content-type": "application/json" };
   await expectProblem(call(RECORDS, { method: "POST", body, headers }), 400, "invalid_request");
 });
 
-test("POST records takes numbers of any size, keeps a byte order mark in a text, and of equal names the last", async () => {
+test("POST records preserves large numbers and a byte order mark in a string, and uses the last duplicate key", async () => {
   const { post, json } = testApp();
   await post(
     RECORDS,
@@ -185,7 +185,7 @@ test("POST records takes numbers of any size, keeps a byte order mark in a text,
   assert.deepEqual(values, ["90071992547409930", "\ufeffa", "y", "true", '[1,"a"]']);
 });
 
-test("__proto__ in a body is inert", async () => {
+test("__proto__ in a request body causes no prototype pollution", async () => {
   const { post, json, call } = testApp();
   await post(RECORDS, '[{"value":{"__proto__":{"polluted":1}}},{"value":"a","__proto__":{"key":"no"}}]');
   const page = await json(FIRST);
@@ -204,9 +204,9 @@ test("__proto__ in a body is inert", async () => {
   );
 });
 
-test("bodyDepthMax: 64 levels pass, 65 do not", async () => {
+test("bodyDepthMax allows 64 nesting levels and rejects 65", async () => {
   const { post, call } = testApp();
-  // The record's object is one level.
+  // The record object itself counts as one level.
   const nested = (depth: number) => `{"value":${"[".repeat(depth - 1)}${"]".repeat(depth - 1)}}`;
   for (const depth of [63, 64]) assert.equal((await post(RECORDS, nested(depth))).status, 200);
   const problem = await expectProblem(post(RECORDS, nested(65)), 400, "invalid_request");
@@ -221,7 +221,7 @@ test("bodyDepthMax: 64 levels pass, 65 do not", async () => {
   await expectProblem(call(RECORDS, { method: "POST", body: deepCbor, headers }), 400, "invalid_request");
 });
 
-test("httpRecordsMax: below and at the limit pass, above is 413 that names it", async () => {
+test("httpRecordsMax allows requests up to the limit and returns 413 with the limit above it", async () => {
   const { post } = testApp({ limits: { httpRecordsMax: 3 } });
   const records = (count: number) => Array.from({ length: count }, () => ({ value: "a" }));
   for (const count of [2, 3]) assert.equal((await post(RECORDS, records(count))).status, 200);
@@ -229,7 +229,7 @@ test("httpRecordsMax: below and at the limit pass, above is 413 that names it", 
   assert.equal(problem["limit"], 3);
 });
 
-test("httpBodyBytesMax: below and at the limit pass, above is 413, with and without a declared length", async () => {
+test("httpBodyBytesMax allows bodies up to the limit and returns 413 above it, with or without Content-Length", async () => {
   const { post, app } = testApp({ limits: { httpBodyBytesMax: 100 } });
   const body = (bytes: number) => `{"value":"${"a".repeat(bytes - 12)}"}`;
   for (const bytes of [99, 100]) assert.equal((await post(RECORDS, body(bytes))).status, 200);
@@ -245,7 +245,7 @@ test("httpBodyBytesMax: below and at the limit pass, above is 413, with and with
   }
 });
 
-test("Content-Encoding gzip and zstd are opened, within the limit of a body", async () => {
+test("POST records decompresses gzip and zstd bodies, up to the body size limit", async () => {
   const { call } = testApp({ limits: { httpBodyBytesMax: 1_000 } });
   const { compression } = currentPlatform({ memory: true });
   for (const codec of ["gzip", "zstd"] as const) {
@@ -269,7 +269,7 @@ test("Content-Encoding gzip and zstd are opened, within the limit of a body", as
   await expectProblem(call(RECORDS, { method: "POST", body: "x", headers }), 415, "unsupported_media_type");
 });
 
-test("other content types than JSON and CBOR are 415", async () => {
+test("POST records returns 415 for unsupported content types", async () => {
   const { call, broker } = testApp();
   const types = [
     "text/plain",
@@ -288,7 +288,7 @@ test("other content types than JSON and CBOR are 415", async () => {
   assert.equal((await call(RECORDS, { method: "POST", body: '{"value":"a"}', headers })).status, 200);
 });
 
-test("Idempotency-Key: the first answer again, and says so; quotes are not part of the key", async () => {
+test("Idempotency-Key replays the first response with Idempotency-Replayed, with or without quotes", async () => {
   const { post, call, broker } = testApp();
   const send = (key: string) => post(RECORDS, { value: "a" }, { headers: { "idempotency-key": key } });
   const first = await send('"k1"');
@@ -306,7 +306,7 @@ test("Idempotency-Key: the first answer again, and says so; quotes are not part 
   assert.equal(broker.topics.get("orders")!.partitions[0]!.highWatermark, 2);
 });
 
-test("Idempotency-Key that is no string is refused, and so is one where nothing is appended", async () => {
+test("Idempotency-Key is rejected if malformed, and ignored on GET", async () => {
   const { post, call, broker } = testApp();
   for (const key of ['"a"b"', 'a"', '"a\\"b"', '"a", "b"']) {
     await expectProblem(
@@ -316,11 +316,11 @@ test("Idempotency-Key that is no string is refused, and so is one where nothing 
     );
   }
   assert.equal(broker.topics.size, 0);
-  // A method that is idempotent by itself takes no harm from it.
+  // The header is harmless on a method that is already idempotent.
   assert.equal((await call("/v1/topics", { headers: { "idempotency-key": "k" } })).status, 200);
 });
 
-test("a request that is in work is 409 with Retry-After; another body is 422", async () => {
+test("Idempotency-Key returns 409 while the first request is in flight, and 422 for a different body", async () => {
   for (
     const [code, status, retryAfter] of [
       ["request_in_flight", 409, "1"],
@@ -329,13 +329,13 @@ test("a request that is in work is 409 with Retry-After; another body is 422", a
     ] as const
   ) {
     const { post, broker } = testApp();
-    broker.produceIdempotent = () => Promise.reject(new SentinelError(code, "as the broker says"));
-    const answer = await post(RECORDS, { value: "a" }, { headers: { "idempotency-key": "k" } });
-    assert.deepEqual([answer.status, answer.headers.get("retry-after")], [status, retryAfter]);
+    broker.produceIdempotent = () => Promise.reject(new SentinelError(code, "injected error"));
+    const result = await post(RECORDS, { value: "a" }, { headers: { "idempotency-key": "k" } });
+    assert.deepEqual([result.status, result.headers.get("retry-after")], [status, retryAfter]);
   }
 });
 
-test("If-Match appends at the named offset only, and 412 carries the tail", async () => {
+test("If-Match appends only at the expected offset, and 412 reports the tail", async () => {
   const { post, broker } = testApp();
   const send = (match: string, query = "?partition=0", body: unknown = { value: "a" }) =>
     post(RECORDS + query, body, { headers: { "if-match": match } });
@@ -356,7 +356,7 @@ test("If-Match appends at the named offset only, and 412 carries the tail", asyn
   assert.equal(other["errors"][0].pointer, "/1/partition");
 });
 
-test("POST raw keeps the body, the content type, the key and Log-Header-* headers", async () => {
+test("POST raw stores the body, the content type, the key and Log-Header-* headers", async () => {
   const { call, broker } = testApp();
   await broker.createTopic("orders", { partitions: 2 });
   const body = new Uint8Array([0, 1, 254, 255]);
@@ -375,13 +375,13 @@ test("POST raw keeps the body, the content type, the key and Log-Header-* header
   assert.deepEqual(headers, [["content-type", "image/png"], ["trace", "abc"]]);
 });
 
-test("POST raw takes an empty body as an empty value", async () => {
+test("POST raw stores an empty body as an empty value", async () => {
   const { call, json } = testApp();
   assert.equal((await call("/v1/topics/orders/raw", { method: "POST" })).status, 200);
   assert.equal((await json(FIRST)).records[0].value, "");
 });
 
-test("207: a failure of some partitions names what happened to each record", async () => {
+test("POST records returns 207 with per-record results if only some partitions fail", async () => {
   const { post, broker } = testApp();
   await broker.createTopic("orders", { partitions: 2 });
   broker.faults.set(1, new SentinelError("storage_error", "orders-1 is offline"));
@@ -396,7 +396,7 @@ test("207: a failure of some partitions names what happened to each record", asy
   assert.equal(all["retryable"], true);
 });
 
-test("the broker's pointers are turned into pointers into the body", async () => {
+test("POST records maps the broker's error pointers to the shape of the request body", async () => {
   const { post, broker } = testApp();
   broker.produceError = new SentinelError("too_large", "a record is too large", {
     errors: [{ pointer: "/records/1/value", detail: "large" }],
@@ -408,21 +408,21 @@ test("the broker's pointers are turned into pointers into the body", async () =>
   assert.deepEqual(await pointers({ value: "a" }), ["/value"]);
 });
 
-test("httpRequestsInFlightMax: above it 429 with Retry-After, and room comes back", async () => {
+test("httpRequestsInFlightMax returns 429 with Retry-After until in-flight requests complete", async () => {
   const { post, broker, call } = testApp({ limits: { httpRequestsInFlightMax: 2 } });
   let open: () => void = () => {};
   broker.produceGate = new Promise<void>((resolve) => (open = resolve));
   const held = [post(RECORDS, { value: "a" }), post(RECORDS, { value: "b" })];
   await settle();
-  const refused = await call("/livez");
-  assert.equal(refused.headers.get("retry-after"), "1");
-  await expectProblem(refused, 429, "overloaded");
+  const rejected = await call("/livez");
+  assert.equal(rejected.headers.get("retry-after"), "1");
+  await expectProblem(rejected, 429, "overloaded");
   open();
   for (const response of await Promise.all(held)) assert.equal(response.status, 200);
   assert.equal((await call("/livez")).status, 200);
 });
 
-test("httpBodiesBytesMax: bodies above it are 429, and room comes back", async () => {
+test("httpBodiesBytesMax returns 429 until buffered bodies are released", async () => {
   const { post, broker } = testApp({ limits: { httpBodiesBytesMax: 200, httpBodyBytesMax: 150 } });
   let open: () => void = () => {};
   broker.produceGate = new Promise<void>((resolve) => (open = resolve));
@@ -437,7 +437,7 @@ test("httpBodiesBytesMax: bodies above it are 429, and room comes back", async (
   assert.equal((await post(RECORDS, '{"value":"a"}')).status, 200);
 });
 
-test("a fault of ours is 500 without its text, and the log is told", async () => {
+test("HTTP app logs an internal error and returns 500 without its message", async () => {
   const { post, broker, internalErrors } = testApp();
   broker.produceRecords = () => Promise.reject(new TypeError("secret detail"));
   const problem = await expectProblem(post(RECORDS, { value: "a" }), 500, "internal");
@@ -445,11 +445,11 @@ test("a fault of ours is 500 without its text, and the log is told", async () =>
   assert.equal(internalErrors.length, 1);
 });
 
-test("a body that breaks off is 400", async () => {
+test("POST records returns 400 if the body stream fails", async () => {
   const { app } = testApp();
   const body = new ReadableStream<Uint8Array>({
     pull(controller) {
-      controller.error(new TypeError("the peer is gone"));
+      controller.error(new TypeError("the peer disconnected"));
     },
   });
   const init = { method: "POST", body, headers: { "content-type": "application/json" }, duplex: "half" };
@@ -457,7 +457,7 @@ test("a body that breaks off is 400", async () => {
   await expectProblem(app.handle(request, requestContext(request)), 400, "invalid_request");
 });
 
-test("POST records stores JSON values as they were sent, without the white space between tokens", async () => {
+test("POST records stores JSON values verbatim, except for whitespace between tokens", async () => {
   const { post, json } = testApp();
   const values = [
     "19.999999999999999999",
@@ -475,7 +475,7 @@ test("POST records stores JSON values as they were sent, without the white space
   assert.deepEqual(stored, [...values, ...values, "1.0"]);
 });
 
-test("POST records understands a byte order mark before the body", async () => {
+test("POST records accepts a byte order mark before the body", async () => {
   const { post, json } = testApp();
   assert.equal((await post(RECORDS, '\ufeff[{"value":[1.0]}]')).status, 200);
   const headers = { "content-type": "application/x-ndjson" };
@@ -483,7 +483,7 @@ test("POST records understands a byte order mark before the body", async () => {
   assert.deepEqual((await json(FIRST)).records.map((record: Json) => record.value), ["[1.0]", "[2.0]"]);
 });
 
-test("POST records takes NDJSON: a record a line, with the place of each fault", async () => {
+test("POST records accepts NDJSON and reports the location of each error", async () => {
   const { post, json, broker } = testApp({ limits: { httpRecordsMax: 3 } });
   const headers = { "content-type": "application/x-ndjson; charset=utf-8" };
   const send = (body: string) => post(RECORDS, body, { headers });
@@ -494,7 +494,7 @@ test("POST records takes NDJSON: a record a line, with the place of each fault",
     null,
   ]]);
   const notJson = await expectProblem(send('{"value":1}\n\n{"value":'), 400, "invalid_request");
-  assert.equal(notJson["detail"], "Line 3 is not JSON");
+  assert.equal(notJson["detail"], "Line 3 is not valid JSON");
   const wrong = await expectProblem(send('{"value":1}\n{"key":1,"value":1}'), 422, "invalid_record");
   assert.equal(wrong["errors"][0].pointer, "/1/key");
   await expectProblem(send('{"value":1}\n'.repeat(4)), 413, "too_large");
@@ -502,7 +502,7 @@ test("POST records takes NDJSON: a record a line, with the place of each fault",
   assert.equal(broker.produceCalls.length, 1);
 });
 
-test("POST records?values=true takes plain values, as log shippers send them", async () => {
+test("POST records?values=true accepts bare values, as log shippers send them", async () => {
   const { post, call, json } = testApp();
   const lines = { headers: { "content-type": "application/x-ndjson" } };
   const values = `${RECORDS}?values=true`;
@@ -510,8 +510,8 @@ test("POST records?values=true takes plain values, as log shippers send them", a
   assert.equal((await post(values, '{"records":[1]}')).status, 200);
   assert.equal((await post(values, '{"log":"b"}\n{"value":"c"}\n[1]\n', lines)).status, 200);
   const cbor = encodeCbor([new Uint8Array([0xff]), "é"]) as Uint8Array<ArrayBuffer>;
-  const answer = await call(values, { method: "POST", body: cbor, headers: { "content-type": "application/cbor" } });
-  assert.equal(answer.status, 200);
+  const result = await call(values, { method: "POST", body: cbor, headers: { "content-type": "application/cbor" } });
+  assert.equal(result.status, 200);
   const stored = (await json(FIRST)).records.map((record: Json) => record.value ?? record.valueB64 ?? null);
   assert.deepEqual(stored, [
     '{"log":"a","n":1.0}',
@@ -529,7 +529,7 @@ test("POST records?values=true takes plain values, as log shippers send them", a
   assert.equal(wrong["errors"][0].pointer, "/1/0");
 });
 
-test("POST raw keeps the request headers that are named, so that a signature can be checked later", async () => {
+test("POST raw stores the listed request headers, so that a signature can be verified later", async () => {
   const { call, json } = testApp();
   const headers = { "content-type": "application/json", "x-hub-signature-256": "sha256=ab", "x-other": "1" };
   const path = "/v1/topics/orders/raw?headers=X-Hub-Signature-256,%20x-github-event,content-type";
@@ -538,18 +538,18 @@ test("POST raw keeps the request headers that are named, so that a signature can
   assert.equal(record.value, '{"a": 1}');
   assert.deepEqual(record.headers, [["content-type", "application/json"], ["x-hub-signature-256", "sha256=ab"]]);
   for (const names of ["", "a,,b", "a%20b", "a:b"]) {
-    const refused = call(`/v1/topics/orders/raw?headers=${names}`, { method: "POST", body: "x" });
-    await expectProblem(refused, 422, "invalid_parameter");
+    const rejected = call(`/v1/topics/orders/raw?headers=${names}`, { method: "POST", body: "x" });
+    await expectProblem(rejected, 422, "invalid_parameter");
   }
 });
 
-test("POST raw takes as much as the topic does: at its max.message.bytes and above", async () => {
+test("POST raw limits the body to the topic's max.message.bytes", async () => {
   const { call, broker } = testApp({ limits: { httpBodyBytesMax: 10 } });
   await broker.createTopic("photos", { config: { "max.message.bytes": "2000000" } });
   const send = (topic: string, bytes: number) =>
     call(`/v1/topics/${topic}/raw`, { method: "POST", body: new Uint8Array(bytes) });
   assert.equal((await send("photos", 2_000_000)).status, 200);
   const problem = await expectProblem(send("photos", 2_000_001), 413, "too_large");
-  assert.match(problem["detail"], /max\.message\.bytes of topic photos is 2000000$/);
+  assert.match(problem["detail"], /limit of 2000000 \(max\.message\.bytes of topic photos\)$/);
   await expectProblem(send("orders", 2_000_000), 413, "too_large");
 });

@@ -6,7 +6,7 @@ import { testApp } from "./test_app.ts";
 
 const OCTETS = { headers: { accept: "application/octet-stream" } };
 
-test("Accept: application/octet-stream gives one record's value as it is", async () => {
+test("GET records with Accept: application/octet-stream returns one record's raw value", async () => {
   const { call, post } = testApp();
   const photo = new Uint8Array(5_000).map((_, at) => at * 7);
   await call("/v1/topics/photos/raw", { method: "POST", body: photo, headers: { "content-type": "text/html" } });
@@ -28,7 +28,7 @@ test("Accept: application/octet-stream gives one record's value as it is", async
   assert.deepEqual([missing.status, missing.headers.get("content-type")], [404, "application/problem+json"]);
 });
 
-test("a key's newest value can be had as it is, with an ETag of its own", async () => {
+test("key lookup returns the latest raw value with a distinct ETag", async () => {
   await using broker = await startTestBroker(currentPlatform({ memory: true }), {});
   const topic = `${broker.http}/v1/topics/users`;
   const headers = { "content-type": "application/json" };

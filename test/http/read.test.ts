@@ -14,8 +14,8 @@ const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 const record = (value: string) => ({ key: null, value: encode(value), headers: [] });
 const batchOf = (...values: string[]) => buildRecordBatch(values.map(record), { nowMs: 1_000 });
 
-/** A topic of one partition with `count` records, ten in a batch, whose values are their offsets. */
-async function filled(count: number, options: Parameters<typeof testApp>[0] = {}): Promise<TestApp> {
+/** Creates a single-partition topic with `count` records in batches of ten. Each value is the record's offset. */
+async function appWithRecords(count: number, options: Parameters<typeof testApp>[0] = {}): Promise<TestApp> {
   const app = testApp(options);
   await app.broker.createTopic("orders", { partitions: 1 });
   for (let at = 0; at < count; at += 10) {
@@ -27,7 +27,7 @@ async function filled(count: number, options: Parameters<typeof testApp>[0] = {}
 
 const valuesOf = (page: Json): string[] => page.records.map((stored: Json) => stored.value);
 
-test("GET records gives records, cursor, next and tail", async () => {
+test("GET records returns records, cursor, next and tail", async () => {
   const { post, json } = testApp();
   await post(ALL, { key: "u1", value: "x", headers: [["a", "b"], ["a", { b64: "/w==" }]], timestamp: 5 });
   const page = await json(FIRST);
@@ -39,8 +39,8 @@ test("GET records gives records, cursor, next and tail", async () => {
   assert.match(page.cursor, /^[A-Za-z0-9._~-]+$/);
 });
 
-test("GET records starts at an offset inside a batch, and ends at limit and at to", async () => {
-  const { json } = await filled(25);
+test("GET records starts inside a batch and stops at `limit` or `to`", async () => {
+  const { json } = await appWithRecords(25);
   assert.deepEqual(valuesOf(await json(`${FIRST}?from=7&limit=5`)), ["7", "8", "9", "10", "11"]);
   assert.equal((await json(`${FIRST}?from=7&limit=5`)).next, 12);
   const closed = await json(`${FIRST}?from=18&to=22`);
@@ -50,15 +50,15 @@ test("GET records starts at an offset inside a batch, and ends at limit and at t
   assert.equal((await json(`${FIRST}?from=3&to=3`)).records.length, 0);
 });
 
-test("limit: 1 and 1,000 pass, 0 and 1,001 do not; the default is 100", async () => {
-  const { json, call } = await filled(1_010);
+test("GET records accepts a limit from 1 to 1,000 and defaults to 100", async () => {
+  const { json, call } = await appWithRecords(1_010);
   assert.equal((await json(FIRST)).records.length, 100);
   assert.equal((await json(`${FIRST}?limit=1`)).records.length, 1);
   for (const limit of [999, 1_000]) assert.equal((await json(`${FIRST}?limit=${limit}`)).records.length, limit);
   for (const limit of [0, 1_001]) await expectProblem(call(`${FIRST}?limit=${limit}`), 422, "invalid_parameter");
 });
 
-test("maxBytes bounds the records, but the first one always comes", async () => {
+test("GET records honors maxBytes but always returns the first record", async () => {
   const { broker, json, call } = testApp();
   await broker.createTopic("orders", { partitions: 1 });
   broker.append("orders", 0, batchOf("a".repeat(100), "b".repeat(100), "c".repeat(100)));
@@ -73,8 +73,8 @@ test("maxBytes bounds the records, but the first one always comes", async () => 
   }
 });
 
-test("latest reads from the end, earliest from the start, and @ms from a time", async () => {
-  const { broker, json } = await filled(10);
+test("GET records supports from=latest, from=earliest and from=@timestamp", async () => {
+  const { broker, json } = await appWithRecords(10);
   assert.equal((await json(`${FIRST}?from=latest`)).next, 10);
   assert.deepEqual(valuesOf(await json(`${FIRST}?from=earliest&limit=1`)), ["0"]);
   broker.append("orders", 0, buildRecordBatch([record("late")], { nowMs: 9_000 }));
@@ -83,8 +83,8 @@ test("latest reads from the end, earliest from the start, and @ms from a time", 
   assert.equal((await json(`${FIRST}?from=@99999`)).next, 11);
 });
 
-test("an offset or a partition that is not there is an answer that helps, never silence", async () => {
-  const { broker, call, json } = await filled(20);
+test("GET records returns a descriptive error for an out-of-range offset or an unknown partition", async () => {
+  const { broker, call, json } = await appWithRecords(20);
   await broker.deleteRecordsBefore("orders", 0, 10);
   for (const from of [5, 21]) {
     const problem = await expectProblem(call(`${FIRST}?from=${from}`), 416, "offset_out_of_range");
@@ -102,8 +102,8 @@ test("an offset or a partition that is not there is an answer that helps, never 
   await expectProblem(call("/v1/topics/nope/records"), 404, "unknown_topic");
 });
 
-test("parameters are parsed strictly, and unknown ones are refused by name", async () => {
-  const { call } = await filled(1);
+test("GET records parses parameters strictly and names the invalid or unknown one", async () => {
+  const { call } = await appWithRecords(1);
   const bad = [
     "from=-5",
     "from=1e3",
@@ -156,8 +156,8 @@ test("parameters are parsed strictly, and unknown ones are refused by name", asy
   await expectProblem(call(`${ALL}?to=5`), 422, "invalid_parameter");
 });
 
-test("a cursor goes on where the page ended, on both URLs", async () => {
-  const { json } = await filled(25);
+test("cursor resumes after the previous page, on both the topic and the partition route", async () => {
+  const { json } = await appWithRecords(25);
   let page = await json(`${FIRST}?limit=10`);
   const seen = valuesOf(page);
   while (page.records.length > 0) {
@@ -171,7 +171,7 @@ test("a cursor goes on where the page ended, on both URLs", async () => {
   assert.equal((await json(`${FIRST}?limit=1&cursor=${all.cursor}`)).records[0].offset, 7);
 });
 
-test("GET records of a topic gives every record once, in order by partition, and starves none", async () => {
+test("GET records of a topic returns each record once, in partition order, without starving a partition", async () => {
   const { broker, json } = testApp();
   await broker.createTopic("orders", { partitions: 3 });
   for (let at = 0; at < 200; at++) broker.append("orders", 0, batchOf(`0-${at}`));
@@ -191,18 +191,18 @@ test("GET records of a topic gives every record once, in order by partition, and
   assert.deepEqual(of(2), ["2-0", "2-1", "2-2"]);
   const single = [await json(`${ALL}?limit=1`)];
   single.push(await json(`${ALL}?limit=1&cursor=${single[0].cursor}`));
-  assert.deepEqual(single.map((one) => one.records[0].partition).sort(), [0, 2]);
+  assert.deepEqual(single.map((response) => response.records[0].partition).sort(), [0, 2]);
 });
 
-test("a partition that was added after the cursor is read from its start", async () => {
-  const { broker, json } = await filled(1);
+test("GET records reads a partition added after the cursor from its start", async () => {
+  const { broker, json } = await appWithRecords(1);
   const { cursor } = await json(ALL);
   await broker.alterTopic("orders", { partitions: 2 });
   broker.append("orders", 1, batchOf("new"));
   assert.deepEqual(valuesOf(await json(`${ALL}?cursor=${cursor}`)), ["new"]);
 });
 
-test("a partition that is offline is a problem beside the others' records, and alone the answer", async () => {
+test("GET records reports an offline partition alongside other records, and returns 503 if there are none", async () => {
   const { broker, json, call } = testApp();
   await broker.createTopic("orders", { partitions: 2 });
   broker.append("orders", 0, batchOf("a"));
@@ -214,7 +214,7 @@ test("a partition that is offline is a problem beside the others' records, and a
   await expectProblem(call(`${ALL}?cursor=${page.cursor}`), 503, "storage_error");
 });
 
-test("more partitions than httpReadPartitionsMax are read one by one", async () => {
+test("GET records requires per-partition reads for a topic above httpReadPartitionsMax", async () => {
   const { broker, call } = testApp({ limits: { httpReadPartitionsMax: 2 } });
   for (const [count, status] of [[1, 200], [2, 200], [3, 422]] as const) {
     await broker.createTopic(`t${count}`, { partitions: count });
@@ -223,8 +223,8 @@ test("more partitions than httpReadPartitionsMax are read one by one", async () 
   assert.equal((await call("/v1/topics/t3/partitions/2/records")).status, 200);
 });
 
-test("cursor and topicId of another incarnation are 409", async () => {
-  const { broker, call, json } = await filled(5);
+test("GET records returns 409 for the cursor or topicId of a deleted and recreated topic", async () => {
+  const { broker, call, json } = await appWithRecords(5);
   const { cursor } = await json(FIRST);
   const { topicId } = await json("/v1/topics/orders");
   assert.equal((await call(`${FIRST}?topicId=${topicId}`)).status, 200);
@@ -235,7 +235,7 @@ test("cursor and topicId of another incarnation are 409", async () => {
   await expectProblem(call(`${ALL}?topicId=x`), 409, "topic_id_mismatch");
 });
 
-test("control batches are never shown, and the reader gets past them", async () => {
+test("GET records skips control batches and advances past them", async () => {
   const { broker, json } = testApp();
   await broker.createTopic("orders", { partitions: 1 });
   broker.append("orders", 0, buildRecordBatch([record("marker")], { nowMs: 1, isControl: true }));
@@ -245,7 +245,7 @@ test("control batches are never shown, and the reader gets past them", async () 
   assert.deepEqual(valuesOf(await json(FIRST)), ["a"]);
 });
 
-test("compressed batches are opened, up to decompressedBytesMax", async () => {
+test("GET records decompresses batches up to decompressedBytesMax", async () => {
   const { compression } = currentPlatform({ memory: true });
   for (const codec of ["gzip", "snappy", "lz4", "zstd"] satisfies Codec[]) {
     const plain = batchOf("a", "b".repeat(1_000), "c");
@@ -260,33 +260,33 @@ test("compressed batches are opened, up to decompressedBytesMax", async () => {
   }
 });
 
-test("a long poll answers when a record comes", async () => {
-  const { broker, call, keptOpen } = await filled(0);
-  const answer = call(`${FIRST}?wait=25`);
+test("long poll returns when a record arrives", async () => {
+  const { broker, call, keptOpen } = await appWithRecords(0);
+  const pending = call(`${FIRST}?wait=25`);
   await settle();
   assert.equal(broker.waits, 1);
   assert.equal(keptOpen(), 1);
   assert.equal(broker.fetches.at(-1)!.waitMs, 25_000);
   broker.append("orders", 0, batchOf("now"));
-  assert.deepEqual(valuesOf(await (await answer).json()), ["now"]);
+  assert.deepEqual(valuesOf(await (await pending).json()), ["now"]);
   assert.equal(broker.waits, 0);
 });
 
-test("a long poll that has data does not wait, and one over a control batch waits on", async () => {
-  const { broker, call, json } = await filled(1);
+test("long poll returns available records immediately, and keeps waiting after a control batch", async () => {
+  const { broker, call, json } = await appWithRecords(1);
   assert.deepEqual(valuesOf(await json(`${FIRST}?wait=25`)), ["0"]);
   assert.equal(broker.waits, 0);
-  const answer = call(`${FIRST}?from=latest&wait=25`);
+  const pending = call(`${FIRST}?from=latest&wait=25`);
   await settle();
   broker.append("orders", 0, buildRecordBatch([record("marker")], { nowMs: 1, isControl: true }));
   await settle();
   assert.equal(broker.waits, 1);
   broker.append("orders", 0, batchOf("seen"));
-  assert.deepEqual(valuesOf(await (await answer).json()), ["seen"]);
+  assert.deepEqual(valuesOf(await (await pending).json()), ["seen"]);
 });
 
-test("a long poll that times out is 200 with no records and a cursor", async () => {
-  const { broker, call } = await filled(3);
+test("long poll returns 200 with a cursor and no records on timeout", async () => {
+  const { broker, call } = await appWithRecords(3);
   broker.fetch = ((fetch) => (request) => {
     const pending = fetch(request);
     if (request.waitMs > 0) pending.cancel();
@@ -300,38 +300,38 @@ test("a long poll that times out is 200 with no records and a cursor", async () 
   assert.equal(typeof page.cursor, "string");
 });
 
-test("stop() ends long polls at once with what there is", async () => {
-  const { app, broker, call } = await filled(0);
-  const answer = call(`${FIRST}?wait=25`);
+test("stop() completes pending long polls immediately", async () => {
+  const { app, broker, call } = await appWithRecords(0);
+  const pending = call(`${FIRST}?wait=25`);
   await settle();
   app.stop();
-  assert.deepEqual((await (await answer).json()).records, []);
+  assert.deepEqual((await (await pending).json()).records, []);
   assert.equal(broker.waits, 0);
   assert.equal((await call(`${FIRST}?wait=25`)).status, 200);
   await expectProblem(call("/readyz"), 503, "shutting_down");
 });
 
-test("a caller who goes away ends its long poll", async () => {
-  const { broker, call } = await filled(0);
+test("long poll is canceled when the client disconnects", async () => {
+  const { broker, call } = await appWithRecords(0);
   const controller = new AbortController();
-  const answer = call(`${FIRST}?wait=25`, { signal: controller.signal });
+  const pending = call(`${FIRST}?wait=25`, { signal: controller.signal });
   await settle();
   assert.equal(broker.waits, 1);
   controller.abort();
-  await answer;
+  await pending;
   assert.equal(broker.waits, 0);
 });
 
-test("httpWaitsMax: above it 429 with Retry-After, and room comes back", async () => {
-  const { broker, call } = await filled(0, { limits: { httpWaitsMax: 2 } });
+test("httpWaitsMax returns 429 with Retry-After until long polls complete", async () => {
+  const { broker, call } = await appWithRecords(0, { limits: { httpWaitsMax: 2 } });
   const held = [call(`${FIRST}?wait=25`), call(`${FIRST}?wait=25`)];
   await settle();
-  const refused = await call(`${FIRST}?wait=25`);
-  assert.equal(refused.headers.get("retry-after"), "1");
-  await expectProblem(refused, 429, "overloaded");
+  const rejected = await call(`${FIRST}?wait=25`);
+  assert.equal(rejected.headers.get("retry-after"), "1");
+  await expectProblem(rejected, 429, "overloaded");
   assert.equal((await call(FIRST)).status, 200);
   broker.append("orders", 0, batchOf("a"));
-  for (const answer of held) assert.equal((await answer).status, 200);
+  for (const pending of held) assert.equal((await pending).status, 200);
   const again = call(`${FIRST}?from=latest&wait=25`);
   await settle();
   assert.equal(broker.waits, 1);
@@ -339,8 +339,8 @@ test("httpWaitsMax: above it 429 with Retry-After, and room comes back", async (
   assert.equal((await again).status, 200);
 });
 
-test("long polls do not take the room of ordinary requests", async () => {
-  const { broker, call } = await filled(0, { limits: { httpRequestsInFlightMax: 1 } });
+test("long polls do not count toward httpRequestsInFlightMax", async () => {
+  const { broker, call } = await appWithRecords(0, { limits: { httpRequestsInFlightMax: 1 } });
   const held = [call(`${FIRST}?wait=25`)];
   await settle();
   held.push(call(`${FIRST}?wait=25`));
@@ -350,8 +350,8 @@ test("long polls do not take the room of ordinary requests", async () => {
   await Promise.all(held);
 });
 
-test("a closed range has a strong ETag that later records do not change", async () => {
-  const { broker, call } = await filled(20);
+test("GET records gives a closed range a strong ETag that later appends do not change", async () => {
+  const { broker, call } = await appWithRecords(20);
   const first = await call(`${FIRST}?from=5&to=15`);
   const etag = first.headers.get("etag")!;
   assert.match(etag, /^"[\x21\x23-\x7e]+"$/);
@@ -374,8 +374,8 @@ test("a closed range has a strong ETag that later records do not change", async 
   assert.equal((await cborOf(cbor)).records.length, 10);
 });
 
-test("open, cut and relative ranges have no ETag", async () => {
-  const { call } = await filled(20);
+test("GET records sets no ETag for open, truncated or relative ranges", async () => {
+  const { call } = await appWithRecords(20);
   for (
     const query of [
       "from=5",
@@ -392,9 +392,9 @@ test("open, cut and relative ranges have no ETag", async () => {
   }
 });
 
-test("immutable only with the topic's id, on a topic that lasts", async () => {
+test("GET records is cacheable as immutable only with topicId, fsync durability and no compaction", async () => {
   const cacheControl = async (options: Parameters<typeof testApp>[0], config: Record<string, string> = {}) => {
-    const { call, broker, json } = await filled(20, options);
+    const { call, broker, json } = await appWithRecords(20, options);
     broker.topics.get("orders")!.config = config;
     const { topicId } = await json("/v1/topics/orders");
     return (await call(`${FIRST}?from=5&to=15&topicId=${topicId}`)).headers.get("cache-control");
@@ -408,8 +408,8 @@ test("immutable only with the topic's id, on a topic that lasts", async () => {
   assert.equal(await cacheControl({ durability: "fsync" }, { "cleanup.policy": "delete,compact" }), "no-store");
 });
 
-test("HEAD has the headers of GET, no body, and does not wait", async () => {
-  const { broker, call } = await filled(1);
+test("HEAD records returns the headers of GET without a body and does not long-poll", async () => {
+  const { broker, call } = await appWithRecords(1);
   const head = await call(`${FIRST}?from=latest&wait=25`, { method: "HEAD" });
   assert.equal(head.status, 200);
   assert.equal(head.headers.get("content-type"), "application/json");

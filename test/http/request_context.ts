@@ -1,7 +1,7 @@
 import type { RequestContext } from "../../src/platform/http_server.ts";
 import { concatBytes } from "../../src/bytes/concat.ts";
 
-/** What a server would give the app beside `request`; the body is the request's own. */
+/** Builds the context that an HTTP server would pass to the app. `readBody` reads the body of `request`. */
 export function requestContext(request: Request, onKeepOpen: () => void = () => {}): RequestContext {
   return {
     peer: "127.0.0.1:1",

@@ -26,62 +26,62 @@ function memory(bytesMax: number, shared = { leftBytes: Infinity, changes: 0 }) 
   });
 }
 
-test("large answers get half of what is left of one half, ordinary ones all that is left, everybody a little", () => {
-  const answers = memory(16 * MIB);
-  assert.deepEqual([answers.handleFrame(50 * MIB), answers.handleFrame(50 * MIB), answers.handleFrame(50 * MIB)], [
+test("ResponseMemory halves successive large grants, gives normal reads the rest, and always grants a minimum", () => {
+  const budget = memory(16 * MIB);
+  assert.deepEqual([budget.reserve(50 * MIB), budget.reserve(50 * MIB), budget.reserve(50 * MIB)], [
     4 * MIB,
     2 * MIB,
     MIB,
   ]);
   let ordinary = 0;
-  while (answers.handleFrame(50 * MIB) === MIB) ordinary += 1;
+  while (budget.reserve(50 * MIB) === MIB) ordinary += 1;
   assert.equal(ordinary, 9);
-  assert.equal(answers.handleFrame(50 * MIB), 32 * KIB);
-  assert.equal(answers.handleFrame(10), 10);
-  answers.giveBack(answers.heldBytes);
-  assert.equal(answers.handleFrame(50 * MIB), 4 * MIB);
+  assert.equal(budget.reserve(50 * MIB), 32 * KIB);
+  assert.equal(budget.reserve(10), 10);
+  budget.release(budget.heldBytes);
+  assert.equal(budget.reserve(50 * MIB), 4 * MIB);
 });
 
-test("answers count in the memory that listeners share, and shrink when others fill it", () => {
+test("ResponseMemory charges the budget shared by all listeners, and grants less when that is low", () => {
   const shared = { leftBytes: 100 * KIB, changes: 0 };
-  const answers = memory(16 * MIB, shared);
-  assert.equal(answers.handleFrame(MIB), 100 * KIB);
-  answers.hold(5);
+  const budget = memory(16 * MIB, shared);
+  assert.equal(budget.reserve(MIB), 100 * KIB);
+  budget.hold(5);
   assert.equal(shared.changes, 100 * KIB + 5);
-  answers.giveBack(100 * KIB);
+  budget.release(100 * KIB);
   assert.equal(shared.changes, 5);
 });
 
-test("a record above the ordinary size has half of the room, and never the last of it", () => {
-  const answers = memory(16 * MIB);
-  answers.ensureCapacityFor(8 * MIB);
+test("ResponseMemory limits an oversized record to half of the budget and never gives it the last bytes", () => {
+  const budget = memory(16 * MIB);
+  budget.ensureCapacityFor(8 * MIB);
   assert.throws(
-    () => answers.ensureCapacityFor(8 * MIB + 1),
-    /other callers have not taken 0 bytes .* limit is 16777216/,
+    () => budget.ensureCapacityFor(8 * MIB + 1),
+    /unread responses hold 0 bytes \(limit 16777216\)/,
   );
-  answers.hold(15 * MIB);
-  answers.ensureCapacityFor(MIB);
-  assert.throws(() => answers.ensureCapacityFor(MIB + 1), { code: "overloaded" });
-  answers.hold(MIB);
-  answers.ensureCapacityFor(32 * KIB);
-  assert.throws(() => answers.ensureCapacityFor(32 * KIB + 1), { code: "overloaded" });
+  budget.hold(15 * MIB);
+  budget.ensureCapacityFor(MIB);
+  assert.throws(() => budget.ensureCapacityFor(MIB + 1), { code: "overloaded" });
+  budget.hold(MIB);
+  budget.ensureCapacityFor(32 * KIB);
+  assert.throws(() => budget.ensureCapacityFor(32 * KIB + 1), { code: "overloaded" });
 });
 
-test("while 16 MiB are being read, the next large read waits its turn and gets an ordinary size", async () => {
-  const answers = memory(128 * MIB);
-  answers.handleFrame(16 * MIB - 1);
-  assert.equal(answers.awaitRoom(50 * MIB), null);
-  answers.handleFrame(1);
-  assert.equal(answers.awaitRoom(50 * MIB, () => true), null);
-  assert.equal(await answers.awaitRoom(50 * MIB)!.result, MIB);
+test("ResponseMemory queues a large read while 16 MiB are being read, then grants it the normal size", async () => {
+  const budget = memory(128 * MIB);
+  budget.reserve(16 * MIB - 1);
+  assert.equal(budget.waitForCapacity(50 * MIB), null);
+  budget.reserve(1);
+  assert.equal(budget.waitForCapacity(50 * MIB, () => true), null);
+  assert.equal(await budget.waitForCapacity(50 * MIB)!.result, MIB);
 });
 
 const RECORD_BYTES = 2 * MIB;
 const largeRecord = () =>
   buildRecordBatch([{ key: null, value: new Uint8Array(RECORD_BYTES).fill(0x61), headers: [] }], { nowMs: 1 });
 
-/** Its memory has room for one answer with a large record. */
-async function narrowApp() {
+/** Creates an app whose response memory fits only one response with a large record. */
+async function lowMemoryApp() {
   const app = testApp({ limits: { httpResponsesBytesMax: 8 * MIB, httpResponseStallMsMax: 5_000 } });
   await app.broker.createTopic("orders", { partitions: 1 });
   app.broker.append("orders", 0, largeRecord());
@@ -92,8 +92,8 @@ async function narrowApp() {
   return { ...app, heldBytes };
 }
 
-test("an answer counts until it is taken, or its caller leaves", async () => {
-  const { call, heldBytes } = await narrowApp();
+test("response memory is held until the client reads the response or disconnects", async () => {
+  const { call, heldBytes } = await lowMemoryApp();
   const slow = await call(FIRST);
   const reader = slow.body!.getReader();
   assert.ok((await reader.read()).value!.length <= 256 * KIB);
@@ -106,8 +106,8 @@ test("an answer counts until it is taken, or its caller leaves", async () => {
   assert.equal(await heldBytes(), 0);
 });
 
-test("a caller who takes nothing for long is cut when others need the room, not before", async () => {
-  const { call, clock, heldBytes } = await narrowApp();
+test("response memory aborts a stalled client only after the stall timeout and when the memory is needed", async () => {
+  const { call, clock, heldBytes } = await lowMemoryApp();
   const slow = (await call(FIRST)).body!.getReader();
   await slow.read();
   clock.advance(4_999);
@@ -119,11 +119,11 @@ test("a caller who takes nothing for long is cut when others need the room, not 
   assert.ok(await heldBytes() > RECORD_BYTES);
   assert.equal((await (await call(FIRST)).json()).records[0].value.length, RECORD_BYTES);
   assert.equal(await heldBytes(), 0);
-  await assert.rejects(slow.read(), /others needed its memory/);
+  await assert.rejects(slow.read(), /the client stopped reading and the response memory limit was reached/);
 });
 
-test("a record that is looked up by its key needs room, too", async () => {
-  const { broker, call } = await narrowApp();
+test("response memory also limits key lookups", async () => {
+  const { broker, call } = await lowMemoryApp();
   const record = { offset: 0, timestamp: 1, key: null, value: new Uint8Array(RECORD_BYTES), headers: [] };
   broker.lookUp = () => ({ topicId: "id", partition: 0, highWatermark: 1, record });
   const slow = (await call("/v1/topics/users/keys/u1")).body!.getReader();
@@ -133,8 +133,8 @@ test("a record that is looked up by its key needs room, too", async () => {
   assert.equal((await call("/v1/topics/users/keys/u1")).status, 200);
 });
 
-test("a stream waits for the room that its next record needs, and loses nothing", async () => {
-  const { broker, call, clock, heldBytes } = await narrowApp();
+test("stream waits until response memory is available for its next record, and skips nothing", async () => {
+  const { broker, call, clock, heldBytes } = await lowMemoryApp();
   const events = (await call(`${FIRST}?from=latest`, { headers: { accept: "text/event-stream" } })).body!.getReader();
   assert.match(new TextDecoder().decode((await events.read()).value), /^event: ping/);
   const slow = (await call(FIRST)).body!.getReader();
@@ -150,7 +150,7 @@ test("a stream waits for the room that its next record needs, and loses nothing"
   };
   clock.advance(1_000);
   await settle();
-  assert.equal(reads, 0, "the record is not read again while there is no room for it");
+  assert.equal(reads, 0, "the record must not be re-read until memory is available");
   await slow.cancel();
   assert.equal(await heldBytes(), 0);
   clock.advance(1_000);
@@ -161,33 +161,34 @@ test("a stream waits for the room that its next record needs, and loses nothing"
 });
 
 test(
-  "over sockets, what callers do not take is held, and goes with them",
+  "response memory is held for unread responses on real sockets, and released on disconnect",
   { timeout: HANG_MS_MAX },
   async () => {
     await using broker = await startTestBroker(currentPlatform({ memory: true }));
     const body = JSON.stringify({ value: "x".repeat(900_000) });
     const headers = { "content-type": "application/json" };
     for (let count = 0; count < 10; count++) {
-      const answer = await fetch(`${broker.http}/v1/topics/orders/records`, { method: "POST", headers, body });
-      assert.equal(answer.status, 200, await answer.text());
+      const response = await fetch(`${broker.http}/v1/topics/orders/records`, { method: "POST", headers, body });
+      assert.equal(response.status, 200, await response.text());
     }
     const heldBytes = async () => {
       const metrics = await (await fetch(`${broker.http}/metrics`)).text();
       return Number(/^sentinel_http_response_buffer_bytes (.*)$/m.exec(metrics)![1]);
     };
-    const callers = Array.from({ length: 3 }, () => new RawClient(Number(new URL(broker.http).port)));
-    for (const [at, caller] of callers.entries()) {
+    const clients = Array.from({ length: 3 }, () => new RawClient(Number(new URL(broker.http).port)));
+    for (const [at, client] of clients.entries()) {
       const accept = ["application/json", "application/x-ndjson", "application/cbor"][at % 3];
-      caller.pause();
-      caller.send(`GET ${FIRST}?maxBytes=52428800&limit=1000 HTTP/1.1\r\nHost: localhost\r\nAccept: ${accept}\r\n\r\n`);
-      // 9 MB each: more than the sockets' buffers take. One after another, since reads at the same time get less.
+      client.pause();
+      client.send(`GET ${FIRST}?maxBytes=52428800&limit=1000 HTTP/1.1\r\nHost: localhost\r\nAccept: ${accept}\r\n\r\n`);
+      // Each 9 MB response exceeds the socket buffers. Send the requests sequentially, because concurrent reads get
+      // smaller grants.
       while (Math.floor(await heldBytes() / 1e6) !== 9 * (at + 1)) {
         await new Promise((resolve) => setTimeout(resolve, 20));
       }
     }
     const page = await (await fetch(broker.http + FIRST)).json();
     assert.equal(page.records[0].value.length, 900_000);
-    for (const caller of callers) caller.end();
+    for (const client of clients) client.end();
     while (await heldBytes() > 0) await new Promise((resolve) => setTimeout(resolve, 20));
   },
 );

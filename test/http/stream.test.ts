@@ -16,7 +16,10 @@ const batchOf = (...values: string[]) =>
     { nowMs: 1_000 },
   );
 
-async function filled(values: readonly string[], options: Parameters<typeof testApp>[0] = {}): Promise<TestApp> {
+async function appWithRecords(
+  values: readonly string[],
+  options: Parameters<typeof testApp>[0] = {},
+): Promise<TestApp> {
   const app = testApp(options);
   await app.broker.createTopic("orders", { partitions: 1 });
   for (const value of values) app.broker.append("orders", 0, batchOf(value));
@@ -29,7 +32,7 @@ interface ServerEvent {
   readonly data: Json;
 }
 
-/** Reads the events of a stream one by one; each is one chunk of ours. */
+/** Reads server-sent events one at a time. The app writes each event as one chunk. */
 function eventsOf(response: Response): { next(): Promise<ServerEvent | null>; cancel(): Promise<void> } {
   const reader = response.body!.getReader();
   return {
@@ -48,8 +51,8 @@ function eventsOf(response: Response): { next(): Promise<ServerEvent | null>; ca
   };
 }
 
-test("an event stream gives what is there, then what comes, each with its cursor", async () => {
-  const { broker, call, keptOpen } = await filled(["a", "b"]);
+test("event stream sends existing records and then new ones, each event with a cursor", async () => {
+  const { broker, call, keptOpen } = await appWithRecords(["a", "b"]);
   const response = await call(FIRST, { headers: EVENTS });
   assert.equal(response.headers.get("content-type"), "text/event-stream");
   assert.equal(keptOpen(), 1);
@@ -60,16 +63,16 @@ test("an event stream gives what is there, then what comes, each with its cursor
   assert.equal(first.data.next, 2);
   assert.equal(first.data.tail, 2);
   assert.equal(first.id, first.data.cursor);
-  const coming = events.next();
+  const pending = events.next();
   await settle();
   assert.equal(broker.waits, 1);
   broker.append("orders", 0, batchOf("c\nd\r\u2028"));
-  assert.equal((await coming)!.data.records[0].value, "c\nd\r\u2028");
+  assert.equal((await pending)!.data.records[0].value, "c\nd\r\u2028");
   await events.cancel();
 });
 
-test("Last-Event-ID resumes, and is newer than the cursor in the URL", async () => {
-  const { call, json } = await filled(["a", "b", "c"]);
+test("event stream resumes from Last-Event-ID, which overrides the cursor in the URL", async () => {
+  const { call, json } = await appWithRecords(["a", "b", "c"]);
   const { cursor: old } = await json(`${FIRST}?limit=1`);
   const { cursor } = await json(`${FIRST}?limit=2`);
   const response = await call(`${FIRST}?cursor=${old}`, { headers: { ...EVENTS, "last-event-id": cursor } });
@@ -79,8 +82,8 @@ test("Last-Event-ID resumes, and is newer than the cursor in the URL", async () 
   await expectProblem(call(FIRST, { headers: { ...EVENTS, "last-event-id": "x" } }), 422, "invalid_parameter");
 });
 
-test("an idle event stream sends a ping with the tail every 15 seconds", async () => {
-  const { clock, broker, call } = await filled(["a"]);
+test("event stream sends a ping with the tail every 15 seconds while idle", async () => {
+  const { clock, broker, call } = await appWithRecords(["a"]);
   const events = eventsOf(await call(`${FIRST}?from=latest`, { headers: EVENTS }));
   assert.equal((await events.next())!.event, "ping");
   for (let round = 0; round < 3; round++) {
@@ -99,13 +102,16 @@ test("an idle event stream sends a ping with the tail every 15 seconds", async (
   assert.equal(clock.pendingCalls, 0);
 });
 
-test("a stream that gets no records for a while lives on, and does not end as idle", async () => {
-  const { broker, call, clock } = await filled(["a"]);
+test("event stream keeps pinging while reads are throttled, and does not end as idle", async () => {
+  const { broker, call, clock } = await appWithRecords(["a"]);
   const events = eventsOf(await call(`${FIRST}?wait=5`, { headers: EVENTS }));
   await events.next();
   broker.append("orders", 0, batchOf("b"));
   const fetch = broker.fetch.bind(broker);
-  broker.fetch = () => ({ result: Promise.reject(new SentinelError("overloaded", "a quota")), cancel: () => {} });
+  broker.fetch = () => ({
+    result: Promise.reject(new SentinelError("overloaded", "quota exceeded")),
+    cancel: () => {},
+  });
   const ping = events.next();
   for (let second = 0; second < 15; second += 1) {
     await settle();
@@ -119,8 +125,8 @@ test("a stream that gets no records for a while lives on, and does not end as id
   await events.cancel();
 });
 
-test("stop() ends streams with event end, and the cursor to go on", async () => {
-  const { app, broker, call } = await filled(["a"]);
+test("stop() closes streams with an `end` event that carries the resume cursor", async () => {
+  const { app, broker, call } = await appWithRecords(["a"]);
   const events = eventsOf(await call(FIRST, { headers: EVENTS }));
   const { id } = (await events.next())!;
   const last = events.next();
@@ -131,8 +137,8 @@ test("stop() ends streams with event end, and the cursor to go on", async () => 
   assert.equal(broker.waits, 0);
 });
 
-test("a caller who goes away frees its place", async () => {
-  const { broker, call, app } = await filled([], { limits: { httpWaitsMax: 1 } });
+test("event stream releases its httpWaitsMax slot when the client disconnects", async () => {
+  const { broker, call, app } = await appWithRecords([], { limits: { httpWaitsMax: 1 } });
   const events = eventsOf(await call(FIRST, { headers: EVENTS }));
   assert.equal((await events.next())!.event, "ping");
   const never = events.next();
@@ -147,8 +153,8 @@ test("a caller who goes away frees its place", async () => {
   assert.match(await again.text(), /\n\nevent: end\n/);
 });
 
-test("a slow reader costs no memory: nothing is read before it is asked for", async () => {
-  const { broker, call } = await filled(Array.from({ length: 2_500 }, (_, at) => String(at)));
+test("event stream applies backpressure: it fetches only when the client reads", async () => {
+  const { broker, call } = await appWithRecords(Array.from({ length: 2_500 }, (_, at) => String(at)));
   const response = await call(FIRST, { headers: EVENTS });
   await settle();
   const fetches = broker.fetches.length;
@@ -160,8 +166,8 @@ test("a slow reader costs no memory: nothing is read before it is asked for", as
   await events.cancel();
 });
 
-test("a stream ends after limit records, at to, and after wait idle seconds", async () => {
-  const { clock, call } = await filled(["a", "b", "c", "d"]);
+test("event stream ends after `limit` records, at `to`, or after `wait` idle seconds", async () => {
+  const { clock, call } = await appWithRecords(["a", "b", "c", "d"]);
   const namesOf = async (query: string) =>
     (await (await call(FIRST + query, { headers: EVENTS })).text()).match(/^(event|data).*$/gm)!;
   const limited = await namesOf("?limit=2");
@@ -178,8 +184,8 @@ test("a stream ends after limit records, at to, and after wait idle seconds", as
   assert.equal((await end)!.data.reason, "idle");
 });
 
-test("an error at the start has its own status; a later one is the event problem", async () => {
-  const { broker, call } = await filled(["a"]);
+test("event stream reports an initial error as an HTTP status and a later error as a `problem` event", async () => {
+  const { broker, call } = await appWithRecords(["a"]);
   await expectProblem(call("/v1/topics/nope/records", { headers: EVENTS }), 404, "unknown_topic");
   await expectProblem(call(`${FIRST}?from=7`, { headers: EVENTS }), 416, "offset_out_of_range");
   const events = eventsOf(await call(FIRST, { headers: EVENTS }));
@@ -192,8 +198,8 @@ test("an error at the start has its own status; a later one is the event problem
   assert.equal(await events.next(), null);
 });
 
-test("NDJSON has one record a line", async () => {
-  const { call, broker } = await filled(["a", "b\n"]);
+test("NDJSON stream has one record per line", async () => {
+  const { call, broker } = await appWithRecords(["a", "b\n"]);
   const response = await call(`${FIRST}?wait=0`, { headers: { accept: "application/x-ndjson" } });
   assert.equal(response.headers.get("content-type"), "application/x-ndjson");
   const lines = (await response.text()).split("\n");
@@ -208,8 +214,8 @@ test("NDJSON has one record a line", async () => {
 for (
   const [accept, ping] of [["application/x-ndjson", [0x0a]], ["application/cbor-seq", [0xf6]]] as const
 ) {
-  test(`an idle stream of ${accept} sends a byte at once and every 15 seconds`, async () => {
-    const { clock, broker, call } = await filled([]);
+  test(`${accept} stream sends a keep-alive byte immediately and every 15 seconds while idle`, async () => {
+    const { clock, broker, call } = await appWithRecords([]);
     const reader = (await call(FIRST, { headers: { accept } })).body!.getReader();
     assert.deepEqual([...(await reader.read()).value!], ping);
     for (let round = 0; round < 3; round++) {
@@ -226,8 +232,8 @@ for (
   });
 }
 
-test("with cursors=true NDJSON and CBOR say after each page, each ping and at the end where to go on", async () => {
-  const { call, json } = await filled(["a", "b", "c"]);
+test("NDJSON and CBOR streams with cursors=true send a cursor after each page, on each ping and at the end", async () => {
+  const { call, json } = await appWithRecords(["a", "b", "c"]);
   const ndjson = { headers: { accept: "application/x-ndjson" } };
   const linesOf = async (query: string) =>
     (await (await call(ALL + query, ndjson)).text()).trimEnd().split("\n").map((line) => JSON.parse(line));
@@ -245,8 +251,8 @@ test("with cursors=true NDJSON and CBOR say after each page, each ping and at th
   await reader.cancel();
 });
 
-test("an EventSource that comes back when its range is read to the end gets 204, which stops it", async () => {
-  const { call } = await filled(["a", "b", "c"]);
+test("event stream returns 204 on reconnect after its range is complete, which stops an EventSource", async () => {
+  const { call } = await appWithRecords(["a", "b", "c"]);
   const get = (query: string, id?: string) =>
     call(FIRST + query, { headers: id === undefined ? EVENTS : { ...EVENTS, "last-event-id": id } });
   const ids = [...(await (await get("?to=2")).text()).matchAll(/^id: (.*)$/gm)].map(([, id]) => id!);
@@ -254,12 +260,12 @@ test("an EventSource that comes back when its range is read to the end gets 204,
   const more = await get("?to=3", ids.at(-1));
   assert.equal(more.status, 200);
   assert.match(await more.text(), /"value":"c"/);
-  // One that was never here learns that the range is empty.
+  // A first connection to an empty range receives an `end` event instead.
   assert.match(await (await get("?from=2&to=2")).text(), /^event: end$/m);
 });
 
-test("a problem's event has the id of what was sent before it", async () => {
-  const { broker, call } = await filled(["a"]);
+test("event stream gives a `problem` event the id of the preceding event", async () => {
+  const { broker, call } = await appWithRecords(["a"]);
   const events = eventsOf(await call(FIRST, { headers: EVENTS }));
   const { id } = (await events.next())!;
   broker.faults.set(0, new SentinelError("storage_error", "orders-0 is offline"));
@@ -268,8 +274,8 @@ test("a problem's event has the id of what was sent before it", async () => {
   assert.deepEqual([problem.event, problem.id], ["problem", id]);
 });
 
-test("a CBOR sequence has one item a record, over all partitions too", async () => {
-  const { call } = await filled(["a", "b"]);
+test("CBOR sequence stream has one item per record, including on the topic route", async () => {
+  const { call } = await appWithRecords(["a", "b"]);
   const response = await call(`${ALL}?wait=0`, { headers: { accept: "application/cbor-seq" } });
   assert.equal(response.headers.get("content-type"), "application/cbor-seq");
   const bytes = new Uint8Array(await response.arrayBuffer());
@@ -281,8 +287,8 @@ test("a CBOR sequence has one item a record, over all partitions too", async () 
   assert.ok("value" in decoded && (decoded.value as Json).offset === 0);
 });
 
-test("Accept chooses by quality, and problems of a cbor-seq request are CBOR", async () => {
-  const { call } = await filled(["a"]);
+test("content negotiation honors quality values and encodes errors for cbor-seq as CBOR", async () => {
+  const { call } = await appWithRecords(["a"]);
   const typeOf = async (accept: string, path = `${FIRST}?wait=0`) => {
     const response = await call(path, { headers: { accept } });
     await response.body?.cancel();
@@ -298,7 +304,7 @@ test("Accept chooses by quality, and problems of a cbor-seq request are CBOR", a
   assert.equal(await typeOf("text/event-stream", "/v1/topics"), "application/json");
 });
 
-test("a stream asks proxies neither to collect nor to compress it", async () => {
+test("stream headers disable proxy buffering and compression", async () => {
   const { broker, call } = testApp();
   await broker.createTopic("orders");
   for (const accept of ["text/event-stream", "application/x-ndjson", "application/cbor-seq"]) {

@@ -1,4 +1,4 @@
-/** An HTTP app over the fake broker, called without sockets; time passes only when a test says so. */
+/** Test fixture: the HTTP app on a fake broker, called without sockets and driven by a manual clock. */
 import assert from "node:assert/strict";
 import { SentinelError } from "../../src/base/errors.ts";
 import type {
@@ -19,7 +19,7 @@ import { currentPlatform } from "../adapters/current.ts";
 import { FakeBroker, type FakeBrokerOptions } from "../protocols/fake_broker.ts";
 import { requestContext } from "./request_context.ts";
 
-/** A clock that stands still until `advance`. */
+/** A clock that moves only when `advance` is called. */
 export class ManualClock implements Clock {
   #nowMs = 1_000;
   #calls: { atMs: number; run: () => void }[] = [];
@@ -52,10 +52,10 @@ export class ManualClock implements Clock {
   }
 }
 
-/** The fake broker with an id for each incarnation of a topic, and with what a test wants to see or to go wrong. */
+/** Extends the fake broker with a unique id for each topic incarnation, fetch recording and fault injection. */
 export class TestBroker extends FakeBroker {
   readonly fetches: FetchRequest[] = [];
-  /** Partitions whose produce or fetch fails. */
+  /** Injected errors: produce and fetch fail on these partitions. */
   readonly faults: Map<number, SentinelError> = new Map();
   readonly #ids: Map<object, string> = new Map();
 
@@ -77,14 +77,14 @@ export class TestBroker extends FakeBroker {
     this.fetches.push(request);
     const pending = super.fetch(request);
     if (this.faults.size === 0) return pending;
-    // A broken partition is an answer: nothing is waited for.
+    // A partition error completes the fetch immediately.
     if (request.partitions.some(({ partition }) => this.faults.has(partition))) pending.cancel();
-    const spoil = async () =>
+    const injectErrors = async () =>
       (await pending.result).map((part) => {
         const error = this.faults.get(part.partition);
         return error === undefined ? part : { ...part, batches: [], error };
       });
-    return { result: spoil(), cancel: () => pending.cancel() };
+    return { result: injectErrors(), cancel: () => pending.cancel() };
   }
 
   override async produceRecords(
@@ -114,9 +114,9 @@ export interface TestApp {
   readonly app: HttpApp;
   readonly broker: TestBroker;
   readonly clock: ManualClock;
-  /** What `onInternalError` was told. */
+  /** The errors passed to `onInternalError`. */
   readonly internalErrors: unknown[];
-  /** How many requests said that they stay open. */
+  /** Returns the number of requests that called `keepOpen`. */
   readonly keptOpen: () => number;
   call(path: string, init?: RequestInit): Promise<Response>;
   post(path: string, body: unknown, init?: RequestInit): Promise<Response>;
@@ -165,13 +165,13 @@ export function testApp(options: Partial<HttpAppOptions> & { readonly fake?: Fak
   };
 }
 
-/** The problem in an answer, which must be one of this status and code. */
+/** Asserts that the response is a problem with this status and code, and returns its body. */
 export async function expectProblem(
-  answer: Response | Promise<Response>,
+  pending: Response | Promise<Response>,
   status: number,
   code: string,
 ): Promise<Record<string, Json>> {
-  const response = await answer;
+  const response = await pending;
   const text = await response.text();
   assert.equal(response.status, status, text);
   assert.equal(response.headers.get("content-type"), "application/problem+json");
@@ -179,7 +179,7 @@ export async function expectProblem(
   assert.equal(problem["code"], code, text);
   assert.equal(problem["status"], status);
   assert.equal(problem["instance"], response.headers.get("x-request-id"));
-  for (const member of ["type", "title", "detail"]) assert.equal(typeof problem[member], "string");
+  for (const field of ["type", "title", "detail"]) assert.equal(typeof problem[field], "string");
   return problem;
 }
 
@@ -189,7 +189,7 @@ export async function cborOf(response: Response): Promise<Json> {
   return decoded.value;
 }
 
-/** Lets everything that is ready run. */
+/** Waits a few event-loop ticks so that all runnable tasks complete. */
 export async function settle(): Promise<void> {
-  for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setTimeout(resolve, 0));
+  for (let tick = 0; tick < 5; tick++) await new Promise((resolve) => setTimeout(resolve, 0));
 }

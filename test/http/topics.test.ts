@@ -6,14 +6,14 @@ import { expectProblem, type Json, testApp } from "./test_app.ts";
 const PATH = "/v1/topics/orders";
 const JSON_TYPE = { "content-type": "application/json" };
 
-test("PUT topic is 201 when new, 200 when equal, 409 when different", async () => {
+test("PUT topic returns 201 for a new topic, 200 for an identical one and 409 for a different one", async () => {
   const { call } = testApp();
   const put = (body: unknown) => call(PATH, { method: "PUT", body: JSON.stringify(body), headers: JSON_TYPE });
   const wanted = { partitions: 3, config: { "retention.ms": "1000" } };
-  const made = await put(wanted);
-  assert.equal(made.status, 201);
-  assert.equal(made.headers.get("location"), PATH);
-  const topic = await made.json();
+  const created = await put(wanted);
+  assert.equal(created.status, 201);
+  assert.equal(created.headers.get("location"), PATH);
+  const topic = await created.json();
   assert.equal(topic.name, "orders");
   assert.equal(topic.partitions.length, 3);
   assert.deepEqual(topic.config, { "retention.ms": "1000" });
@@ -28,7 +28,7 @@ test("PUT topic is 201 when new, 200 when equal, 409 when different", async () =
   }
 });
 
-test("PUT topic takes no body, and a CBOR one", async () => {
+test("PUT topic accepts no body or a CBOR body", async () => {
   const { call } = testApp();
   assert.equal((await call(PATH, { method: "PUT" })).status, 201);
   const body = encodeCbor({ partitions: 2 }) as Uint8Array<ArrayBuffer>;
@@ -37,7 +37,7 @@ test("PUT topic takes no body, and a CBOR one", async () => {
   assert.equal((await response.json()).partitions.length, 2);
 });
 
-test("PUT topic refuses what it does not know, and bad types", async () => {
+test("PUT topic rejects unknown fields and wrong types", async () => {
   const { call, broker } = testApp();
   const put = (body: string) => call(PATH, { method: "PUT", body, headers: JSON_TYPE });
   for (
@@ -67,7 +67,7 @@ test("PUT topic refuses what it does not know, and bad types", async () => {
   assert.equal(broker.topics.size, 0);
 });
 
-test("GET topic shows partitions, and 404 where there is none", async () => {
+test("GET topic returns the partitions, or 404 for an unknown topic", async () => {
   const { broker, json, call, post } = testApp();
   await broker.createTopic("orders", { partitions: 2 });
   await post(`${PATH}/records?partition=1`, { value: "a" });
@@ -88,7 +88,7 @@ test("GET topic shows partitions, and 404 where there is none", async () => {
   await expectProblem(call("/v1/topics/nope"), 404, "unknown_topic");
 });
 
-test("PATCH topic sets and unsets settings and adds partitions", async () => {
+test("PATCH topic sets and removes config entries and adds partitions", async () => {
   const { broker, call } = testApp();
   await broker.createTopic("orders", { partitions: 1, config: { a: "1", b: "2" } });
   const patch = (body: unknown, path = PATH) =>
@@ -102,7 +102,7 @@ test("PATCH topic sets and unsets settings and adds partitions", async () => {
   await expectProblem(patch({}, "/v1/topics/nope"), 404, "unknown_topic");
 });
 
-test("DELETE topic is 204, then 404", async () => {
+test("DELETE topic returns 204, then 404", async () => {
   const { broker, call } = testApp();
   await broker.createTopic("orders");
   const response = await call(PATH, { method: "DELETE" });
@@ -123,7 +123,7 @@ test("GET topics pages by name", async () => {
     const page: Json = await json(`/v1/topics?limit=3${token === "" ? "" : `&pageToken=${token}`}`);
     seen.push(...page.topics.map((topic: Json) => topic.name));
     token = page.nextPageToken ?? "";
-    // A topic that goes away between two pages hides no other.
+    // Deleting a topic between pages must not skip another topic.
     await broker.deleteTopic(seen.at(-1)!);
   } while (token !== "");
   assert.deepEqual(seen, names);
@@ -133,7 +133,7 @@ test("GET topics pages by name", async () => {
   assert.equal((await call("/v1/topics?limit=1000")).status, 200);
 });
 
-test("PUT and PATCH take an empty body for none, whatever type it is said to have", async () => {
+test("PUT and PATCH topic treat an empty body as absent, regardless of Content-Type", async () => {
   const { call } = testApp();
   for (const type of ["application/json", "application/x-www-form-urlencoded", "text/plain"]) {
     const headers = { "content-type": type };
@@ -143,6 +143,6 @@ test("PUT and PATCH take an empty body for none, whatever type it is said to hav
     assert.equal((await call(topic, { method: "PATCH", headers })).status, 200, type);
   }
   const form = { "content-type": "application/x-www-form-urlencoded" };
-  const refused = call("/v1/topics/a", { method: "PUT", headers: form, body: "partitions=3" });
-  await expectProblem(refused, 415, "unsupported_media_type");
+  const rejected = call("/v1/topics/a", { method: "PUT", headers: form, body: "partitions=3" });
+  await expectProblem(rejected, 415, "unsupported_media_type");
 });

@@ -1,4 +1,4 @@
-/** The HTTP face over the real broker and this runtime's own HTTP server. */
+/** Verifies the HTTP API end to end, with a real broker and the runtime's own HTTP server. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { metricOf, startTestBroker } from "../server/any_node.ts";
@@ -6,14 +6,14 @@ import { TEST_ENGINE } from "../broker/broker_fixture.ts";
 import { currentPlatform } from "../adapters/current.ts";
 import type { Json } from "./test_app.ts";
 
-interface Live extends AsyncDisposable {
+interface LiveBroker extends AsyncDisposable {
   readonly url: string;
   post(path: string, body: unknown, headers?: Record<string, string>): Promise<Response>;
   json(path: string): Promise<Json>;
   metric(name: string): Promise<number>;
 }
 
-async function live(): Promise<Live> {
+async function startLiveBroker(): Promise<LiveBroker> {
   const broker = await startTestBroker(currentPlatform({ memory: true }), {
     partitions: 1,
     storageEngine: TEST_ENGINE,
@@ -33,7 +33,7 @@ async function live(): Promise<Live> {
   };
 }
 
-/** Waits until a condition that must come true is true; the test's own time limit ends it otherwise. */
+/** Polls until the condition is true. The test's timeout limits the wait. */
 async function until(isTrue: () => Promise<boolean>): Promise<void> {
   while (!(await isTrue())) await new Promise((resolve) => setTimeout(resolve, 5));
 }
@@ -41,25 +41,25 @@ async function until(isTrue: () => Promise<boolean>): Promise<void> {
 const RECORDS = "/v1/topics/orders/records";
 const FIRST = "/v1/topics/orders/partitions/0/records";
 
-test("records go in and come out, with every field that they had", async () => {
-  await using broker = await live();
+test("HTTP API round-trips every field of a record", async () => {
+  await using broker = await startLiveBroker();
   const sent = {
     key: "u1",
     value: { total: 9 },
     headers: [["trace", "abc"], ["trace", { b64: "/w==" }]],
     timestamp: 5,
   };
-  const answer = await broker.post(RECORDS, { records: [sent, { value: null }] });
-  assert.equal(answer.status, 200);
-  assert.deepEqual((await answer.json()).offsets, [[0, 0], [0, 1]]);
+  const response = await broker.post(RECORDS, { records: [sent, { value: null }] });
+  assert.equal(response.status, 200);
+  assert.deepEqual((await response.json()).offsets, [[0, 0], [0, 1]]);
   const { records } = await broker.json(FIRST);
   const { value, ...rest } = sent;
   assert.deepEqual(records[0], { partition: 0, offset: 0, ...rest, value: JSON.stringify(value) });
   assert.equal(records[1].value, null);
 });
 
-test("a request with an idempotency key is stored once, whatever is sent in between", async () => {
-  await using broker = await live();
+test("Idempotency-Key stores a request once, even with other requests in between", async () => {
+  await using broker = await startLiveBroker();
   const key = { "idempotency-key": '"order-1"' };
   const first = await broker.post(RECORDS, { value: "a" }, key);
   await broker.post(RECORDS, { value: "b" });
@@ -75,32 +75,32 @@ test("a request with an idempotency key is stored once, whatever is sent in betw
   assert.deepEqual((await broker.json("/v1/topics")).topics.map((topic: Json) => topic.name ?? topic), ["orders"]);
 });
 
-test("a produce that fails leaves no topic behind", async () => {
-  await using broker = await live();
+test("POST records does not auto-create the topic if the request fails", async () => {
+  await using broker = await startLiveBroker();
   assert.equal((await broker.post(`${RECORDS}?partition=7`, { value: "a" })).status, 404);
   assert.equal((await broker.post(RECORDS, [{ value: "a" }, { value: "a".repeat(1_100_000) }])).status, 413);
   assert.equal((await broker.post(RECORDS, [{ value: "a" }, {}])).status, 422);
   assert.deepEqual((await broker.json("/v1/topics")).topics, []);
 });
 
-test("If-Match is a compare-and-append: of many at once exactly one wins", async () => {
-  await using broker = await live();
+test("If-Match is an atomic compare-and-append: exactly one of many concurrent requests succeeds", async () => {
+  await using broker = await startLiveBroker();
   await broker.post(RECORDS, { value: "first" });
   const attempts = Array.from(
     { length: 20 },
     (_, at) => broker.post(`${RECORDS}?partition=0`, { value: String(at) }, { "if-match": '"1"' }),
   );
-  const answers = await Promise.all(attempts);
-  assert.equal(answers.filter((answer) => answer.status === 200).length, 1);
-  for (const answer of answers) {
-    const body = await answer.json();
-    if (answer.status !== 200) assert.deepEqual([answer.status, body.code, body.tail], [412, "offset_mismatch", 2]);
+  const responses = await Promise.all(attempts);
+  assert.equal(responses.filter((response) => response.status === 200).length, 1);
+  for (const response of responses) {
+    const body = await response.json();
+    if (response.status !== 200) assert.deepEqual([response.status, body.code, body.tail], [412, "offset_mismatch", 2]);
   }
   assert.equal((await broker.json(FIRST)).tail, 2);
 });
 
-test("a topic is made, changed, found equal and removed", async () => {
-  await using broker = await live();
+test("topic routes create, compare, update and delete a topic", async () => {
+  await using broker = await startLiveBroker();
   const send = (method: string, body?: unknown) =>
     fetch(`${broker.url}/v1/topics/t`, {
       method,
@@ -117,29 +117,29 @@ test("a topic is made, changed, found equal and removed", async () => {
   assert.equal((await send("GET")).status, 404);
 });
 
-test("a long poll over the network answers when a record comes", async () => {
-  await using broker = await live();
+test("long poll over the network returns when a record arrives", async () => {
+  await using broker = await startLiveBroker();
   await broker.post(RECORDS, { value: "before" });
-  const answer = broker.json(`${FIRST}?from=latest&wait=25`);
+  const response = broker.json(`${FIRST}?from=latest&wait=25`);
   await until(async () => await broker.metric("sentinel_http_long_polls") === 1);
   await broker.post(RECORDS, { value: "after" });
-  assert.deepEqual((await answer).records.map((record: Json) => record.value), ["after"]);
+  assert.deepEqual((await response).records.map((record: Json) => record.value), ["after"]);
   await until(async () => await broker.metric("sentinel_http_long_polls") === 0);
 });
 
-test("a caller who goes away from its long poll frees its place", async () => {
-  await using broker = await live();
+test("long poll releases its slot when the client disconnects", async () => {
+  await using broker = await startLiveBroker();
   await broker.post(RECORDS, { value: "before" });
   const stop = new AbortController();
-  const answer = fetch(`${broker.url}${FIRST}?from=latest&wait=25`, { signal: stop.signal });
+  const response = fetch(`${broker.url}${FIRST}?from=latest&wait=25`, { signal: stop.signal });
   await until(async () => await broker.metric("sentinel_http_long_polls") === 1);
   stop.abort();
-  await assert.rejects(answer);
+  await assert.rejects(response);
   await until(async () => await broker.metric("sentinel_http_long_polls") === 0);
 });
 
-test("an event stream says at once that it is there, and is freed when its reader goes", async () => {
-  await using broker = await live();
+test("event stream pings immediately and is released when the client disconnects", async () => {
+  await using broker = await startLiveBroker();
   await broker.post(RECORDS, { value: "before" });
   const stop = new AbortController();
   const response = await fetch(`${broker.url}${RECORDS}?from=latest`, {
@@ -154,8 +154,8 @@ test("an event stream says at once that it is there, and is freed when its reade
   await until(async () => await broker.metric("sentinel_http_long_polls") === 0);
 });
 
-test("a reader that takes nothing makes the broker read no further", async () => {
-  await using broker = await live();
+test("event stream stops fetching while the client does not read", async () => {
+  await using broker = await startLiveBroker();
   const value = "x".repeat(900_000);
   for (let count = 0; count < 60; count++) assert.equal((await broker.post(RECORDS, { value })).status, 200);
   const produced = await broker.metric("sentinel_bytes_produced_total");
@@ -166,17 +166,17 @@ test("a reader that takes nothing makes the broker read no further", async () =>
   let before = -1;
   await until(async () => {
     const consumed = await broker.metric("sentinel_bytes_consumed_total");
-    const isStill = consumed === before;
+    const isStalled = consumed === before;
     before = consumed;
     await new Promise((resolve) => setTimeout(resolve, 50));
-    return isStill;
+    return isStalled;
   });
-  assert.ok(before < produced / 2, `${before} of ${produced} bytes were read for a reader that takes nothing`);
+  assert.ok(before < produced / 2, `${before} of ${produced} bytes were fetched for a stalled client`);
   stop.abort();
 });
 
-test("a stop ends long polls and streams with an answer", async () => {
-  const broker = await live();
+test("broker shutdown completes long polls and streams with a response", async () => {
+  const broker = await startLiveBroker();
   await broker.post(RECORDS, { value: "before" });
   const poll = broker.json(`${FIRST}?from=latest&wait=25`);
   const stream = fetch(`${broker.url}${RECORDS}?from=latest`, { headers: { accept: "text/event-stream" } });
@@ -187,8 +187,8 @@ test("a stop ends long polls and streams with an answer", async () => {
   assert.match(await text, /event: end\n/);
 });
 
-test("a body above the limit is a problem that the caller can read", async () => {
-  await using broker = await live();
+test("HTTP server delivers a readable 413 problem for an oversized body", async () => {
+  await using broker = await startLiveBroker();
   const response = await fetch(broker.url + RECORDS, {
     method: "POST",
     body: `{"value":"${"x".repeat(5_000_000)}"}`,
@@ -200,7 +200,7 @@ test("a body above the limit is a problem that the caller can read", async () =>
   assert.equal(problem.limit, 4_194_304);
 });
 
-test("a broker inside a test takes the web origins that a browser's test needs", async () => {
+test("startTestBroker() accepts corsOrigins for browser tests", async () => {
   await using broker = await startTestBroker(currentPlatform({ memory: true }), {
     corsOrigins: ["http://localhost:5173"],
   });

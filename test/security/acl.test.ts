@@ -15,7 +15,7 @@ const rule = (permission: AclRule["permission"], operation: AclRule["operation"]
   };
 };
 
-test("what no rule allows is refused, and a deny wins over every allow", () => {
+test("isAllowed denies by default, and a deny rule overrides every allow rule", () => {
   const rules = [rule("allow", "read", "orders*"), rule("allow", "all", "logs"), rule("deny", "read", "orders-secret")];
   const may = (operation: Operation, name: string): boolean => isAllowed(rules, operation, "topic", name);
   equal(may("read", "orders"), true);
@@ -29,7 +29,7 @@ test("what no rule allows is refused, and a deny wins over every allow", () => {
   equal(isAllowed([], "describe", "topic", "orders"), false);
 });
 
-test("to read, write, delete or alter includes to describe; to deny them does not", () => {
+test("isAllowed implies Describe from allowed Read, Write, Delete or Alter, but not from denied ones", () => {
   for (const operation of ["read", "write", "delete", "alter"] as const) {
     equal(isAllowed([rule("allow", operation, "a")], "describe", "topic", "a"), true);
     equal(isAllowed([rule("allow", "describe", "a"), rule("deny", operation, "a")], "describe", "topic", "a"), true);
@@ -39,20 +39,21 @@ test("to read, write, delete or alter includes to describe; to deny them does no
   equal(isAllowed([rule("allow", "all", "*"), rule("deny", "describe", "a")], "describe", "topic", "a"), false);
 });
 
-test("on some name: there is a name on which the rules allow it", () => {
+test("isAllowed with a null name checks whether any resource name is allowed", () => {
   const random = new SeededRandom(11);
   const names = ["a", "ab", "b", "*", "a*", "ab*", "b*"];
-  // Every name that these rules can tell apart.
+  // One name from each class of names that these rules can distinguish.
   const universe = ["a", "ab", "abc", "ac", "b", "bc", "c"];
   for (let round = 0; round < 1_000; round += 1) {
     const rules = Array.from(
       { length: 1 + random.below(4) },
       () => rule(random.pick(["allow", "deny"]), random.pick(["read", "all"]), random.pick(names)),
     );
-    const somewhere = universe.some((name) => isAllowed(rules, "read", "topic", name));
+    const isAnyAllowed = universe.some((name) => isAllowed(rules, "read", "topic", name));
     const found = isAllowed(rules, "read", "topic", null);
-    // Several denials may together cover what none of them covers alone. Kafka does not look for that, and nor do we.
-    if (somewhere) equal(found, true, JSON.stringify(rules));
+    // Several deny rules can together cover an allow rule that none covers alone. Like Kafka, isAllowed does not detect
+    // this.
+    if (isAnyAllowed) equal(found, true, JSON.stringify(rules));
     else if (rules.filter(({ permission }) => permission === "deny").length < 2) equal(found, false);
   }
 });

@@ -1,38 +1,38 @@
-/** What ACLs allow, said a second time, and random ones to compare with. */
+/** An independent reference model of ACL evaluation, and generators of random ACLs and filters. */
 import { type Acl, type AclFilter, aclSchema, type Operation, type Resource } from "../../src/base/acl_rule.ts";
 import type { SecurityApi } from "../../src/security/types.ts";
 import type { SeededRandom } from "../seeded_random.ts";
 
-export const HERE = "10.0.0.1";
-export const ELSEWHERE = "10.0.0.2";
+export const CLIENT_HOST = "10.0.0.1";
+export const OTHER_HOST = "10.0.0.2";
 
-export const acl = (principal: string, said: Partial<Acl> = {}): Acl =>
-  aclSchema.parse({ principal, operation: "read", resource: "topic", name: "a", ...said });
+export const acl = (principal: string, overrides: Partial<Acl> = {}): Acl =>
+  aclSchema.parse({ principal, operation: "read", resource: "topic", name: "a", ...overrides });
 
 const OPERATIONS: readonly Operation[] = ["read", "write", "describe", "alter_configs", "describe_configs"];
 const NAMES = ["a", "ab", "b"];
 export const USERS = ["app", "other"];
 
-/** Kafka's rules, said a second time: all that hold are looked for, one that denies decides, then one that allows. */
-function mayDo(
+/** Kafka's authorization rules: among the matching ACLs, any deny wins; otherwise an allow is required. */
+function modelAllows(
   acls: readonly Acl[],
   [user, address]: readonly [string, string],
   operation: Operation,
   resource: Resource,
   name: string,
 ): boolean {
-  const holding = acls.filter((each) =>
+  const matching = acls.filter((each) =>
     [`User:${user}`, "User:*"].includes(each.principal) && ["*", address].includes(each.host) &&
     each.resource === resource &&
     (each.pattern === "literal" ? [name, "*"].includes(each.name) : name.startsWith(each.name))
   );
-  if (holding.some((each) => each.permission === "deny" && ["all", operation].includes(each.operation))) return false;
-  const enough: readonly string[] = operation === "describe"
+  if (matching.some((each) => each.permission === "deny" && ["all", operation].includes(each.operation))) return false;
+  const sufficient: readonly string[] = operation === "describe"
     ? ["all", "describe", "read", "write", "delete", "alter"]
     : operation === "describe_configs"
     ? ["all", "describe_configs", "alter_configs"]
     : ["all", operation];
-  return holding.some((each) => each.permission === "allow" && enough.includes(each.operation));
+  return matching.some((each) => each.permission === "allow" && sufficient.includes(each.operation));
 }
 
 export const keyOf = (each: Acl): string =>
@@ -41,7 +41,7 @@ export const keyOf = (each: Acl): string =>
 export function randomAcl(random: SeededRandom): Acl {
   const resource = random.pick(["topic", "topic", "group"] as const);
   return acl(random.pick(["User:app", "User:other", "User:*"]), {
-    host: random.pick(["*", "*", HERE]),
+    host: random.pick(["*", "*", CLIENT_HOST]),
     permission: random.pick(["allow", "allow", "deny"]),
     operation: random.pick([...OPERATIONS, "all", "two_phase_commit"]),
     resource,
@@ -49,7 +49,7 @@ export function randomAcl(random: SeededRandom): Acl {
   });
 }
 
-/** Names members of an ACL by chance; `match` is only there with a name. */
+/** Returns a filter on a random subset of an ACL's fields. */
 export function randomFilter(random: SeededRandom): AclFilter {
   const { principal, host, permission, operation, resource, name, pattern } = randomAcl(random);
   const all = { principal, host, permission, operation, resource, name, pattern };
@@ -57,13 +57,19 @@ export function randomFilter(random: SeededRandom): AclFilter {
   return Object.fromEntries(some) as AclFilter;
 }
 
-/** What a user is allowed that it should not be, or the other way round; null: all is as these ACLs say. */
-export function rightsFault(acls: readonly Acl[], who: readonly [string, string], access: SecurityApi): string | null {
+/** Compares a user's actual permissions with the model. Returns the first mismatch, or null if there is none. */
+export function findAclMismatch(
+  acls: readonly Acl[],
+  client: readonly [string, string],
+  security: SecurityApi,
+): string | null {
   for (const resource of ["topic", "group"] as const) {
     for (const name of NAMES) {
-      const may = OPERATIONS.filter((operation) => mayDo(acls, who, operation, resource, name)).join();
-      const does = access.allowed(OPERATIONS, resource, name).join();
-      if (does !== may) return `${who.join(" from ")} may do ${does} with ${resource} ${name}, and should ${may}`;
+      const expected = OPERATIONS.filter((operation) => modelAllows(acls, client, operation, resource, name)).join();
+      const actual = security.allowed(OPERATIONS, resource, name).join();
+      if (actual !== expected) {
+        return `${client.join(" from ")} is allowed [${actual}] on ${resource} ${name}; expected [${expected}]`;
+      }
     }
   }
   return null;

@@ -9,12 +9,12 @@ import { currentPlatform } from "../adapters/current.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { bySize } from "../test_size.ts";
 import { openBroker, type OpenedBroker } from "../broker/broker_fixture.ts";
-import { acl, ELSEWHERE, HERE, keyOf, randomAcl, randomFilter, rightsFault, USERS } from "./acl_model.ts";
+import { acl, CLIENT_HOST, findAclMismatch, keyOf, OTHER_HOST, randomAcl, randomFilter, USERS } from "./acl_model.ts";
 
 const platform = currentPlatform({ memory: true });
 
-function gateOf({ broker, clock }: OpenedBroker): Promise<Authenticator> {
-  const adminPasswords = ["of the administrator"];
+function openAuthenticator({ broker, clock }: OpenedBroker): Promise<Authenticator> {
+  const adminPasswords = ["admin password"];
   return Authenticator.open({
     broker,
     securityStore: broker.securityStore,
@@ -23,54 +23,58 @@ function gateOf({ broker, clock }: OpenedBroker): Promise<Authenticator> {
   });
 }
 
-/** A client whose certificate says who it is: users need no password then. */
-const clientOf = (gate: Authenticator, user: string, address = HERE): CallerDispatcher =>
-  gate.byCertificate(user, address);
+/** Returns a client authenticated by its certificate, so that the user needs no password. */
+const clientOf = (authenticator: Authenticator, user: string, address = CLIENT_HOST): CallerDispatcher =>
+  authenticator.byCertificate(user, address);
 
-test("until there is an ACL users may do all but give rights; from the first one on only what ACLs allow", async () => {
-  const told: string[] = [];
-  await using opened = await openBroker({ secretFile: "secret", onFirstAcl: () => void told.push("first") });
-  const { security: access } = opened.broker;
-  const gate = await gateOf(opened);
-  const [app, other] = [clientOf(gate, "app"), clientOf(gate, "other")];
+test("ACLs are enforced from the first ACL on; until then users may do everything except grant permissions", async () => {
+  const events: string[] = [];
+  await using opened = await openBroker({ secretFile: "secret", onFirstAcl: () => void events.push("first") });
+  const { security } = opened.broker;
+  const authenticator = await openAuthenticator(opened);
+  const [app, other] = [clientOf(authenticator, "app"), clientOf(authenticator, "other")];
   await app.createTopic("a");
   await other.createTopic("b");
   await rejects(app.security.createAcls([acl("User:app")]), { code: "forbidden_cluster" });
-  equal(access.acls({}).aclsEnforced, false);
+  equal(security.acls({}).aclsEnforced, false);
 
-  await access.createAcls([acl("User:app")]);
+  await security.createAcls([acl("User:app")]);
   equal(app.partitionCount("a"), 1);
   for (const [client, topic] of [[app, "b"], [other, "a"], [other, "b"]] as const) {
     throws(() => client.partitionCount(topic), { code: "forbidden_topic" });
   }
-  await gate.byUser("admin", HERE).deleteTopic("b");
+  await authenticator.byUser("admin", CLIENT_HOST).deleteTopic("b");
 
-  await access.deleteAcls([{ principal: "User:app" }]);
-  deepEqual(access.acls({}), { acls: [], aclsEnforced: true });
-  throws(() => app.partitionCount("a"), { code: "forbidden_topic" }, "to take the last one back gives nothing");
-  await access.createAcls([acl("User:*"), acl("User:*")]);
+  await security.deleteAcls([{ principal: "User:app" }]);
+  deepEqual(security.acls({}), { acls: [], aclsEnforced: true });
+  throws(
+    () => app.partitionCount("a"),
+    { code: "forbidden_topic" },
+    "deleting the last ACL must not disable enforcement",
+  );
+  await security.createAcls([acl("User:*"), acl("User:*")]);
   equal(other.partitionCount("a"), 1);
-  equal(access.acls({}).acls.length, 1);
-  deepEqual(told, ["first"]);
+  equal(security.acls({}).acls.length, 1);
+  deepEqual(events, ["first"]);
 });
 
-test("an ACL for an address holds there and nowhere else, also when it comes as IPv6", async () => {
+test("an ACL with a host applies only to that address, in any IPv6 notation", async () => {
   await using opened = await openBroker({ secretFile: "secret" });
   await opened.broker.createTopic("a");
-  const gate = await gateOf(opened);
+  const authenticator = await openAuthenticator(opened);
   await opened.broker.security.createAcls([
     acl("User:app", { host: "::ffff:10.0.0.1" }),
     acl("User:v6", { host: "::1" }),
   ]);
-  equal(clientOf(gate, "app").partitionCount("a"), 1);
-  throws(() => clientOf(gate, "app", ELSEWHERE).partitionCount("a"), { code: "forbidden_topic" });
-  equal(clientOf(gate, "v6", "0:0:0:0:0:0:0:1").partitionCount("a"), 1);
+  equal(clientOf(authenticator, "app").partitionCount("a"), 1);
+  throws(() => clientOf(authenticator, "app", OTHER_HOST).partitionCount("a"), { code: "forbidden_topic" });
+  equal(clientOf(authenticator, "v6", "0:0:0:0:0:0:0:1").partitionCount("a"), 1);
 });
 
-test("a topic that is deleted and made again has the ACLs of its name, and so has a user", async () => {
+test("ACLs apply by name to a topic that is deleted and recreated", async () => {
   await using opened = await openBroker({ secretFile: "secret" });
   const { broker } = opened;
-  const client = clientOf(await gateOf(opened), "app");
+  const client = clientOf(await openAuthenticator(opened), "app");
   await broker.createTopic("a");
   await broker.security.createAcls([acl("User:app")]);
   await broker.deleteTopic("a");
@@ -79,8 +83,8 @@ test("a topic that is deleted and made again has the ACLs of its name, and so ha
   equal(client.partitionCount("a"), 1);
 });
 
-test("ACLs that can never apply are refused, and so are ACLs above the limit", async () => {
-  const wrong: readonly Partial<Acl>[] = [
+test("createAcls rejects invalid ACLs and enforces aclsPerUserMax", async () => {
+  const invalid: readonly Partial<Acl>[] = [
     { principal: "app" },
     { principal: "User:" },
     { principal: "Group:app" },
@@ -90,83 +94,83 @@ test("ACLs that can never apply are refused, and so are ACLs above the limit", a
     { name: "" },
     { resource: "cluster", name: "a" },
   ];
-  for (const said of wrong) {
-    throws(() => acl("User:app", said), { name: /ZodError/ }, JSON.stringify(said));
+  for (const overrides of invalid) {
+    throws(() => acl("User:app", overrides), { name: /ZodError/ }, JSON.stringify(overrides));
   }
   ok(acl("User:app", { resource: "cluster", name: CLUSTER }));
 
   await using opened = await openBroker({ secretFile: "secret" });
-  const { security: access } = opened.broker;
+  const { security } = opened.broker;
   const many = Array.from({ length: LIMITS.aclsPerUserMax }, (_, at) => acl("User:app", { name: `t${at}` }));
-  await access.createAcls(many);
-  await access.createAcls(many);
-  await rejects(access.createAcls([acl("User:b"), acl("User:app")]), (thrown: Error) => {
-    match(thrown.message, /User:app would have more than 1000 ACLs/);
+  await security.createAcls(many);
+  await security.createAcls(many);
+  await rejects(security.createAcls([acl("User:b"), acl("User:app")]), (thrown: Error) => {
+    match(thrown.message, /User:app would exceed the limit of 1000 ACLs/);
     return true;
   });
-  equal(access.acls({}).acls.length, many.length, "all or none");
+  equal(security.acls({}).acls.length, many.length, "createAcls must be atomic");
 
   await using open = await openBroker();
   await rejects(open.broker.security.createAcls([acl("User:app")]), { code: "security_disabled" });
   throws(() => open.broker.security.acls({}), { code: "security_disabled" });
 });
 
-test("in any order of making, removing and restarting, everybody may do what the ACLs that are left say", async () => {
+test("ACLs match the reference model after random creates, deletes and restarts", async () => {
   for (let seed = 1; seed <= bySize(6, 60, 600); seed += 1) {
     const random = new SeededRandom(seed);
     const expected = new Map<string, Acl>();
     let opened = await openBroker({ secretFile: "secret" });
-    let gate = await gateOf(opened);
-    const connect = () => USERS.flatMap((user) => [HERE, ELSEWHERE].map((from) => [user, from] as const));
-    let clients = connect().map((who) => [who, clientOf(gate, ...who)] as const);
+    let authenticator = await openAuthenticator(opened);
+    const connect = () => USERS.flatMap((user) => [CLIENT_HOST, OTHER_HOST].map((from) => [user, from] as const));
+    let clients = connect().map((identity) => [identity, clientOf(authenticator, ...identity)] as const);
     for (let step = 0; step < 25; step += 1) {
-      const what = random.below(10);
-      if (step === 0 || what < 5) {
+      const action = random.below(10);
+      if (step === 0 || action < 5) {
         const acls = Array.from({ length: 1 + random.below(3) }, () => randomAcl(random));
         await opened.broker.security.createAcls(acls);
         for (const each of acls) expected.set(keyOf(each), each);
-      } else if (what < 8) {
+      } else if (action < 8) {
         const filter = randomFilter(random);
         const [removed] = await opened.broker.security.deleteAcls([filter]);
         for (const each of removed!) ok(expected.delete(keyOf(each)), keyOf(each));
-        const members = Object.entries(filter) as [keyof Acl, string][];
-        ok(![...expected.values()].some((each) => members.every(([name, value]) => each[name] === value)));
+        const fields = Object.entries(filter) as [keyof Acl, string][];
+        ok(![...expected.values()].some((each) => fields.every(([name, value]) => each[name] === value)));
       } else {
         const { disk, clock } = opened;
-        // In order, or by a power loss: what was answered is in the log.
-        const left = what === 8 ? disk : disk.crash("lost");
+        // Either a clean shutdown or a power loss. Acknowledged changes must survive both.
+        const nextDisk = action === 8 ? disk : disk.crash("lost");
         await opened.broker.close();
-        opened = await openBroker({ secretFile: "secret" }, left, clock);
-        gate = await gateOf(opened);
-        clients = connect().map((who) => [who, clientOf(gate, ...who)] as const);
+        opened = await openBroker({ secretFile: "secret" }, nextDisk, clock);
+        authenticator = await openAuthenticator(opened);
+        clients = connect().map((identity) => [identity, clientOf(authenticator, ...identity)] as const);
       }
       const acls = [...expected.values()];
       deepEqual(opened.broker.security.acls({}).acls.map(keyOf).sort(), acls.map(keyOf).sort());
-      for (const [who, client] of clients) {
-        equal(rightsFault(acls, who, client.security), null, `seed ${seed}, step ${step}`);
+      for (const [identity, client] of clients) {
+        equal(findAclMismatch(acls, identity, client.security), null, `seed ${seed}, step ${step}`);
       }
     }
     await opened[Symbol.asyncDispose]();
   }
 });
 
-test("a snapshot keeps all ACLs, and that there have been some", async () => {
+test("SecurityStore snapshot preserves all ACLs and whether ACLs are enforced", async () => {
   await using opened = await openBroker({ secretFile: "secret" });
-  const { securityStore: access } = opened.broker;
+  const { securityStore: security } = opened.broker;
   const restored = () => {
     const fresh = new SecurityStore({
       metadata: { append: async () => {}, whenCurrent: async () => {} },
       clock: opened.clock,
       random: platform.random,
-      asks: true,
+      isAuthRequired: true,
     });
-    for (const record of [{ type: "snapshot" }, ...access.snapshot()]) fresh.apply(record);
+    for (const record of [{ type: "snapshot" }, ...security.snapshot()]) fresh.apply(record);
     return fresh.acls({});
   };
   deepEqual(restored(), { acls: [], aclsEnforced: false });
-  await access.createAcls([acl("User:a"), acl("User:b", { permission: "deny", pattern: "prefixed" })]);
-  deepEqual(restored(), access.acls({}));
+  await security.createAcls([acl("User:a"), acl("User:b", { permission: "deny", pattern: "prefixed" })]);
+  deepEqual(restored(), security.acls({}));
   equal(restored().acls.length, 2);
-  await access.deleteAcls([{}]);
+  await security.deleteAcls([{}]);
   deepEqual(restored(), { acls: [], aclsEnforced: true });
 });

@@ -6,12 +6,12 @@ import { LIMITS } from "../../src/base/limits.ts";
 import { aclAuthorizer } from "../../src/security/authorizer.ts";
 import type { Broker } from "../../src/broker/broker.ts";
 import { parseLeaseToken } from "../../src/coordinator/group/lease/types.ts";
-import type { LeasesApi, TakeRequest } from "../../src/coordinator/group/lease/leases_api.ts";
+import type { AcquireRequest, LeasesApi } from "../../src/coordinator/group/lease/leases_api.ts";
 import { TestCluster } from "../cluster/cluster_fixture.ts";
 import { openBroker, produce, values } from "../broker/broker_fixture.ts";
 
 const DEAD = "orders.dead.g";
-const TAKE: TakeRequest = {
+const TAKE: AcquireRequest = {
   topics: ["orders"],
   mode: "share",
   leaseMs: 60_000,
@@ -29,11 +29,11 @@ function leasesOf(broker: Broker, ...grants: readonly string[]): LeasesApi {
     allow("group", "read", "g"),
     ...grants.map((grant) => allow("topic", ...grant.split(" ") as [string, string])),
   ];
-  const rights = aclAuthorizer(() => rules, { kind: "user", name: "app" }, () => null);
-  return broker.routed.forCaller(rights, broker.securityStore).groups.leases;
+  const authorizer = aclAuthorizer(() => rules, { kind: "user", name: "app" }, () => null);
+  return broker.routed.forCaller(authorizer, broker.securityStore).groups.leases;
 }
 
-/** Leases the next record and returns it. */
+/** Leases the next record and nacks it. */
 async function fail(leases: LeasesApi, isDead = false): Promise<void> {
   const [lease] = await leases.take("g", TAKE).result;
   await leases.change("g", [{ kind: "nack", claim: parseLeaseToken(lease!.token), delayMs: 0, isDead }]);
@@ -43,23 +43,23 @@ test("dead letters stay in their topic until a worker may create and write the d
   const errors: string[] = [];
   await using opened = await openBroker({ onError: ({ message }) => void errors.push(message) });
   const { broker, clock } = opened;
-  const takeAs = async (...grants: string[]): Promise<void> => {
+  const acquireAs = async (...grants: string[]): Promise<void> => {
     clock.advance(LIMITS.deadLetterRetryMs);
     await leasesOf(broker, "read orders", ...grants).take("g", TAKE).result;
   };
   await produce(broker, "orders", "a");
   await fail(leasesOf(broker, "read orders"));
-  for (const grants of [[], [`write ${DEAD}`], [`create ${DEAD}`]]) await takeAs(...grants);
+  for (const grants of [[], [`write ${DEAD}`], [`create ${DEAD}`]]) await acquireAs(...grants);
   deepEqual([broker.topicNames(), errors.length], [["orders"], 3]);
   match(errors[0]!, /needs Write and Create on topic orders\.dead\.g/);
-  await takeAs(`write ${DEAD}`, `create ${DEAD}`);
+  await acquireAs(`write ${DEAD}`, `create ${DEAD}`);
   deepEqual(await values(broker, DEAD), ["a"]);
 
   await produce(broker, "orders", "b");
   await fail(leasesOf(broker, "read orders"));
-  await takeAs();
+  await acquireAs();
   deepEqual(await values(broker, DEAD), ["a"]);
-  await takeAs(`write ${DEAD}`);
+  await acquireAs(`write ${DEAD}`);
   deepEqual(await values(broker, DEAD), ["a", "b"]);
 });
 
@@ -73,7 +73,7 @@ test("a worker without ACLs or quota does not delay dead letters for other worke
     await fail(denied);
     if (obstacle === "quota") {
       await broker.security.alterQuotas([{ user: "app", limits: { producer_byte_rate: 1 } }]);
-      broker.securityStore.allowanceOf("app", "").use("producer_byte_rate", 1_000_000);
+      broker.securityStore.quotaFor("app", "").use("producer_byte_rate", 1_000_000);
     }
     for (let count = 0; count < 3; count++) deepEqual(await denied.take("g", TAKE).result, []);
     equal(errors.length, 1, obstacle);
@@ -86,7 +86,7 @@ test("a dead-letter nack and ordered leases with limited attempts are denied wit
   await using opened = await openBroker();
   await produce(opened.broker, "orders", "a");
   const leases = leasesOf(opened.broker, "read orders");
-  const denied = { code: "forbidden_topic", message: /"write" on topic orders\.dead\.g/ };
+  const denied = { code: "forbidden_topic", message: /"write" permission on topic orders\.dead\.g/ };
   await rejects(leases.take("g", { ...TAKE, mode: "ordered" }).result, denied);
   await rejects(fail(leases, true), denied);
 });
@@ -131,7 +131,7 @@ test("moving and retrying dead letters count against the caller's produce quota"
   await rejects(leases.retryDeadLetters("g", "orders"), { code: "overloaded", message: /producer_byte_rate/ });
   clock.advance(60_000);
   equal(await leases.retryDeadLetters("g", "orders"), 1);
-  equal(broker.securityStore.allowanceOf("app", "").throttleTimeMs("producer_byte_rate") > 30_000, true);
+  equal(broker.securityStore.quotaFor("app", "").throttleTimeMs("producer_byte_rate") > 30_000, true);
 });
 
 test("the caller's ACLs and quota apply when another node coordinates the group", async () => {
@@ -149,8 +149,8 @@ test("the caller's ACLs and quota apply when another node coordinates the group"
   await other.security.alterQuotas([{ user: "app", limits: { producer_byte_rate: 1 } }]);
   await other.routed.produceRecords(DEAD, records, { acks: "all" });
   equal(await leasesOf(other, "all *").retryDeadLetters("g", "orders"), 1);
-  const throttled = cluster.brokers.filter(({ securityStore: accounts }) =>
-    accounts.allowanceOf("app", "").throttleTimeMs("producer_byte_rate") > 0
+  const throttled = cluster.brokers.filter(({ securityStore }) =>
+    securityStore.quotaFor("app", "").throttleTimeMs("producer_byte_rate") > 0
   );
   equal(throttled.length, 1);
 });

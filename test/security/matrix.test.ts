@@ -1,6 +1,6 @@
 /**
- * Principal × operation × resource, over every API, message, method and route: who may do everything but one thing is
- * refused exactly where `required_acls.ts` says that this thing is needed.
+ * Verifies principal × operation × resource over every Kafka API, native message, gRPC method and HTTP route. A
+ * principal with all permissions but one must be denied exactly where `required_acls.ts` lists that permission.
  */
 import { deepEqual } from "node:assert/strict";
 import { test } from "node:test";
@@ -22,21 +22,21 @@ import type { MessageName } from "../../src/protocols/native/wire/message_types.
 import { currentPlatform } from "../adapters/current.ts";
 import { SeededRandom } from "../seeded_random.ts";
 import { bySize } from "../test_size.ts";
-import { askGrpc, askHttp, askKafka, askNative, openOrders, restoreOrders } from "./sample_requests.ts";
-import { GRPC_NEEDS, HTTP_NEEDS, KAFKA_NEEDS, NATIVE_NEEDS } from "./required_acls.ts";
+import { openOrders, restoreOrders, sendGrpc, sendHttp, sendKafka, sendNative } from "./sample_requests.ts";
+import { GRPC_ACLS, HTTP_ACLS, KAFKA_ACLS, NATIVE_ACLS } from "./required_acls.ts";
 
 const platform = currentPlatform({ memory: true });
-const HERE = "10.0.0.1";
-/** Random requests of one Kafka API until one is refused. */
+const CLIENT_HOST = "10.0.0.1";
+/** The maximum number of random requests sent to one Kafka API to find a denial. */
 const ROUNDS = 12;
 
 type Principal = "user" | "certificate" | "token";
 const PRINCIPALS = bySize<readonly Principal[]>(["certificate"], ["user", "certificate", "token"]);
-/** One in so many of the questions for which the missing right is not needed. */
+/** The sampling interval for the requests that do not need the missing permission. */
 const OTHERS_STEP = bySize(10, 1);
 
-/** A right that can be had in two ways is only missing when both are. */
-const SAME: Readonly<Record<string, readonly (readonly [Operation, Resource])[]>> = {
+/** Alternative ACLs that grant the same permission. The test must deny them too. */
+const EQUIVALENT_ACLS: Readonly<Record<string, readonly (readonly [Operation, Resource])[]>> = {
   "create topic": [["create", "cluster"]],
   "write topic": [["idempotent_write", "cluster"]],
 };
@@ -49,48 +49,50 @@ function allBut(operation: Operation, resource: Resource): AclRule[] {
     pattern: "literal",
     name: on === "cluster" ? CLUSTER : ANY_NAME,
   });
-  const denied = [[operation, resource] as const, ...SAME[`${operation} ${resource}`] ?? []];
+  const denied = [[operation, resource] as const, ...EQUIVALENT_ACLS[`${operation} ${resource}`] ?? []];
   return [...RESOURCES.map((each) => rule("allow", "all", each)), ...denied.map((each) => rule("deny", ...each))];
 }
 
-/** What is asked over each protocol, with what it needs. */
-interface Question {
+/** A request over one protocol, with the permissions that it requires. */
+interface RequestCase {
   readonly name: string;
-  readonly needs: readonly string[];
+  readonly requiredAcls: readonly string[];
   isDenied(view: CallerDispatcher, topicId: string): Promise<boolean>;
 }
 
-const QUESTIONS: readonly Question[] = [
-  ...KAFKA_HANDLERS.map(({ api, versions }): Question => ({
+const REQUESTS: readonly RequestCase[] = [
+  ...KAFKA_HANDLERS.map(({ api, versions }): RequestCase => ({
     name: kafka(api.name),
-    needs: KAFKA_NEEDS[api.name]!,
+    requiredAcls: KAFKA_ACLS[api.name]!,
     async isDenied(view, topicId) {
       const random = new SeededRandom(3);
       for (let round = 0; round < ROUNDS; round += 1) {
-        if (await askKafka(view, api, versions.max, random, topicId)) return true;
+        if (await sendKafka(view, api, versions.max, random, topicId)) return true;
       }
       return false;
     },
   })),
-  ...Object.entries(NATIVE_NEEDS).map(([name, needs]): Question => ({
+  ...Object.entries(NATIVE_ACLS).map(([name, requiredAcls]): RequestCase => ({
     name: `native ${name}`,
-    needs,
-    isDenied: (view) => askNative(view, name as MessageName),
+    requiredAcls,
+    isDenied: (view) => sendNative(view, name as MessageName),
   })),
-  ...Object.entries(GRPC_NEEDS).map(([path, needs]): Question => ({
+  ...Object.entries(GRPC_ACLS).map(([path, requiredAcls]): RequestCase => ({
     name: `gRPC ${path}`,
-    needs,
-    isDenied: async (view) => (await askGrpc(view, path)).startsWith("7 "),
+    requiredAcls,
+    isDenied: async (view) => (await sendGrpc(view, path)).startsWith("7 "),
   })),
-  ...Object.entries(HTTP_NEEDS).map(([route, needs]): Question => ({
+  ...Object.entries(HTTP_ACLS).map(([route, requiredAcls]): RequestCase => ({
     name: `HTTP ${route}`,
-    needs,
-    isDenied: async (view) => await askHttp(view, route) === 403,
+    requiredAcls,
+    isDenied: async (view) => await sendHttp(view, route) === 403,
   })),
 ];
 
-/** Where somebody without this right is not refused, but told less, or as if there were no such topic. */
-const TOLD_LESS: Readonly<Record<string, readonly string[]>> = {
+/**
+ * Requests that are not denied without this permission: the broker filters the response or reports an unknown topic.
+ */
+const FILTERED: Readonly<Record<string, readonly string[]>> = {
   "describe topic": [
     ...["DeleteTopics", "Fetch", "ListConfigResources", "OffsetCommit"].map(kafka),
     ...["OffsetFetch", "Produce"].map(kafka),
@@ -111,26 +113,28 @@ function kafka(api: string): string {
   return `Kafka ${api}`;
 }
 
-async function viewOf(
-  gate: Authenticator,
-  access: Authenticator["anonymous"]["security"],
+async function brokerFor(
+  authenticator: Authenticator,
+  security: Authenticator["anonymous"]["security"],
   principal: Principal,
   rules: readonly AclRule[],
 ) {
   if (principal === "token") {
-    const { token } = await access.createToken({ name: "app", rules, expiresMs: null });
-    return gate.byToken(token);
+    const { token } = await security.createToken({ name: "app", rules, expiresMs: null });
+    return authenticator.byToken(token);
   }
-  await access.deleteAcls([{}]);
-  await access.createAcls(rules.map((rule): Acl => ({ ...rule, principal: principalOf("app"), host: ANY_NAME })));
-  return principal === "user" ? gate.byUser("app", HERE) : gate.byCertificate("app", HERE);
+  await security.deleteAcls([{}]);
+  await security.createAcls(rules.map((rule): Acl => ({ ...rule, principal: principalOf("app"), host: ANY_NAME })));
+  return principal === "user"
+    ? authenticator.byUser("app", CLIENT_HOST)
+    : authenticator.byCertificate("app", CLIENT_HOST);
 }
 
 for (const principal of PRINCIPALS) {
-  test(`a ${principal} without one right is refused exactly where it is needed`, async () => {
+  test(`authorization denies a ${principal} principal exactly the requests that need its missing permission`, async () => {
     await using opened = await openOrders({ secretFile: "secret" });
     const { broker, clock } = opened;
-    const gate = await Authenticator.open({
+    const authenticator = await Authenticator.open({
       broker,
       securityStore: broker.securityStore,
       platform: { ...platform, clock },
@@ -140,17 +144,17 @@ for (const principal of PRINCIPALS) {
     await broker.security.setPasswords("app", [{ ...salted, saltedPassword: new Uint8Array(32) }]);
     for (const resource of RESOURCES) {
       for (const operation of OPERATIONS) {
-        const right = `${operation} ${resource}`;
-        const view = await viewOf(gate, broker.security, principal, allBut(operation, resource));
-        const wrong: string[] = [];
-        for (const [at, { name, needs, isDenied }] of QUESTIONS.entries()) {
-          const isExpected = needs.includes(right) && TOLD_LESS[right]?.includes(name) !== true;
+        const permission = `${operation} ${resource}`;
+        const view = await brokerFor(authenticator, broker.security, principal, allBut(operation, resource));
+        const mismatches: string[] = [];
+        for (const [at, { name, requiredAcls, isDenied }] of REQUESTS.entries()) {
+          const isExpected = requiredAcls.includes(permission) && FILTERED[permission]?.includes(name) !== true;
           if (!isExpected && at % OTHERS_STEP !== 0) continue;
           await restoreOrders(broker);
           const { topicId } = broker.describeTopic("orders")!;
-          if (await isDenied(view, topicId) !== isExpected) wrong.push(name);
+          if (await isDenied(view, topicId) !== isExpected) mismatches.push(name);
         }
-        deepEqual(wrong, [], `without ${right}`);
+        deepEqual(mismatches, [], `without ${permission}`);
       }
     }
   });

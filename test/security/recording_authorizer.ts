@@ -1,14 +1,14 @@
 import type { Authorizer } from "../../src/security/authorizer.ts";
 
-/** Rights that allow everything and remember what was asked for, as `write topic`. */
-export function recordingRights(): Authorizer & { readonly asked: Set<string> } {
-  const asked = new Set<string>();
+/** Returns an authorizer that allows everything and records each check as a string such as `write topic`. */
+export function recordingAuthorizer(): Authorizer & { readonly checked: Set<string> } {
+  const checked = new Set<string>();
   return {
-    asked,
+    checked,
     principal: { kind: "user", name: "test" },
     end: () => null,
     allows(operation, resource) {
-      asked.add(`${operation} ${resource}`);
+      checked.add(`${operation} ${resource}`);
       return true;
     },
   };

@@ -8,15 +8,15 @@ import { GRPC_METHODS } from "../../src/protocols/grpc/grpc_methods.ts";
 import { KAFKA_HANDLERS } from "../../src/protocols/kafka/handlers.ts";
 import { MESSAGE_TYPES, type MessageName } from "../../src/protocols/native/wire/message_types.ts";
 import { SeededRandom } from "../seeded_random.ts";
-import { askGrpc, askHttp, askKafka, askNative, openHttp, openOrders, restoreOrders } from "./sample_requests.ts";
-import { GRPC_NEEDS, HTTP_NEEDS, KAFKA_NEEDS, NATIVE_NEEDS } from "./required_acls.ts";
-import { recordingRights } from "./recording_authorizer.ts";
+import { openHttp, openOrders, restoreOrders, sendGrpc, sendHttp, sendKafka, sendNative } from "./sample_requests.ts";
+import { GRPC_ACLS, HTTP_ACLS, KAFKA_ACLS, NATIVE_ACLS } from "./required_acls.ts";
+import { recordingAuthorizer } from "./recording_authorizer.ts";
 
-/** Of random requests for one API, until all that it can need was asked for. */
+/** The maximum number of random requests sent to one API to trigger all of its ACL checks. */
 const ROUNDS_MAX = 20;
 
 /** Adds to `calls` the name of each operation whose `handle` runs during `request`. */
-async function watched<Result>(calls: Set<string>, request: () => Promise<Result>): Promise<Result> {
+async function recordCalls<Result>(calls: Set<string>, request: () => Promise<Result>): Promise<Result> {
   const originals = listOperations(CLIENT_OPERATIONS).map(([name, operation]) => {
     const { handle } = operation;
     const watching: typeof handle = (node, ...args) => {
@@ -36,8 +36,8 @@ async function watched<Result>(calls: Set<string>, request: () => Promise<Result
   }
 }
 
-/** Calls whose answers are empty for a caller without rights, or are for everybody. */
-const OPEN = new Set([
+/** Operations that need no ACL, or that return a filtered result instead of a denial. */
+const PUBLIC_OPERATIONS = new Set([
   "partitionsDefault",
   "describeConfig",
   "describeCluster",
@@ -50,85 +50,90 @@ const OPEN = new Set([
   "refreshIfUnknown",
 ]);
 
-function onlyOpen(calls: ReadonlySet<string>, what: string): void {
-  deepEqual([...calls].filter((name) => !OPEN.has(name)), [], `${what}, without rights`);
+function assertOnlyPublic(calls: ReadonlySet<string>, label: string): void {
+  deepEqual(
+    [...calls].filter((name) => !PUBLIC_OPERATIONS.has(name)),
+    [],
+    `${label} ran an operation without the required ACLs`,
+  );
 }
 
-const nothing = (): Authorizer => aclAuthorizer(() => [], { kind: "user", name: "nobody" }, () => null);
+const noPermissions = (): Authorizer => aclAuthorizer(() => [], { kind: "user", name: "nobody" }, () => null);
 
-test("every Kafka API needs what its row says, and without it does not reach the broker", async () => {
-  deepEqual(KAFKA_HANDLERS.map(({ api }) => api.name).sort(), Object.keys(KAFKA_NEEDS).sort());
+test("each Kafka API checks the ACLs in required_acls.ts and runs no protected operation without them", async () => {
+  deepEqual(KAFKA_HANDLERS.map(({ api }) => api.name).sort(), Object.keys(KAFKA_ACLS).sort());
   const random = new SeededRandom(7);
   await using opened = await openOrders();
   const { broker } = opened;
   for (const { api, versions } of KAFKA_HANDLERS) {
-    const needs = KAFKA_NEEDS[api.name]!;
-    const rights = recordingRights();
+    const required = KAFKA_ACLS[api.name]!;
+    const authorizer = recordingAuthorizer();
     const calls = new Set<string>();
-    for (let round = 0; round === 0 || (round < ROUNDS_MAX && rights.asked.size < needs.length); round += 1) {
+    for (let round = 0; round === 0 || (round < ROUNDS_MAX && authorizer.checked.size < required.length); round += 1) {
       await restoreOrders(broker);
       const { topicId } = broker.describeTopic("orders")!;
       for (let version = versions.min; version <= versions.max; version += 1) {
-        await watched(calls, () => askKafka(broker.forCaller(nothing()), api, version, random, topicId));
-        const view = broker.forCaller(rights);
-        // What a caller is told of its rights is no right that the request needs.
+        await recordCalls(calls, () => sendKafka(broker.forCaller(noPermissions()), api, version, random, topicId));
+        const view = broker.forCaller(authorizer);
+        // Computing the authorized operations for a response does not count as an ACL that the request requires.
         view.security.allowed = (operations) => operations;
-        await askKafka(view, api, version, random, topicId);
+        await sendKafka(view, api, version, random, topicId);
       }
     }
-    deepEqual([...rights.asked].sort(), needs, api.name);
-    onlyOpen(calls, api.name);
+    deepEqual([...authorizer.checked].sort(), required, api.name);
+    assertOnlyPublic(calls, api.name);
   }
 });
 
-test("every native message needs what its row says, and without it does not reach the broker", async () => {
-  deepEqual(Object.keys(MESSAGE_TYPES).sort(), Object.keys(NATIVE_NEEDS).sort());
+test("each native message checks the ACLs in required_acls.ts and runs no protected operation without them", async () => {
+  deepEqual(Object.keys(MESSAGE_TYPES).sort(), Object.keys(NATIVE_ACLS).sort());
   await using opened = await openOrders();
   const { broker } = opened;
-  for (const name of Object.keys(NATIVE_NEEDS) as MessageName[]) {
+  for (const name of Object.keys(NATIVE_ACLS) as MessageName[]) {
     await restoreOrders(broker);
     const calls = new Set<string>();
-    await watched(calls, () => askNative(broker.forCaller(nothing()), name));
-    onlyOpen(calls, name);
-    const rights = recordingRights();
-    await askNative(broker.forCaller(rights), name);
-    deepEqual([...rights.asked].sort(), NATIVE_NEEDS[name], name);
+    await recordCalls(calls, () => sendNative(broker.forCaller(noPermissions()), name));
+    assertOnlyPublic(calls, name);
+    const authorizer = recordingAuthorizer();
+    await sendNative(broker.forCaller(authorizer), name);
+    deepEqual([...authorizer.checked].sort(), NATIVE_ACLS[name], name);
   }
 });
 
-test("every gRPC method needs what its row says, and without it does not reach the broker", async () => {
-  deepEqual([...GRPC_METHODS.keys()].sort(), Object.keys(GRPC_NEEDS).sort());
+test("each gRPC method checks the ACLs in required_acls.ts and runs no protected operation without them", async () => {
+  deepEqual([...GRPC_METHODS.keys()].sort(), Object.keys(GRPC_ACLS).sort());
   await using opened = await openOrders();
-  for (const [path, needs] of Object.entries(GRPC_NEEDS)) {
+  for (const [path, required] of Object.entries(GRPC_ACLS)) {
     const calls = new Set<string>();
-    const refused = await watched(calls, () => askGrpc(opened.broker.forCaller(nothing()), path));
-    onlyOpen(calls, path);
-    const rights = recordingRights();
-    const status = await askGrpc(opened.broker.forCaller(rights), path);
-    deepEqual([...rights.asked].sort(), needs, path);
+    const deniedStatus = await recordCalls(calls, () => sendGrpc(opened.broker.forCaller(noPermissions()), path));
+    assertOnlyPublic(calls, path);
+    const authorizer = recordingAuthorizer();
+    const status = await sendGrpc(opened.broker.forCaller(authorizer), path);
+    deepEqual([...authorizer.checked].sort(), required, path);
     if (!path.endsWith("Watch")) equal(status, "0", path);
-    // Metadata name the topic with its error.
-    if (needs.length > 0 && !path.endsWith("Metadata")) {
-      match(refused, /^7 User nobody may not do this: it needs the right/);
+    // FetchMetadata reports a denial as a per-topic error instead.
+    if (required.length > 0 && !path.endsWith("Metadata")) {
+      match(deniedStatus, /^7 User nobody is not authorized: this request requires the "\w+" permission/);
     }
   }
 });
 
-test("every HTTP route needs what its row says, and without it does not reach the broker", async () => {
+test("each HTTP route checks the ACLs in required_acls.ts and runs no protected operation without them", async () => {
   await using opened = await openOrders();
   const { broker } = opened;
   const routes = openHttp(broker).routes.map(({ method, path }) => `${method} ${path}`);
-  deepEqual(routes.sort(), Object.keys(HTTP_NEEDS).sort());
-  for (const [route, needs] of Object.entries(HTTP_NEEDS)) {
+  deepEqual(routes.sort(), Object.keys(HTTP_ACLS).sort());
+  for (const [route, required] of Object.entries(HTTP_ACLS)) {
     await restoreOrders(broker);
     const calls = new Set<string>();
-    const refused = await watched(calls, () => askHttp(broker.forCaller(nothing()), route));
-    onlyOpen(calls, route);
-    const rights = recordingRights();
-    const status = await askHttp(broker.forCaller(rights), route);
-    deepEqual([...rights.asked].sort(), needs, route);
-    // There is no such key, and no token or ACL: this broker asks nobody.
+    const deniedStatus = await recordCalls(calls, () => sendHttp(broker.forCaller(noPermissions()), route));
+    assertOnlyPublic(calls, route);
+    const authorizer = recordingAuthorizer();
+    const status = await sendHttp(broker.forCaller(authorizer), route);
+    deepEqual([...authorizer.checked].sort(), required, route);
+    // These routes fail for other reasons: the key does not exist, and tokens and ACLs require authentication to be
+    // enabled.
     ok(status < 300 || /\/(?:keys|tokens|acls)/.test(route), `${route}: ${status}`);
-    if (refused >= 300) equal(refused, 403, route);
+    if (deniedStatus >= 300) equal(deniedStatus, 403, route);
   }
 });

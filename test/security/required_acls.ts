@@ -70,10 +70,10 @@ const KAFKA_DIFFERENCES: Readonly<Record<string, readonly string[]>> = {
   DescribeCluster: [],
 };
 
-export const KAFKA_NEEDS = { ...KAFKA_DOCUMENTED, ...KAFKA_DIFFERENCES };
+export const KAFKA_ACLS = { ...KAFKA_DOCUMENTED, ...KAFKA_DIFFERENCES };
 
-/** By the message's name. */
-export const NATIVE_NEEDS: Readonly<Record<string, readonly string[]>> = {
+/** By message name. */
+export const NATIVE_ACLS: Readonly<Record<string, readonly string[]>> = {
   hello: [],
   ping: [],
   produce: ["write topic"],
@@ -113,8 +113,8 @@ export const NATIVE_NEEDS: Readonly<Record<string, readonly string[]>> = {
   balance: ["alter cluster"],
 };
 
-/** By the method's path. */
-export const GRPC_NEEDS: Readonly<Record<string, readonly string[]>> = {
+/** By method path. */
+export const GRPC_ACLS: Readonly<Record<string, readonly string[]>> = {
   "/sentinel.Sentinel/Produce": ["write topic"],
   "/sentinel.Sentinel/Consume": ["describe topic", "read topic"],
   "/sentinel.Sentinel/FetchMetadata": ["describe topic"],
@@ -125,7 +125,7 @@ export const GRPC_NEEDS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** By method and path. */
-export const HTTP_NEEDS: Readonly<Record<string, readonly string[]>> = {
+export const HTTP_ACLS: Readonly<Record<string, readonly string[]>> = {
   "POST /v1/topics/:topic/records": ["write topic"],
   "POST /v1/topics/:topic/raw": ["describe topic", "write topic"],
   "GET /v1/topics/:topic/partitions/:partition/records": ["describe topic", "read topic"],

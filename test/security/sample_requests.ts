@@ -1,6 +1,6 @@
 /**
- * One request for each thing that can be asked of a broker, over each protocol: about a topic and a group called `orders`.
- * Each function says whether the answer is, or holds, a refusal for want of rights.
+ * A sample request for every operation of every protocol, on a topic and a group named `orders`. The result of each
+ * send function shows whether the response, or any part of it, is an authorization failure.
  */
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { setImmediate } from "node:timers";
@@ -33,17 +33,17 @@ import { openBroker } from "../broker/broker_fixture.ts";
 const platform = currentPlatform({ memory: true });
 const clock = new ManualClock();
 const TABLE = { config: { "cleanup.policy": "compact,delete" }, partitions: 2 };
-const NOBODY = { memberId: "", instanceId: null, generation: -1 };
+const NO_MEMBER = { memberId: "", instanceId: null, generation: -1 };
 
-const POSITION = { topic: "orders", partition: 0, offset: 0, leaderEpoch: -1, metadata: "" };
-/** A broker with a topic and a group called `orders`. */
-export async function openOrders(given: Parameters<typeof openBroker>[0] = {}) {
-  const opened = await openBroker({ offsetsTopicPartitions: 1, groupInitialRebalanceDelayMs: 0, ...given });
+const COMMITTED_OFFSET = { topic: "orders", partition: 0, offset: 0, leaderEpoch: -1, metadata: "" };
+/** Opens a broker with a topic and a group named `orders`. */
+export async function openOrders(overrides: Parameters<typeof openBroker>[0] = {}) {
+  const opened = await openBroker({ offsetsTopicPartitions: 1, groupInitialRebalanceDelayMs: 0, ...overrides });
   await restoreOrders(opened.broker);
   return opened;
 }
 
-/** Undoes what requests may have changed of it. */
+/** Restores the topic and the group after requests have changed them. */
 export async function restoreOrders(broker: BrokerApi): Promise<void> {
   if (broker.describeTopic("orders") === null) {
     await broker.createTopic("orders", TABLE);
@@ -58,10 +58,14 @@ export async function restoreOrders(broker: BrokerApi): Promise<void> {
   const group = await broker.groups.describe("orders");
   const members = group === null || typeof group === "string" ? [] : group.members;
   await broker.groups.leave("orders", members);
-  if (await broker.groups.describe("orders") === null) await broker.groups.commitOffsets("orders", NOBODY, [POSITION]);
+  if (await broker.groups.describe("orders") === null) {
+    await broker.groups.commitOffsets("orders", NO_MEMBER, [COMMITTED_OFFSET]);
+  }
 }
 
-/** A refusal comes at once, also of a request that would wait for others. */
+/**
+ * Cancels long polls after one tick. A denial is returned immediately, even for a request that would otherwise wait.
+ */
 async function endWaits(session: { endWaits(): void }): Promise<void> {
   await new Promise((resolve) => void setImmediate(resolve));
   session.endWaits();
@@ -75,8 +79,14 @@ const FORBIDDEN: ReadonlySet<unknown> = new Set([
   KAFKA_ERRORS.CLUSTER_AUTHORIZATION_FAILED,
 ]);
 
-/** A random request that means something: most of what it names is there. */
-export async function askKafka(view: BrokerApi, api: KafkaApi, version: number, random: SeededRandom, topicId: string) {
+/** Sends a random but plausible request, mostly for resources that exist. Returns whether it was denied. */
+export async function sendKafka(
+  view: BrokerApi,
+  api: KafkaApi,
+  version: number,
+  random: SeededRandom,
+  topicId: string,
+) {
   const suggest = (type: ScalarType, name: string): unknown => {
     if (name === "transactionalId") return null;
     if (name === "maxWaitMs" || name === "keyType" || name === "sessionId") return 0;
@@ -85,7 +95,7 @@ export async function askKafka(view: BrokerApi, api: KafkaApi, version: number, 
     if (name === "replicas") return type === "int32" ? 1 : undefined;
     if (name === "count") return 3 + random.below(3);
     if (name === "mechanism" && type === "int8") return 1;
-    // Words of ACLs that there are.
+    // 3 is a valid value for each of the ACL enums.
     if (type === "int8" && /(?:TypeFilter|PatternType|operation|permissionType)$/.test(name)) return 3;
     if (name === "resourceType") return random.pick([2, 4]);
     // AlterConfigs rejects null values and repeated config names before it checks any permission.
@@ -109,17 +119,17 @@ export async function askKafka(view: BrokerApi, api: KafkaApi, version: number, 
   await endWaits(session);
   try {
     const slices = await reply;
-    return slices !== null && hasRefusal(readResponse(api, version, concatBytes([...slices])));
+    return slices !== null && hasDenial(readResponse(api, version, concatBytes([...slices])));
   } catch (thrown) {
     ok(thrown instanceof SentinelError && thrown.code === "invalid_request", String(thrown));
     return false;
   }
 }
 
-function hasRefusal(answer: unknown): boolean {
-  if (typeof answer !== "object" || answer === null || answer instanceof Uint8Array) return false;
-  return Object.entries(answer).some(([name, value]) =>
-    name === "errorCode" ? FORBIDDEN.has(value) : hasRefusal(value)
+function hasDenial(response: unknown): boolean {
+  if (typeof response !== "object" || response === null || response instanceof Uint8Array) return false;
+  return Object.entries(response).some(([name, value]) =>
+    name === "errorCode" ? FORBIDDEN.has(value) : hasDenial(value)
   );
 }
 
@@ -143,7 +153,7 @@ const NATIVE_REQUESTS: Readonly<Record<MessageName, CborInput>> = {
   syncGroup: { ...MEMBER, assignments: [] },
   groupHeartbeat: MEMBER,
   leaveGroup: { group: "orders", memberId: "m" },
-  commitOffsets: { ...MEMBER, offsets: [POSITION] },
+  commitOffsets: { ...MEMBER, offsets: [COMMITTED_OFFSET] },
   committedOffsets: { group: "orders" },
   listGroups: {},
   describeGroup: { group: "orders" },
@@ -167,8 +177,8 @@ const NATIVE_REQUESTS: Readonly<Record<MessageName, CborInput>> = {
   balance: {},
 };
 
-/** Whether the answer has a text of this kind. */
-export async function askNative(view: BrokerApi, name: MessageName, refusal = /forbidden_/): Promise<boolean> {
+/** Sends the sample message and returns whether the reply matches `denial`. */
+export async function sendNative(view: BrokerApi, name: MessageName, denial = /forbidden_/): Promise<boolean> {
   const session = new NativeSession({
     broker: view,
     clock,
@@ -176,13 +186,13 @@ export async function askNative(view: BrokerApi, name: MessageName, refusal = /f
     nodeId: 1,
     brokerName: "test",
     onInternalError: (error) => ok(false, `${name}: ${error.cause}`),
-    onUnread: () => ok(false, `${name} could not be read`),
+    onUnread: () => ok(false, `${name} could not be decoded`),
   });
   const [first, ...rest] = encodeFrame(MESSAGE_TYPES[name], 1, encodeCbor(NATIVE_REQUESTS[name]));
   equal(rest.length, 0);
   const reply = session.handle(first!.subarray(4));
   await endWaits(session);
-  return refusal.test(new TextDecoder("latin1").decode(concatBytes([...await reply])));
+  return denial.test(new TextDecoder("latin1").decode(concatBytes([...await reply])));
 }
 
 // -- gRPC -------------------------------------------------------------------------------------------------------------
@@ -197,11 +207,11 @@ const GRPC_REQUESTS: Readonly<Record<string, Uint8Array>> = {
   "/sentinel.Sentinel/FetchMetadata": messageBytes(METADATA_REQUEST, { topics: ["orders"] }),
 };
 
-/** The status with its text. */
-export async function askGrpc(view: BrokerApi, path: string): Promise<string> {
+/** Calls the method and returns the gRPC status code and message. */
+export async function sendGrpc(view: BrokerApi, path: string): Promise<string> {
   const grpc = openGrpc({ view });
   await grpc.startCall(path, GRPC_REQUESTS[path] ?? new Uint8Array(0));
-  // One that watches ends with its connection.
+  // A Watch call ends only when its connection closes.
   while (!path.endsWith("Watch") && grpc.session.callCount > 0) await grpc.drain();
   grpc.session.close();
   deepEqual(grpc.bugs, [], path);
@@ -229,10 +239,10 @@ const QUERIES: Readonly<Record<string, string>> = {
 
 export const openHttp = (broker: BrokerApi) => createHttpApp({ ...platform, broker, clock });
 
-/** The status; 403 also where the answer names a part that was refused. */
-export async function askHttp(view: BrokerApi, route: string): Promise<number> {
+/** Sends the sample request and returns the status, or 403 if any part of the response is a denial. */
+export async function sendHttp(view: BrokerApi, route: string): Promise<number> {
   const [method, path] = route.split(" ") as [string, string];
-  // Leases lock a group for its other users.
+  // Use a separate group, because active leases would block the other requests to `orders`.
   const group = path.endsWith("/leases") ? "workers" : "orders";
   const named = path.replace(":partition", "0").replace(":group", group).replace(/:\w+/g, "orders");
   const url = `http://localhost${named}${QUERIES[route] ?? ""}`;

@@ -12,11 +12,11 @@ import { currentPlatform } from "../adapters/current.ts";
 import { openBroker, type OpenedBroker } from "../broker/broker_fixture.ts";
 
 const platform = currentPlatform({ memory: true });
-const ASKING = { secretFile: "secret" };
+const WITH_AUTH = { secretFile: "secret" };
 const READ: AclRule = { permission: "allow", operation: "read", resource: "topic", pattern: "literal", name: "a" };
 
-function gateOf({ broker, clock }: OpenedBroker): Promise<Authenticator> {
-  const adminPasswords = ["of the administrator"];
+function openAuthenticator({ broker, clock }: OpenedBroker): Promise<Authenticator> {
+  const adminPasswords = ["admin password"];
   return Authenticator.open({
     broker,
     securityStore: broker.securityStore,
@@ -31,57 +31,60 @@ async function salted(password: string, more: Partial<SaltedPassword> = {}): Pro
   return { mechanism: "SCRAM-SHA-256", iterations: 4_096, salt, saltedPassword, ...more };
 }
 
-test("a token opens what its rules say, until it is revoked or its time is over, also in a view that was there before", async () => {
-  await using opened = await openBroker(ASKING);
+test("a token grants its ACL rules until it is revoked or expires, including on existing connections", async () => {
+  await using opened = await openBroker(WITH_AUTH);
   const { broker, clock } = opened;
   await broker.createTopic("a");
-  const gate = await gateOf(opened);
-  const made = await broker.security.createToken({ name: "t", rules: [READ], expiresMs: null });
-  const view = gate.byToken(made.token);
+  const authenticator = await openAuthenticator(opened);
+  const created = await broker.security.createToken({ name: "t", rules: [READ], expiresMs: null });
+  const view = authenticator.byToken(created.token);
   equal(view.partitionCount("a"), 1);
-  throws(() => view.partitionCount("b"), { code: "forbidden_topic", message: /Token t .*"describe" on topic b/ });
+  throws(() => view.partitionCount("b"), {
+    code: "forbidden_topic",
+    message: /Token t .*"describe" permission on topic b/,
+  });
   await rejects(view.deleteTopic("a"), { code: "forbidden_topic" });
   throws(() => view.security.tokens(), { code: "forbidden_cluster" });
-  await broker.security.revokeToken(made.description.id);
+  await broker.security.revokeToken(created.description.id);
   throws(() => view.partitionCount("a"), { code: "unauthenticated", message: /revoked/ });
-  throws(() => gate.byToken(made.token), { code: "unauthenticated" });
-  await rejects(broker.security.revokeToken(made.description.id), { code: "unknown_token" });
+  throws(() => authenticator.byToken(created.token), { code: "unauthenticated" });
+  await rejects(broker.security.revokeToken(created.description.id), { code: "unknown_token" });
 
   const brief = await broker.security.createToken({ name: "brief", rules: [READ], expiresMs: clock.nowMs() + 1_000 });
-  const briefView = gate.byToken(brief.token);
+  const briefView = authenticator.byToken(brief.token);
   clock.advance(999);
   equal(briefView.partitionCount("a"), 1);
   clock.advance(1);
   throws(() => briefView.partitionCount("a"), { code: "unauthenticated", message: /expired/ });
-  throws(() => gate.byToken(brief.token), { code: "unauthenticated", message: /expired/ });
+  throws(() => authenticator.byToken(brief.token), { code: "unauthenticated", message: /expired/ });
 });
 
-test("users and tokens outlast a restart and a snapshot; neither a token nor a password is on the disk", async () => {
-  const first = await openBroker(ASKING);
-  const { securityStore: access } = first.broker;
-  const kept = await access.createToken({ name: "kept", rules: [READ], expiresMs: null });
-  const revoked = await access.createToken({ name: "revoked", rules: [READ], expiresMs: null });
-  await access.revokeToken(revoked.description.id);
-  await access.setPasswords("app", [await salted("a password")]);
-  await access.setPasswords("gone", [await salted("a password")]);
-  await access.removePasswords("gone");
-  const described = [access.tokens(), access.users()];
+test("users and tokens survive a restart and a snapshot, and no plaintext secret is stored on disk", async () => {
+  const first = await openBroker(WITH_AUTH);
+  const { securityStore: security } = first.broker;
+  const kept = await security.createToken({ name: "kept", rules: [READ], expiresMs: null });
+  const revoked = await security.createToken({ name: "revoked", rules: [READ], expiresMs: null });
+  await security.revokeToken(revoked.description.id);
+  await security.setPasswords("app", [await salted("a password")]);
+  await security.setPasswords("gone", [await salted("a password")]);
+  await security.removePasswords("gone");
+  const described = [security.tokens(), security.users()];
   const restored = new SecurityStore({
     metadata: { append: async () => {}, whenCurrent: async () => {} },
     clock: first.clock,
     random: platform.random,
-    asks: true,
+    isAuthRequired: true,
   });
-  for (const record of [{ type: "snapshot" }, ...access.snapshot()]) restored.apply(record);
+  for (const record of [{ type: "snapshot" }, ...security.snapshot()]) restored.apply(record);
   deepEqual([restored.tokens(), restored.users()], described);
   await first[Symbol.asyncDispose]();
 
-  await using second = await openBroker(ASKING, first.disk);
+  await using second = await openBroker(WITH_AUTH, first.disk);
   deepEqual([second.broker.security.tokens(), second.broker.security.users()], described);
-  const gate = await gateOf(second);
-  gate.byToken(kept.token);
-  throws(() => gate.byToken(revoked.token), { code: "unauthenticated" });
-  equal(await gate.checkPassword("app", "a password"), true);
+  const authenticator = await openAuthenticator(second);
+  authenticator.byToken(kept.token);
+  throws(() => authenticator.byToken(revoked.token), { code: "unauthenticated" });
+  equal(await authenticator.checkPassword("app", "a password"), true);
 
   for (const name of await first.disk.list("/data/__cluster_metadata-0")) {
     const file = await first.disk.open(`/data/__cluster_metadata-0/${name}`, "read");
@@ -93,19 +96,21 @@ test("users and tokens outlast a restart and a snapshot; neither a token nor a p
   }
 });
 
-test("a user may do everything but make users and tokens, until it is removed", async () => {
-  await using opened = await openBroker(ASKING);
+test("a user without ACLs may do everything except create users and tokens, until its last password is removed", async () => {
+  await using opened = await openBroker(WITH_AUTH);
   const { broker } = opened;
-  const gate = await gateOf(opened);
+  const authenticator = await openAuthenticator(opened);
   await broker.security.setPasswords("app", [
     await salted("a"),
     await salted("", { mechanism: "SCRAM-SHA-512", saltedPassword: new Uint8Array(64) }),
   ]);
-  for (const password of ["a", "a", "b", ""]) equal(await gate.checkPassword("app", password), password === "a");
-  equal(await gate.checkPassword("nobody", "a"), false);
-  equal(await gate.checkPassword("admin", "of the administrator"), true);
-  equal(await gate.checkPassword("admin", "a"), false);
-  const view = gate.byUser("app", "127.0.0.1");
+  for (const password of ["a", "a", "b", ""]) {
+    equal(await authenticator.checkPassword("app", password), password === "a");
+  }
+  equal(await authenticator.checkPassword("nobody", "a"), false);
+  equal(await authenticator.checkPassword("admin", "admin password"), true);
+  equal(await authenticator.checkPassword("admin", "a"), false);
+  const view = authenticator.byUser("app", "127.0.0.1");
   await view.createTopic("a");
   deepEqual(view.security.users().map(({ name }) => name), ["app"]);
   await rejects(view.security.setPasswords("other", [await salted("a")]), { code: "forbidden_cluster" });
@@ -116,14 +121,14 @@ test("a user may do everything but make users and tokens, until it is removed", 
   equal(view.partitionCount("a"), 1);
   await broker.security.removePasswords("app", "SCRAM-SHA-256");
   throws(() => view.partitionCount("a"), { code: "unauthenticated" });
-  throws(() => gate.byUser("app", "127.0.0.1"), { code: "unauthenticated" });
-  await gate.byUser("admin", "127.0.0.1").security.setPasswords("other", [await salted("a")]);
+  throws(() => authenticator.byUser("app", "127.0.0.1"), { code: "unauthenticated" });
+  await authenticator.byUser("admin", "127.0.0.1").security.setPasswords("other", [await salted("a")]);
 });
 
-test("invalid users and tokens are refused, and a broker without a secret makes neither", async () => {
-  await using opened = await openBroker(ASKING);
-  const { security: access } = opened.broker;
-  const wrong: readonly [string, SaltedPassword][] = [
+test("SecurityStore rejects invalid users and tokens, and requires a secret file to create tokens", async () => {
+  await using opened = await openBroker(WITH_AUTH);
+  const { security } = opened.broker;
+  const invalid: readonly [string, SaltedPassword][] = [
     ["admin", await salted("a")],
     ["", await salted("a")],
     ["a\nb", await salted("a")],
@@ -133,14 +138,14 @@ test("invalid users and tokens are refused, and a broker without a secret makes 
     ["a", await salted("a", { salt: new Uint8Array(0) })],
     ["a", await salted("a", { saltedPassword: new Uint8Array(31) })],
   ];
-  for (const [user, password] of wrong) {
-    await rejects(access.setPasswords(user, [password]), { code: "invalid_credential" }, user);
+  for (const [user, password] of invalid) {
+    await rejects(security.setPasswords(user, [password]), { code: "invalid_credential" }, user);
   }
-  await access.setPasswords("a".repeat(LIMITS.userNameCharsMax), [
+  await security.setPasswords("a".repeat(LIMITS.userNameCharsMax), [
     await salted("a", { iterations: LIMITS.scramIterationsMax }),
   ]);
-  await rejects(access.createToken({ name: "a", rules: [], expiresMs: null }), { code: "invalid_parameter" });
-  await rejects(access.removePasswords("b"), { code: "unknown_user" });
+  await rejects(security.createToken({ name: "a", rules: [], expiresMs: null }), { code: "invalid_parameter" });
+  await rejects(security.removePasswords("b"), { code: "unknown_user" });
 
   await using open = await openBroker();
   await rejects(open.broker.security.createToken({ name: "a", rules: [READ], expiresMs: null }), (thrown: Error) => {
@@ -149,10 +154,10 @@ test("invalid users and tokens are refused, and a broker without a secret makes 
   });
 });
 
-test("a client with a certificate may still sign in as another user, once", async () => {
-  await using opened = await openBroker(ASKING);
+test("SaslSession lets a client with a certificate authenticate once as another user", async () => {
+  await using opened = await openBroker(WITH_AUTH);
   const { clock } = opened;
-  const services = { authenticator: await gateOf(opened), clock, random: platform.random };
+  const services = { authenticator: await openAuthenticator(opened), clock, random: platform.random };
   const session = new SaslSession(services, {
     peer: "127.0.0.1:5",
     isPrivate: true,
@@ -162,7 +167,7 @@ test("a client with a certificate may still sign in as another user, once", asyn
   deepEqual(session.broker.authorizer.principal, { kind: "user", name: "CN=app" });
   await rejects(session.broker.security.setPasswords("a", []), { code: "forbidden_cluster" });
   ok(session.begin("PLAIN"));
-  await session.evaluate(new TextEncoder().encode("\0admin\0of the administrator"));
+  await session.evaluate(new TextEncoder().encode("\0admin\0admin password"));
   deepEqual(session.broker.authorizer.principal, { kind: "user", name: "admin" });
   equal(session.canStart, false);
 
@@ -170,33 +175,33 @@ test("a client with a certificate may still sign in as another user, once", asyn
   deepEqual([open.isAuthenticated, open.begin("PLAIN"), open.begin("SCRAM-SHA-512")], [false, false, true]);
 });
 
-test("a refusal comes late, and does not say whether there is such a user", async () => {
-  await using opened = await openBroker(ASKING);
+test("SaslSession delays an authentication failure and does not reveal whether the user exists", async () => {
+  await using opened = await openBroker(WITH_AUTH);
   const { broker, clock } = opened;
   await broker.security.setPasswords("app", [await salted("right")]);
-  const services = { authenticator: await gateOf(opened), clock, random: platform.random };
-  const answers: unknown[] = [];
+  const services = { authenticator: await openAuthenticator(opened), clock, random: platform.random };
+  const messages: unknown[] = [];
   for (const user of ["app", "nobody"]) {
     const session = new SaslSession(services, { peer: "127.0.0.1:5", isPrivate: true, certificateName: null });
     ok(session.begin("PLAIN"));
     const pending = clock.pending;
-    const refused = session.evaluate(new TextEncoder().encode(`\0${user}\0wrong`)).catch((thrown: Error) =>
+    const failure = session.evaluate(new TextEncoder().encode(`\0${user}\0wrong`)).catch((thrown: Error) =>
       thrown.message
     );
     while (clock.pending === pending) await new Promise((resolve) => setTimeout(resolve, 1));
     clock.advance(LIMITS.authFailureDelayMs - 1);
-    equal(await Promise.race([refused, Promise.resolve("not yet")]), "not yet");
+    equal(await Promise.race([failure, Promise.resolve("not yet")]), "not yet");
     clock.advance(1);
-    answers.push(await refused);
+    messages.push(await failure);
   }
-  deepEqual(answers, Array(2).fill("Invalid username or password"));
+  deepEqual(messages, Array(2).fill("Invalid username or password"));
 });
 
-test("a producer that is known needs the right to write for each batch", async () => {
-  await using opened = await openBroker(ASKING);
+test("an idempotent producer needs the Write permission for every batch", async () => {
+  await using opened = await openBroker(WITH_AUTH);
   const { broker } = opened;
   await broker.createTopic("orders", { partitions: 1 });
-  const app = (await gateOf(opened)).byCertificate("app", "10.0.0.1");
+  const app = (await openAuthenticator(opened)).byCertificate("app", "10.0.0.1");
   const write = { principal: "User:app", host: "*", ...READ, operation: "write", name: "orders" } as const;
   await broker.security.createAcls([write]);
   const producerId = await app.allocateProducerId();

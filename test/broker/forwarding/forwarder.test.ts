@@ -1,6 +1,6 @@
-/** What becomes of a call when nodes lose their part, stop, or do not answer. */
+/** Verifies how the Forwarder handles leadership changes, shutdown and lost responses. */
 import { deepEqual, equal, ok, rejects } from "node:assert/strict";
-import { setImmediate as nextPartition } from "node:timers/promises";
+import { setImmediate as nextTick } from "node:timers/promises";
 import { test } from "node:test";
 import { SentinelError } from "../../../src/base/errors.ts";
 import { LIMITS } from "../../../src/base/limits.ts";
@@ -11,17 +11,19 @@ import { rpcMethods } from "../../../src/broker/dispatcher.ts";
 import { RpcError } from "../../../src/cluster/peers.ts";
 import { ManualClock } from "../../manual_clock.ts";
 
-const REPEATABLE = { idempotent: true };
-const ONCE = { idempotent: false };
-const LOST = new RpcError("The connection has ended", true);
+const IDEMPOTENT = { idempotent: true };
+const NOT_IDEMPOTENT = { idempotent: false };
+const LOST = new RpcError("The connection was closed", true);
 const UNSENT = new RpcError("Node 2 cannot be reached", false);
-const ELSEWHERE = new SentinelError("not_leader", "Node 3 leads orders-0");
-const MAYBE_DONE = new SentinelError("not_leader", "orders-0 has another leader", { facts: { outcome: "unknown" } });
+const NOT_LEADER = new SentinelError("not_leader", "Node 3 is the leader of orders-0");
+const OUTCOME_UNKNOWN = new SentinelError("not_leader", "The leader of orders-0 changed", {
+  facts: { outcome: "unknown" },
+});
 
-/** Node 1, and what other nodes answer it: one answer a call, in this order. */
-function open(answers: (Error | { readonly value: unknown })[] = []) {
+/** Creates the forwarder of node 1. Its peers return `responses` in order, one per RPC. */
+function open(responses: (Error | { readonly value: unknown })[] = []) {
   const clock = new ManualClock();
-  const asked: number[] = [];
+  const calledNodes: number[] = [];
   const metadata = {
     appliedOffset: 10,
     waiting: [] as (() => void)[],
@@ -29,30 +31,30 @@ function open(answers: (Error | { readonly value: unknown })[] = []) {
   };
   const peers = {
     call: (node: number) => {
-      asked.push(node);
-      const answer = answers.shift()!;
-      const result = answer instanceof RpcError ? Promise.reject(answer) : Promise.resolve(encodeRpcResponse(
-        answer instanceof SentinelError
-          ? { error: answer }
-          : { value: (answer as { value: unknown }).value, metadataOffset: 12 },
+      calledNodes.push(node);
+      const response = responses.shift()!;
+      const result = response instanceof RpcError ? Promise.reject(response) : Promise.resolve(encodeRpcResponse(
+        response instanceof SentinelError
+          ? { error: response }
+          : { value: (response as { value: unknown }).value, metadataOffset: 12 },
       ));
       return { result, cancel: () => {} };
     },
   };
   const methods = rpcMethods({ metadata: { whenCurrent: async () => {} } } as unknown as BrokerNode);
-  const calls = new Forwarder({ node: 1, peers, metadata, clock, methods });
-  /** Lets time pass until the promise is settled. */
+  const forwarder = new Forwarder({ node: 1, peers, metadata, clock, methods });
+  /** Advances the clock until the promise settles. */
   const settled = async <Result>(result: Promise<Result>): Promise<Result> => {
-    let isOver = false;
-    const end = (): void => void (isOver = true);
+    let isSettled = false;
+    const end = (): void => void (isSettled = true);
     result.then(end, end);
-    while (!isOver) {
-      await nextPartition();
+    while (!isSettled) {
+      await nextTick();
       clock.advance(LIMITS.ownerRetryMs);
     }
     return await result;
   };
-  return { calls, clock, asked, metadata, settled };
+  return { calls: forwarder, clock, asked: calledNodes, metadata, settled };
 }
 
 const ownedBy = (...nodes: (number | null)[]) => ({
@@ -60,36 +62,39 @@ const ownedBy = (...nodes: (number | null)[]) => ({
   node: () => nodes.length > 1 ? nodes.shift()! : nodes[0]!,
 });
 
-test("each next leader is asked until the call is done", async () => {
-  const { calls, asked, settled } = open([ELSEWHERE, UNSENT, { value: 5 }]);
+test("Forwarder retries on each new leader until the call succeeds", async () => {
+  const { calls: forwarder, asked: calledNodes, settled } = open([NOT_LEADER, UNSENT, { value: 5 }]);
   const args = ["orders", 0, 5] as const;
-  equal(await settled(calls.forward(ownedBy(2, null, 2, 3), "deleteRecordsBefore", [...args], ONCE).result), 5);
-  deepEqual(asked, [2, 2, 3]);
+  equal(
+    await settled(forwarder.forward(ownedBy(2, null, 2, 3), "deleteRecordsBefore", [...args], NOT_IDEMPOTENT).result),
+    5,
+  );
+  deepEqual(calledNodes, [2, 2, 3]);
 });
 
-test("without a leader it is refused in the end", async () => {
-  const { calls, clock, settled } = open();
-  await rejects(settled(calls.forward(ownedBy(null), "allocateProducerId", [], REPEATABLE).result), {
+test("Forwarder fails with not_leader if there is no leader within forwardTimeoutMs", async () => {
+  const { calls: forwarder, clock, settled } = open();
+  await rejects(settled(forwarder.forward(ownedBy(null), "allocateProducerId", [], IDEMPOTENT).result), {
     code: "not_leader",
   });
   ok(clock.monotonicMs() <= LIMITS.forwardTimeoutMs + LIMITS.ownerRetryMs);
 });
 
-test("a broker that has closed does not wait for a leader", async () => {
-  const { calls, clock, settled } = open();
-  const asking = calls.forward(ownedBy(null), "allocateProducerId", [], REPEATABLE).result;
-  calls.isClosed = true;
-  await rejects(settled(asking), { code: "not_leader" });
+test("Forwarder stops waiting for a leader once the broker is closed", async () => {
+  const { calls: forwarder, clock, settled } = open();
+  const pending = forwarder.forward(ownedBy(null), "allocateProducerId", [], IDEMPOTENT).result;
+  forwarder.isClosed = true;
+  await rejects(settled(pending), { code: "not_leader" });
   ok(clock.monotonicMs() <= 3 * LIMITS.ownerRetryMs);
 });
 
-for (const [what, lost] of Object.entries({ "the answer": LOST, "the lead": MAYBE_DONE })) {
-  test(`when ${what} is lost, only what does no harm is asked again`, async () => {
+for (const [what, lost] of Object.entries({ "the response": LOST, "leadership": OUTCOME_UNKNOWN })) {
+  test(`Forwarder retries only idempotent calls when ${what} is lost`, async () => {
     const again = open([lost, { value: 7n }]);
-    equal(await again.settled(again.calls.forward(ownedBy(2), "allocateProducerId", [], REPEATABLE).result), 7n);
+    equal(await again.settled(again.calls.forward(ownedBy(2), "allocateProducerId", [], IDEMPOTENT).result), 7n);
     const once = open([lost, { value: 7n }]);
     await rejects(
-      once.settled(once.calls.forward(ownedBy(2), "allocateProducerId", [], ONCE).result),
+      once.settled(once.calls.forward(ownedBy(2), "allocateProducerId", [], NOT_IDEMPOTENT).result),
       (thrown: SentinelError) => {
         deepEqual([thrown.code, thrown.facts], ["timed_out", { outcome: "unknown" }]);
         return true;
@@ -99,50 +104,50 @@ for (const [what, lost] of Object.entries({ "the answer": LOST, "the lead": MAYB
   });
 }
 
-test("a refusal is passed on as it is", async () => {
-  const { calls, settled } = open([new SentinelError("topic_exists", "It is there")]);
-  await rejects(settled(calls.forward(ownedBy(2), "createTopic", ["orders", {}], ONCE).result), {
+test("Forwarder returns the remote node's error unchanged", async () => {
+  const { calls: forwarder, settled } = open([new SentinelError("topic_exists", "The topic already exists")]);
+  await rejects(settled(forwarder.forward(ownedBy(2), "createTopic", ["orders", {}], NOT_IDEMPOTENT).result), {
     code: "topic_exists",
   });
 });
 
-test("a change is known here before its caller hears of it", async () => {
-  const { calls, metadata } = open([{ value: undefined }]);
-  let isOver = false;
-  const changed = calls.forward(ownedBy(2), "createTopic", ["orders", {}], ONCE).result.then(() =>
-    void (isOver = true)
+test("Forwarder waits until a metadata change is applied locally before it returns", async () => {
+  const { calls: forwarder, metadata } = open([{ value: undefined }]);
+  let isSettled = false;
+  const changed = forwarder.forward(ownedBy(2), "createTopic", ["orders", {}], NOT_IDEMPOTENT).result.then(() =>
+    void (isSettled = true)
   );
-  while (metadata.waiting.length === 0) await nextPartition();
-  await nextPartition();
-  equal(isOver, false);
+  while (metadata.waiting.length === 0) await nextTick();
+  await nextTick();
+  equal(isSettled, false);
   metadata.waiting[0]!();
   await changed;
 });
 
-test("a node that knows less than the caller waits, and then sends the caller elsewhere", async () => {
-  const { calls, metadata, settled } = open();
-  const ask = async () =>
+test("Forwarder waits for its metadata to catch up with the caller's, and returns not_leader on timeout", async () => {
+  const { calls: forwarder, metadata, settled } = open();
+  const sendRpc = async () =>
     decodeRpcResponse(
       await settled(
-        calls.handleRpc(encodeRpcRequest({ method: "learnMetadata", args: [], metadataOffset: 11 })).result,
+        forwarder.handleRpc(encodeRpcRequest({ method: "learnMetadata", args: [], metadataOffset: 11 })).result,
       ),
     );
-  const late = await ask();
+  const late = await sendRpc();
   ok("error" in late && late.error.code === "not_leader");
   metadata.whenApplied = () => Promise.resolve();
-  deepEqual(await ask(), { value: undefined, metadataOffset: 10 });
+  deepEqual(await sendRpc(), { value: undefined, metadataOffset: 10 });
 });
 
-test("unknown and unreadable calls are refused", async () => {
-  const { calls, settled } = open();
-  const ask = async (request: Uint8Array) => {
-    const outcome = decodeRpcResponse(await settled(calls.handleRpc(request).result));
+test("Forwarder rejects unknown methods, malformed requests and requests after stop()", async () => {
+  const { calls: forwarder, settled } = open();
+  const sendRpc = async (request: Uint8Array) => {
+    const outcome = decodeRpcResponse(await settled(forwarder.handleRpc(request).result));
     return "error" in outcome ? outcome.error.code : null;
   };
   for (const method of ["constructor", "toString", "nothing"]) {
-    equal(await ask(encodeRpcRequest({ method, args: [], metadataOffset: 0 })), "unsupported_version");
+    equal(await sendRpc(encodeRpcRequest({ method, args: [], metadataOffset: 0 })), "unsupported_version");
   }
-  equal(await ask(new Uint8Array([0xff])), "invalid_request");
-  calls.stop();
-  equal(await ask(encodeRpcRequest({ method: "learnMetadata", args: [], metadataOffset: 0 })), "not_leader");
+  equal(await sendRpc(new Uint8Array([0xff])), "invalid_request");
+  forwarder.stop();
+  equal(await sendRpc(encodeRpcRequest({ method: "learnMetadata", args: [], metadataOffset: 0 })), "not_leader");
 });
