@@ -38,18 +38,18 @@ export class ScrubWatch {
 
   onError({ message, facts }: SentinelError): void {
     const { file } = facts;
-    if (!message.startsWith("The scrub found rot.") || typeof file !== "string") return;
+    if (!message.startsWith("The scrubber detected corruption.") || typeof file !== "string") return;
     const { model, probes } = this.#world;
     this.reported.add(file);
     if (file.endsWith("index")) {
-      probes.sometimes("the scrub mended an index");
+      probes.sometimes("the scrubber repaired an index");
       if (!model.corruptIndexes.has(file)) this.#falseAlarm(message);
       return;
     }
     // Both of these faults can make an open fail.
     const isDiskFailing = this.#world.hasFault("failed read") || this.#world.hasFault("failed write");
     if (message.includes("read failed") && isDiskFailing) return;
-    probes.sometimes("the scrub found rot");
+    probes.sometimes("the scrubber found corruption");
     if (!model.corruptDirectories.has(directoryOf(file))) this.#falseAlarm(message);
   }
 

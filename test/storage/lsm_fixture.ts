@@ -3,7 +3,7 @@ import type { Clock } from "../../src/platform/clock.ts";
 import type { Disk } from "../../src/platform/disk.ts";
 import type { KeyValueStore, ScanOptions } from "../../src/storage/key_value_store.ts";
 import { LsmStore } from "../../src/storage/lsm/lsm_store.ts";
-import type { TreeLocation } from "../../src/storage/lsm/state.ts";
+import type { LsmLocation } from "../../src/storage/lsm/state.ts";
 import type { LsmOptions } from "../../src/storage/lsm/options.ts";
 import type { RecoveryGuard } from "../../src/storage/recovery_guard.ts";
 import { ManualClock } from "../manual_clock.ts";
@@ -25,7 +25,7 @@ const decoder = new TextDecoder();
 export const bytesOf = (text: string): Uint8Array => encoder.encode(text);
 export const textOfBytes = (bytes: Uint8Array | null): string | null => bytes === null ? null : decoder.decode(bytes);
 
-export function lsmLocation(disk: Disk, clock: Clock = new ManualClock()): TreeLocation {
+export function lsmLocation(disk: Disk, clock: Clock = new ManualClock()): LsmLocation {
   return { disk, clock, directory: LSM_DIRECTORY, identity: LSM_IDENTITY };
 }
 
